@@ -99,7 +99,7 @@ fn apply_resumes_after_its_coordinator_is_killed() {
     cluster.stop_coordinator_hard();
     let out = command.wait_with_output().expect("it ends");
     let said = failed(&out);
-    assert!(said.contains("the same command again goes on with what is left"), "{said}");
+    assert!(said.contains("run the same command again to finish the rest"), "{said}");
     cluster.start_coordinator();
     cluster.wait_until_serving();
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);

@@ -47,7 +47,7 @@ fn older_versions_decrypt_and_move_after_rotation() {
     let first = cluster.encrypt("demo", PLAINTEXT);
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
     assert!(text.contains("demo version 2 is born"), "{text}");
-    assert!(text.contains("version 1 goes on decrypting"), "{text}");
+    assert!(text.contains("version 1 still decrypts"), "{text}");
     let second = cluster.encrypt("demo", PLAINTEXT);
     decrypts(&cluster, &first);
     decrypts(&cluster, &second);

@@ -111,7 +111,7 @@ fn until_it_goes_through(command: impl Fn() -> Output) -> Output {
         if out.status.success() {
             return out;
         }
-        assert!(stderr(&out).contains("the same command again goes on with what is left"));
+        assert!(stderr(&out).contains("run the same command again to finish the rest"));
         std::thread::sleep(Duration::from_millis(500));
     }
     command()

@@ -283,7 +283,7 @@ fn absent_members_are_not_taken_for_lost() {
     cluster.stop(1);
     cluster.stop(2);
     let refused = failed(&cluster.operator(&["cluster", "remove", "1"]));
-    assert!(refused.contains("small (nobody proves who holds it now"), "{refused}");
+    assert!(refused.contains("small (its current holders are unknown"), "{refused}");
     cluster.start_node(1);
     cluster.start_node(2);
     cluster.wait_until_serving();

@@ -305,7 +305,7 @@ pub(super) fn client(
         return Ok((name.clone(), *client));
     }
     if !revoked.is_empty() {
-        let text = format!("client {text} was revoked, for ever: give its owner a new key");
+        let text = format!("client {text} was revoked permanently: give its owner a new key");
         return Err(Failure::usage(text));
     }
     let names: Vec<&str> = known

@@ -54,7 +54,7 @@ pub async fn add_pasted(
     let known = operator.clients().await?;
     if known.iter().any(|k| k.client == client && k.revoked) {
         return Err(Failure::usage(format!(
-            "this key was revoked, for ever: have {name} make a new one with `quorate client keygen`"
+            "this key was revoked permanently: have {name} make a new one with `quorate client keygen`"
         )));
     }
     // Commands grant keys by name, so a name must identify one active client.
@@ -110,7 +110,7 @@ pub async fn revoke_asking(
             .collect();
         let keys = if grants.is_empty() { "no key".to_owned() } else { grants.join(", ") };
         eprintln!(
-            "{client} ({key}) may use {keys}. It is revoked for ever: its owner needs a new key then."
+            "{client} ({key}) may use {keys}. Revocation is permanent: its owner needs a new key then."
         );
         if !confirmed("Order this? [y/N] ")? {
             return Err(Failure::new("not ordered"));

@@ -206,7 +206,7 @@ pub(super) async fn history(client: &Client, versions: &[Key]) -> (Vec<String>, 
         let orders = match client.exports(key).await {
             Ok(orders) => orders,
             Err(error) => {
-                lines.push(format!("exports     nobody could be asked: {error}"));
+                lines.push(format!("exports     unknown: {error}"));
                 // Null means unknown. An empty list would claim that the key was never exported.
                 return (lines, Value::Null);
             }

@@ -192,7 +192,7 @@ pub(super) async fn stranded(
                     && !is_destroyed(operator, &name).await.unwrap_or(false)
                 {
                     lost.push(format!(
-                        "{name} (nobody proves who holds it now: start its nodes first)"
+                        "{name} (its current holders are unknown: start its nodes first)"
                     ));
                 }
             }

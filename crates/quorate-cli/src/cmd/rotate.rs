@@ -176,9 +176,9 @@ fn newcomers(before: &Key, create: &CreateKey) -> Option<String> {
 fn remaining_use(before: &Key) -> String {
     let version = before.version();
     match before.public().purpose {
-        Purpose::Decrypt => format!("version {version} goes on decrypting what it has encrypted"),
-        Purpose::Sign => format!("what version {version} has signed goes on verifying under it"),
-        Purpose::Wrap => format!("version {version} goes on unwrapping what it has wrapped"),
-        Purpose::Derive => format!("version {version} goes on deriving what it has derived"),
+        Purpose::Decrypt => format!("version {version} still decrypts what it has encrypted"),
+        Purpose::Sign => format!("signatures of version {version} still verify"),
+        Purpose::Wrap => format!("version {version} still unwraps what it has wrapped"),
+        Purpose::Derive => format!("version {version} still derives what it has derived"),
     }
 }

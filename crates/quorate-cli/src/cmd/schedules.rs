@@ -208,8 +208,8 @@ impl Ending {
     pub(super) fn warning(&self) -> Vec<String> {
         match self {
             Self::Unknown(why) => vec![format!(
-                "  SCHEDULES    of refreshes and new versions END with it; which there are nobody could \
-                 tell ({why})"
+                "  SCHEDULES    of refreshes and new versions END with it; they could not be \
+                 listed ({why})"
             )],
             Self::Known { ends, versions, .. } => {
                 let refreshes = ends.iter().map(|(s, _)| s.key.as_str()).collect();

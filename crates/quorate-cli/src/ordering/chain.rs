@@ -22,7 +22,7 @@ impl Chain {
             None if heads.key == Hash::default() => Ok(None),
             // The head's hash alone does not reveal which epoch numbers are free.
             None => Err(Failure::new(format!(
-                "nobody has sent the key's newest order {}: upgrade nodes and coordinators",
+                "no server has sent the key's newest order {}: upgrade nodes and coordinators",
                 heads.key.short()
             ))),
         }

@@ -53,7 +53,7 @@ pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Fa
         lines.push(format!("{name}: {failure}"));
     }
     if let Some((_, worst)) = outcome.failed.iter().max_by_key(|(_, f)| f.code) {
-        lines.push("the same command again goes on with what is left".into());
+        lines.push("run the same command again to finish the rest".into());
         return Err(Failure { code: worst.code, ..Failure::new(lines.join("\n")) });
     }
     let json = json!({

@@ -111,12 +111,12 @@ impl Options {
                 // One extra minute leaves time to type the command.
                 let minutes = now.0.saturating_sub(since.0).div_ceil(60_000) + 1;
                 format!(
-                    "with --skip-moved-within {minutes} the same command goes on with what is left: \
+                    "with --skip-moved-within {minutes} the same command finishes the rest: \
                      that is the minutes since {}, so say more if you wait",
                     render::time(since)
                 )
             }
-            _ => "the same command again goes on with what is left".into(),
+            _ => "run the same command again to finish the rest".into(),
         }
     }
 
@@ -375,7 +375,7 @@ mod tests {
         }
         for change in [Change::Follow, Change::Again, Change::Drain { from: node, to: None }] {
             let text = how(change, None).resume_advice(begun, now);
-            assert_eq!(text, "the same command again goes on with what is left");
+            assert_eq!(text, "run the same command again to finish the rest");
         }
     }
 }

@@ -73,7 +73,7 @@ impl Read for Outlet {
 }
 
 fn gone() -> io::Error {
-    io::Error::new(io::ErrorKind::BrokenPipe, "nobody takes the plaintext any more")
+    io::Error::new(io::ErrorKind::BrokenPipe, "the encryption has stopped reading")
 }
 
 #[cfg(test)]
