@@ -28,6 +28,7 @@ mod ordering;
 pub mod output;
 pub mod partial;
 mod passphrase;
+pub mod program;
 mod prompt;
 pub mod render;
 pub mod session;

@@ -1,0 +1,80 @@
+//! The process around a command: its runtime, its log and its exit code.
+
+use crate::{
+    args::{CommandLine, Output},
+    failure::{Failure, code},
+    output::tell,
+    run,
+};
+use std::{ffi::OsStr, io::ErrorKind, process::ExitCode};
+
+/// Runs the command line of this process, and prints a failure.
+#[must_use]
+pub fn main() -> ExitCode {
+    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            let output = if asks_for_json() { Output::Json } else { Output::Text };
+            return fail(&Failure::io("no threads can be started", &error), output);
+        }
+    };
+    // Parsing needs the runtime, because resolving a node's name can fetch a newer roster.
+    let line = match runtime.block_on(CommandLine::read(std::env::args_os())) {
+        Ok(line) => line,
+        // Help and version are errors to clap too, but go to stdout and stay text.
+        Err(error) if error.use_stderr() && asks_for_json() => {
+            let text = error.render().to_string();
+            return fail(&Failure::usage(text.trim_end()), Output::Json);
+        }
+        Err(error) => {
+            return match error.print() {
+                Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
+                    fail(&Failure::io("stdout", &e), Output::Text)
+                }
+                _ if error.use_stderr() => ExitCode::from(code::USAGE),
+                _ => ExitCode::SUCCESS,
+            };
+        }
+    };
+    let CommandLine { cli, ineffective } = line;
+    ineffective.iter().for_each(|line| tell(format_args!("warning: {line}")));
+    start_log(cli.global.verbose);
+    match runtime.block_on(run(&cli)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => fail(&failure, cli.global.output),
+    }
+}
+
+fn fail(failure: &Failure, output: Output) -> ExitCode {
+    match output {
+        // The reader has gone, as with `| head`: stay silent like a program ended by SIGPIPE.
+        _ if failure.code == code::UNREAD => {}
+        Output::Text => tell(format_args!("quorate: {failure}")),
+        Output::Json => tell(failure.json()),
+    }
+    ExitCode::from(failure.code)
+}
+
+/// Whether the command line asks for JSON, for failures that occur before it is parsed.
+fn asks_for_json() -> bool {
+    let words: Vec<_> = std::env::args_os().collect();
+    words.windows(2).any(|pair| pair[0] == "--output" && pair[1] == "json")
+        || words.iter().any(|word| word == OsStr::new("--output=json"))
+}
+
+/// Starts logging to stderr: events with `-v`, details with `-vv`.
+fn start_log(verbose: u8) {
+    let level = match verbose {
+        // The one warning that users need unasked: the client cannot write to its home.
+        0 => "off,quorate_client::state=warn",
+        1 => "info",
+        _ => "debug",
+    };
+    let filter = tracing_subscriber::EnvFilter::new(level);
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr)
+        // The subscriber reports a failed write with `eprintln!`, which panics on a closed stderr.
+        .log_internal_errors(false)
+        .init();
+}
