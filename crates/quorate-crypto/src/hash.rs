@@ -106,6 +106,8 @@ labels! {
     ROSTER_HASH = "roster/hash.";
     /// Hash of an order.
     ORDER_HASH = "order/hash.";
+    /// The digest of the orders in one bucket, by which coordinators compare nodes.
+    ORDER_BUCKET = "order/bucket.";
     /// Hash of a request's head.
     REQUEST_HASH = "request/hash.";
     /// Identifier of an attempt at a ceremony, which a dealer's commitment hash binds.

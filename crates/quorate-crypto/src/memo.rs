@@ -17,7 +17,7 @@ pub(crate) struct Memo<K, V> {
     generations: OnceLock<Mutex<[HashMap<K, V>; 2]>>,
 }
 
-impl<K: Hash + Eq + Copy, V: Copy> Memo<K, V> {
+impl<K: Hash + Eq + Copy, V: Clone> Memo<K, V> {
     pub(crate) const fn new(room: usize) -> Self {
         Self { room, generations: OnceLock::new() }
     }
@@ -25,11 +25,11 @@ impl<K: Hash + Eq + Copy, V: Copy> Memo<K, V> {
     pub(crate) fn get(&self, key: &K) -> Option<V> {
         let mut generations = self.lock();
         if let Some(value) = generations[0].get(key) {
-            return Some(*value);
+            return Some(value.clone());
         }
         // Move an entry in use to the newer generation, so that it survives the next change.
         let value = generations[1].remove(key)?;
-        self.insert(&mut generations, *key, value);
+        self.insert(&mut generations, *key, value.clone());
         Some(value)
     }
 

@@ -113,7 +113,7 @@ pub fn reconstruct(
     // All wrong shares are collected, so that the error names every liar.
     let wrong: Vec<ShareIndex> = shares
         .iter()
-        .filter(|(i, share)| !commitments.verify_share(*i, share))
+        .filter(|(i, share)| !commitments.verify_share_slowly(*i, share))
         .map(|(i, _)| *i)
         .collect();
     if !wrong.is_empty() {

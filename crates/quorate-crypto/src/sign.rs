@@ -3,6 +3,8 @@
 //! All signatures cover `label ‖ fingerprint ‖ bytes`. Labels are prefix-free and the fingerprint
 //! has 32 bytes, so two different triples of label, cluster and bytes never have the same input.
 
+mod frequent;
+
 use crate::{hash::Label, memo::Memo};
 use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 use rand_core::CryptoRng;
@@ -69,17 +71,23 @@ impl PublicKey {
         signature: &Signature,
     ) -> Result<(), SignatureError> {
         let input = signed_input(label, fingerprint, bytes);
-        // Key and signature have fixed lengths, so no two triples have the same hash input.
-        let hash = Sha256::new().chain_update(self.0).chain_update(signature.0);
-        let hash: [u8; 32] = hash.chain_update(&input).finalize().into();
+        let hash = self.memo_key(signature, &input);
         if VERIFIED.get(&hash).is_some() {
             return Ok(());
         }
         let signature = ed25519_dalek::Signature::from_bytes(&signature.0);
-        decode(&self.0)?.verify_strict(&input, &signature).map_err(|_| SignatureError::Mismatch)?;
+        if !frequent::is_valid(&decode(&self.0)?, &input, &signature) {
+            return Err(SignatureError::Mismatch);
+        }
         // Invalid signatures are verified anew each time.
         VERIFIED.put(hash, ());
         Ok(())
+    }
+
+    fn memo_key(&self, signature: &Signature, input: &[u8]) -> [u8; 32] {
+        // Key and signature have fixed lengths, so no two triples have the same hash input.
+        let hash = Sha256::new().chain_update(self.0).chain_update(signature.0);
+        hash.chain_update(input).finalize().into()
     }
 }
 
@@ -129,7 +137,15 @@ impl IdentityKey {
     /// Returns the signature over `label ‖ fingerprint ‖ bytes`.
     #[must_use]
     pub fn sign(&self, label: Label, fingerprint: &[u8; 32], bytes: &[u8]) -> Signature {
-        Signature(self.0.sign(&signed_input(label, fingerprint, bytes)).to_bytes())
+        let input = signed_input(label, fingerprint, bytes);
+        let signature = Signature(self.0.sign(&input).to_bytes());
+        // The next step of a ceremony shows these signatures to their signer again.
+        if [Label::SIG_PREPARE, Label::SIG_DEALING, Label::SIG_RECEIPT, Label::SIG_ACTIVE]
+            .contains(&label)
+        {
+            VERIFIED.put(self.public().memo_key(&signature, &input), ());
+        }
+        signature
     }
 }
 

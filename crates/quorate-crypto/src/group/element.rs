@@ -11,7 +11,7 @@ use curve25519_dalek::{
     scalar::Scalar,
     traits::IsIdentity,
 };
-use group::{Group as _, cofactor::CofactorGroup};
+use group::cofactor::CofactorGroup;
 use std::fmt;
 
 /// The group in which a polynomial is committed.
@@ -142,12 +142,11 @@ impl fmt::Debug for Element {
 
 /// Returns `k·B` from the precomputed multiples of `B`, in constant time.
 ///
-/// dalek has them only for points of the whole curve. A multiple of `B` has no torsion, so the
-/// conversion into the type without torsion loses nothing.
+/// dalek has them only for points of the whole curve. Computing `8·(k/8)·B` gives the type without
+/// torsion for three doublings, where a test for torsion would cost a whole multiplication.
 pub(crate) fn edwards_mul_base(k: &Scalar) -> SubgroupPoint {
-    let point = EdwardsPoint::mul_base(k);
-    // The fallback never runs. It computes the same point, and saves an `expect`.
-    Option::from(point.into_subgroup()).unwrap_or_else(|| SubgroupPoint::generator() * k)
+    let eighth = SecretScalar::new(k.div_by_2().div_by_2().div_by_2());
+    EdwardsPoint::mul_base(eighth.expose()).clear_cofactor()
 }
 
 /// Decodes a point of edwards25519 more strictly than dalek.

@@ -12,7 +12,7 @@ use curve25519_dalek::{
     edwards::SubgroupPoint, ristretto::RistrettoPoint, scalar::Scalar,
     traits::VartimeMultiscalarMul,
 };
-use std::ops::Add;
+use std::ops::{Add, Neg};
 
 /// The reason for which points are not commitments to a polynomial of the expected degree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -192,6 +192,13 @@ impl Commitments {
     /// Returns whether `share` is `f(index)`, in constant time for the share.
     #[must_use]
     pub fn verify_share(&self, index: ShareIndex, share: &SecretScalar) -> bool {
+        let expected = self.verifying_key(index);
+        // vsss-rs refuses a share of zero, and all releases must judge a complaint alike.
+        !expected.is_identity() && self.group().mul_base(share) == expected
+    }
+
+    /// Checks a share like [`Self::verify_share`], with vsss-rs and `t + 1` multiplications.
+    pub(super) fn verify_share_slowly(&self, index: ShareIndex, share: &SecretScalar) -> bool {
         match &self.points {
             Points::Ristretto(points) => feldman::verify_share(points, index, share),
             Points::Edwards(points) => feldman::verify_share(points, index, share),
@@ -233,7 +240,7 @@ fn coefficient_sum(
     k: usize,
     summands: &[(Scalar, &Commitments)],
 ) -> Result<Element, SumError> {
-    let weights = summands.iter().map(|(w, _)| w);
+    let weights: Vec<Scalar> = summands.iter().map(|(w, _)| *w).collect();
     let sum = match group {
         Group::Ristretto255 => {
             let points = summands.iter().filter_map(|(_, c)| match &c.points {
@@ -242,19 +249,43 @@ fn coefficient_sum(
             });
             // dalek needs an iterator of known length.
             let points: Vec<RistrettoPoint> = points.collect();
-            Element::Ristretto(RistrettoPoint::vartime_multiscalar_mul(weights, points))
+            let general = || RistrettoPoint::vartime_multiscalar_mul(&weights, &points);
+            Element::Ristretto(small_sum(&weights, &points).unwrap_or_else(general))
         }
         Group::Edwards25519 => {
             let points = summands.iter().filter_map(|(_, c)| match &c.points {
                 Points::Edwards(points) => Some(points[k]),
                 Points::Ristretto(_) => None,
             });
+            let points: Vec<SubgroupPoint> = points.collect();
             // Term by term, because only this keeps the type that excludes torsion.
-            Element::Edwards(weights.zip(points).map(|(w, p)| p * w).sum())
+            let general = || weights.iter().zip(&points).map(|(w, p)| p * w).sum();
+            Element::Edwards(small_sum(&weights, &points).unwrap_or_else(general))
         }
     };
     // The identity would lower the degree, or be the public key.
     if sum.is_identity() { Err(SumError::Cancels { k }) } else { Ok(sum) }
+}
+
+/// Returns `Σ w·P` if all weights are small integers. They are in a genesis, and in a reshare whose
+/// dealers have consecutive indices: 3, −3 and 1 for the first three.
+fn small_sum<P>(weights: &[Scalar], points: &[P]) -> Option<P>
+where
+    P: Copy + Default + Add<Output = P> + Neg<Output = P>,
+{
+    weights.iter().zip(points).try_fold(P::default(), |sum, (weight, point)| {
+        let (factor, point) = match small(weight) {
+            Some(factor) => (factor, *point),
+            None => (small(&-weight)?, -*point),
+        };
+        Some(sum + vartime_mul_small(point, factor))
+    })
+}
+
+/// Returns a scalar that is in the range of share indices.
+fn small(scalar: &Scalar) -> Option<ShareIndex> {
+    let [low, high, rest @ ..] = scalar.to_bytes();
+    ShareIndex::new(u16::from_le_bytes([low, high])).ok().filter(|_| rest == [0; 30])
 }
 
 /// Evaluates the polynomial with these coefficients at `index` by Horner's rule.
@@ -428,5 +459,29 @@ mod tests {
             assert_eq!(Commitments::weighted_sum(&[]), Err(SumError::Mismatch));
             assert_eq!(Commitments::weighted_sum(&[(Scalar::ONE, &a)]), Ok(a));
         }
+    }
+
+    #[test]
+    fn share_checks_agree_even_on_zero() {
+        // f(x) = x − 2
+        let coefficients = [-Scalar::from(2_u8), Scalar::ONE];
+        for group in GROUPS {
+            let commitments = Commitments::from_nonzero(group, coefficients.iter());
+            for (index, value, valid) in
+                [(2, 0_u8, false), (3, 1, true), (3, 0, false), (4, 1, false)]
+            {
+                let index = ShareIndex::new(index).unwrap();
+                let share = SecretScalar::new(value.into());
+                assert_eq!(commitments.verify_share(index, &share), valid);
+                assert_eq!(commitments.verify_share_slowly(index, &share), valid);
+            }
+        }
+    }
+
+    #[test]
+    fn small_weights_sum_like_large_ones() {
+        let weights = [Scalar::from(65_535_u32), -Scalar::from(3_u8)];
+        assert_eq!(small_sum(&weights, &[B, B + B]), Some(Scalar::from(65_529_u32) * B));
+        assert_eq!(small_sum(&[Scalar::ONE, Scalar::from(65_537_u32)], &[B, B]), None);
     }
 }

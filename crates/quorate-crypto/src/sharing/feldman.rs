@@ -75,7 +75,7 @@ impl Wiped {
 /// Checks `s·B = Σ i^k·C_k` for at least one commitment.
 ///
 /// vsss-rs multiplies once for each commitment (40 µs), where Horner's rule with a 16-bit index
-/// takes a tenth. Only ceremonies pay for it, not requests.
+/// takes a tenth. Only the reconstruction of an exported key pays for it.
 ///
 /// For edwards25519, `P` is the type of points *without torsion*. Over the whole curve, a
 /// commitment with a component of small order would verify for every index that is a multiple of 8.
