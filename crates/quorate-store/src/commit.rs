@@ -1,7 +1,7 @@
 //! The writes with which a group's leader makes its batches durable.
 
 use quorate_crypto::IdentityKey;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::{
     Batch, EpochId, StoreError, Tree,
@@ -9,6 +9,7 @@ use crate::{
     batch::{Change, MAX_BATCH_BYTES, MAX_CHANGES},
     disk::Disk,
     engine::{Changes, Engine},
+    heads::Heads,
     keyring::Keyring,
     manifest::{Claims, Manifest, Slots},
     merkle::Index,
@@ -23,7 +24,7 @@ pub(crate) struct Live {
     pub(crate) index: Index,
     pub(crate) keyring: Keyring,
     /// Physical heads of the records that are sealed under each epoch.
-    pub(crate) sealed: BTreeMap<EpochId, BTreeSet<Vec<u8>>>,
+    pub(crate) sealed: BTreeMap<EpochId, Heads>,
     pub(crate) manifest: Manifest,
 }
 
@@ -104,8 +105,16 @@ impl<'a, 'w> Step<'a, 'w> {
     fn stage(&mut self, change: &Change) -> Result<(), StoreError> {
         match change {
             Change::Put { tree, key, value } => {
-                // The old value may have more pieces than the new one.
-                self.remove(&record::head_key(*tree, key))?;
+                let head_key = record::head_key(*tree, key);
+                match self.old(&head_key)? {
+                    // Each step of a ceremony sets some records to the values that they have.
+                    Some(old) if old.epoch.is_none() && old.pieces == 1 && old.body == **value => {
+                        return Ok(());
+                    }
+                    // The old value may have more pieces than the new one.
+                    Some(old) => self.remove_parsed(&head_key, &old),
+                    None => {}
+                }
                 self.insert(*tree, key, None, value);
             }
             Change::Seal { tree, key, epoch, value } => {
@@ -128,12 +137,12 @@ impl<'a, 'w> Step<'a, 'w> {
         let body = seal::seal(epoch_key, &aad, value);
         self.insert(tree, key, Some(epoch), &body);
         let heads = self.live.sealed.entry(epoch.clone()).or_default();
-        heads.insert(record::head_key(tree, key));
+        heads.insert(&record::head_key(tree, key));
     }
 
     fn erase(&mut self, epoch: &EpochId) -> Result<(), StoreError> {
-        for head in self.live.sealed.remove(epoch).unwrap_or_default() {
-            self.remove(&head)?;
+        for head in self.live.sealed.remove(epoch).unwrap_or_default().iter() {
+            self.remove(head)?;
         }
         // sled's log keeps copies of removed records. Only dropping their key erases them.
         self.erased |= self.live.keyring.get(epoch).is_some();
@@ -149,8 +158,14 @@ impl<'a, 'w> Step<'a, 'w> {
 
     /// Removes a record, head and pieces, if it is there.
     fn remove(&mut self, head_key: &[u8]) -> Result<(), StoreError> {
-        let Some(head) = self.old(head_key)? else { return Ok(()) };
-        let Some((tree, key)) = record::split_head_key(head_key) else { return Ok(()) };
+        if let Some(head) = self.old(head_key)? {
+            self.remove_parsed(head_key, &head);
+        }
+        Ok(())
+    }
+
+    fn remove_parsed(&mut self, head_key: &[u8], head: &Head) {
+        let Some((tree, key)) = record::split_head_key(head_key) else { return };
         // Piece 0 is part of the head.
         for number in 1..head.pieces {
             self.changes.insert(record::piece_key(tree, key, number), None);
@@ -160,7 +175,6 @@ impl<'a, 'w> Step<'a, 'w> {
         if let Some(heads) = head.epoch.as_ref().and_then(|e| self.live.sealed.get_mut(e)) {
             heads.remove(head_key);
         }
-        Ok(())
     }
 
     /// Returns a record's current head: the one staged in this step, or else the stored one.

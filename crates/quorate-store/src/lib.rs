@@ -17,6 +17,7 @@ mod engine;
 mod error;
 mod format;
 mod group;
+mod heads;
 mod kek;
 mod keyring;
 mod layout;

@@ -31,11 +31,31 @@ impl Index {
         Self { buckets, nodes, dirty: (0..BUCKETS).collect(), count: 0 }
     }
 
+    /// Creates an empty index that takes about `count` records without growing.
+    pub(crate) fn with_capacity(count: u64) -> Self {
+        let mut index = Self::new();
+        let mean = usize::try_from(count).unwrap_or(0) / BUCKETS;
+        index.buckets.iter_mut().for_each(|bucket| bucket.reserve_exact(mean + mean.isqrt()));
+        index
+    }
+
+    /// Adds the leaf of a new [`place`]. Call [`Self::sort`] after the last one.
+    pub(crate) fn load(&mut self, place: Hash, leaf: Hash) {
+        let bucket = &mut self.buckets[bucket_of(&place)];
+        make_room(bucket);
+        bucket.push((place, leaf));
+        self.count += 1;
+    }
+
+    /// Ends the loading of a new index.
+    pub(crate) fn sort(&mut self) {
+        self.buckets.iter_mut().for_each(|bucket| bucket.sort_unstable());
+    }
+
     /// Sets the leaf of a physical key, or removes it.
     pub(crate) fn set(&mut self, key: &[u8], leaf: Option<Hash>) {
-        // Keys share long prefixes. Their hashes spread evenly over the buckets.
-        let place = sha256(Label::STORE_PLACE, &[key]);
-        let number = usize::from(u16::from_be_bytes([place[0], place[1]]) >> 4);
+        let place = place(key);
+        let number = bucket_of(&place);
         let bucket = &mut self.buckets[number];
         // Sorted buckets make the root independent of the order of changes.
         match (bucket.binary_search_by_key(&place, |(p, _)| *p), leaf) {
@@ -45,6 +65,7 @@ impl Index {
                 self.count -= 1;
             }
             (Err(at), Some(leaf)) => {
+                make_room(bucket);
                 bucket.insert(at, (place, leaf));
                 self.count += 1;
             }
@@ -78,6 +99,23 @@ impl Index {
     }
 }
 
+/// Returns the place of a physical key.
+pub(crate) fn place(key: &[u8]) -> Hash {
+    // Keys share long prefixes. Their hashes spread evenly over the buckets.
+    sha256(Label::STORE_PLACE, &[key])
+}
+
+fn bucket_of(place: &Hash) -> usize {
+    usize::from(u16::from_be_bytes([place[0], place[1]]) >> 4)
+}
+
+/// Grows a full bucket by an eighth. All buckets fill together, so doubling would double the index.
+fn make_room(bucket: &mut Vec<(Hash, Hash)>) {
+    if bucket.len() == bucket.capacity() {
+        bucket.reserve_exact(bucket.len() / 8 + 2);
+    }
+}
+
 fn digest(bucket: &[(Hash, Hash)]) -> Hash {
     let mut hash = Sha256::new();
     hash.update(Label::STORE_BUCKET.as_bytes());
@@ -98,8 +136,9 @@ mod tests {
     fn rebuilt(model: &BTreeMap<u8, u8>) -> (u64, Hash) {
         let mut index = Index::new();
         for (key, leaf) in model {
-            index.set(&[*key], Some([*leaf; 32]));
+            index.load(place(&[*key]), [*leaf; 32]);
         }
+        index.sort();
         (index.count(), index.root())
     }
 

@@ -134,7 +134,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     let newest = slots.newest(&owner, &public)?;
 
     let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir))?;
-    let mut census = census(&engine)?;
+    let mut census = census(&engine, newest.count)?;
     let manifest = verify_manifest(&engine, &mut census, &slots, &newest, |bytes| {
         Manifest::verify(bytes, &owner, &public)
     })?;

@@ -1,17 +1,16 @@
 //! Reading records, one at a time or all of them at start.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Bound,
-};
+use std::{collections::BTreeMap, ops::Bound, sync::mpsc, thread};
 use zeroize::Zeroizing;
 
 use crate::{
     EpochId, StoreError, Tree,
     closed::Closing,
+    disk::unreadable,
     engine::{Engine, guarded},
+    heads::Heads,
     keyring::Keyring,
-    merkle::Index,
+    merkle::{self, Index},
     record::{self, CLOSING_PREFIX, Head, MANIFEST_KEY},
     seal::{self, Owner, record_aad},
     store::Record,
@@ -98,25 +97,45 @@ pub(crate) struct Census {
     /// The manifest, not verified; `None` if sled has lost it.
     pub(crate) manifest: Option<Vec<u8>>,
     pub(crate) index: Index,
-    pub(crate) sealed: BTreeMap<EpochId, BTreeSet<Vec<u8>>>,
+    pub(crate) sealed: BTreeMap<EpochId, Heads>,
     /// Closing records of audit segments, in the log's order.
     pub(crate) closings: Vec<Closing>,
 }
 
-/// Reads every physical record and verifies its checksum.
-pub(crate) fn census(engine: &Engine) -> Result<Census, StoreError> {
-    let index = Index::new();
+/// Reads every physical record and verifies its checksum. There are about `expected` of them.
+pub(crate) fn census(engine: &Engine, expected: u64) -> Result<Census, StoreError> {
+    let index = Index::with_capacity(expected);
     let sealed = BTreeMap::new();
     let closings = Vec::new();
     let mut census = Census { manifest: None, index, sealed, closings };
-    guarded(engine.dir(), || {
-        for entry in engine.range(Bound::Unbounded) {
-            let (key, value) = entry?;
+    // Reading and hashing take about the same time, so a second thread does the hashing.
+    let (sender, chunks) = mpsc::sync_channel::<Vec<Entry>>(4);
+    let check = move || {
+        for (key, value) in chunks.into_iter().flatten() {
             census.add(engine, &key, &value)?;
         }
-        Ok(())
-    })?;
-    Ok(census)
+        census.index.sort();
+        Ok(census)
+    };
+    thread::scope(|scope| {
+        let checker = thread::Builder::new().spawn_scoped(scope, check);
+        let checker = checker.map_err(|e| unreadable(engine.dir(), "start threads for it", &e))?;
+        guarded(engine.dir(), move || send_entries(engine, &sender))?;
+        checker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+type Entry = (sled::IVec, sled::IVec);
+
+/// Sends all entries in key order, until the receiver has found damage and left.
+fn send_entries(engine: &Engine, sender: &mpsc::SyncSender<Vec<Entry>>) -> Result<(), StoreError> {
+    let mut entries = engine.range(Bound::Unbounded).fuse();
+    loop {
+        let chunk = entries.by_ref().take(256).collect::<Result<Vec<_>, _>>()?;
+        if chunk.is_empty() || sender.send(chunk).is_err() {
+            return Ok(());
+        }
+    }
 }
 
 impl Census {
@@ -126,29 +145,28 @@ impl Census {
             self.manifest = Some(value.to_vec());
             return Ok(());
         }
-        let Some(leaf) = record::leaf(key, value) else {
-            let problem = format!("{} was changed", record::describe(key));
-            return Err(StoreError::corrupt(engine.dir(), problem));
-        };
+        let leaf = record::leaf(key, value).ok_or_else(|| changed(engine, key))?;
         if key.starts_with(CLOSING_PREFIX) {
             self.closings.push(Closing::decode(engine.dir(), key, value)?);
         }
         if record::split_head_key(key).is_some()
-            && let Some(epoch) = parse(engine, key, value)?.epoch
+            && let Some(epoch) =
+                record::decode_head(value).ok_or_else(|| changed(engine, key))?.epoch
         {
-            self.sealed.entry(epoch).or_default().insert(key.to_vec());
+            self.sealed.entry(epoch).or_default().insert(key);
         }
-        self.index.set(key, Some(leaf));
+        self.index.load(merkle::place(key), leaf);
         Ok(())
     }
 
     /// Checks that each epoch with live records has a key that opens one of them.
     pub(crate) fn check_keys(&self, reading: &Reading<'_>) -> Result<(), StoreError> {
-        for heads in self.sealed.values() {
-            // One record proves the epoch's key. The manifest's root covers the others.
-            let Some((tree, key)) = heads.first().and_then(|h| record::split_head_key(h)) else {
-                continue;
-            };
+        // One record proves the epoch's key. The manifest's root covers the others.
+        let mut heads: Vec<&[u8]> =
+            self.sealed.values().filter_map(|heads| heads.iter().next()).collect();
+        // In the order of their keys, sled reads each page once.
+        heads.sort_unstable();
+        for (tree, key) in heads.into_iter().filter_map(record::split_head_key) {
             reading.get(tree, key)?;
         }
         Ok(())
@@ -157,8 +175,10 @@ impl Census {
 
 /// Verifies the checksum of a record's head, and parses the head.
 pub(crate) fn parse(engine: &Engine, head_key: &[u8], value: &[u8]) -> Result<Head, StoreError> {
-    record::leaf(head_key, value).and_then(|_| record::decode_head(value)).ok_or_else(|| {
-        let problem = format!("{} was changed", record::describe(head_key));
-        StoreError::corrupt(engine.dir(), problem)
-    })
+    let head = record::leaf(head_key, value).and_then(|_| record::decode_head(value));
+    head.ok_or_else(|| changed(engine, head_key))
+}
+
+fn changed(engine: &Engine, key: &[u8]) -> StoreError {
+    StoreError::corrupt(engine.dir(), format!("{} was changed", record::describe(key)))
 }
