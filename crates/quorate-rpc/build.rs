@@ -2,7 +2,8 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 7] = ["audit", "ceremony", "chain", "client", "node", "order", "types"];
+const FILES: [&str; 8] =
+    ["audit", "ceremony", "chain", "client", "lookup", "node", "order", "types"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     // A link to the repository's `proto/`; `cargo package` replaces it with the files.

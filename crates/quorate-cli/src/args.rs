@@ -16,6 +16,7 @@ mod members;
 mod order;
 mod parties;
 mod rotate;
+mod scale;
 mod share;
 mod sign;
 

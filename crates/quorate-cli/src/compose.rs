@@ -2,7 +2,7 @@
 
 use crate::{args::KeyCreate, failure::Failure};
 use quorate_client::Heads;
-use quorate_crypto::PublicKey;
+use quorate_crypto::{MAX_COMMITTEE, PublicKey};
 use quorate_types::{
     Action, Cluster, Committee, CreateKey, Format, Grant, Hash, KeyName, KeyVersion, Member,
     Millis, NodeIndex, Order, PartyName, Rights, Roster, RotateKey, Suite, VerifiedOrder,
@@ -25,6 +25,13 @@ pub struct KnownClient {
 /// Fails for an index that the roster does not have, and for a threshold that does not fit.
 pub fn committee(roster: &Roster, indices: &[u16], threshold: u16) -> Result<Committee, Failure> {
     let available: Vec<u16> = roster.nodes.iter().map(|n| n.index.get()).collect();
+    if indices.is_empty() && available.len() > MAX_COMMITTEE {
+        return Err(Failure::usage(format!(
+            "a committee has at most {MAX_COMMITTEE} members, and the roster has {} nodes: say \
+             --committee, or let `key create --place` choose",
+            available.len()
+        )));
+    }
     let chosen = if indices.is_empty() { &available } else { indices };
     let member = |index: &u16| {
         let node = NodeIndex::new(*index).ok().and_then(|i| roster.node(i)).ok_or_else(|| {
@@ -81,6 +88,17 @@ pub fn create_key(
         ))
     })?;
     let committee = committee(roster, &args.committee, threshold)?;
+    create_key_on(committee, args, known, first_number, now)
+}
+
+/// Builds the action of `key create` for a committee that is already chosen.
+pub(crate) fn create_key_on(
+    committee: Committee,
+    args: &KeyCreate,
+    known: &[KnownClient],
+    first_number: u64,
+    now: Millis,
+) -> Result<CreateKey, Failure> {
     let q = q(&committee, args.allow_absent)?;
     let version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;

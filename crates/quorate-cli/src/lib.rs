@@ -142,6 +142,7 @@ async fn run_client(global: &Global, command: &Client) -> Result<Report, Failure
 async fn run_key(global: &Global, command: &Key) -> Result<Option<Report>, Failure> {
     Ok(Some(match command {
         Key::Create(args) => cmd::key::create(global, args).await?,
+        Key::CreatePlaced { args, size } => cmd::key::create_on(global, args, Some(*size)).await?,
         Key::Rotate(args) => cmd::rotate::run(global, args).await?,
         Key::ScheduleRotation(args) => cmd::schedule_rotation::run(global, args).await?,
         Key::Grant(args) => cmd::access::grant(global, args).await?,
@@ -164,6 +165,7 @@ async fn run_key(global: &Global, command: &Key) -> Result<Option<Report>, Failu
 async fn run_share(global: &Global, command: &Share) -> Result<Report, Failure> {
     match command {
         Share::Refresh(args) => cmd::share::refresh(global, args).await,
+        Share::RefreshPaced { args, pace } => cmd::share::refresh_paced(global, args, *pace).await,
         Share::Reshare(args) => cmd::share::reshare(global, args).await,
         Share::Schedule(args) => cmd::share::schedule(global, args).await,
         Share::Repair(args) => cmd::share::repair(global, args).await,

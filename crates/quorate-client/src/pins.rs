@@ -8,10 +8,11 @@ use crate::{
 use quorate_types::{
     CodecError, Format, KeyName, KeyRecord, KeyVersion, Part, Reader, SignedOrder, Writer,
     armor::{self, Title},
+    order::MAX_VERSIONS,
 };
 use std::{
     collections::BTreeMap,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 use thiserror::Error;
@@ -183,8 +184,7 @@ impl Pins {
     pub(crate) fn newest(&self, name: &KeyName) -> Result<Option<KeyVersion>, PinError> {
         // No name contains `@`, so the pins of `pay` do not match those of `payroll`.
         let prefix = format!("{}@", file_name(name));
-        let entries = self.dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok()).flatten();
-        let stored = entries.filter_map(|entry| pinned_version(&entry.ok()?, &prefix)).max();
+        let stored = self.dirs.iter().filter_map(|dir| newest_in(dir, &prefix)).max();
         let in_memory = self.lock().keys.keys().filter(|(n, _)| n == name).map(|(_, v)| *v).max();
         Ok(stored.max(in_memory))
     }
@@ -214,6 +214,19 @@ impl Pins {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+/// Returns the highest version among a folder's pin files that begin with `prefix`.
+fn newest_in(dir: &Path, prefix: &str) -> Option<KeyVersion> {
+    // Listing the folder for each of many keys would take quadratic time.
+    if dir.metadata().ok()?.len() > LARGE_FOLDER {
+        let mut versions = (1..=MAX_VERSIONS).filter_map(KeyVersion::new);
+        return versions.rfind(|version| dir.join(format!("{prefix}{version}")).exists());
+    }
+    dir.read_dir().ok()?.filter_map(|entry| pinned_version(&entry.ok()?, prefix)).max()
+}
+
+/// The size of a folder's entries, in bytes, above which trying every version is faster than listing.
+const LARGE_FOLDER: u64 = 256 * 1024;
 
 /// Returns the version in the name of a pin file that begins with `prefix`.
 fn pinned_version(entry: &std::fs::DirEntry, prefix: &str) -> Option<KeyVersion> {

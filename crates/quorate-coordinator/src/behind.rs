@@ -4,19 +4,63 @@
 //! disk image learns that its epochs have ended, and one that missed a genesis learns that it lacks
 //! a share.
 
-use crate::{postman::StepAnswer, state::State};
+use crate::{lock::lock, postman::StepAnswer, state::State, timing};
 use quorate_ceremony::{RetireRequest, StepKind};
 use quorate_rpc::{
     Deadline, MAX_REQUEST_BYTES, bounded,
     v1::{KeySummary, ListKeysRequest, ListKeysResponse, node_client::NodeClient},
 };
 use quorate_types::{Format, KeyName, NodeIndex};
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use tokio::time::{Instant, sleep};
 
 /// The number of keys on a page.
-const PAGE: u32 = 1000;
+const PAGE: u32 = 250;
+
+/// Compares the epochs of all keys for the nodes that wait for it. Never returns.
+///
+/// With many keys one pass outlasts any catch-up. So it has no deadline, and serves all waiting nodes
+/// together.
+pub(crate) async fn sweep(state: Arc<State>) {
+    loop {
+        sleep(timing::CATCH_UP_PAUSE).await;
+        let mut nodes = std::mem::take(&mut *lock(&state.unswept));
+        let mut after = String::new();
+        while !nodes.is_empty() {
+            let begun = Instant::now();
+            match state.sweep_page(&mut nodes, &after).await {
+                Some(next) if next.is_empty() => break,
+                Some(next) => after = next,
+                None => sleep(timing::CATCH_UP_PAUSE).await,
+            }
+            // Three quarters of the time are left to requests and ceremonies.
+            sleep((3 * begun.elapsed()).min(timing::CATCH_UP_PAUSE)).await;
+        }
+    }
+}
 
 impl State {
+    /// Brings the nodes one page of epochs, and returns the next cursor. A node that fails waits for
+    /// the next pass.
+    async fn sweep_page(&self, nodes: &mut BTreeSet<NodeIndex>, after: &str) -> Option<String> {
+        let deadline = || Deadline::after(timing::CATCH_UP_TIMEOUT);
+        // A node that is away gets a new catch-up when it returns.
+        let roster = self.nodes();
+        nodes.retain(|node| roster.contains(node) && !self.away().contains(node));
+        let page = ListKeysRequest { page_size: PAGE, after: after.to_owned() };
+        let ListKeysResponse { keys, next } = self.list_keys(page, deadline()).await.ok()?;
+        for node in nodes.clone() {
+            if self.bring_page(node, after, &keys, &mut 0, deadline()).await.is_none() {
+                nodes.remove(&node);
+                lock(&self.unswept).insert(node);
+            }
+        }
+        Some(next)
+    }
+
     /// Compares a node's current epochs with those of the other nodes, and delivers the record of
     /// each newer one. Their reports are only hints: the node verifies each record.
     ///
@@ -41,18 +85,30 @@ impl State {
         loop {
             let page = ListKeysRequest { page_size: PAGE, after: after.clone() };
             let ListKeysResponse { keys, next } = self.list_keys(page, deadline).await.ok()?;
-            if let Some(last) = keys.last().map(|key| key.name.clone()) {
-                // The node may lack keys, so its own pages end at other names than the merged one.
-                let known = self.epochs_at(node, &after, &last, deadline).await?;
-                for key in keys {
-                    *brought += self.bring_epochs_of(node, key, &known, deadline).await?;
-                }
-            }
+            self.bring_page(node, &after, &keys, brought, deadline).await?;
             if next.is_empty() {
                 return Some(());
             }
             after = next;
         }
+    }
+
+    /// Delivers the newer epochs of the `keys` that follow the name `after`.
+    async fn bring_page(
+        &self,
+        node: NodeIndex,
+        after: &str,
+        keys: &[KeySummary],
+        brought: &mut u32,
+        deadline: Deadline,
+    ) -> Option<()> {
+        let Some(last) = keys.last() else { return Some(()) };
+        // The node may lack keys, so its own pages end at other names than the merged one.
+        let known = self.epochs_at(node, after, &last.name, deadline).await?;
+        for key in keys {
+            *brought += self.bring_epochs_of(node, key.clone(), &known, deadline).await?;
+        }
+        Some(())
     }
 
     /// Delivers the newer epochs of one key and returns their number, or `None` if the node is away
@@ -61,12 +117,14 @@ impl State {
         &self,
         node: NodeIndex,
         key: KeySummary,
-        known: &BTreeMap<Version, u64>,
+        known: &BTreeMap<Version, Epoch>,
         deadline: Deadline,
     ) -> Option<u32> {
         let mut brought = 0;
-        for Epoch { id, newest, is_member } in epochs(key, node) {
-            if known.get(&id).is_some_and(|held| *held >= newest) {
+        for Epoch { id, newest, is_member, .. } in epochs(key, node) {
+            // An outsider has nothing to erase. Otherwise every node would collect every key's records.
+            let is_outsider = |held: &Epoch| !is_member && held.newest == 0 && !held.is_unsettled;
+            if known.get(&id).is_some_and(|held| held.newest >= newest || is_outsider(held)) {
                 continue;
             }
             let (name, version) = id;
@@ -101,7 +159,7 @@ impl State {
         after: &str,
         last: &str,
         deadline: Deadline,
-    ) -> Option<BTreeMap<Version, u64>> {
+    ) -> Option<BTreeMap<Version, Epoch>> {
         let mut known = BTreeMap::new();
         let mut after = after.to_owned();
         loop {
@@ -109,7 +167,7 @@ impl State {
             let ListKeysResponse { keys, next } = self.list_keys_of(node, page, deadline).await?;
             let is_past = keys.last().is_none_or(|key| *key.name >= *last);
             known.extend(
-                keys.into_iter().flat_map(|key| epochs(key, node)).map(|e| (e.id, e.newest)),
+                keys.into_iter().flat_map(|key| epochs(key, node)).map(|e| (e.id.clone(), e)),
             );
             // A cursor that does not advance would let a lying node keep this loop running.
             if is_past || next.is_empty() || next <= after {
@@ -148,10 +206,13 @@ struct Epoch {
     newest: u64,
     /// Whether the node is in the epoch's committee.
     is_member: bool,
+    /// Whether a share of another epoch of the key is reported.
+    is_unsettled: bool,
 }
 
 fn epochs(key: KeySummary, node: NodeIndex) -> impl Iterator<Item = Epoch> {
     let node = u32::from(node.get());
+    let is_unsettled = !key.unsettled.is_empty();
     let newest = (key.version, key.epoch, key.committee.contains(&node));
     let older =
         key.older.into_iter().map(move |v| (v.version, v.epoch, v.committee.contains(&node)));
@@ -159,5 +220,6 @@ fn epochs(key: KeySummary, node: NodeIndex) -> impl Iterator<Item = Epoch> {
         id: (key.name.clone(), version),
         newest,
         is_member,
+        is_unsettled,
     })
 }

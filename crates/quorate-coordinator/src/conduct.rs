@@ -22,7 +22,10 @@ use quorate_types::{
     Format, Hash, ImportKey, KeyRecord, KeyVersion, NodeIndex, Reshare, SignedOrder, VerifiedOrder,
 };
 use std::{collections::BTreeMap, time::Duration};
-use tokio::{task::JoinSet, time::timeout};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, timeout},
+};
 
 impl State {
     /// Conducts the genesis, import or reshare that `order` asks for. If the future is dropped or
@@ -146,6 +149,7 @@ impl State {
         let deadline = Deadline::after(deadline.remaining() + Duration::from_secs(grace));
         let mut under_way: JoinSet<(Ticket, StepAnswer)> = JoinSet::new();
         let mut reported: Option<Progress> = None;
+        let mut reported_at = Instant::now();
         loop {
             for send in conductor.poll(monotonic()) {
                 match order.import().filter(|_| send.ticket.node == NodeIndex::OWNER) {
@@ -166,11 +170,14 @@ impl State {
                 return Ok(outcome.clone());
             }
             let progress = conductor.progress();
-            if reported.as_ref() != Some(&progress) {
+            // Thirty messages for each of many keys would cost more than verifying the answers.
+            let is_muted = self.postman.is_busy() && reported_at.elapsed() < timing::BUSY_INTERVAL;
+            if !is_muted && reported.as_ref() != Some(&progress) {
                 let Progress { step, number, done, of, .. } = &progress;
                 tracing::debug!(order = %order.hash().short(), %step, number, done, of, "conducts");
                 report.step(describe(&progress));
                 reported = Some(progress);
+                reported_at = Instant::now();
             }
             if deadline.remaining().is_zero() {
                 return Err(out_of_time(&conductor.progress()));

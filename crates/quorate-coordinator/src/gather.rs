@@ -1,6 +1,10 @@
 //! Gathers the orders of all nodes: reads them page by page, verifies them and removes duplicates.
 //! Memory is bounded regardless of what nodes send, and the result reports a truncation.
 
+mod buckets;
+
+pub(crate) use buckets::Inventory;
+
 use crate::{lock::lock, paging::MAX_PAGE_SIZE, state::State};
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
@@ -45,6 +49,52 @@ impl State {
         deadline: Deadline,
         keep: impl FnMut(&VerifiedOrder) -> bool + Send + 'static,
     ) -> Result<Gathered, Fault> {
+        match self.digests(Deadline::after(deadline.remaining() / 2)).await {
+            Some(digests) => {
+                self.gather_buckets(&digests, buckets::distinct(&digests), deadline, keep).await
+            }
+            None => self.gather_filtered(ListOrdersRequest::default(), deadline, keep).await,
+        }
+    }
+
+    /// Returns the orders that another node holds and `node` lacks; `None` if they cannot be read.
+    pub(crate) async fn gather_missed(
+        &self,
+        node: NodeIndex,
+        deadline: Deadline,
+    ) -> Option<Gathered> {
+        // Each phase gets only a part of the time, because a node that hangs uses all it gets.
+        let part = |divisor: u32| Deadline::after(deadline.remaining() / divisor);
+        self.measure_orders(&[node], part(4)).await;
+        let Some(digests) = self.digests(part(2)).await else {
+            let known = self.known_at(node, Vec::new(), part(4)).await;
+            let lacks = move |order: &VerifiedOrder| !known.contains(&order.hash());
+            return self.gather_filtered(ListOrdersRequest::default(), part(3), lacks).await.ok();
+        };
+        let own = digests.get(&node)?;
+        let mut wanted = buckets::distinct(&digests);
+        wanted.retain(|(bucket, digest), _| own[*bucket as usize] != *digest);
+        if wanted.is_empty() {
+            return Some(Gathered::default());
+        }
+        let mut differing: Vec<u32> = wanted.keys().map(|(bucket, _)| *bucket).collect();
+        differing.dedup();
+        let known = self.known_at(node, differing, part(4)).await;
+        let lacks = move |order: &VerifiedOrder| !known.contains(&order.hash());
+        let reading = part(3);
+        let mut gathered = self.gather_buckets(&digests, wanted, reading, lacks).await.ok()?;
+        // A long backlog takes several rounds, each of which leaves fewer buckets that differ.
+        gathered.cut |= reading.remaining().is_zero();
+        Some(gathered)
+    }
+
+    /// Reads the orders that pass a request's filter from every node.
+    pub(crate) async fn gather_filtered(
+        &self,
+        filter: ListOrdersRequest,
+        deadline: Deadline,
+        keep: impl FnMut(&VerifiedOrder) -> bool + Send + 'static,
+    ) -> Result<Gathered, Fault> {
         let gathering = Arc::new(Mutex::new(Gathering::new(LIMITS, keep)));
         let cluster = self.cluster();
         let outcome = self
@@ -52,10 +102,9 @@ impl State {
             .ask_all(&self.nodes(), deadline, |node, channel| {
                 let gathering = Arc::clone(&gathering);
                 let cluster = Arc::clone(&cluster);
-                async move {
-                    read(channel, deadline, |page| lock(&gathering).take(&cluster, node, page))
-                        .await
-                }
+                read(channel, filter.clone(), deadline, move |page| {
+                    lock(&gathering).take(&cluster, node, page)
+                })
             })
             .await;
         // An empty result would claim that there are no orders.
@@ -73,16 +122,23 @@ impl State {
         Ok(gathered)
     }
 
-    /// Returns the hashes of the orders that one node lists before the deadline.
-    pub(crate) async fn known_at(&self, node: NodeIndex, deadline: Deadline) -> HashSet<Hash> {
+    /// Returns the hashes of the orders that one node lists before the deadline: those in `buckets`,
+    /// or all if there are none.
+    async fn known_at(
+        &self,
+        node: NodeIndex,
+        buckets: Vec<u32>,
+        deadline: Deadline,
+    ) -> HashSet<Hash> {
         let known = Arc::new(Mutex::new(HashSet::new()));
         let cluster = self.cluster();
         let only = [node];
         let outcome = self.pool.ask_all(&only, deadline, |_, channel| {
             let known = Arc::clone(&known);
             let cluster = Arc::clone(&cluster);
+            let filter = ListOrdersRequest { buckets: buckets.clone(), ..Default::default() };
             async move {
-                read(channel, deadline, |page| {
+                read(channel, filter, deadline, |page| {
                     let mut known = lock(&known);
                     let signed = page.iter().filter_map(|o| SignedOrder::from_bytes(o).ok());
                     known.extend(signed.map(|o| order_hash(cluster.fingerprint(), &o.0.body)));
@@ -100,13 +156,14 @@ impl State {
 /// Reads a node's orders to the end, or as long as `take` wants more.
 async fn read(
     channel: Channel,
+    filter: ListOrdersRequest,
     deadline: Deadline,
     mut take: impl FnMut(Vec<Vec<u8>>) -> bool,
 ) -> Result<(), Fault> {
     let mut node = bounded!(OrdersClient::new(channel), MAX_REQUEST_BYTES);
     let mut after = 0;
     loop {
-        let request = ListOrdersRequest { page_size: MAX_PAGE_SIZE, after };
+        let request = ListOrdersRequest { page_size: MAX_PAGE_SIZE, after, ..filter.clone() };
         let page = node.list(deadline.request(request)?).await?.into_inner();
         // A lying node could keep this loop running with empty pages or a cursor that goes back.
         let ends = page.next <= after || page.orders.is_empty();
@@ -135,6 +192,8 @@ struct Gathering<K> {
     revised: BTreeMap<Revised, BTreeSet<(u64, SortKey)>>,
     bytes: usize,
     read: BTreeMap<NodeIndex, usize>,
+    /// The verified orders that each node has sent, while a digest must be compared with them.
+    received: Option<BTreeMap<NodeIndex, Vec<Hash>>>,
     /// The nodes whose lists were cut off at a limit.
     cut: BTreeSet<NodeIndex>,
 }
@@ -149,6 +208,7 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
             revised: BTreeMap::new(),
             bytes: 0,
             read: BTreeMap::new(),
+            received: None,
             cut: BTreeSet::new(),
         }
     }
@@ -163,24 +223,35 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
             }
             // Invalid and repeated orders count too, or a node could send them without end.
             *read += 1;
-            if !self.take_one(cluster, bytes) {
+            let Ok(signed) = SignedOrder::from_bytes(&bytes) else { continue };
+            let hash = order_hash(cluster.fingerprint(), &signed.0.body);
+            if !self.take_one(cluster, &signed, hash, bytes) {
                 self.cut.insert(node);
                 return false;
+            }
+            if let Some(received) = &mut self.received
+                && self.seen.contains(&hash)
+            {
+                received.entry(node).or_default().push(hash);
             }
         }
         true
     }
 
     /// Adds one order, and returns false if there is no room for it.
-    fn take_one(&mut self, cluster: &Cluster, bytes: Vec<u8>) -> bool {
-        let Ok(signed) = SignedOrder::from_bytes(&bytes) else { return true };
-        let hash = order_hash(cluster.fingerprint(), &signed.0.body);
+    fn take_one(
+        &mut self,
+        cluster: &Cluster,
+        signed: &SignedOrder,
+        hash: Hash,
+        bytes: Vec<u8>,
+    ) -> bool {
         // All nodes send mostly the same orders, and signatures are costly to verify.
         if self.seen.contains(&hash) {
             return true;
         }
         // A node cannot add an order that operators did not sign.
-        let Ok(order) = VerifiedOrder::verify(cluster, &signed) else { return true };
+        let Ok(order) = VerifiedOrder::verify(cluster, signed) else { return true };
         if !(self.keep)(&order) {
             self.seen.insert(hash);
             return true;

@@ -31,11 +31,7 @@ impl State {
     /// Runs one round, and returns whether another is useful: orders remain and the node has made
     /// progress. Returns `None` if the node is away or the time has run out.
     async fn catch_up_round(&self, node: NodeIndex, deadline: Deadline) -> Option<bool> {
-        // Each phase gets only a part of the time, because a node that hangs uses all it gets.
-        let known = self.known_at(node, Deadline::after(deadline.remaining() / 4)).await;
-        let gathering = Deadline::after(deadline.remaining() / 3);
-        let lacks = move |order: &VerifiedOrder| !known.contains(&order.hash());
-        let Gathered { mut orders, cut } = self.gather(gathering, lacks).await.ok()?;
+        let Gathered { mut orders, cut } = self.gather_missed(node, deadline).await?;
         drop_superseded(&mut orders, |bytes| parse_order(bytes)?.action.revises());
         let only = [node];
         let versions = self.learn_rosters(deadline).await;

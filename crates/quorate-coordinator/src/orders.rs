@@ -100,7 +100,11 @@ impl Orders for OrdersService {
         let page = request.into_inner();
         let size = page_size(page.page_size) as usize;
         // A node that hangs must leave time to ask the others what a client may read.
-        let list = self.0.listed_orders(page.after > 0, deadline.for_collecting()).await?;
+        let list = if page.added_clients {
+            self.0.client_orders(deadline.for_collecting()).await?
+        } else {
+            self.0.listed_orders(page.after > 0, deadline.for_collecting()).await?
+        };
         let begin = usize::try_from(page.after).unwrap_or(usize::MAX).min(list.len());
         let end = page_end(&list, begin, size);
         // The cursor counts the unfiltered list, so a client can get an empty page that is not the

@@ -2,10 +2,14 @@
 //! the node serves all ceremonies that are at the same step.
 
 use crate::{lock::lock, timing};
+use prost::Message;
 use quorate_ceremony::StepKind;
 use quorate_rpc::{
-    Channel, Deadline, Fault, MAX_CEREMONY_BYTES, bounded,
-    v1::{StepRequest, StepResponse, StepResult, ceremony_client::CeremonyClient, step_result},
+    Channel, Deadline, Fault, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, bounded,
+    v1::{
+        StepRequest, StepResponse, StepResult, ceremony_client::CeremonyClient,
+        lookups_client::LookupsClient, step_result,
+    },
 };
 use quorate_types::NodeIndex;
 use std::{
@@ -38,6 +42,17 @@ enum Errand {
     Order,
     /// The messages of a step.
     Step(StepKind),
+    /// Questions that change nothing.
+    Lookup(Lookup),
+}
+
+/// A question that precedes each ceremony.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Lookup {
+    /// The records of a key version.
+    Records,
+    /// The heads of a key's chains.
+    Heads,
 }
 
 /// A node's answer to one item.
@@ -80,6 +95,7 @@ pub struct Postman {
     queues: Arc<Mutex<Queues>>,
     /// The number of ceremonies under way.
     ceremonies: Arc<AtomicUsize>,
+    busy_until: Arc<Mutex<Option<Instant>>>,
     dial: Arc<dyn Fn(NodeIndex) -> Option<Channel> + Send + Sync>,
 }
 
@@ -92,7 +108,12 @@ impl std::fmt::Debug for Postman {
 impl Postman {
     /// Creates a postman that finds the nodes' channels with `dial`.
     pub fn new(dial: impl Fn(NodeIndex) -> Option<Channel> + Send + Sync + 'static) -> Self {
-        Self { queues: Arc::default(), ceremonies: Arc::default(), dial: Arc::new(dial) }
+        Self {
+            queues: Arc::default(),
+            ceremonies: Arc::default(),
+            busy_until: Arc::default(),
+            dial: Arc::new(dial),
+        }
     }
 
     /// Counts a ceremony as under way until the returned guard is dropped.
@@ -124,10 +145,41 @@ impl Postman {
     ) -> Result<(), Fault> {
         match self.post(node, Errand::Order, order, deadline).await {
             StepAnswer::Done(_) => Ok(()),
-            StepAnswer::Fault { code, message } => {
-                Err(Status::new(Code::from_i32(i32::from(code)), message).into())
-            }
+            StepAnswer::Fault { code, message } => Err(call_fault(code, message)),
             StepAnswer::Unreachable(fault) => Err(fault),
+        }
+    }
+
+    /// Whether so many ceremonies run that their messages travel in batches.
+    pub(crate) fn is_busy(&self) -> bool {
+        // A run over many keys moves in waves, and no ceremony runs while a wave looks up its keys.
+        let mut busy_until = lock(&self.busy_until);
+        let now = Instant::now();
+        if self.ceremonies.load(Ordering::Relaxed) >= BATCHING_THRESHOLD {
+            *busy_until = Some(now + timing::BUSY_INTERVAL);
+        }
+        busy_until.is_some_and(|until| now < until)
+    }
+
+    /// Asks a question as part of a batch. Returns `None` if the caller should make its own call: few
+    /// ceremonies run, or the batch failed, as it does at a node of an earlier release.
+    pub(crate) async fn look_up<A: Message + Default>(
+        &self,
+        node: NodeIndex,
+        lookup: Lookup,
+        question: &impl Message,
+        deadline: Deadline,
+    ) -> Option<Result<A, Fault>> {
+        if !self.is_busy() {
+            return None;
+        }
+        match self.post(node, Errand::Lookup(lookup), question.encode_to_vec(), deadline).await {
+            // A batch may be larger than a single answer, which the coordinator must be able to pass on.
+            StepAnswer::Done(bytes) if bytes.len() <= MAX_REQUEST_BYTES => {
+                A::decode(&bytes[..]).ok().map(Ok)
+            }
+            StepAnswer::Fault { code, message } => Some(Err(call_fault(code, message))),
+            StepAnswer::Done(_) | StepAnswer::Unreachable(_) => None,
         }
     }
 
@@ -250,10 +302,13 @@ async fn call(
     deadline: Deadline,
 ) -> Result<StepResponse, Fault> {
     let request: Request<StepRequest> = deadline.request(StepRequest { items })?;
+    let mut lookups = bounded!(LookupsClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut client = bounded!(CeremonyClient::new(channel), MAX_CEREMONY_BYTES);
     // `grpc-timeout` does not cover the time to connect.
     let answered = tokio::time::timeout_at(deadline.instant(), async {
         match errand {
+            Errand::Lookup(Lookup::Records) => lookups.records(request).await,
+            Errand::Lookup(Lookup::Heads) => lookups.chain_heads(request).await,
             Errand::Order => client.order(request).await,
             Errand::Step(StepKind::Survey) => client.survey(request).await,
             Errand::Step(StepKind::Prepare) => client.prepare(request).await,
@@ -270,6 +325,10 @@ async fn call(
             "the node gave no answer in time",
         )),
     }
+}
+
+fn call_fault(code: u16, message: String) -> Fault {
+    Status::new(Code::from_i32(i32::from(code)), message).into()
 }
 
 fn read(result: Option<StepResult>) -> StepAnswer {

@@ -1,6 +1,6 @@
 //! Key records, fetched from the nodes and verified before they are used or passed on.
 
-use crate::{lock::lock, state::State, timing};
+use crate::{lock::lock, postman::Lookup, state::State, timing};
 use quorate_quorum::Outcome;
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
@@ -216,11 +216,17 @@ impl State {
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
         let request = GetKeyRequest { name: name.as_str().to_owned(), version, fresh: false };
         self.pool
-            .ask_all(&self.nodes(), deadline, |_, channel| {
-                let request = deadline.request(request.clone());
+            .ask_all(&self.nodes(), deadline, |node, channel| {
+                let request = request.clone();
+                let postman = self.postman.clone();
                 async move {
+                    if let Some(answer) =
+                        postman.look_up(node, Lookup::Records, &request, deadline).await
+                    {
+                        return answer;
+                    }
                     let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
-                    Ok(node.get_key(request?).await?.into_inner())
+                    Ok(node.get_key(deadline.request(request)?).await?.into_inner())
                 }
             })
             .await

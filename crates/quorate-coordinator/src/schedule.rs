@@ -22,8 +22,8 @@ use std::{
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// The most scheduled ceremonies that run at once.
-const AT_ONCE: usize = 16;
+/// The most scheduled ceremonies that run at once, and that start in one second.
+const AT_ONCE: usize = 32;
 /// The time of the next attempt of a finished schedule.
 const NEVER: Millis = Millis(u64::MAX);
 
@@ -88,7 +88,15 @@ impl Schedules {
         // If the clock has been set back since `next` was computed, that time cannot be trusted.
         let due =
             schedules.iter().filter(|(_, s)| (s.next.at <= now || now < s.found) && now <= s.until);
-        due.take(AT_ONCE).map(|(chain, s)| (chain.clone(), s.order.clone(), s.next)).collect()
+        // The longest wait goes first, or keys with short intervals and early names could starve the rest.
+        let mut due: Vec<_> = due.collect();
+        if due.len() > AT_ONCE {
+            due.select_nth_unstable_by_key(AT_ONCE, |(_, s)| s.next.at);
+        }
+        due.into_iter()
+            .take(AT_ONCE)
+            .map(|(chain, s)| (chain.clone(), s.order.clone(), s.next))
+            .collect()
     }
 
     fn later(&self, chain: &ChainId, order: &Hash, next: Next) {
@@ -127,10 +135,17 @@ pub(crate) async fn run(state: Arc<State>, stop: CancellationToken) {
                 state.schedules.later(&chain, &order.hash(), next);
             });
         }
+        // After a full round more schedules are probably due.
+        let pause = if moves.len() == AT_ONCE {
+            timing::SCHEDULE_BACKLOG_TICK
+        } else {
+            timing::SCHEDULE_TICK
+        };
+        let next_round = tokio::time::sleep(pause);
         // Waiting for all keeps a schedule from being started twice.
         while moves.join_next().await.is_some() {}
         tokio::select! {
-            () = tokio::time::sleep(timing::SCHEDULE_TICK) => {}
+            () = next_round => {}
             () = stop.cancelled() => return,
         }
     }
@@ -140,6 +155,7 @@ impl State {
     /// Reads the schedules from the nodes' orders, ignoring orders that have lost a fork.
     async fn read_schedules(&self) {
         let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
+        self.measure_orders(&self.nodes(), deadline.within(timing::DIGEST_TIMEOUT)).await;
         let Ok(Gathered { orders, cut }) = self.gather(deadline, affects_schedules).await else {
             return;
         };

@@ -2,8 +2,9 @@
 //! again, and none of it is a share or a client's key.
 
 use crate::{
-    imports::Imports, keys::Bookmarks, lock::lock, metrics::Metrics, postman::Postman,
-    records::Records, reservations::Reservations, saved_roster::SavedRoster, schedule::Schedules,
+    gather::Inventory, imports::Imports, keys::Bookmarks, lock::lock, metrics::Metrics,
+    postman::Postman, records::Records, reservations::Reservations, saved_roster::SavedRoster,
+    schedule::Schedules,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_quorum::{Peer, Pool, PoolError};
@@ -38,6 +39,10 @@ pub struct State {
     pub schedules: Schedules,
     /// The most recent list of all orders, with the time at which it was gathered.
     pub(crate) listed: Mutex<Option<(Instant, Listed)>>,
+    /// The digests of the nodes' orders.
+    pub(crate) inventory: Inventory,
+    /// Nodes that wait for the next comparison of all epochs.
+    pub(crate) unswept: Mutex<BTreeSet<NodeIndex>>,
     /// The positions at which clients' lists of keys have paused.
     pub(crate) bookmarks: Bookmarks,
     /// The positions in order chains that submitted orders have reserved.
@@ -100,6 +105,8 @@ impl State {
             }),
             schedules: Schedules::default(),
             listed: Mutex::default(),
+            inventory: Inventory::default(),
+            unswept: Mutex::default(),
             bookmarks: Bookmarks::default(),
             reservations: Reservations::default(),
             imports: Imports::default(),

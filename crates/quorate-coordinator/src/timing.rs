@@ -35,6 +35,8 @@ pub(crate) const HEADS_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const ROSTER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for one page of an order chain. After it, the next node is asked.
 pub(crate) const CHAIN_PAGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time for the digests of a node's orders, for which it reads the hash of each.
+pub(crate) const DIGEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for the tail of an audit log, which a node reads from its disk.
 pub(crate) const AUDIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for applying an order, which needs a flush, or for listing all orders.
@@ -55,6 +57,9 @@ pub(crate) const CONDUCTOR_TICK: Duration = Duration::from_millis(100);
 pub(crate) const MAX_RECORD_AGE: Duration = Duration::from_secs(10);
 /// The longest wait for more messages to fill a batch: a small part of the duration of a step.
 pub(crate) const BATCH_LINGER: Duration = Duration::from_millis(8);
+/// The time for which a coordinator counts as busy after many ceremonies ran at once, and the
+/// interval of each one's progress messages meanwhile. It exceeds the duration of most ceremonies.
+pub(crate) const BUSY_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause that a full queue asks for, in which the node can work off some batches.
 pub(crate) const FULL_QUEUE_PAUSE: Duration = Duration::from_secs(1);
 
@@ -62,6 +67,8 @@ pub(crate) const FULL_QUEUE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The interval at which schedules are checked. The check reads memory only.
 pub(crate) const SCHEDULE_TICK: Duration = Duration::from_secs(5);
+/// The same interval while more ceremonies are due than run at once. It sets their pace.
+pub(crate) const SCHEDULE_BACKLOG_TICK: Duration = Duration::from_secs(1);
 /// The interval at which schedules are read from the nodes, as other coordinators take orders too.
 pub(crate) const SCHEDULE_RELOAD_MILLIS: u64 = 5 * 60 * 1000;
 /// The shortest pause after a failed scheduled ceremony, since attempts use up epoch numbers.

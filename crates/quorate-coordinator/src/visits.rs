@@ -11,7 +11,7 @@
 
 mod missed;
 
-use crate::{lock::lock, state::State, timing};
+use crate::{behind, lock::lock, state::State, timing};
 use quorate_crypto::PublicKey;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
@@ -79,6 +79,7 @@ impl Default for VisitPlan {
 
 /// Visits all nodes until `stop` is cancelled.
 pub(crate) async fn visit_all(state: Arc<State>, stop: CancellationToken) {
+    tokio::spawn(stop.clone().run_until_cancelled_owned(behind::sweep(Arc::clone(&state))));
     let mut nodes: BTreeMap<NodeIndex, VisitPlan> = BTreeMap::new();
     let mut visits: JoinSet<(NodeIndex, Findings)> = JoinSet::new();
     loop {

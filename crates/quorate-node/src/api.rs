@@ -4,6 +4,7 @@
 //! dropped at any await, but that thread finishes even if the caller disconnects.
 
 mod chains;
+mod lookups;
 mod shown;
 
 use crate::{
@@ -338,9 +339,11 @@ impl Orders for Api {
         request: Request<ListOrdersRequest>,
     ) -> Result<Response<ListOrdersResponse>, Status> {
         let reader = self.reader("list_orders", &request)?;
-        let ListOrdersRequest { page_size, after } = request.into_inner();
-        let page = self
-            .run("list_orders", move |core| readers::list_orders(core, &reader, after, page_size));
+        let request = request.into_inner();
+        let page = self.run("list_orders", move |core| match reader {
+            Reader::Party => orders::list_filtered(core, &request),
+            _ => readers::list_orders(core, &reader, request.after, request.page_size),
+        });
         let (orders, next) = page.await?;
         Ok(Response::new(ListOrdersResponse { orders, next }))
     }

@@ -6,8 +6,8 @@
 //! bytes.
 
 use crate::{
-    core::Core, entropy, exports, forks, grantees, locks::Subject as Lock, orders, quarantine,
-    records, states, unlogged,
+    core::Core, entropy, exports, forks, grantees, holding::Holding, locks::Subject as Lock,
+    orders, quarantine, records, states, unlogged,
 };
 use quorate_ceremony::{
     Change, Fault as StepFault, Me, Request, Step, StepKind, Subject, VersionState, fault, perform,
@@ -77,12 +77,14 @@ pub(crate) fn run(
 /// Applies orders, and returns their results in the same order. Blocks.
 pub(crate) fn orders(core: &Core, items: &[Vec<u8>]) -> Result<Vec<v1::StepResult>, Fault> {
     check_count(items)?;
-    Ok(orders::submit_all(core, items).into_iter().map(order_result).collect())
+    let applied = orders::submit_all(core, items).into_iter();
+    Ok(applied.map(|applied| call_result(applied.map(|()| Vec::new()))).collect())
 }
 
-fn order_result(applied: Result<(), Fault>) -> v1::StepResult {
-    match applied {
-        Ok(()) => v1::StepResult { outcome: Some(v1::step_result::Outcome::Done(Vec::new())) },
+/// Converts the result of a call that travels as an item. A fault keeps its gRPC status code.
+pub(crate) fn call_result(result: Result<Vec<u8>, Fault>) -> v1::StepResult {
+    match result {
+        Ok(bytes) => v1::StepResult { outcome: Some(v1::step_result::Outcome::Done(bytes)) },
         Err(fault) => {
             let status = Status::from(fault);
             let code = u16::try_from(status.code() as i32).unwrap_or(u16::MAX);
@@ -91,7 +93,7 @@ fn order_result(applied: Result<(), Fault>) -> v1::StepResult {
     }
 }
 
-fn check_count(items: &[Vec<u8>]) -> Result<(), Fault> {
+pub(crate) fn check_count(items: &[Vec<u8>]) -> Result<(), Fault> {
     if items.is_empty() || items.len() > MAX_ITEMS {
         let text = format!("a step has 1 to {MAX_ITEMS} items, got {}", items.len());
         return Err(Fault::invalid(text));
@@ -125,7 +127,8 @@ fn round(core: &Core, items: Vec<Item>) -> Result<Vec<Answered>, Fault> {
     Ok(results)
 }
 
-type Performed = (usize, Subject, Step);
+/// An item's position, the key version's holding before and after the step, and the step.
+type Performed = (usize, [Holding; 2], Step);
 type Loaded = (Item, VersionState);
 type Answered = (usize, v1::StepResult);
 
@@ -185,7 +188,9 @@ fn perform_all(core: &Core, items: Vec<Loaded>) -> Result<Vec<Performed>, Fault>
         // Take the permit for each item, so that requests can compute in between.
         let _permit = core.permits.take();
         let step = perform(&me, &subject, &state, &request, core.now().wall, &mut rng);
-        steps.push((at, subject, forks::guard(core, &request, step)?));
+        let step = forks::guard(core, &request, step)?;
+        let holdings = [Holding::new(&state, &[]), Holding::new(&state, &step.persist.list)];
+        steps.push((at, holdings, step));
     }
     Ok(steps)
 }
@@ -201,11 +206,14 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
         other => other,
     };
     // Invalidate the caches after an error too, since some steps may have been committed.
-    for (_, subject, step) in steps {
+    for (_, [before, after], step) in steps {
         if !step.persist.list.is_empty() {
-            core.keys.forget(&subject.key);
-            core.nonces.forget(&subject.key);
-            core.have_changed(&step.persist.list);
+            core.keys.forget(&step.persist.key);
+            core.nonces.forget(&step.persist.key);
+            match result {
+                Ok(()) => core.have_changed(*before, *after),
+                Err(_) => core.forget_key(&step.persist.key),
+            }
         }
     }
     result.map_err(|e| core.store_fault(&e))?;

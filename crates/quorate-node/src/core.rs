@@ -7,6 +7,7 @@ use crate::{
     enrol::Place,
     evaluator::Evaluator,
     groups::Groups,
+    holding::Holding,
     inquiry::Inquiries,
     keys::KeyCache,
     life::Life,
@@ -23,7 +24,6 @@ use crate::{
     unlogged::Unlogged,
     usage::Usage,
 };
-use quorate_ceremony::Change;
 use quorate_crypto::{IdentityKey, PublicKey, Threshold};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Store, StoreError};
@@ -261,22 +261,17 @@ impl Core {
         *lock(&self.shareless) = None;
     }
 
-    /// Invalidates the cached figures that committed changes may affect.
-    pub(crate) fn have_changed(&self, changes: &[Change]) {
-        self.forget_shareless();
-        let mut cached = lock(&self.threshold);
-        let Some(greatest) = *cached else { return };
-        // Finding the threshold again reads every key, and most reshares leave it unchanged.
-        let may_differ = changes.iter().any(|change| match change {
-            Change::Record(record) | Change::Newest(record) => {
-                Some(record.certificate.public.committee.threshold()) != greatest
-            }
-            Change::Standing(epochs) => epochs.serves().next().is_none(),
-            _ => false,
-        });
-        if may_differ {
-            *cached = None;
+    /// Updates the cached figures after a committed step has changed a key version.
+    pub(crate) fn have_changed(&self, before: Holding, after: Holding) {
+        if before.lacks_share || after.lacks_share {
+            self.forget_shareless();
         }
+        let mut cached = lock(&self.threshold);
+        *cached = match *cached {
+            // This version may have been the last one with the greatest threshold.
+            Some(greatest) if before.threshold == greatest && after.threshold < greatest => None,
+            known => known.map(|greatest| greatest.max(after.threshold)),
+        };
     }
 
     /// Whether a supervisor should leave the process running. That includes waiting for witnesses

@@ -36,6 +36,7 @@ mod grantees;
 mod groups;
 pub mod harden;
 mod health;
+mod holding;
 pub mod home;
 mod http;
 pub mod init;

@@ -25,7 +25,8 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
+        lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
+        readers_server::ReadersServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};
@@ -249,6 +250,7 @@ async fn serve(
         .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(&requests, bounded!(ReadersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&status, bounded!(AuditServer::new(api), MAX_REQUEST_BYTES));
     let health = ServiceHealth::of_port(reporter, &builder);

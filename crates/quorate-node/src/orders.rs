@@ -6,7 +6,7 @@ mod list;
 
 pub(crate) use age::check_age;
 pub(crate) use effects::apply;
-pub(crate) use list::{PAGE_BYTES, head_orders, heads, list};
+pub(crate) use list::{PAGE_BYTES, digests, head_orders, heads, list, list_filtered};
 
 use crate::{
     access,

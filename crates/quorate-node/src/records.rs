@@ -15,8 +15,8 @@ pub(crate) use attempts::{attempts, erase_attempt, load_state, put_changes};
 pub(crate) use clients::{client, clients, delete_client, put_client};
 pub(crate) use orders::{
     all_orders, delete_listed, delete_mark, head, head_key, head_order, key_names, key_names_after,
-    last_sequence, marks, newest_issue, order, orders, parse_order, put_head, put_mark, put_order,
-    verified,
+    last_sequence, marks, newest_issue, order, order_hashes, orders, parse_order, put_head,
+    put_mark, put_order, verified,
 };
 pub(crate) use ready::load_key;
 pub(crate) use rosters::{delete_roster, follows_from, put_follows_from, put_roster, rosters};

@@ -9,7 +9,11 @@ use std::path::PathBuf;
 #[derive(Debug, Subcommand)]
 pub enum Key {
     /// Create a key, which only ever exists as shares on the nodes (order)
+    #[command(arg = super::scale::place())]
     Create(KeyCreate),
+    /// `key create --place`
+    #[command(skip)]
+    CreatePlaced { args: KeyCreate, size: u16 },
     /// Create a new version of a key, with fresh key material (order)
     ///
     /// Clients then encrypt and sign with the new version. Older versions still decrypt, derive and

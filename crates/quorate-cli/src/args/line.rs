@@ -1,6 +1,6 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
-use super::{Cli, Global, elsewhere, examples, ineffective::ineffective};
+use super::{Cli, Global, elsewhere, examples, ineffective::ineffective, scale};
 use crate::{session, timing};
 use clap::{
     Arg, Command, CommandFactory, Error, FromArgMatches,
@@ -67,8 +67,10 @@ pub(super) fn parse(
     let parsed = command.try_get_matches_from_mut(words);
     let mut matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
     let ineffective = ineffective(&matches);
-    let cli =
+    let scale = scale::value(&matches);
+    let mut cli =
         Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+    cli.command = scale::apply(cli.command, scale);
     Ok(CommandLine { cli, ineffective })
 }
 

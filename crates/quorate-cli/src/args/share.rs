@@ -7,7 +7,11 @@ use clap::{Args, Subcommand};
 #[derive(Debug, Subcommand)]
 pub enum Share {
     /// Give the same nodes new shares, which makes the old ones worthless (order)
+    #[command(arg = super::scale::pace())]
     Refresh(Box<ShareRefresh>),
+    /// `share refresh --all --pace`
+    #[command(skip)]
+    RefreshPaced { args: Box<ShareRefresh>, pace: u16 },
     /// Move a key to other nodes or another threshold; the key stays the same (order)
     Reshare(Box<ShareReshare>),
     /// Have the coordinators refresh shares at intervals (order)

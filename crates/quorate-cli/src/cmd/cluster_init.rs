@@ -14,7 +14,7 @@ use crate::{
 };
 use quorate_client::home::{Home, NewHome, Role};
 use quorate_coordinator::init::{Init as CoordinatorInit, init as init_coordinator};
-use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_crypto::{IdentityKey, MAX_COMMITTEE, hash::Label};
 use quorate_node::init::{InitOptions, init as init_node};
 use quorate_types::{
     Action, Cluster, CoordinatorCard, CoordinatorEntry, Endpoint, Format, Hash, Jurisdiction,
@@ -97,8 +97,8 @@ pub(super) fn refuse_to_replace(path: &Path) -> Result<(), Failure> {
 }
 
 fn found_local(args: &ClusterInit, n: u16) -> Result<Founding, Failure> {
-    if !(2..=64).contains(&n) {
-        return Err(Failure::usage("--local takes 2 to 64 nodes"));
+    if !(2..=128).contains(&n) {
+        return Err(Failure::usage("--local takes 2 to 128 nodes"));
     }
     let count = args.coordinators.unwrap_or(COORDINATORS);
     let ports = free_ports(usize::from(n) + usize::from(count))?;
@@ -223,7 +223,9 @@ pub(super) fn roster(args: &ClusterInit, founding: &Founding) -> Result<Cluster,
     };
     roster.check().map_err(Failure::usage)?;
     // Without this check, an invalid threshold would surface only when the first key is created.
-    compose::committee(&roster, &[], args.threshold)?;
+    let largest: Vec<u16> =
+        roster.nodes.iter().take(MAX_COMMITTEE).map(|node| node.index.get()).collect();
+    compose::committee(&roster, &largest, args.threshold)?;
     let body = roster.to_bytes();
     let pinned = fingerprint(&body);
     let mut signed = Signed::unsigned(body);

@@ -2,6 +2,7 @@
 
 mod age;
 mod list;
+mod place;
 mod rights;
 mod show;
 
@@ -30,16 +31,34 @@ use std::io::IsTerminal;
 /// # Errors
 /// Fails if the parameters are invalid or the ceremony fails.
 pub async fn create(global: &Global, args: &KeyCreate) -> Result<Report, Failure> {
+    create_on(global, args, None).await
+}
+
+/// Creates a key on `place` nodes of this command's choice, or else on those that `args` name.
+pub(crate) async fn create_on(
+    global: &Global,
+    args: &KeyCreate,
+    place: Option<u16>,
+) -> Result<Report, Failure> {
     let operator = up_to_date(global).await?;
     let cluster = operator.cluster();
-    let known = known_clients(&operator).await?;
+    let known = match place {
+        Some(_) => place::clients(&operator).await?,
+        None => known_clients(&operator).await?,
+    };
     let default = threshold::usual(global, &operator, args.threshold).await?;
     let name = KeyName::new(args.name.as_str()).map_err(Failure::usage)?;
     let heads = operator.heads(Some(&name)).await?;
     unborn::refuse_existing(&operator, &name, args.version, &heads).await?;
     // Failed attempts have used up epoch numbers, so start above those of earlier orders.
     let first = compose::first_number(&heads);
-    let mut create = compose::create_key(cluster.roster(), args, default, &known, first, now())?;
+    let mut create = match place {
+        Some(size) => {
+            let committee = place::committee(&operator, args, default, size).await?;
+            compose::create_key_on(committee, args, &known, first, now())?
+        }
+        None => compose::create_key(cluster.roster(), args, default, &known, first, now())?,
+    };
     // Scripts get no question, and keep the default of granting the key to all known clients.
     if args.client.is_empty() && !args.yes && std::io::stdin().is_terminal() {
         let chosen = ask_for_clients(&known)?;

@@ -1,8 +1,16 @@
 //! Runs a step for many items concurrently, with a progress line and one retry.
 
 use crate::{failure::Failure, output::Progress};
-use std::{collections::VecDeque, future::Future, time::Instant};
-use tokio::task::JoinSet;
+use std::{
+    collections::VecDeque,
+    future::Future,
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::Mutex,
+    task::JoinSet,
+    time::{Interval, MissedTickBehavior, interval},
+};
 
 /// Concurrency of the retry, which is low because overload is the likely cause of failures.
 const RETRY_CONCURRENCY: usize = 8;
@@ -75,4 +83,20 @@ where
     line.clear();
     let failed = failed.into_iter().map(|((name, _), failure)| (name, failure)).chain(panicked);
     Outcome { done: results, failed: failed.collect(), seconds: begun.elapsed().as_secs_f64() }
+}
+
+/// Gives concurrent steps their turns at a fixed rate.
+pub(super) struct Pacer(Mutex<Interval>);
+
+impl Pacer {
+    pub(super) fn new(per_second: u16) -> Self {
+        let mut turns = interval(Duration::from_secs(1) / u32::from(per_second.max(1)));
+        // Nodes that were slow for a while must not get a burst afterwards.
+        turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self(Mutex::new(turns))
+    }
+
+    pub(super) async fn turn(&self) {
+        self.0.lock().await.tick().await;
+    }
 }

@@ -35,6 +35,16 @@ pub async fn refresh(global: &Global, args: &ShareRefresh) -> Result<Report, Fai
     move_key(&operator, key, &args.how, &Change::Refresh).await
 }
 
+/// Refreshes all keys, and starts at most `pace` of them a second.
+pub(crate) async fn refresh_paced(
+    global: &Global,
+    args: &ShareRefresh,
+    pace: u16,
+) -> Result<Report, Failure> {
+    let operator = session::operator(global)?;
+    many::move_keys_paced(operator, &args.many, &args.how, Change::Refresh, Some(pace)).await
+}
+
 /// Performs one refresh without output, for `quorate bench`.
 ///
 /// # Errors

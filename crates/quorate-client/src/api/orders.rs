@@ -145,10 +145,16 @@ impl OrdersApi {
     pub(crate) async fn list(
         &self,
         after: u64,
+        added_clients: bool,
         deadline: Deadline,
     ) -> Result<(Vec<Vec<u8>>, u64), Fault> {
         let reading = Reading::new(&self.statements, deadline).await;
-        let request = reading.request(v1::ListOrdersRequest { page_size: 1000, after })?;
+        let request = reading.request(v1::ListOrdersRequest {
+            page_size: 1000,
+            after,
+            added_clients,
+            buckets: Vec::new(),
+        })?;
         let page = within(deadline, self.client().list(request)).await?;
         Ok((page.orders, page.next))
     }

@@ -34,6 +34,20 @@ impl Operator {
         Ok(clients_from_orders(&self.orders().await?))
     }
 
+    /// Lists the names and keys of the clients that operators have added and not revoked. Unlike
+    /// [`Operator::clients`], this does not read the orders of all keys.
+    ///
+    /// # Errors
+    /// The same as for [`Operator::orders`].
+    pub async fn added_clients(&self) -> Result<Vec<(PartyName, PublicKey)>, Error> {
+        let mut orders = self.listed_orders(true).await?;
+        // A party of an earlier release sends all orders, whose grants can name further clients.
+        orders
+            .retain(|order| order.order().action.client().is_some() || order.resolves().is_some());
+        let clients = clients_from_orders(&orders).into_iter().filter(|entry| !entry.revoked);
+        Ok(clients.filter_map(|entry| Some((entry.name?, entry.client))).collect())
+    }
+
     /// Lists the groups, according to the orders.
     ///
     /// # Errors

@@ -58,17 +58,30 @@ impl Operator {
     /// # Errors
     /// [`Error::Party`]; [`Error::Verification`] if one does not verify.
     pub async fn orders(&self) -> Result<Vec<VerifiedOrder>, Error> {
-        self.client.0.ask_roster_once().await?;
-        self.ask_parties(|party| async move { self.fetch_orders(&party).await }).await
+        self.listed_orders(false).await
     }
 
-    async fn fetch_orders(&self, party: &OrdersApi) -> Result<Vec<VerifiedOrder>, Error> {
+    /// Fetches all orders, or with `added_clients` at least those that added clients.
+    pub(super) async fn listed_orders(
+        &self,
+        added_clients: bool,
+    ) -> Result<Vec<VerifiedOrder>, Error> {
+        self.client.0.ask_roster_once().await?;
+        self.ask_parties(|party| async move { self.fetch_orders(&party, added_clients).await })
+            .await
+    }
+
+    async fn fetch_orders(
+        &self,
+        party: &OrdersApi,
+        added_clients: bool,
+    ) -> Result<Vec<VerifiedOrder>, Error> {
         let cluster = self.cluster();
         let mut orders = Vec::new();
         let mut after = 0;
         let mut empty_pages = EmptyPages::default();
         loop {
-            let page = party.list(after, Deadline::after(CALL_TIMEOUT)).await;
+            let page = party.list(after, added_clients, Deadline::after(CALL_TIMEOUT)).await;
             let (page, next) = page.map_err(|fault| Error::party(&party.party, fault))?;
             empty_pages.check(&party.party, &page)?;
             for bytes in page {

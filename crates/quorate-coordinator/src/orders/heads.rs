@@ -1,6 +1,6 @@
 //! Finds the head of each order chain, which a new order must name as its predecessor.
 
-use crate::{lock::lock, state::State};
+use crate::{lock::lock, postman::Lookup, state::State};
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{HeadsRequest, HeadsResponse, orders_client::OrdersClient},
@@ -20,11 +20,16 @@ impl State {
         deadline: Deadline,
     ) -> Result<HeadsResponse, Fault> {
         let nodes = self.nodes();
-        let outcome = self.pool.ask_all(&nodes, answers_due, |_, channel| {
-            let request = deadline.request(request.clone());
+        let outcome = self.pool.ask_all(&nodes, answers_due, |node, channel| {
+            let request = request.clone();
+            let postman = self.postman.clone();
             async move {
+                if let Some(answer) = postman.look_up(node, Lookup::Heads, &request, deadline).await
+                {
+                    return answer;
+                }
                 let mut node = bounded!(OrdersClient::new(channel), MAX_REQUEST_BYTES);
-                Ok(node.heads(request?).await?.into_inner())
+                Ok(node.heads(deadline.request(request)?).await?.into_inner())
             }
         });
         let answers: Vec<HeadsResponse> =

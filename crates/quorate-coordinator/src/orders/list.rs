@@ -7,10 +7,21 @@ use crate::{
     state::{Listed, State},
     timing,
 };
-use quorate_rpc::{Deadline, Fault, FaultKind};
+use quorate_rpc::{Deadline, Fault, FaultKind, v1::ListOrdersRequest};
+use quorate_types::VerifiedOrder;
 use std::{sync::Arc, time::Instant};
 
 impl State {
+    /// Returns the orders that added clients, in a time that does not grow with the number of keys.
+    pub(super) async fn client_orders(&self, deadline: Deadline) -> Result<Listed, Fault> {
+        let filter = ListOrdersRequest { added_clients: true, ..Default::default() };
+        // A node of an earlier release sends all orders, so its revocations and verdicts must stay.
+        let keep = |order: &VerifiedOrder| {
+            order.order().action.client().is_some() || order.resolves().is_some()
+        };
+        Ok(Arc::new(self.gather_filtered(filter, deadline, keep).await?.orders))
+    }
+
     /// Returns all orders. Later pages reuse the list of a recent first page.
     pub(super) async fn listed_orders(
         &self,

@@ -2,7 +2,7 @@
 //! peers report that they hold orders which it has refused.
 
 use super::{Findings, Visit};
-use crate::{state::State, timing};
+use crate::{lock::lock, state::State, timing};
 use quorate_rpc::{Deadline, v1::CheckpointResponse};
 use quorate_types::NodeIndex;
 use std::{sync::Arc, time::Duration};
@@ -94,7 +94,12 @@ enum Delivered {
 async fn bring(state: &State, node: NodeIndex, patience: Duration) -> Delivered {
     let orders = state.catch_up(node, Deadline::after(patience)).await;
     // Epochs are brought even if orders remain, so that the node erases superseded shares.
-    let epochs = state.bring_epochs(node, Deadline::after(patience)).await;
+    let epochs = if state.inventory.is_large() {
+        lock(&state.unswept).insert(node);
+        true
+    } else {
+        state.bring_epochs(node, Deadline::after(patience)).await
+    };
     if !orders {
         return Delivered::SomeOrders;
     }

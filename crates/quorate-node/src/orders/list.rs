@@ -1,17 +1,89 @@
 //! Lists the applied orders and the heads of their chains.
 
-use crate::{core::Core, records};
-use quorate_rpc::Fault;
-use quorate_types::{ChainId, Format, Hash, KeyName, SignedOrder};
+use crate::{
+    clients::ClientStatus,
+    core::Core,
+    records::{self, Read, RecordError},
+};
+use quorate_rpc::{
+    Fault,
+    v1::{ListOrdersRequest, OrderDigestsResponse},
+};
+use quorate_types::{ChainId, Format, Hash, KeyName, SignedOrder, order_buckets};
+use std::collections::BTreeSet;
 
 /// A page of orders, and the sequence after which the next begins (0 at the end).
 pub(crate) fn list(core: &Core, after: u64, size: u32) -> Result<(Vec<Vec<u8>>, u64), Fault> {
+    page(size, |limit| records::orders(&*core.store, after, limit)).map_err(|e| e.fault(core))
+}
+
+/// Returns a page like [`list`], of the orders that pass the request's filter.
+pub(crate) fn list_filtered(
+    core: &Core,
+    request: &ListOrdersRequest,
+) -> Result<(Vec<Vec<u8>>, u64), Fault> {
+    let read = |limit| match &request.buckets[..] {
+        _ if request.added_clients => added_clients(core, request.after, limit),
+        [] => records::orders(&*core.store, request.after, limit),
+        buckets => in_buckets(core, buckets, request.after, limit),
+    };
+    page(request.page_size, read).map_err(|e| e.fault(core))
+}
+
+/// Summarises all listed orders, without reading any.
+pub(crate) fn digests(core: &Core) -> Result<OrderDigestsResponse, Fault> {
+    let hashes = records::order_hashes(&*core.store, 0).map(|listed| Ok(listed?.1));
+    let hashes = hashes.collect::<Read<Vec<Hash>>>().map_err(|e| e.fault(core))?;
+    Ok(OrderDigestsResponse {
+        orders: hashes.len() as u64,
+        digests: order_buckets::digests(hashes).concat(),
+    })
+}
+
+/// Orders, each with the cursor that continues after it.
+type Numbered = Vec<(u64, SignedOrder)>;
+
+fn in_buckets(core: &Core, buckets: &[u32], after: u64, limit: usize) -> Read<Numbered> {
+    let buckets: BTreeSet<u32> = buckets.iter().copied().collect();
+    let mut found = Vec::new();
+    for listed in records::order_hashes(&*core.store, after) {
+        let (sequence, hash) = listed?;
+        if buckets.contains(&order_buckets::bucket(&hash)) {
+            let order = records::order(&*core.store, &hash)?;
+            found.push((sequence, order.ok_or(RecordError::Damaged("order sequence"))?));
+        }
+        if found.len() == limit {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+/// Walks the policy chain from its head. The cursor counts steps, so an order that arrives between
+/// two pages causes a repetition and no gap.
+fn added_clients(core: &Core, after: u64, limit: usize) -> Read<Numbered> {
+    let mut found = Vec::new();
+    let mut next = records::head_order(&*core.store, &ChainId::Policy)?;
+    let mut steps = 0;
+    while let Some(signed) = next.filter(|_| found.len() < limit) {
+        let order = records::parse_order(&signed)?;
+        let status = order.action.client().and_then(|client| core.clients.status(client));
+        steps += 1;
+        if steps > after && !matches!(status, Some(ClientStatus::Revoked)) {
+            found.push((steps, signed));
+        }
+        next = records::order(&*core.store, &order.predecessor)?;
+    }
+    Ok(found)
+}
+
+fn page(size: u32, read: impl FnOnce(usize) -> Read<Numbered>) -> Read<(Vec<Vec<u8>>, u64)> {
     let limit = match size {
         0 => 100,
         size => size.min(1000) as usize,
     };
     // One extra order shows whether another page follows.
-    let page = records::orders(&*core.store, after, limit + 1).map_err(|e| e.fault(core))?;
+    let page = read(limit + 1)?;
     let mut bytes = 0;
     let mut orders = Vec::new();
     let mut last = 0;

@@ -57,9 +57,29 @@ fn sequence_number(key: &[u8]) -> Read<u64> {
 
 /// The sequence number of the newest order; 0 if there is none.
 pub(crate) fn last_sequence(store: &dyn Store) -> Read<u64> {
-    // The store scans only forwards, so finding the last record reads all of them.
-    let last = Scan::new(store, Tree::Orders, tag::SEQUENCE).last().transpose()?;
-    last.map_or(Ok(0), |(key, _)| sequence_number(&key))
+    // The store scans only forwards. The last number is the least one that no record follows.
+    let (mut low, mut high) = (0_u64, u64::MAX);
+    while low < high {
+        let middle = low.midpoint(high);
+        let after = tagged(tag::SEQUENCE, &middle.to_be_bytes());
+        match store.scan(Tree::Orders, &[tag::SEQUENCE], Some(&after), 1)?.first() {
+            Some((key, _)) => low = sequence_number(key)?,
+            None => high = middle,
+        }
+    }
+    Ok(low)
+}
+
+/// Iterates over the numbers and hashes of the orders that follow the sequence number `after`.
+pub(crate) fn order_hashes(
+    store: &dyn Store,
+    after: u64,
+) -> impl Iterator<Item = Read<(u64, Hash)>> {
+    let after = tagged(tag::SEQUENCE, &after.to_be_bytes());
+    Scan::new(store, Tree::Orders, tag::SEQUENCE).after(after).map(|record| {
+        let (key, hash) = record?;
+        Ok((sequence_number(&key)?, Hash(hash[..].try_into().map_err(|_| DAMAGED_SEQUENCE)?)))
+    })
 }
 
 /// Returns the latest time at which any order was issued. Reads all orders.

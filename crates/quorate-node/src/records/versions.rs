@@ -132,9 +132,14 @@ pub(crate) fn greatest_threshold(store: &dyn Store) -> Read<Option<Threshold>> {
 
 /// Returns the current committee of the key version that a [`version_key`] with any tag names.
 fn current_committee(store: &dyn Store, key: &[u8]) -> Read<Option<Committee>> {
-    let newest = get(store, Tree::Records, &tagged(tag::NEWEST, &key[1..]), "record")?;
-    let birth = get(store, Tree::Records, &tagged(tag::BIRTH, &key[1..]), "record")?;
-    Ok(newest.or(birth).map(|record: KeyRecord| record.certificate.public.committee))
+    for tag in [tag::NEWEST, tag::BIRTH] {
+        if let Some(record) =
+            get::<KeyRecord>(store, Tree::Records, &tagged(tag, &key[1..]), "record")?
+        {
+            return Ok(Some(record.certificate.public.committee));
+        }
+    }
+    Ok(None)
 }
 
 /// Removes the marks that versions of a key are served.

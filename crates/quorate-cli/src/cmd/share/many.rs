@@ -4,7 +4,7 @@ use super::change::{Change, action, schedule_of, versions};
 use crate::{
     args::{Many, OrderOut, ShareHow},
     cmd::{
-        pipeline,
+        pipeline::{self, Pacer},
         schedules::{Ended, Schedule},
         unborn::existing_keys,
     },
@@ -28,6 +28,17 @@ pub(crate) async fn move_keys(
     how: &ShareHow,
     change: Change,
 ) -> Result<Report, Failure> {
+    move_keys_paced(operator, many, how, change, None).await
+}
+
+/// Does [`move_keys`], and starts at most `pace` ceremonies a second.
+pub(super) async fn move_keys_paced(
+    operator: Operator,
+    many: &Many,
+    how: &ShareHow,
+    change: Change,
+    pace: Option<u16>,
+) -> Result<Report, Failure> {
     let cluster = operator.cluster();
     if how.version.is_some() {
         return Err(Failure::usage("--version goes with one key; of many keys all versions move"));
@@ -44,6 +55,7 @@ pub(crate) async fn move_keys(
     let names = keys.map(|k| k.name).collect();
     let work = Arc::new(Work {
         operator,
+        pacer: pace.map(Pacer::new),
         how: Options {
             change,
             allow_absent: how.allow_absent,
@@ -81,6 +93,7 @@ const FEW_LIARS: &str =
 
 struct Work {
     operator: Operator,
+    pacer: Option<Pacer>,
     how: Options,
 }
 
@@ -211,6 +224,10 @@ impl Work {
         for key in versions(&self.operator, &name, None, &how.change).await? {
             if how.skips(key.epoch().order()) {
                 continue;
+            }
+            // Skipped keys take no turn, so a resumed run soon reaches the rest.
+            if let Some(pacer) = &self.pacer {
+                pacer.turn().await;
             }
             let cluster = self.operator.cluster();
             let action = action(cluster.roster(), &key, &chain, &how.change, &share_how)?;

@@ -1,0 +1,69 @@
+//! The service through which a coordinator asks about many keys or orders in one call.
+
+use super::Api;
+use crate::{
+    ceremonies,
+    core::Core,
+    orders,
+    readers::{self, Reader},
+    views,
+};
+use prost::Message;
+use quorate_rpc::{
+    Fault,
+    v1::{
+        GetKeyRequest, HeadsRequest, OrderDigestsRequest, OrderDigestsResponse, StepRequest,
+        StepResponse, lookups_server::Lookups,
+    },
+};
+use tonic::{Request, Response, Status};
+
+#[tonic::async_trait]
+impl Lookups for Api {
+    async fn records(
+        &self,
+        request: Request<StepRequest>,
+    ) -> Result<Response<StepResponse>, Status> {
+        let answer = |core: &Core, key: GetKeyRequest| views::get_key(core, &key.name, key.version);
+        self.answer_each("get_key", request, answer).await
+    }
+
+    async fn chain_heads(
+        &self,
+        request: Request<StepRequest>,
+    ) -> Result<Response<StepResponse>, Status> {
+        let answer =
+            |core: &Core, heads: HeadsRequest| readers::heads(core, &Reader::Party, &heads.key);
+        self.answer_each("heads", request, answer).await
+    }
+
+    async fn order_digests(
+        &self,
+        request: Request<OrderDigestsRequest>,
+    ) -> Result<Response<OrderDigestsResponse>, Status> {
+        self.conductor("list_orders", &request)?;
+        self.run("list_orders", orders::digests).await.map(Response::new)
+    }
+}
+
+impl Api {
+    /// Answers each item of a conductor's call. An item that fails does not affect the others.
+    async fn answer_each<Q: Message + Default + 'static, A: Message + 'static>(
+        &self,
+        operation: &'static str,
+        request: Request<StepRequest>,
+        answer: fn(&Core, Q) -> Result<A, Fault>,
+    ) -> Result<Response<StepResponse>, Status> {
+        self.conductor(operation, &request)?;
+        let items = request.into_inner().items;
+        ceremonies::check_count(&items)?;
+        let work = move |core: &Core| {
+            let results = items.iter().map(|item| {
+                let question = Q::decode(&item[..]).map_err(|e| Fault::invalid(e.to_string()))?;
+                Ok(answer(core, question)?.encode_to_vec())
+            });
+            Ok(StepResponse { results: results.map(ceremonies::call_result).collect() })
+        };
+        self.run(operation, work).await.map(Response::new)
+    }
+}

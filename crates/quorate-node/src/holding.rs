@@ -1,0 +1,37 @@
+//! The contribution of one key version to the figures that a node keeps about all its keys.
+//!
+//! Computing those figures reads every key. A comparison of the holding before and after a ceremony
+//! step shows whether that is needed, which it seldom is.
+
+use quorate_ceremony::{Change, VersionState};
+use quorate_crypto::Threshold;
+
+/// A summary of a key version at this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Holding {
+    /// The threshold of the epoch in force, if the node serves the version.
+    pub(crate) threshold: Option<Threshold>,
+    /// Whether an epoch is in force that the node does not serve.
+    pub(crate) lacks_share: bool,
+}
+
+impl Holding {
+    /// Summarises a state with `changes` applied to it.
+    pub(crate) fn new(state: &VersionState, changes: &[Change]) -> Self {
+        let mut epochs = &state.standing;
+        let mut record = state.in_force();
+        for change in changes {
+            match change {
+                Change::Standing(changed) => epochs = changed,
+                // A step stores the birth certificate before any later record.
+                Change::Record(newer) | Change::Newest(newer) => record = Some(newer),
+                _ => {}
+            }
+        }
+        let served = record.filter(|_| epochs.serves().next().is_some());
+        Self {
+            threshold: served.map(|record| record.certificate.public.committee.threshold()),
+            lacks_share: epochs.in_force.is_some_and(|epoch| epochs.serves().all(|e| e != epoch)),
+        }
+    }
+}
