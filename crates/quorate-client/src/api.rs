@@ -18,11 +18,12 @@ pub use status::{ClusterStatus, NodeStatus};
 
 use crate::{
     error::Error,
-    transport::{KeyStates, NodeSaid, Question, Records, Reply, ReplyOutcome},
+    transport::{Details, KeyStates, NodeSaid, Question, Records, Reply, ReplyOutcome},
 };
 use quorate_quorum::PoolError;
 use quorate_rpc::{EndpointError, TlsError, v1};
 use quorate_types::NodeIndex;
+use std::mem::take;
 
 /// The limit for one node's answers under other epochs.
 const MAX_ALSO: usize = 8;
@@ -51,10 +52,13 @@ pub(crate) fn node_index(number: u32) -> Option<NodeIndex> {
     NodeIndex::new(u16::try_from(number).ok()?).ok()
 }
 
-/// Takes the detail about the grant out of a node's answer, if it has one.
-fn detail(answer: &mut v1::NodeAnswer) -> Option<(u32, Vec<u8>)> {
-    let detail = std::mem::take(&mut answer.why);
-    (!detail.is_empty()).then_some((answer.node, detail))
+/// Takes the details about the grant out of the nodes' answers, and then their log receipts.
+fn details<'a>(answers: impl Iterator<Item = &'a mut v1::NodeAnswer>) -> Details {
+    let (mut details, receipts): (Details, Details) =
+        answers.map(|a| ((a.node, take(&mut a.why)), (a.node, take(&mut a.log_receipt)))).unzip();
+    details.extend(receipts);
+    details.retain(|(_, bytes)| !bytes.is_empty());
+    details
 }
 
 /// Converts a node's reply; `None` if it has neither an answer nor a refusal.

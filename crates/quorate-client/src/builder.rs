@@ -5,6 +5,7 @@ use crate::{
     client::{Client, Inner},
     error::{Error, kind},
     home::Home,
+    journal::Journal,
     operation::sign::NoncePool,
     pins::Pins,
     report::GrantEnds,
@@ -28,6 +29,7 @@ use zeroize::Zeroizing;
 pub struct ClientBuilder {
     home: Option<PathBuf>,
     state: Option<PathBuf>,
+    journal: Option<PathBuf>,
     passphrase: Option<Zeroizing<Vec<u8>>>,
     identity: Option<IdentityKey>,
     cluster: Option<Cluster>,
@@ -51,6 +53,16 @@ impl ClientBuilder {
     #[must_use]
     pub fn state(mut self, dir: impl Into<PathBuf>) -> Self {
         self.state = Some(dir.into());
+        self
+    }
+
+    /// Keeps a journal of all requests and receipts in this folder, which processes may share.
+    /// Without this option, `QUORATE_JOURNAL` or a folder `journal` in the home starts one.
+    ///
+    /// Each request waits for one flush. If the journal cannot be written, the request is not sent.
+    #[must_use]
+    pub fn journal(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.journal = Some(dir.into());
         self
     }
 
@@ -144,6 +156,7 @@ impl ClientBuilder {
             grant_ends: GrantEnds::default(),
             pins: home.as_ref().map_or_else(Pins::memory, Home::pins),
             trust: Mutex::default(),
+            journal: Journal::configured(self.journal, home.as_ref().map(Home::dir))?,
             identity,
             cluster: RwLock::new(Arc::new(cluster)),
             home,

@@ -1,14 +1,15 @@
 //! The client, the state that its clones share, and the look-up of keys.
 
 use crate::{
-    builder::ClientBuilder, error::Error, home::Home, key::Key, operation::sign::NoncePool,
-    pins::Pins, report::GrantEnds, request::AnswerOpener, routes::Routes, statements::Statements,
+    builder::ClientBuilder, error::Error, home::Home, journal::Journal, key::Key,
+    operation::sign::NoncePool, pins::Pins, report::GrantEnds, request::AnswerOpener,
+    routes::Routes, statements::Statements,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis};
 use std::{
     collections::HashMap,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::AtomicBool},
     time::Duration,
 };
@@ -23,6 +24,7 @@ pub(crate) struct Inner {
     pub(crate) identity: IdentityKey,
     pub(crate) cluster: RwLock<Arc<Cluster>>,
     pub(crate) home: Option<Home>,
+    pub(crate) journal: Option<Journal>,
     pub(crate) routes: Routes,
     pub(crate) roster_asked: AtomicBool,
     pub(crate) keys: Mutex<HashMap<(KeyName, KeyVersion), Key>>,
@@ -78,6 +80,12 @@ impl Client {
     #[must_use]
     pub fn claims(&self) -> &Claims {
         &self.1
+    }
+
+    /// Returns the folder of this client's journal, if it keeps one.
+    #[must_use]
+    pub fn journal(&self) -> Option<&Path> {
+        self.0.journal.as_ref().map(|journal| journal.dir.as_path())
     }
 
     /// Returns the public key by which nodes identify this client.

@@ -35,6 +35,7 @@ pub mod file;
 pub mod founding;
 pub mod home;
 pub mod import;
+mod journal;
 mod key;
 mod key_state;
 mod operation;
@@ -71,6 +72,7 @@ pub use home::{Home, HomeConfig, HomeError, NewHome, Role};
 pub use import::{
     ImportError, ImportFileError, KeyFile, KeyFileFault, KeyForm, KeySource, OwnedKey, Reading,
 };
+pub use journal::JOURNAL_VARIABLE;
 pub use key::Key;
 pub use key_state::{KeyState, NodeKeyState};
 pub use operation::{

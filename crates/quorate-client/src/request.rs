@@ -8,6 +8,7 @@
 mod answers;
 mod blame;
 mod collect;
+mod journaling;
 
 pub(crate) use answers::AnswerOpener;
 pub(crate) use collect::{Collection, Exact, Partials, Quorum};

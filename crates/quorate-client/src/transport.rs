@@ -83,7 +83,8 @@ pub enum ReplyOutcome {
     Refused(Vec<u8>),
 }
 
-/// Details about the grant, each a node's index and a canonical `SignedRefusalDetail`.
+/// Statements beside the replies, each a node's index and a canonical `SignedRefusalDetail` or
+/// `LogReceipt`.
 pub type Details = Vec<(u32, Vec<u8>)>;
 
 /// The response to a [`Question`].

@@ -110,6 +110,12 @@ labels! {
     ORDER_BUCKET = "order/bucket.";
     /// Hash of a request's head.
     REQUEST_HASH = "request/hash.";
+    /// The hash by which a page refers to a query for uses.
+    USE_QUERY = "use/query.";
+    /// The identifier of an export among the uses of a key.
+    EXPORT_USE = "use/export.";
+    /// The checksum of a record in a client's journal.
+    JOURNAL_RECORD = "journal/record.";
     /// Identifier of an attempt at a ceremony, which a dealer's commitment hash binds.
     ATTEMPT_HASH = "ceremony/attempt.";
     /// Hash of the bytes that a node signed in a step, for its audit log.
@@ -164,6 +170,12 @@ labels! {
     SIG_REFUSAL = "sig/refusal.";
     /// Signature: the detail of a refusal, by a node.
     SIG_REFUSAL_DETAIL = "sig/refusal-detail.";
+    /// Signature: the promise that a log contains a request, by a node.
+    SIG_LOG_RECEIPT = "sig/log-receipt.";
+    /// Signature: a query for uses of keys, by its reader.
+    SIG_USE_QUERY = "sig/use-query.";
+    /// Signature: a page of uses, by a node.
+    SIG_USE_PAGE = "sig/use-page.";
     /// Signature: the statement that a client is in a group, by an issuer.
     SIG_MEMBERSHIP = "sig/membership.";
     /// Signature: a pass for calls to a coordinator, by the client.

@@ -158,11 +158,11 @@ impl Node for Api {
             core.metrics.in_flight.inc();
             let reply = requests::answer(core, &incoming);
             core.metrics.in_flight.dec();
-            let Answered { operation, reply, ends } = reply?;
+            let Answered { operation, reply, ends, receipt } = reply?;
             core.metrics.count(operation.as_str(), reply.outcome());
-            Ok((reply, ends))
+            Ok((reply, ends, receipt))
         };
-        let (reply, ends) = self.finish(EVALUATE, permit, work).await?;
+        let (reply, ends, receipt) = self.finish(EVALUATE, permit, work).await?;
         // Beside a sealed answer, `why` carries the warning that the grant expires soon.
         let (outcome, also, why) = match reply {
             Reply::Sealed(bytes, also) => (node_answer::Outcome::Sealed(bytes), also, ends),
@@ -172,7 +172,13 @@ impl Node for Api {
             Reply::Unmet(_, bytes, why) => (node_answer::Outcome::Refusal(bytes), Vec::new(), why),
         };
         let node = u32::from(self.core.index().get());
-        Ok(Response::new(NodeAnswer { node, outcome: Some(outcome), also, why }))
+        Ok(Response::new(NodeAnswer {
+            node,
+            outcome: Some(outcome),
+            also,
+            why,
+            log_receipt: receipt,
+        }))
     }
 
     async fn get_key(

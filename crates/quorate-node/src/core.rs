@@ -188,6 +188,12 @@ impl Core {
         self.log_all(vec![event])
     }
 
+    /// Writes an event like [`Core::log`], and returns the index of its entry.
+    pub(crate) fn log_indexed(&self, event: Event) -> Result<u64, Fault> {
+        let leaf = AuditEntry { at: self.now().wall, event }.to_bytes();
+        self.store.audit_append(leaf).map_err(|e| self.store_fault(&e))
+    }
+
     /// Writes several consecutive events, like [`Core::log`].
     pub(crate) fn log_all(&self, events: Vec<Event>) -> Result<(), Fault> {
         if events.is_empty() {

@@ -45,6 +45,7 @@ pub mod kek;
 mod keys;
 mod life;
 mod locks;
+mod log_receipts;
 mod metrics;
 pub mod node;
 mod nonces;

@@ -12,6 +12,7 @@ use crate::{
     evaluator::Items,
     groups::Vouched,
     keys::{ReadyKey, Share, ShareKind},
+    log_receipts,
     signing::{self, Signing},
 };
 use quorate_crypto::{PublicKey, Signature, hash::Label};
@@ -45,6 +46,8 @@ pub(crate) struct Answered {
     pub(crate) reply: Reply,
     /// A canonical `SignedRefusalDetail` that warns of the grant's expiry, or empty.
     pub(crate) ends: Vec<u8>,
+    /// A canonical `LogReceipt` if the request was granted, or empty.
+    pub(crate) receipt: Vec<u8>,
 }
 
 /// A node's answer or refusal, encoded for the wire.
@@ -120,7 +123,7 @@ pub(crate) fn answer(core: &Core, incoming: &Incoming) -> Result<Answered, Fault
             }
             let operation = request.head.operation;
             let reply = refuse(core, &request, &denial);
-            return Ok(Answered { operation, reply, ends: Vec::new() });
+            return Ok(Answered { operation, reply, ends: Vec::new(), receipt: Vec::new() });
         }
     };
     let Some(share) = granted.key.share() else {
@@ -136,10 +139,10 @@ pub(crate) fn answer(core: &Core, incoming: &Incoming) -> Result<Answered, Fault
         log_vouched(core, &request, granted.vouched.as_ref())?;
         log(core, &request, Decision::Granted(epoch))
     });
-    logged?;
+    let receipt = log_receipts::sign(core, request.hash, logged?);
     let ends = granted.ends.map(|at| detail(core, &request, Why::Ends(at))).unwrap_or_default();
     let reply = evaluate(core, &request, &Logged(granted))?;
-    Ok(Answered { operation: request.head.operation, reply, ends })
+    Ok(Answered { operation: request.head.operation, reply, ends, receipt })
 }
 
 /// Checks sizes and the caller, before any cryptography is spent on the request.
@@ -201,12 +204,12 @@ fn authenticate(core: &Core, incoming: &Incoming) -> Result<Authentic, Fault> {
     Ok(Authentic { head, claims, hash, bytes: bytes.clone(), signature })
 }
 
-fn log(core: &Core, request: &Authentic, decision: Decision) -> Result<(), Fault> {
+fn log(core: &Core, request: &Authentic, decision: Decision) -> Result<u64, Fault> {
     // Log the signed bytes themselves, so that auditors can verify that the client made the
     // request.
     let head = request.bytes.clone();
     let signature = request.signature;
-    core.log(Event::Request { head, signature, decision })
+    core.log_indexed(Event::Request { head, signature, decision })
 }
 
 /// Logs an issuer's statement before the first use that depends on it.

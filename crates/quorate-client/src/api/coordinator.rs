@@ -1,7 +1,7 @@
 //! The transport through a coordinator.
 
 use super::{
-    ClusterStatus, KeysPage, ListedPage, avoided, detail, key_states, reading::Reading, records,
+    ClusterStatus, KeysPage, ListedPage, avoided, details, key_states, reading::Reading, records,
     reply, rosters,
 };
 use crate::{
@@ -282,7 +282,7 @@ impl Transport for CoordinatorTransport {
                 async move { Ok(keys(channel).evaluate(deadline.request(request)?).await?.into_inner()) }
             };
             let mut answer = self.failover.call(deadline, call).await?;
-            let details = answer.answers.iter_mut().filter_map(detail).collect();
+            let details = details(answer.answers.iter_mut());
             let replies = Replies {
                 answers: answer.answers.into_iter().filter_map(reply).collect(),
                 failures: answer.failures.into_iter().map(|f| (f.node, f.reason)).collect(),

@@ -1,8 +1,8 @@
 //! The transport directly to the nodes, without a coordinator.
 
 use super::{
-    ClusterStatus, KeysPage, ListedPage, NodeStatus, detail, key_states, reading::Reading, records,
-    reply,
+    ClusterStatus, KeysPage, ListedPage, NodeStatus, details, key_states, reading::Reading,
+    records, reply,
 };
 use crate::{
     error::Error,
@@ -287,7 +287,7 @@ impl Transport for NodesTransport {
                 async move { Ok(node(channel).evaluate(deadline.request(request)?).await?.into_inner()) }
             };
             let mut outcome = self.pool.ask(&nodes, question.want, deadline, call).await;
-            let details = outcome.answers.iter_mut().filter_map(|(_, a)| detail(a)).collect();
+            let details = details(outcome.answers.iter_mut().map(|(_, answer)| answer));
             // TLS proved which node answered, so ignore the label that the node chose.
             let answers = outcome.answers.into_iter().filter_map(|(i, answer)| {
                 Some(Reply { node: u32::from(i.get()), ..reply(answer)? })

@@ -98,6 +98,8 @@ pub(crate) struct Collection<'c, 'a> {
     /// Unusable replies, by the node that they are labelled with, and their defects.
     discarded: BTreeMap<NodeIndex, &'static str>,
     failures: BTreeMap<NodeIndex, String>,
+    /// Nodes whose answers were opened in this round, even wrong ones: each must be in its log.
+    opened: Vec<NodeIndex>,
 }
 
 impl<'c, 'a> Collection<'c, 'a> {
@@ -117,6 +119,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             refusals: BTreeMap::new(),
             discarded: BTreeMap::new(),
             failures: BTreeMap::new(),
+            opened: Vec::new(),
         })
     }
 
@@ -126,6 +129,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         first: Option<&BTreeSet<NodeIndex>>,
     ) -> Result<Quorum, Failed> {
+        self.call.journal_request(&self.signed).await?;
         let t = self.call.threshold();
         let mut only = first;
         for _ in 0..MAX_ROUNDS {
@@ -155,7 +159,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             };
             // Details come first, because they decide how a `Busy` refusal is treated.
             self.note(&details);
-            let has_progressed = self.absorb(&replies)?;
+            let has_progressed = self.absorb_and_journal(&replies, &details).await?;
             if self.answers.len() >= t {
                 return Ok(self.quorum(t));
             }
@@ -174,6 +178,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         set: &BTreeSet<NodeIndex>,
     ) -> Result<Exact, Failed> {
+        self.call.journal_request(&self.signed).await?;
         let committee = self.call.key.public().committee.indices();
         let avoid = committee.filter(|i| !set.contains(i)).collect();
         let question = self.call.question(&self.signed, avoid, set.len());
@@ -183,7 +188,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         let response = self.call.ask(question, deadline).await;
         let (replies, details) = response.map_err(|fault| Error::party(&self.call.party, fault))?;
         self.note(&details);
-        self.absorb(&replies)?;
+        self.absorb_and_journal(&replies, &details).await?;
         if set.iter().all(|i| self.answers.contains_key(i)) {
             // A coordinator may add answers of nodes outside the set.
             let partials = self.answers.into_iter().filter(|(i, _)| set.contains(i)).collect();
@@ -249,6 +254,18 @@ impl<'c, 'a> Collection<'c, 'a> {
         }
     }
 
+    /// Records a round's replies like [`Self::absorb`], and its answers in the journal.
+    async fn absorb_and_journal(
+        &mut self,
+        replies: &Replies,
+        details: &Details,
+    ) -> Result<bool, Failed> {
+        let absorbed = self.absorb(replies);
+        let opened = std::mem::take(&mut self.opened);
+        self.call.journal_answers(&self.signed, opened, details).await?;
+        absorbed
+    }
+
     /// Records a round's replies. Returns whether any node replied for the first time.
     fn absorb(&mut self, replies: &Replies) -> Result<bool, Failed> {
         let before = self.open().len();
@@ -287,7 +304,13 @@ impl<'c, 'a> Collection<'c, 'a> {
             also: Vec::new(),
         });
         for reply in std::iter::once(reply.clone()).chain(also) {
-            match call.client.answers.read(&reply, &expected) {
+            let read = call.client.answers.read(&reply, &expected);
+            if let Ok((node, Response::Answered(..) | Response::Outdated)) = &read
+                && !self.opened.contains(node)
+            {
+                self.opened.push(*node);
+            }
+            match read {
                 Ok((_, Response::Refused(refusal))) => return self.refused(refusal),
                 Ok((node, Response::Answered(epoch, answer))) if epoch == known => {
                     return self.answered(node, answer);
