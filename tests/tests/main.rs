@@ -14,6 +14,7 @@ mod custody;
 mod demo;
 mod deployment;
 mod derive;
+mod drills;
 mod faults;
 mod files;
 mod forks;

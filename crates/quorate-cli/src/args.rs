@@ -7,6 +7,7 @@ mod bench;
 mod cluster;
 mod crypt;
 mod derive;
+mod drill;
 mod elsewhere;
 pub(crate) mod examples;
 mod ineffective;
@@ -28,6 +29,7 @@ pub use bench::{Bench, Workload};
 pub use cluster::{Cluster, ClusterApply, ClusterInit, Losing, NodeFile, RosterOut};
 pub use crypt::{Crypt, DataKey, Encrypt, Reencrypt};
 pub use derive::{Derive, Encoding};
+pub use drill::{Drill, DrillLose, DrillScope, DrillSeize};
 pub use key::{
     Key, KeyAble, KeyCombine, KeyCreate, KeyDelete, KeyDescribe, KeyExport, KeyImport, KeyList,
     KeyNamed, KeyShow, KeyWord,
@@ -151,6 +153,9 @@ pub enum Command {
     /// Read the audit logs of nodes
     #[command(subcommand)]
     Audit(Audit),
+    /// Rehearse the seizure or the loss of nodes, without harm to the cluster
+    #[command(subcommand)]
+    Drill(Drill),
     /// Measure latency and throughput, and compare them with the cost of the cryptography
     Bench(Bench),
     /// Print a completion script for a shell

@@ -18,6 +18,7 @@ pub mod compose;
 pub mod demo;
 pub mod destination;
 pub mod dev;
+mod drill;
 pub mod failure;
 pub mod findings;
 pub mod floor;
@@ -79,6 +80,7 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Audit(Audit::Tail { index, count }) => {
             cmd::audit::tail(global, *index, *count).await?
         }
+        Command::Drill(command) => drill::run(global, command).await?,
         Command::Completions { shell } => return cmd::manual::completions(*shell),
         Command::Man { dir } => cmd::manual::man(dir)?,
         Command::Bench(args) => bench::run(global, args).await?,

@@ -1,10 +1,10 @@
-//! Temporary output files, which are removed if the command fails or a signal ends it.
+//! Temporary files and directories, which are removed if the command fails or a signal ends it.
 
 use quorate_client::file::target;
 use std::{
     fs::{self, File, OpenOptions},
     io,
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{Mutex, OnceLock, PoisonError, mpsc},
     thread,
@@ -36,11 +36,7 @@ impl Partial {
     /// # Errors
     /// Fails on an I/O error.
     pub fn create(target: &Path, mode: u32) -> io::Result<(File, Self)> {
-        static WATCHED: OnceLock<()> = OnceLock::new();
-        if WATCHED.get().is_none() {
-            watch_signals()?;
-            let _ = WATCHED.set(());
-        }
+        watch_signals_once()?;
         let path = target::beside(target, ".part-", "");
         // Register the file before it exists, so that a signal cannot miss it.
         with_partials(|all| all.push(Unfinished { path: path.clone(), overwrites: None }));
@@ -90,6 +86,41 @@ impl Drop for Partial {
     }
 }
 
+/// A private temporary directory that is removed on drop.
+#[derive(Debug)]
+pub(crate) struct Scratch(PathBuf);
+
+impl Scratch {
+    pub(crate) fn create(parent: &Path, prefix: &str) -> io::Result<Self> {
+        watch_signals_once()?;
+        let path = parent.join(format!("{prefix}{:016x}", rand::random::<u64>()));
+        // Under the lock, a signal comes either before the directory or after its registration.
+        let mut partials = PARTIALS.lock().unwrap_or_else(PoisonError::into_inner);
+        fs::DirBuilder::new().mode(0o700).create(&path)?;
+        partials.push(Unfinished { path: path.clone(), overwrites: None });
+        Ok(Self(path))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        remove_tree(&self.0);
+        forget(&self.0);
+    }
+}
+
+fn remove_tree(path: &Path) {
+    // Other threads may still create files, which makes a removal fail half-way.
+    const ATTEMPTS: usize = 100;
+    if !(0..ATTEMPTS).any(|_| fs::remove_dir_all(path).is_ok() || !path.exists()) {
+        eprintln!("{} could not be removed", path.display());
+    }
+}
+
 fn forget(path: &Path) {
     with_partials(|all| all.retain(|partial| partial.path != path));
 }
@@ -105,6 +136,7 @@ fn clear(partials: &[Unfinished]) {
                 target.display(),
                 path.display()
             ),
+            None if path.is_dir() => remove_tree(path),
             None => drop(fs::remove_file(path)),
         }
     }
@@ -114,6 +146,15 @@ fn with_partials(change: impl FnOnce(&mut Vec<Unfinished>)) {
     change(&mut PARTIALS.lock().unwrap_or_else(PoisonError::into_inner));
 }
 
+fn watch_signals_once() -> io::Result<()> {
+    static WATCHED: OnceLock<()> = OnceLock::new();
+    if WATCHED.get().is_none() {
+        watch_signals()?;
+        let _ = WATCHED.set(());
+    }
+    Ok(())
+}
+
 /// Starts a thread that removes the temporary files when a signal ends the process.
 fn watch_signals() -> io::Result<()> {
     let (watching, begun) = mpsc::channel();
@@ -121,7 +162,12 @@ fn watch_signals() -> io::Result<()> {
         // A separate runtime, because blocking I/O may occupy the command's.
         let signals = Builder::new_current_thread().enable_all().build().and_then(|runtime| {
             let entered = runtime.enter();
-            let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
+            let kinds = [
+                SignalKind::interrupt(),
+                SignalKind::terminate(),
+                SignalKind::hangup(),
+                SignalKind::quit(),
+            ];
             // Installing a handler for an ignored signal would defeat `nohup`.
             let handled = kinds.into_iter().filter(|kind| !is_ignored(*kind));
             let signals: io::Result<Vec<_>> =

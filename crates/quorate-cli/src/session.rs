@@ -105,7 +105,8 @@ fn direct(home: &Home) -> Result<Operator, Failure> {
     Ok(Operator::open_beside(home.dir(), passphrase, Beside { endpoint, key })?)
 }
 
-fn coordinator(global: &Global, home: &Home) -> Result<Option<Endpoint>, Failure> {
+/// The endpoint that `--coordinator` names.
+pub(crate) fn coordinator(global: &Global, home: &Home) -> Result<Option<Endpoint>, Failure> {
     let Some(text) = &global.coordinator else { return Ok(None) };
     let coordinators = &home.cluster().roster().coordinators;
     let named = coordinators.iter().find(|c| c.name.as_str() == text);

@@ -1,6 +1,10 @@
 //! Starts and stops a node, in the same way for the binary, for programs that embed nodes, and for
 //! tests.
 
+mod seized;
+
+pub use seized::{SeizedNode, SeizedShare};
+
 use crate::{
     api::{self, Api},
     clock::{self, SystemClock},

@@ -62,6 +62,7 @@ const RULES: &[Rule] = &[
             "dev",
             "completions",
             "man",
+            "drill seize",
             "cluster init",
             "cluster show",
             "operator keygen",
