@@ -2,8 +2,18 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 9] =
-    ["audit", "ceremony", "chain", "client", "lookup", "node", "order", "types", "uses"];
+const FILES: [&str; 10] = [
+    "audit",
+    "ceremony",
+    "chain",
+    "client",
+    "cosigning",
+    "lookup",
+    "node",
+    "order",
+    "types",
+    "uses",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     // A link to the repository's `proto/`; `cargo package` replaces it with the files.

@@ -32,7 +32,7 @@ pub use derive::{Derive, Encoding};
 pub use drill::{Drill, DrillLose, DrillScope, DrillSeize};
 pub use key::{
     Key, KeyAble, KeyCombine, KeyCreate, KeyDelete, KeyDescribe, KeyExport, KeyImport, KeyList,
-    KeyNamed, KeyShow, KeyWord,
+    KeyNamed, KeyRequire, KeyShow, KeyWord,
 };
 pub use line::CommandLine;
 pub use members::{Changing, ClusterCoordinator, ClusterOperator, CoordinatorFile, Quorum};

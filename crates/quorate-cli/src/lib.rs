@@ -152,6 +152,7 @@ async fn run_key(global: &Global, command: &Key) -> Result<Option<Report>, Failu
         Key::Access { name } => cmd::access::show(global, name).await?,
         Key::Disable(args) => cmd::key_state::disable(global, args).await?,
         Key::Enable(args) => cmd::key_state::enable(global, args).await?,
+        Key::Require(args) => cmd::key_state::require(global, args).await?,
         Key::Describe(args) => cmd::key_state::describe(global, args).await?,
         Key::ScheduleDeletion(args) => cmd::key_state::schedule_deletion(global, args).await?,
         Key::CancelDeletion(args) => cmd::key_state::cancel_deletion(global, args).await?,

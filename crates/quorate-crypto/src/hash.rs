@@ -120,6 +120,10 @@ labels! {
     ATTEMPT_HASH = "ceremony/attempt.";
     /// Hash of the bytes that a node signed in a step, for its audit log.
     STATEMENT_HASH = "ceremony/statement.";
+    /// Nonce of a log's offer, from witnesses' challenges or from an earlier signature.
+    COSIGN_NONCE = "cosign/nonce.";
+    /// Tag by which a witness recognises its own challenge.
+    COSIGN_CHALLENGE = "cosign/challenge.";
     /// Identifier of the sealed records of an attempt in a node's store.
     STORE_EPOCH = "store/epoch.";
     /// Hash of a ceremony context.
@@ -202,6 +206,10 @@ labels! {
     SIG_CHECKPOINT = "sig/checkpoint.";
     /// Signature: the checkpoints that a node has of a peer, by the node.
     SIG_WITNESS = "sig/witness.";
+    /// Signature: the newest checkpoint of a log with a nonce, by the log's node.
+    SIG_LOG_OFFER = "sig/log-offer.";
+    /// Signature: what a node has seen of its peers' logs, by the node.
+    SIG_TESTIMONY = "sig/testimony.";
     /// Signature: a report to a peer that asked, by the reporting node.
     SIG_REPORT = "sig/report.";
     /// Signature: a node's status, by the node.

@@ -178,6 +178,7 @@ impl Node for Api {
             also,
             why,
             log_receipt: receipt,
+            ..Default::default()
         }))
     }
 

@@ -3,7 +3,8 @@
 use crate::sync::lock;
 use quorate_crypto::{EncodedPoint, SecretScalar, Threshold, frost::KeyShare, group::Group};
 use quorate_types::{
-    CreateKey, EpochPublic, KeyName, KeyVersion, NodeIndex, Operation, RefusalReason, SetAccess,
+    CreateKey, Demands, EpochPublic, KeyName, KeyVersion, NodeIndex, Operation, RefusalReason,
+    SetAccess,
 };
 use std::{
     collections::HashMap,
@@ -21,6 +22,7 @@ pub(crate) struct ReadyKey {
     shares: Vec<Share>,
     refuses: Option<RefusalReason>,
     older: bool,
+    demands: Demands,
 }
 
 /// A served epoch's share with its public values.
@@ -74,12 +76,21 @@ impl Share {
 impl ReadyKey {
     /// Combines the order that created a version, its grants and its shares.
     pub(crate) fn new(create: CreateKey, access: SetAccess, shares: Vec<Share>) -> Self {
-        Self { create, access, shares, refuses: None, older: false }
+        Self { create, access, shares, refuses: None, older: false, demands: Demands::default() }
     }
 
     /// Sets the reason for which the key refuses every use.
     pub(crate) fn refusing(self, refuses: Option<RefusalReason>) -> Self {
         Self { refuses, ..self }
+    }
+
+    /// Sets the conditions under which the node answers for the key.
+    pub(crate) fn demanding(self, demands: Demands) -> Self {
+        Self { demands, ..self }
+    }
+
+    pub(crate) fn demands(&self) -> Demands {
+        self.demands
     }
 
     /// Sets whether a newer version exists.

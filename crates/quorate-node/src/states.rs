@@ -13,8 +13,9 @@ use quorate_rpc::{
 };
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    Action, ChainId, CodecError, Destroyed, DestroyedReceipt, Format, Hash, KeyName, KeyVersion,
-    Millis, Order, Part, Reader, RefusalReason, SetKeyState, SignedOrder, VerifiedOrder, Writer,
+    Action, ChainId, CodecError, Demands, Destroyed, DestroyedReceipt, Format, Hash, KeyName,
+    KeyVersion, Millis, Order, Part, Reader, RefusalReason, SetKeyState, SignedOrder,
+    VerifiedOrder, Writer,
 };
 
 /// The current state of a key, with the order that set it.
@@ -77,6 +78,11 @@ pub(crate) fn refuses(
     let Some(StateOrder { state, .. }) = held(store, name)? else { return Ok(None) };
     let disabled = state.disabled.has(version).then_some(RefusalReason::Disabled);
     Ok(state.deletion.map(|_| RefusalReason::PendingDeletion).or(disabled))
+}
+
+/// Returns the conditions under which nodes answer for a key.
+pub(crate) fn demands(store: &dyn Store, name: &KeyName) -> Read<Demands> {
+    Ok(held(store, name)?.map(|held| held.state.demands()).unwrap_or_default())
 }
 
 /// Returns the key that an alias refers to.

@@ -12,6 +12,7 @@
 //! * serve: [`Server`], [`Limits`], [`Class`], [`bounded!`]
 //! * errors on the wire: [`Fault`], the only mapping to and from gRPC status
 //! * health checks and reflection: [`describe`]
+//! * POST to a server outside the cluster: [`web`]
 
 mod accept;
 mod admission;
@@ -34,6 +35,7 @@ mod tls;
 mod tls_root;
 mod verify;
 mod version;
+pub mod web;
 
 pub use admission::Stats;
 pub use caller::{Unserved, present_pass};

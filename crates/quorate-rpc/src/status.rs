@@ -144,7 +144,22 @@ pub struct Fault {
     pub retry_after: Option<Duration>,
 }
 
+/// Clients show at most 80 characters of a reason.
+const NOT_COSIGNED: &str = "withheld its answer: fewer nodes cosigned its log than the key demands";
+
 impl Fault {
+    /// Creates the fault of a node that withholds its answer for lack of cosignatures.
+    #[must_use]
+    pub fn not_cosigned() -> Self {
+        Self::new(FaultKind::FailedPrecondition, NOT_COSIGNED)
+    }
+
+    /// Returns the constant text for `NodeFailure.reason`.
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        if self.message == NOT_COSIGNED { NOT_COSIGNED } else { self.kind.as_str() }
+    }
+
     /// Creates a fault of this kind.
     #[must_use]
     pub fn new(kind: FaultKind, message: impl Into<String>) -> Self {

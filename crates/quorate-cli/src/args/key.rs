@@ -43,6 +43,10 @@ pub enum Key {
     Enable(KeyAble),
     /// Set a key's description, tags and aliases (order)
     Describe(KeyDescribe),
+    /// Set the conditions under which nodes answer for a key (order)
+    ///
+    /// Only the demands that you name change. They apply to all versions of the key.
+    Require(KeyRequire),
     /// Block a key now, and destroy its shares after a waiting period (order)
     ///
     /// This destroys all versions permanently. Nobody can decrypt their ciphertexts afterwards.
@@ -294,6 +298,26 @@ pub struct KeyDescribe {
     /// Remove an alias (repeat)
     #[arg(long, value_name = "NAME")]
     pub unalias: Vec<String>,
+    #[command(flatten)]
+    pub order: OrderOut,
+}
+
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("what").required(true).multiple(true)
+    .args(["cosignatures", "canaries", "no_canaries"]))]
+#[non_exhaustive]
+pub struct KeyRequire {
+    /// The key's name
+    pub name: String,
+    /// A node answers only after this many other nodes have cosigned its log entry; 0 lifts this
+    #[arg(long, value_name = "W")]
+    pub cosignatures: Option<u16>,
+    /// A node answers only while its administrator's canary is valid
+    #[arg(long, conflicts_with = "no_canaries")]
+    pub canaries: bool,
+    /// Lift the demand for canaries
+    #[arg(long)]
+    pub no_canaries: bool,
     #[command(flatten)]
     pub order: OrderOut,
 }

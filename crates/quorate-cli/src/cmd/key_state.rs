@@ -1,10 +1,10 @@
-//! `quorate key disable|enable|describe|schedule-deletion|cancel-deletion`.
+//! `quorate key disable|enable|describe|require|schedule-deletion|cancel-deletion`.
 //!
 //! Each order contains the key's whole state, so every command reads it, edits it and orders the
 //! next revision.
 
 use crate::{
-    args::{Global, KeyAble, KeyDelete, KeyDescribe, KeyNamed, OrderOut},
+    args::{Global, KeyAble, KeyDelete, KeyDescribe, KeyNamed, KeyRequire, OrderOut},
     failure::Failure,
     ordering::{Fate, make},
     output::Report,
@@ -18,8 +18,8 @@ use crate::{
 };
 use quorate_client::{CarriedOut, KeyState, Operator};
 use quorate_types::{
-    Action, Disabled, Hash, KeyName, KeyVersion, Millis, SetKeyState, Tag, TagName, TagValue,
-    VerifiedOrder,
+    Action, Demands, Disabled, Hash, KeyName, KeyVersion, Millis, SetKeyState, Tag, TagName,
+    TagValue, VerifiedOrder,
 };
 use serde_json::json;
 
@@ -84,12 +84,14 @@ pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Fai
         let (name, value) = pair
             .split_once('=')
             .ok_or_else(|| Failure::usage(format!("--tag is NAME=VALUE, got {pair}")))?;
+        refuse_reserved(name)?;
         let name = TagName::new(name).map_err(Failure::usage)?;
         let value = TagValue::new(value).map_err(Failure::usage)?;
         state.tags.retain(|t| t.name != name);
         state.tags.push(Tag { name, value });
     }
     for name in untag {
+        refuse_reserved(name)?;
         state.tags.retain(|t| t.name.as_str() != name);
     }
     for name in alias {
@@ -104,6 +106,39 @@ pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Fai
     state.tags.sort_by(|a, b| a.name.cmp(&b.name));
     state.aliases.sort();
     key.order(state, order).await
+}
+
+fn refuse_reserved(tag: &str) -> Result<(), Failure> {
+    if Demands::reserves(tag) {
+        let text = format!("the tag {tag} states a demand; change it with `quorate key require`");
+        return Err(Failure::usage(text));
+    }
+    Ok(())
+}
+
+/// Changes the conditions under which nodes answer for a key.
+///
+/// # Errors
+/// Fails if the cluster cannot meet a demand, or the order is refused.
+pub async fn require(global: &Global, args: &KeyRequire) -> Result<Report, Failure> {
+    let key = KeyEditor::read(global, &args.name).await?;
+    let mut state = key.next();
+    let mut demands = state.demands();
+    if let Some(wanted) = args.cosignatures {
+        let peers = key.operator.cluster().roster().nodes.len() - 1;
+        if usize::from(wanted) > peers {
+            return Err(Failure::usage(format!(
+                "--cosignatures is at most {peers}, since only the other nodes cosign a node's log"
+            )));
+        }
+        if usize::from(wanted) == peers {
+            eprintln!("warning: {} will be unusable whenever a single node is away", args.name);
+        }
+        demands.cosignatures = wanted;
+    }
+    demands.canaries = args.canaries || (demands.canaries && !args.no_canaries);
+    state.set_demands(demands);
+    key.order(state, &args.order).await
 }
 
 /// Blocks a key and sets the time of its deletion.

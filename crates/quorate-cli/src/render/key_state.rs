@@ -20,10 +20,13 @@ pub(crate) fn state_lines(state: &SetKeyState) -> Vec<String> {
         }
         Disabled::Versions(_) => {}
     }
+    if !state.demands().is_empty() {
+        lines.push(format!("demands     {}", state.demands()));
+    }
     if !state.description.is_empty() {
         lines.push(format!("description {}", state.description));
     }
-    lines.extend(state.tags.iter().map(|t| format!("tag         {}={}", t.name, t.value)));
+    lines.extend(state.ordinary_tags().map(|t| format!("tag         {}={}", t.name, t.value)));
     lines.extend(state.aliases.iter().map(|a| format!("alias       {a}")));
     lines
 }
@@ -31,17 +34,19 @@ pub(crate) fn state_lines(state: &SetKeyState) -> Vec<String> {
 /// A key's state as JSON.
 pub(crate) fn state_json(state: &SetKeyState) -> Value {
     let tags: serde_json::Map<String, Value> =
-        state.tags.iter().map(|t| (t.name.to_string(), json!(t.value.as_str()))).collect();
+        state.ordinary_tags().map(|t| (t.name.to_string(), json!(t.value.as_str()))).collect();
     let disabled = match &state.disabled {
         Disabled::All => json!("all"),
         Disabled::Versions(versions) => {
             json!(versions.iter().map(|v| v.get()).collect::<Vec<_>>())
         }
     };
+    let demands = state.demands();
     json!({
         "revision": state.revision,
         "description": state.description,
         "tags": tags,
+        "demands": { "cosignatures": demands.cosignatures, "canaries": demands.canaries },
         "aliases": state.aliases.iter().map(KeyName::as_str).collect::<Vec<_>>(),
         "disabled": disabled,
         "deletion": state.deletion.map(|at| at.0),

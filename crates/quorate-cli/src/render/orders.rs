@@ -84,12 +84,14 @@ fn key_state(state: &SetKeyState) -> (Vec<String>, Value) {
         Some(at) => format!("{}: ALL SHARES OF ALL VERSIONS ARE DESTROYED THEN", time(at)),
         None => "none".into(),
     };
-    let tags: Vec<String> = state.tags.iter().map(|t| format!("{}={}", t.name, t.value)).collect();
+    let tags: Vec<String> =
+        state.ordinary_tags().map(|t| format!("{}={}", t.name, t.value)).collect();
     let aliases: Vec<String> = state.aliases.iter().map(ToString::to_string).collect();
     let lines = vec![
         format!("SET STATE OF KEY {}, all of it, to revision {}", state.name, state.revision),
         format!("  disabled      {disabled}"),
         format!("  deletion      {deletion}"),
+        format!("  demands       {}", state.demands()),
         format!("  aliases       {}", list_or_none(aliases)),
         format!("  tags          {}", list_or_none(tags)),
         format!("  description   {}", state.description),

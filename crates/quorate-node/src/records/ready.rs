@@ -59,7 +59,8 @@ fn find_key(core: &Core, name: &KeyName, version: KeyVersion) -> Read<Option<Rea
         }
     }
     let older = has_newer(store, name, version)?;
-    Ok(Some(ReadyKey::new(create, access, shares).refusing(refuses).with_newer(older)))
+    let key = ReadyKey::new(create, access, shares).demanding(states::demands(store, name)?);
+    Ok(Some(key.refusing(refuses).with_newer(older)))
 }
 
 /// Returns the newest order that may create a version which does not exist here yet.
