@@ -202,6 +202,8 @@ labels! {
     SIG_DESTROYED = "sig/destroyed.";
     /// Signature: a store's manifest, by its node.
     SIG_MANIFEST = "sig/manifest.";
+    /// Signature: a statement to a reader of an audit log, by the log's node.
+    SIG_LOG_READ = "sig/log-read.";
     /// Signature: a checkpoint of a node's store, by the node.
     SIG_CHECKPOINT = "sig/checkpoint.";
     /// Signature: the checkpoints that a node has of a peer, by the node.

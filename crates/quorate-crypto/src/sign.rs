@@ -1,7 +1,8 @@
 //! Identity keys: Ed25519 with strict verification.
 //!
-//! All signatures cover `label ‖ fingerprint ‖ bytes`. Labels are prefix-free and the fingerprint
+//! Signatures cover `label ‖ fingerprint ‖ bytes`. Labels are prefix-free and the fingerprint
 //! has 32 bytes, so two different triples of label, cluster and bytes never have the same input.
+//! Signed notes, whose format is not ours, begin differently: see [`IdentityKey::sign_note`].
 
 mod frequent;
 
@@ -146,6 +147,18 @@ impl IdentityKey {
             VERIFIED.put(self.public().memo_key(&signature, &input), ());
         }
         signature
+    }
+
+    /// Returns the plain Ed25519 signature over a log checkpoint or a cosignature's message, and
+    /// `None` for any other text.
+    ///
+    /// # Security
+    /// All else that an identity signs begins with `quorate/v1/`, with the spaces of a TLS 1.3
+    /// handshake, or with the DER tag of a certificate. So a note can pass for none of them.
+    #[must_use]
+    pub fn sign_note(&self, text: &str) -> Option<Signature> {
+        let is_note = text.starts_with("quorate-log/") || text.starts_with("cosignature/v1\n");
+        is_note.then(|| Signature(self.0.sign(text.as_bytes()).to_bytes()))
     }
 }
 

@@ -124,6 +124,7 @@ pub mod inquiry;
 pub mod key_state;
 pub mod keyfile;
 pub mod log_receipt;
+pub mod log_statement;
 pub mod operator_card;
 pub mod order;
 pub mod order_buckets;
