@@ -2,12 +2,13 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "audit",
     "ceremony",
     "chain",
     "client",
     "cosigning",
+    "log",
     "lookup",
     "node",
     "order",

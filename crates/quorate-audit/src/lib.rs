@@ -24,8 +24,8 @@ pub use checkpoint::LogCheckpoint;
 pub use frame::{Frame, FrameError, HEADER_LEN, MAX_FRAME, finds_frame, verify};
 pub use note::{MAX_NOTE, Note, NoteError, NoteSignature, VerifierKey};
 pub use proof::{
-    ProofError, batch_path, consistency_path, inclusion_path, verify_batch, verify_consistency,
-    verify_inclusion, verify_tile, tile_path,
+    ProofError, batch_path, consistency_path, inclusion_path, tile_path, verify_batch,
+    verify_consistency, verify_inclusion, verify_tile,
 };
 pub use tile::{TILE_WIDTH, Tile, split_bundle};
 pub use tree::{Frontier, TreeHash, TreeHead, children, leaf_hash, node_hash, tree_root};

@@ -246,7 +246,9 @@ impl FromStr for VerifierKey {
         let (algorithm, key) = decoded.split_first().ok_or(malformed)?;
         let key = Self::new(name, *algorithm, key.try_into().map_err(|_| malformed)?)?;
         if !hex::encode(key.id()).eq_ignore_ascii_case(id) {
-            return Err(NoteError::Malformed("the verifier key's id does not match its name and key"));
+            return Err(NoteError::Malformed(
+                "the verifier key's id does not match its name and key",
+            ));
         }
         Ok(key)
     }

@@ -38,6 +38,7 @@ pub mod import;
 mod journal;
 mod key;
 mod key_state;
+pub mod log;
 mod operation;
 pub mod operator;
 mod overview;

@@ -25,6 +25,7 @@ use crate::{
     error::Error,
     failover::first_success,
     home::Home,
+    log::Logs,
     timing::CALL_TIMEOUT,
 };
 use parties::{Links, Parties, Selection};
@@ -192,6 +193,12 @@ impl Operator {
             coordinator.status(Deadline::after(CALL_TIMEOUT)).await
         })
         .await
+    }
+
+    /// Returns the audit logs of the nodes in the newest known roster.
+    #[must_use]
+    pub fn logs(&self) -> Logs {
+        Logs::new(self.cluster(), self.links().coordinators.clone())
     }
 
     /// Fetches the newest entries of a node's audit log, with the number of the first.

@@ -25,6 +25,7 @@ pub mod init;
 mod key_state;
 pub mod keys;
 mod lock;
+mod log;
 pub mod metrics;
 mod missed;
 pub mod observe;

@@ -5,6 +5,7 @@ use crate::{
     config::{Config, ConfigError},
     founding,
     keys::KeysService,
+    log::LogService,
     observe::observe,
     orders::OrdersService,
     saved_roster, schedule,
@@ -23,6 +24,7 @@ use quorate_rpc::{
     v1::{
         audit_server::AuditServer,
         keys_server::{self, KeysServer},
+        log_server::LogServer,
         orders_server::OrdersServer,
         tls_server::TlsServer,
     },
@@ -249,7 +251,12 @@ pub(crate) async fn serve(
     let keys = KeysServer::new(KeysService(Arc::clone(state)))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_CEREMONY_BYTES);
+    // Questions about the log are short, but a page of entries with its proof is not.
+    let log = LogServer::new(LogService(Arc::clone(state)))
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_CEREMONY_BYTES);
     let builder = builder
+        .add_service(&status, log)
         .add_service(&requests, keys)
         .add_service(
             &orders,

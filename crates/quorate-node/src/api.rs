@@ -5,6 +5,7 @@
 
 mod chains;
 mod lookups;
+mod log;
 mod shown;
 
 use crate::{

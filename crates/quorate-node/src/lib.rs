@@ -46,6 +46,7 @@ mod keys;
 mod life;
 mod locks;
 mod log_receipts;
+mod log_tree;
 mod metrics;
 pub mod node;
 mod nonces;

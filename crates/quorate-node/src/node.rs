@@ -29,7 +29,7 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
+        log_server::LogServer, lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
         readers_server::ReadersServer,
     },
 };
@@ -249,7 +249,12 @@ async fn serve(
     let api = Api::new(Arc::clone(&core), config.requests_in_flight);
     let (builder, reporter) = Server::builder(&core.identity)?.limits(limits).described(&status);
     let stop = CancellationToken::new();
+    // Questions about the log are short, but a page of entries with its proof is not.
+    let log = LogServer::new(api.clone())
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_CEREMONY_BYTES);
     let builder = builder
+        .add_service(&status, log)
         .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))

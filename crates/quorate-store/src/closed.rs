@@ -9,8 +9,9 @@
 //! version u8 ‖ log's length after it u64 ‖ head after it 32 ‖ bytes of its file u64 ‖ check 8
 //! ```
 
-use quorate_audit::Chain;
+use quorate_audit::{Chain, TreeHash};
 use std::{
+    ops::{Range, RangeInclusive},
     path::{Path, PathBuf},
     sync::{Mutex, OnceLock, PoisonError},
 };
@@ -20,7 +21,7 @@ use crate::{
     layout::Reader,
     record::{self, CLOSING_PREFIX},
     seal::Owner,
-    segment::{Frames, Segment, Tail, open_after},
+    segment::{Frames, Segment, Tail, open_after, walk},
 };
 
 /// A segment that never changes again.
@@ -29,7 +30,11 @@ pub(crate) struct Closed {
     before: Chain,
     after: Chain,
     /// Length of its file.
-    bytes: u64,
+    pub(crate) bytes: u64,
+    /// The leaf hashes of the tile that is incomplete after the segment.
+    pub(crate) open_tile: Vec<TreeHash>,
+    /// The lowest and highest time of its entries, known after the first search.
+    pub(crate) times: OnceLock<RangeInclusive<u64>>,
     /// Known once this process has verified every entry.
     frames: OnceLock<Frames>,
     /// Held during verification, so that concurrent readers do the work only once.
@@ -45,37 +50,45 @@ pub(crate) struct Closing {
 
 impl Closed {
     /// Closes a segment whose entries this process has verified or written.
-    pub(crate) fn from_segment(segment: Segment, after: Chain) -> Self {
+    pub(crate) fn from_segment(segment: Segment, after: Chain, open_tile: Vec<TreeHash>) -> Self {
         let Segment { before, frames, .. } = segment;
         Self {
             before,
             after,
             bytes: frames.end,
+            open_tile,
+            times: OnceLock::new(),
             frames: OnceLock::from(frames),
             verifying: Mutex::default(),
         }
     }
 
-    /// Restores a segment from its closing record. Checks only the file's name, header and length.
-    pub(crate) fn from_closing(
-        dir: &Path,
-        owner: &Owner,
-        before: Chain,
-        closing: &Closing,
-    ) -> Result<Self, StoreError> {
-        let path = Segment::path(dir, before.length());
-        let (_, bytes) = open_after(&path, owner, &before)?;
-        if bytes != closing.bytes {
-            let problem = format!("it has {bytes} bytes, and was closed with {}", closing.bytes);
-            return Err(StoreError::corrupt(path, problem));
-        }
-        Ok(Self {
+    /// Restores a segment from its records.
+    pub(crate) fn from_closing(before: Chain, closing: &Closing, open_tile: Vec<TreeHash>) -> Self {
+        Self {
             before,
             after: closing.after.clone(),
-            bytes,
+            bytes: closing.bytes,
+            open_tile,
+            times: OnceLock::new(),
             frames: OnceLock::new(),
             verifying: Mutex::default(),
-        })
+        }
+    }
+
+    /// Checks the file's name, header and length.
+    pub(crate) fn check_file(&self, dir: &Path, owner: &Owner) -> Result<(), StoreError> {
+        let (file, bytes) = open_after(&self.path(dir), owner, &self.before)?;
+        if bytes != self.bytes {
+            let problem = format!("it has {bytes} bytes, and was closed with {}", self.bytes);
+            return Err(StoreError::corrupt(file.path, problem));
+        }
+        Ok(())
+    }
+
+    /// The indices of the segment's entries.
+    pub(crate) fn entries(&self) -> Range<u64> {
+        self.before.length()..self.after.length()
     }
 
     /// The state of the log after the segment's last entry.
@@ -98,6 +111,18 @@ impl Closed {
         frames.read(&file, from, limit, out)
     }
 
+    /// Calls `visit` with the offset and bytes of each entry.
+    pub(crate) fn walk(
+        &self,
+        dir: &Path,
+        owner: &Owner,
+        visit: impl FnMut(u64, &[u8]),
+    ) -> Result<(), StoreError> {
+        self.verified(dir, owner)?;
+        let (file, _) = open_after(&self.path(dir), owner, &self.before)?;
+        walk(&file, 0..self.bytes, visit)
+    }
+
     /// Verifies every entry, unless this process already has.
     pub(crate) fn verified(&self, dir: &Path, owner: &Owner) -> Result<&Frames, StoreError> {
         if let Some(frames) = self.frames.get() {
@@ -110,7 +135,7 @@ impl Closed {
         }
         let path = self.path(dir);
         let mut chain = self.before.clone();
-        let (segment, tail) = Segment::verify(&path, owner, &mut chain, |_| Ok(()))?;
+        let (segment, tail) = Segment::verify(&path, owner, &mut chain, |_, _| Ok(()))?;
         // The segment was durable when it was closed, so a torn end is damage.
         if let Tail::Torn { why } = tail {
             return Err(segment.broken(chain.length(), &why));
@@ -178,6 +203,11 @@ impl Closing {
     pub(crate) fn first(&self) -> u64 {
         self.first
     }
+
+    /// The log's length after the segment.
+    pub(crate) fn end(&self) -> u64 {
+        self.after.length()
+    }
 }
 
 /// The version of a closing record.
@@ -193,6 +223,8 @@ mod tests {
             before: Chain::resume(5, [1; 32]),
             after: Chain::resume(9, [2; 32]),
             bytes: 1000,
+            open_tile: Vec::new(),
+            times: OnceLock::new(),
             frames: OnceLock::new(),
             verifying: Mutex::default(),
         };

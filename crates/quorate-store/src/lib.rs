@@ -21,6 +21,8 @@ mod heads;
 mod kek;
 mod keyring;
 mod layout;
+mod log_query;
+mod log_tree;
 mod manifest;
 mod memory;
 mod merkle;
@@ -43,6 +45,7 @@ pub use batch::{
 pub use disk::OnPoison;
 pub use error::StoreError;
 pub use kek::Kek;
+pub use log_query::{Extractor, Found, LogError, Search};
 pub use memory::MemStore;
 pub use open::Opening;
 pub use room::Limits;

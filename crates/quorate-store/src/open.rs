@@ -144,7 +144,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
         &audit_dir(dir),
         owner,
         &manifest.audit,
-        &census.closings,
+        &census.log,
         segment_len(),
     )?;
 

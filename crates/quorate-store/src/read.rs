@@ -5,13 +5,13 @@ use zeroize::Zeroizing;
 
 use crate::{
     EpochId, StoreError, Tree,
-    closed::Closing,
+    log_tree::LogRecords,
     disk::unreadable,
     engine::{Engine, guarded},
     heads::Heads,
     keyring::Keyring,
     merkle::{self, Index},
-    record::{self, CLOSING_PREFIX, Head, MANIFEST_KEY},
+    record::{self, Head, MANIFEST_KEY},
     seal::{self, Owner, record_aad},
     store::Record,
 };
@@ -98,16 +98,14 @@ pub(crate) struct Census {
     pub(crate) manifest: Option<Vec<u8>>,
     pub(crate) index: Index,
     pub(crate) sealed: BTreeMap<EpochId, Heads>,
-    /// Closing records of audit segments, in the log's order.
-    pub(crate) closings: Vec<Closing>,
+pub(crate) log: LogRecords,
 }
 
 /// Reads every physical record and verifies its checksum. There are about `expected` of them.
 pub(crate) fn census(engine: &Engine, expected: u64) -> Result<Census, StoreError> {
     let index = Index::with_capacity(expected);
     let sealed = BTreeMap::new();
-    let closings = Vec::new();
-    let mut census = Census { manifest: None, index, sealed, closings };
+    let mut census = Census { manifest: None, index, sealed, log: LogRecords::default() };
     // Reading and hashing take about the same time, so a second thread does the hashing.
     let (sender, chunks) = mpsc::sync_channel::<Vec<Entry>>(4);
     let check = move || {
@@ -146,9 +144,7 @@ impl Census {
             return Ok(());
         }
         let leaf = record::leaf(key, value).ok_or_else(|| changed(engine, key))?;
-        if key.starts_with(CLOSING_PREFIX) {
-            self.closings.push(Closing::decode(engine.dir(), key, value)?);
-        }
+        self.log.add(engine.dir(), key, value)?;
         if record::split_head_key(key).is_some()
             && let Some(epoch) =
                 record::decode_head(value).ok_or_else(|| changed(engine, key))?.epoch

@@ -34,6 +34,12 @@ pub(crate) const MANIFEST_KEY: &[u8] = &[0];
 /// The key prefix of closing records. It sorts below all trees, so no scan reaches it.
 pub(crate) const CLOSING_PREFIX: &[u8] = &[0, b'a'];
 
+/// The key of the record that states which segments were removed after archiving.
+pub(crate) const ARCHIVED_KEY: &[u8] = &[0, b'r'];
+
+/// The key prefix of the audit log's tree records.
+pub(crate) const TREE_PREFIX: &[u8] = &[0, b't'];
+
 const VERSION: u8 = 1;
 const CHECK: usize = 8;
 const PIECES_FLAG: u8 = 0x80;
@@ -138,6 +144,9 @@ pub(crate) fn split_head_key(physical: &[u8]) -> Option<(Tree, &[u8])> {
 pub(crate) fn describe(physical: &[u8]) -> String {
     if physical.starts_with(CLOSING_PREFIX) {
         return "the closing record of an audit segment".into();
+    }
+    if physical.starts_with(TREE_PREFIX) || physical == ARCHIVED_KEY {
+        return "a record about the audit log".into();
     }
     let Some((byte, rest)) = physical.split_first() else { return "a record without key".into() };
     let tree =

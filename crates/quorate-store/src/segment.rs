@@ -6,8 +6,9 @@
 //! then frames of quorate-audit
 //! ```
 
-use quorate_audit::{Chain, Frame, FrameError, MAX_FRAME, finds_frame};
+use quorate_audit::{Chain, Frame, FrameError, HEADER_LEN, MAX_FRAME, finds_frame};
 use std::{
+    ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
@@ -76,12 +77,12 @@ impl Segment {
     }
 
     /// Opens a segment and verifies it frame by frame, in bounded memory. Calls `at_boundary` with
-    /// the chain after each frame.
+    /// the chain after each frame, and the frame's leaves.
     pub(crate) fn verify(
         path: &Path,
         owner: &Owner,
         chain: &mut Chain,
-        mut at_boundary: impl FnMut(&Chain) -> Result<(), StoreError>,
+        mut at_boundary: impl FnMut(&Chain, &[Vec<u8>]) -> Result<(), StoreError>,
     ) -> Result<(Self, Tail), StoreError> {
         let (file, _) = open_after(path, owner, chain)?;
         let mut segment = Self { file, before: chain.clone(), frames: Frames::new() };
@@ -95,7 +96,7 @@ impl Segment {
             match Frame::verify(chain, bytes) {
                 Ok(frame) => {
                     segment.frames.add_frame(entry, frame.len);
-                    at_boundary(chain)?;
+                    at_boundary(chain, &frame.leaves)?;
                 }
                 Err(why) => {
                     segment.check_torn(entry, &why, bytes)?;
@@ -105,18 +106,10 @@ impl Segment {
         }
     }
 
-    /// Appends a frame, durably.
-    pub(crate) fn append(
-        &mut self,
-        disk: &Disk,
-        entry: u64,
-        frame: &[u8],
-    ) -> Result<(), StoreError> {
+    /// Writes the next frame, durably. Readers see it after [`Frames::add_frame`].
+    pub(crate) fn write(&self, disk: &Disk, frame: &[u8]) -> Result<(), StoreError> {
         disk.write_at(&self.file, self.frames.end, frame)?;
-        disk.sync(&self.file)?;
-        // Readers stop at `frames.end`, which therefore moves only after the sync.
-        self.frames.add_frame(entry, frame.len());
-        Ok(())
+        disk.sync(&self.file)
     }
 
     /// Checks that one torn write explains the rest of the file.
@@ -164,10 +157,7 @@ impl Frames {
         let mut at = mark.checked_sub(1).map_or(HEADER as u64, |m| self.marks[m].1);
         let mut window = Window::default();
         while at < self.end && out.len() < limit {
-            let bytes = window.at(file, at)?;
-            // The chain was verified before these marks existed, so the checksum is enough.
-            let frame = Frame::read(bytes)
-                .map_err(|e| StoreError::corrupt(&file.path, format!("at offset {at}: {e}")))?;
+            let frame = window.frame(file, at)?;
             at += frame.len as u64;
             let entries = (frame.first..).zip(frame.leaves).filter(|(entry, _)| *entry >= from);
             out.extend(entries.take(limit - out.len()));
@@ -175,12 +165,34 @@ impl Frames {
         Ok(())
     }
 
-    fn add_frame(&mut self, entry: u64, len: usize) {
+    pub(crate) fn add_frame(&mut self, entry: u64, len: usize) {
         if self.marks.last().is_none_or(|(last, _)| entry >= last + MARK_EVERY) {
             self.marks.push((entry, self.end));
         }
         self.end += len as u64;
     }
+}
+
+/// Calls `visit` with the offset and bytes of each entry in verified frames. Offset 0 stands for the
+/// first frame.
+pub(crate) fn walk(
+    file: &DiskFile,
+    offsets: Range<u64>,
+    mut visit: impl FnMut(u64, &[u8]),
+) -> Result<(), StoreError> {
+    let mut at = offsets.start.max(HEADER as u64);
+    let mut window = Window::default();
+    while at < offsets.end {
+        let frame = window.frame(file, at)?;
+        let mut offset = at + HEADER_LEN as u64;
+        for leaf in &frame.leaves {
+            // Each leaf follows four bytes of length.
+            visit(offset + 4, leaf);
+            offset += 4 + leaf.len() as u64;
+        }
+        at += frame.len as u64;
+    }
+    Ok(())
 }
 
 /// Opens a segment whose header continues the log after `before`. Also returns the file's length.
@@ -238,6 +250,12 @@ struct Window {
 }
 
 impl Window {
+    /// Reads a frame whose chain was verified before, so that the checksum is enough.
+    fn frame(&mut self, file: &DiskFile, at: u64) -> Result<Frame, StoreError> {
+        Frame::read(self.at(file, at)?)
+            .map_err(|e| StoreError::corrupt(&file.path, format!("at offset {at}: {e}")))
+    }
+
     /// The file's bytes from `at` on: at least [`MAX_FRAME`] of them unless the file ends before.
     fn at(&mut self, file: &DiskFile, at: u64) -> Result<&[u8], StoreError> {
         let skip = usize::try_from(at - self.start).unwrap_or(usize::MAX);

@@ -1,15 +1,17 @@
 //! The store that a node runs on.
 
+use quorate_audit::TreeHash;
 use quorate_crypto::IdentityKey;
 use std::{
     fs::File,
-    path::Path,
+    ops::Range,
+    path::{Path, PathBuf},
     sync::{Arc, PoisonError, RwLock},
 };
 use zeroize::Zeroizing;
 
 use crate::{
-    Batch, Space, Store, StoreError, Tree,
+    Batch, Extractor, Found, LogError, Search, Space, Store, StoreError, Tree,
     audit_log::AuditLog,
     batch::check_key,
     commit::{self, Live, Writer},
@@ -128,7 +130,57 @@ impl SledStore {
                 tracing::warn!(%error, "the store could not record that its audit log is damaged");
             }
         }
+        // A long log of an earlier release needs more commits than an idle node makes.
+        if matches!(verified, Ok(None)) && self.room.space().allows_writes() {
+            self.record_segments()?;
+        }
         verified
+    }
+
+    /// Sets the bytes that the audit log's files should not exceed. The store removes nothing by
+    /// itself: see [`SledStore::audit_excess`].
+    pub fn set_audit_budget(&self, bytes: u64) {
+        self.audit.set_budget(bytes);
+    }
+
+    /// Names a tlog-tiles folder in which proofs find the hashes that the store no longer has. Only
+    /// the first call counts.
+    pub fn set_audit_archive(&self, folder: PathBuf) {
+        self.audit.set_archive(folder);
+    }
+
+    /// The bytes of the audit log's files.
+    #[must_use]
+    pub fn audit_bytes(&self) -> u64 {
+        self.audit.bytes()
+    }
+
+    /// Returns the index before which entries must be removed for the log to fit its budget.
+    ///
+    /// # Errors
+    /// A poisoned store.
+    pub fn audit_excess(&self) -> Result<u64, StoreError> {
+        self.record_segments()?;
+        Ok(self.audit.excess())
+    }
+
+    /// Removes whole segments before entry `end` for good, but never the two newest. The caller
+    /// must have archived their entries. It works on a disk that is too full for other writes.
+    ///
+    /// # Errors
+    /// A corrupt, unwritable or poisoned store.
+    pub fn audit_remove_before(&self, end: u64) -> Result<(), StoreError> {
+        self.disk.alive()?;
+        self.room.give_back_if_full();
+        self.audit.remove_before(end, || self.submit(Batch::new()))
+    }
+
+    /// Commits until all segments that are due have their records.
+    fn record_segments(&self) -> Result<(), StoreError> {
+        while !self.audit.progress().closings.is_empty() {
+            self.fold_audit_head()?;
+        }
+        Ok(())
     }
 
     /// Writes a manifest with the current audit head, unless the last one has it.
@@ -199,6 +251,20 @@ impl Store for SledStore {
     fn audit_head(&self) -> (u64, [u8; 32]) {
         let chain = self.audit.chain();
         (chain.length(), *chain.head())
+    }
+
+    fn audit_first(&self) -> u64 {
+        self.audit.first()
+    }
+
+    fn audit_subtrees(&self, subtrees: &[Range<u64>]) -> Result<Vec<TreeHash>, LogError> {
+        self.disk.alive()?;
+        self.audit.subtrees(subtrees)
+    }
+
+    fn audit_search(&self, search: &Search, extract: Extractor) -> Result<Found, LogError> {
+        self.disk.alive()?;
+        self.audit.search(search, extract)
     }
 
     fn manifest_head(&self) -> (u64, [u8; 32]) {

@@ -1,8 +1,10 @@
 //! The narrow trait that keeps the storage engine replaceable.
 
+use quorate_audit::{TreeHash, TreeHead};
+use std::{ops::Range, slice};
 use zeroize::Zeroizing;
 
-use crate::{Batch, StoreError, Tree};
+use crate::{Batch, Extractor, Found, LogError, Search, StoreError, Tree, log_query};
 
 /// A key and its value, as a scan returns them.
 pub type Record = (Vec<u8>, Zeroizing<Vec<u8>>);
@@ -55,7 +57,8 @@ pub trait Store: Send + Sync {
         self.audit_append_many(vec![leaf])
     }
 
-    /// Reads up to `limit` durable audit entries with their indices, starting at `from`.
+    /// Reads up to `limit` durable audit entries with their indices, starting at `from`, or at
+    /// [`Store::audit_first`] if that is later.
     ///
     /// # Errors
     /// A corrupt or poisoned store.
@@ -63,6 +66,44 @@ pub trait Store: Send + Sync {
 
     /// Length and head of the durable audit log.
     fn audit_head(&self) -> (u64, [u8; 32]);
+
+    /// The first audit entry that the store still has. Earlier ones were archived and removed.
+    fn audit_first(&self) -> u64 {
+        0
+    }
+
+    /// Returns the size and root of the Merkle tree over all durable audit entries.
+    ///
+    /// # Errors
+    /// A corrupt or poisoned store.
+    fn audit_tree(&self) -> Result<TreeHead, LogError> {
+        self.audit_tree_at(self.audit_head().0)
+    }
+
+    /// Returns the head that the tree had with `size` entries.
+    ///
+    /// # Errors
+    /// [`LogError`].
+    fn audit_tree_at(&self, size: u64) -> Result<TreeHead, LogError> {
+        Ok(TreeHead { size, root: self.audit_subtrees(slice::from_ref(&(0..size)))?[0] })
+    }
+
+    /// Returns the root over each range of audit entries. For a path such as
+    /// [`quorate_audit::inclusion_path`], that is the proof. By default it reads all those entries.
+    ///
+    /// # Errors
+    /// [`LogError`].
+    fn audit_subtrees(&self, subtrees: &[Range<u64>]) -> Result<Vec<TreeHash>, LogError> {
+        subtrees.iter().map(|subtree| log_query::hash_entries(self, subtree)).collect()
+    }
+
+    /// Searches the durable audit entries by key and time. By default it reads each of them.
+    ///
+    /// # Errors
+    /// [`LogError`].
+    fn audit_search(&self, search: &Search, extract: Extractor) -> Result<Found, LogError> {
+        log_query::search_entries(self, search, extract)
+    }
 
     /// The sequence number and hash of the newest durable manifest. Peers store them, to detect an
     /// old disk image when this node restarts.

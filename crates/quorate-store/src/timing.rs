@@ -25,3 +25,7 @@ pub(crate) const WATCH_TICK: Duration = Duration::from_millis(50);
 
 /// The ticks without a flush after which the watcher sleeps, so that an idle store uses no CPU.
 pub(crate) const WATCH_IDLE_TICKS: u32 = 20;
+
+/// The time after which a search of the audit log begins no further segment, and returns what it
+/// has. A call then stays well within its deadline, however long the log is.
+pub(crate) const SEARCH_SLICE: Duration = Duration::from_millis(250);

@@ -8,13 +8,14 @@ use crate::{
     error::Error,
     operator::BESIDE,
     statements::Statements,
+    timing::CALL_TIMEOUT,
     transport::{BoxFuture, Details, KeyStates, Question, Records, Replies, Transport},
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_quorum::Failover;
 use quorate_rpc::{
     Channel, Deadline, DialOptions, Dialer, Fault, MAX_CEREMONY_BYTES, bounded,
-    v1::{self, audit_client::AuditClient, keys_client::KeysClient},
+    v1::{self, audit_client::AuditClient, keys_client::KeysClient, log_client::LogClient},
 };
 use quorate_types::{AuditEntry, Endpoint, Format, KeyName, KeyVersion, NodeIndex, Roster};
 use std::sync::Arc;
@@ -161,6 +162,23 @@ impl CoordinatorTransport {
             }
         };
         self.failover.call(deadline, call).await
+    }
+
+    /// Makes a call of the `Log` service, and returns its unverified answer.
+    pub(crate) async fn read_log<Q: Clone, A, F>(
+        &self,
+        request: &Q,
+        call: fn(LogClient<Channel>, tonic::Request<Q>) -> F,
+    ) -> Result<A, Error>
+    where
+        F: Future<Output = Result<tonic::Response<A>, tonic::Status>>,
+    {
+        let deadline = Deadline::after(CALL_TIMEOUT);
+        let call = |channel| async move {
+            let log = bounded!(LogClient::new(channel), MAX_CEREMONY_BYTES);
+            Ok(call(log, deadline.request(request.clone())?).await?.into_inner())
+        };
+        self.failover.call(deadline, call).await.map_err(|fault| Error::party(&self.party, fault))
     }
 
     /// Fetches the newest entries of a node's audit log, oldest first, with the number of the

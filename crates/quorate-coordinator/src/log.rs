@@ -1,0 +1,86 @@
+//! The `Log` service, which relays operators' questions about a node's audit log. The reader
+//! verifies the answers.
+
+use crate::{state::State, timing};
+use quorate_rpc::{
+    Channel, Deadline, Fault, MAX_CEREMONY_BYTES, Peer, bounded,
+    v1::{
+        LogEntriesRequest, LogEntriesResponse, LogProveRequest, LogProveResponse, LogSearchRequest,
+        LogSearchResponse, LogStateRequest, LogStateResponse, LogTileRequest, LogTileResponse,
+        log_client::LogClient, log_server::Log,
+    },
+};
+use quorate_types::NodeIndex;
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+/// The coordinator's `Log` service.
+#[derive(Debug, Clone)]
+pub(crate) struct LogService(pub(crate) Arc<State>);
+
+type Answer<T> = Result<Response<T>, Status>;
+
+#[tonic::async_trait]
+impl Log for LogService {
+    async fn state(&self, request: Request<LogStateRequest>) -> Answer<LogStateResponse> {
+        let node = request.get_ref().node;
+        self.relay(node, request, |mut log, request| async move { log.state(request).await }).await
+    }
+
+    async fn entries(&self, request: Request<LogEntriesRequest>) -> Answer<LogEntriesResponse> {
+        let node = request.get_ref().node;
+        self.relay(node, request, |mut log, request| async move { log.entries(request).await })
+            .await
+    }
+
+    async fn prove(&self, request: Request<LogProveRequest>) -> Answer<LogProveResponse> {
+        let node = request.get_ref().node;
+        self.relay(node, request, |mut log, request| async move { log.prove(request).await }).await
+    }
+
+    async fn tile(&self, request: Request<LogTileRequest>) -> Answer<LogTileResponse> {
+        let node = request.get_ref().node;
+        self.relay(node, request, |mut log, request| async move { log.tile(request).await }).await
+    }
+
+    async fn search(&self, request: Request<LogSearchRequest>) -> Answer<LogSearchResponse> {
+        let node = request.get_ref().node;
+        self.relay(node, request, |mut log, request| async move { log.search(request).await }).await
+    }
+}
+
+impl LogService {
+    async fn relay<Q, A, F>(
+        &self,
+        node: u32,
+        request: Request<Q>,
+        call: fn(LogClient<Channel>, Request<Q>) -> F,
+    ) -> Answer<A>
+    where
+        Q: Clone + Send + Sync + 'static,
+        A: Send + 'static,
+        F: Future<Output = Answer<A>> + Send + 'static,
+    {
+        // The node sees only the coordinator, so the caller must be checked here.
+        let peer = Peer::from_request(&request);
+        if !peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key)) {
+            return Err(Fault::denied("audit logs are shown to operators").into());
+        }
+        let deadline =
+            Deadline::from_metadata(request.metadata(), timing::AUDIT_TIMEOUT).for_collecting();
+        let node = quorate_rpc::index("node", node).map_err(Fault::from)?;
+        let node = NodeIndex::new(node).map_err(|e| Fault::invalid(e.to_string()))?;
+        let message = request.into_inner();
+        let ask = |_, channel| {
+            let request = deadline.request(message.clone());
+            let log = bounded!(LogClient::new(channel), MAX_CEREMONY_BYTES);
+            async move { Ok(call(log, request?).await?.into_inner()) }
+        };
+        let outcome = self.0.pool.ask_all(&[node], deadline, ask).await;
+        match (outcome.answers.into_iter().next(), outcome.failures.into_iter().next()) {
+            (Some((_, answer)), _) => Ok(Response::new(answer)),
+            (None, Some((_, fault))) => Err(fault.into()),
+            (None, None) => Err(Fault::invalid("the roster has no node with this index").into()),
+        }
+    }
+}

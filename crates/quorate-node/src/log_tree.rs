@@ -1,0 +1,101 @@
+//! The audit log as others see it: a Merkle tree with signed log checkpoints, proofs and a search.
+
+use crate::core::Core;
+use quorate_audit::{
+    LogCheckpoint, Note, ProofError, TreeHash, TreeHead, VerifierKey, batch_path, consistency_path,
+    inclusion_path,
+};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_store::{Found, LogError, Search};
+use quorate_types::{AuditEntry, Event, Format, HeadWithClaims};
+use std::ops::Range;
+
+/// The key that verifies this node's log checkpoints.
+pub(crate) fn key(core: &Core) -> VerifierKey {
+    VerifierKey::for_node(&core.fingerprint().0, core.index().get(), core.me.identity.as_bytes())
+}
+
+/// The head over all durable entries.
+pub(crate) fn head(core: &Core) -> Result<TreeHead, Fault> {
+    core.store.audit_tree().map_err(|error| fault(core, &error))
+}
+
+/// The head over the first `size` entries.
+pub(crate) fn head_at(core: &Core, size: u64) -> Result<TreeHead, Fault> {
+    core.store.audit_tree_at(size).map_err(|error| fault(core, &error))
+}
+
+/// Signs a log checkpoint. The head must come from the store: any other would be evidence of a fork.
+pub(crate) fn sign(core: &Core, head: TreeHead) -> Note {
+    let key = key(core);
+    let text = LogCheckpoint::new(key.name(), head).text();
+    let signature = core.identity.sign_note(&text).expect("a node's origin has a note's prefix");
+    let mut note = Note::new(text).expect("a checkpoint is three lines of printable text");
+    note.add(key.signature(signature.0.to_vec()));
+    note
+}
+
+/// Proves that the tree of `new` entries extends that of `old`.
+pub(crate) fn consistency(core: &Core, old: u64, new: u64) -> Result<Vec<TreeHash>, Fault> {
+    roots(core, consistency_path(old, new))
+}
+
+/// Proves an entry in the tree of `size` entries.
+pub(crate) fn inclusion(core: &Core, index: u64, size: u64) -> Result<Vec<TreeHash>, Fault> {
+    roots(core, inclusion_path(index, size))
+}
+
+/// Proves the entries at ascending indices in the tree of `size` entries.
+pub(crate) fn batch(core: &Core, indices: &[u64], size: u64) -> Result<Vec<TreeHash>, Fault> {
+    roots(core, batch_path(indices, size))
+}
+
+/// Returns the roots of a path's subtrees.
+pub(crate) fn roots(
+    core: &Core,
+    path: Result<Vec<Range<u64>>, ProofError>,
+) -> Result<Vec<TreeHash>, Fault> {
+    let roots = path.map_err(LogError::from).and_then(|path| core.store.audit_subtrees(&path));
+    roots.map_err(|error| fault(core, &error))
+}
+
+/// Searches the entries by key and time.
+pub(crate) fn search(core: &Core, search: &Search) -> Result<Found, Fault> {
+    core.store.audit_search(search, time_and_key).map_err(|error| fault(core, &error))
+}
+
+/// Extracts what the store indexes. Another result for an old entry needs a new version of the
+/// store's row files.
+fn time_and_key(leaf: &[u8]) -> (u64, Option<String>) {
+    let Ok(entry) = AuditEntry::from_bytes(leaf) else { return (0, None) };
+    let key = match entry.event {
+        Event::Request { head, .. } => {
+            HeadWithClaims::from_bytes(&head).ok().map(|request| request.head.key)
+        }
+        Event::Ceremony { key, .. }
+        | Event::Destroyed { key, .. }
+        | Event::Exported { key, .. } => Some(key),
+        Event::Started | Event::Order { .. } | Event::Vouched { .. } | Event::Split { .. } => None,
+    };
+    (entry.at.0, key.map(|key| key.to_string()))
+}
+
+/// The place where readers find archived entries; empty if the node has no archive.
+pub(crate) fn archive_location(_core: &Core) -> String {
+    String::new()
+}
+
+/// Converts an error of the log into a fault for the caller.
+pub(crate) fn fault(core: &Core, error: &LogError) -> Fault {
+    match error {
+        LogError::Store(error) => core.store_fault(error),
+        LogError::Archived { first } => {
+            let (node, location) = (core.index(), archive_location(core));
+            let message = format!(
+                "node {node} has moved its entries before {first} to the archive {location}"
+            );
+            Fault::new(FaultKind::NotFound, message)
+        }
+        other => Fault::new(FaultKind::OutOfRange, other.to_string()),
+    }
+}
