@@ -27,5 +27,5 @@ pub use proof::{
     ProofError, batch_path, consistency_path, inclusion_path, tile_path, verify_batch,
     verify_consistency, verify_inclusion, verify_tile,
 };
-pub use tile::{TILE_WIDTH, Tile, split_bundle};
+pub use tile::{TILE_WIDTH, Tile, join_bundle, split_bundle};
 pub use tree::{Frontier, TreeHash, TreeHead, children, leaf_hash, node_hash, tree_root};

@@ -25,6 +25,14 @@ impl Tile {
         (width > 0).then_some(Self { level, index, width: width as u16 })
     }
 
+    /// Returns the tiles that a tree of `new` leaves has and one of `old` has not, level by level.
+    pub fn added(old: u64, new: u64) -> impl Iterator<Item = Self> {
+        let grown = (0..8).filter(move |level| old >> (8 * level) < new >> (8 * level));
+        grown.flat_map(move |level| {
+            (old >> (8 * level) >> 8..).map_while(move |index| Self::in_tree(level, index, new))
+        })
+    }
+
     /// Returns the partial tiles of a tree, from level 0 upwards.
     pub fn partials(size: u64) -> impl Iterator<Item = Self> {
         (0..8).filter_map(move |level| Self::in_tree(level, size >> (8 * level) >> 8, size))
@@ -73,4 +81,15 @@ pub fn split_bundle(mut bundle: &[u8]) -> Option<Vec<&[u8]>> {
         bundle = rest;
     }
     Some(entries)
+}
+
+/// Encodes entries as a bundle; `None` if one has more than 65,535 bytes.
+#[must_use]
+pub fn join_bundle(entries: &[Vec<u8>]) -> Option<Vec<u8>> {
+    let mut bundle = Vec::new();
+    for entry in entries {
+        bundle.extend(u16::try_from(entry.len()).ok()?.to_be_bytes());
+        bundle.extend_from_slice(entry);
+    }
+    Some(bundle)
 }

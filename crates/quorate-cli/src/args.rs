@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "doc comments here are the help text that people read")]
 
 mod access;
+mod audit_archive;
 mod bench;
 mod cluster;
 mod crypt;
@@ -25,6 +26,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
 pub use access::{Group, Issue, KeyGrant, KeyUngrant};
+pub use audit_archive::AuditArchive;
 pub use bench::{Bench, Workload};
 pub use cluster::{Cluster, ClusterApply, ClusterInit, Losing, NodeFile, RosterOut};
 pub use crypt::{Crypt, DataKey, Encrypt, Reencrypt};
@@ -234,6 +236,11 @@ pub enum Audit {
         #[arg(long, short = 'n', default_value_t = 20)]
         count: u32,
     },
+    /// Copy the nodes' logs to static files that anyone can verify
+    ///
+    /// The files follow C2SP tlog-tiles, so any web server or bucket can serve them. A later run adds
+    /// the new entries, and refuses a log that was rewound or forked.
+    Archive(AuditArchive),
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod audit;
+pub(crate) mod audit_archive;
 pub mod bundle;
 mod cards;
 mod claims;

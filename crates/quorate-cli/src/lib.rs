@@ -81,6 +81,7 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
             cmd::audit::tail(global, *index, *count).await?
         }
         Command::Drill(command) => drill::run(global, command).await?,
+        Command::Audit(Audit::Archive(args)) => cmd::audit_archive::run(global, args).await?,
         Command::Completions { shell } => return cmd::manual::completions(*shell),
         Command::Man { dir } => cmd::manual::man(dir)?,
         Command::Bench(args) => bench::run(global, args).await?,

@@ -1,6 +1,7 @@
 //! The state that all calls to one node share.
 
 use crate::{
+    archive::ArchiveStatus,
     chains::Promised,
     clients::Clients,
     clock::{self, Clock, Now},
@@ -75,6 +76,7 @@ pub(crate) struct Core {
     /// The sequence number of the newest order.
     pub(crate) order_sequence: AtomicU64,
     pub(crate) unlogged: Unlogged,
+    pub(crate) archive: ArchiveStatus,
     pub(crate) promised: Promised,
     replay: Mutex<ReplayCache>,
     draining: AtomicBool,
@@ -133,6 +135,7 @@ impl Core {
             metrics: Metrics::new(),
             order_sequence: AtomicU64::new(0),
             unlogged: Unlogged::default(),
+            archive: ArchiveStatus::default(),
             promised: Promised::default(),
             replay: Mutex::new(replay),
             draining: AtomicBool::new(false),

@@ -17,6 +17,7 @@
 
 mod access;
 mod api;
+mod archive;
 mod ceremonies;
 mod chains;
 mod clients;

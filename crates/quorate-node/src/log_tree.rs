@@ -1,14 +1,15 @@
 //! The audit log as others see it: a Merkle tree with signed log checkpoints, proofs and a search.
 
-use crate::core::Core;
+use crate::{core::Core, records::tag, timing::INDEX_INTERVAL};
 use quorate_audit::{
     LogCheckpoint, Note, ProofError, TreeHash, TreeHead, VerifierKey, batch_path, consistency_path,
     inclusion_path,
 };
 use quorate_rpc::{Fault, FaultKind};
-use quorate_store::{Found, LogError, Search};
+use quorate_store::{Batch, Found, LogError, Search, StoreError, Tree};
 use quorate_types::{AuditEntry, Event, Format, HeadWithClaims};
-use std::ops::Range;
+use std::{ops::Range, sync::Weak, time::Instant};
+use tokio_util::sync::CancellationToken;
 
 /// The key that verifies this node's log checkpoints.
 pub(crate) fn key(core: &Core) -> VerifierKey {
@@ -64,6 +65,32 @@ pub(crate) fn search(core: &Core, search: &Search) -> Result<Found, Fault> {
     core.store.audit_search(search, time_and_key).map_err(|error| fault(core, &error))
 }
 
+/// Keeps the index current until the node stops, so that no reader has to wait for it.
+pub(crate) async fn index(core: Weak<Core>, stop: CancellationToken) {
+    let mut from = 0;
+    let mut pause = INDEX_INTERVAL;
+    while stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+        let Some(core) = core.upgrade() else { return };
+        let begun = Instant::now();
+        let indexed = tokio::task::spawn_blocking(move || {
+            // A search indexes what it passes. This one matches nothing, so it does no more.
+            let mut nothing = Search::default();
+            nothing.times = 0..0;
+            nothing.indices = from..core.store.audit_head().0;
+            let found = core.store.audit_search(&nothing, time_and_key)?;
+            Ok::<_, LogError>(found.covered.end..nothing.indices.end)
+        });
+        (from, pause) = match indexed.await {
+            // A backlog gets half of one core.
+            Ok(Ok(rest)) if !rest.is_empty() => (rest.start, begun.elapsed()),
+            // The last entry's segment gets its file only once it is closed, so return to it.
+            Ok(Ok(rest)) => (rest.end.saturating_sub(1), INDEX_INTERVAL),
+            // Readers get the error when they search, and `old_log` reports damage.
+            _ => (from, INDEX_INTERVAL),
+        };
+    }
+}
+
 /// Extracts what the store indexes. Another result for an old entry needs a new version of the
 /// store's row files.
 fn time_and_key(leaf: &[u8]) -> (u64, Option<String>) {
@@ -81,8 +108,26 @@ fn time_and_key(leaf: &[u8]) -> (u64, Option<String>) {
 }
 
 /// The place where readers find archived entries; empty if the node has no archive.
-pub(crate) fn archive_location(_core: &Core) -> String {
-    String::new()
+pub(crate) fn archive_location(core: &Core) -> String {
+    core.archive.location.get().cloned().unwrap_or_default()
+}
+
+/// Returns the entry that dates the store, even if it has been archived.
+pub(crate) fn first_entry(core: &Core) -> Result<Option<Vec<u8>>, StoreError> {
+    match core.store.audit_read(0, 1)?.pop() {
+        Some((0, entry)) => Ok(Some(entry)),
+        _ => Ok(core.store.get(Tree::Orders, &[tag::FIRST_ENTRY])?.map(|entry| entry.to_vec())),
+    }
+}
+
+/// Copies the first entry into a record, before its segment can be removed.
+pub(crate) fn keep_first_entry(core: &Core) -> Result<(), StoreError> {
+    if core.store.get(Tree::Orders, &[tag::FIRST_ENTRY])?.is_none()
+        && let Some(entry) = first_entry(core)?
+    {
+        core.store.commit(Batch::new().put(Tree::Orders, vec![tag::FIRST_ENTRY], entry))?;
+    }
+    Ok(())
 }
 
 /// Converts an error of the log into a fault for the caller.
@@ -90,7 +135,8 @@ pub(crate) fn fault(core: &Core, error: &LogError) -> Fault {
     match error {
         LogError::Store(error) => core.store_fault(error),
         LogError::Archived { first } => {
-            let (node, location) = (core.index(), archive_location(core));
+            let node = core.index();
+            let location = core.archive.location.get().map_or("that it once had", String::as_str);
             let message = format!(
                 "node {node} has moved its entries before {first} to the archive {location}"
             );

@@ -12,7 +12,7 @@ use prometheus_client::{
 };
 use quorate_rpc::{Class, Stats};
 use quorate_types::Split;
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 /// Returns all metrics as Prometheus text.
 pub(crate) fn text(core: &Core, port: &Stats, classes: &[Class]) -> String {
@@ -51,6 +51,17 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
         ),
         ("replay_entries", "Request ids in the replay cache", core.replay(|c| c.len()) as u64),
         ("audit_entries", "Entries of the audit log", core.store.audit_head().0),
+        (
+            "audit_archived_entries",
+            "Entries that the archive has",
+            core.archive.entries.load(Ordering::Relaxed),
+        ),
+        ("audit_removed_entries", "Entries that only the archive has", core.store.audit_first()),
+        (
+            "audit_archive_failing",
+            "1 while the audit log cannot be archived",
+            core.archive.is_failing.load(Ordering::Relaxed).into(),
+        ),
         ("disk_free_bytes", "Free space on the store's disk", space.free),
         ("disk_floor_bytes", "Free space below which the store refuses every write", space.hard),
         ("connections", "Open connections", port.open as u64),

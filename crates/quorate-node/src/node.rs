@@ -7,6 +7,7 @@ pub use seized::{SeizedNode, SeizedShare};
 
 use crate::{
     api::{self, Api},
+    archive::{self, Archiver},
     clock::{self, SystemClock},
     config::Config,
     core::{Core, CoreLimits},
@@ -17,7 +18,7 @@ use crate::{
     home::HomeError,
     http::{self, Pages},
     kek::{self, KekError},
-    metrics, old_log, outlook,
+    log_tree, metrics, old_log, outlook,
     records::RecordError,
     rosters, startup, sync,
     timing::{QUEUE_TIMEOUT, REQUEST_TIMEOUT, STORE_RELEASE_POLL},
@@ -154,6 +155,7 @@ impl Node {
         };
         // Fail now rather than under load, when connections would leave the store no descriptors.
         check_descriptors(&[&limits], OTHER_DESCRIPTORS)?;
+        let archive = archive::Settings::load(home).map_err(EnrolError::Home)?;
         founding::wait_for_cluster(home, &mut config).await?;
         let failed = CancellationToken::new();
         let prepared = {
@@ -164,7 +166,14 @@ impl Node {
             tokio::task::spawn_blocking(move || prepare(&home, &config, evaluator, failed))
         };
         let (core, store) = prepared.await.map_err(|_| StartError::Ended)??;
-        serve(core, store, &config, limits, failed).await
+        let node = serve(core, store, &config, limits, failed).await?;
+        let (core, store) = (&node.core, &node.store);
+        tokio::spawn(log_tree::index(Arc::downgrade(core), node.stop.clone()));
+        if let Some(settings) = archive {
+            let archiver = Archiver::new(settings, core, store, &config.store, node.stop.clone());
+            tokio::spawn(archiver.run(Arc::downgrade(core), Arc::downgrade(store)));
+        }
+        Ok(node)
     }
 }
 

@@ -87,7 +87,12 @@ fn refill_replay(core: &Core) -> Result<(), Fault> {
     let mut complete = true;
     let mut later = Millis(u64::MAX);
     'read: while end > 0 {
-        let begin = end.saturating_sub(CHUNK);
+        let begin = end.saturating_sub(CHUNK).max(core.store.audit_first());
+        // A small budget has removed entries of requests that could still come back.
+        if begin >= end {
+            complete = false;
+            break;
+        }
         let count = usize::try_from(end - begin).unwrap_or(0);
         let leaves = core.store.audit_read(begin, count).map_err(|e| core.store_fault(&e))?;
         for (_, leaf) in leaves.iter().rev() {

@@ -63,6 +63,21 @@ pub(crate) const USAGE_SAVE_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const OUTLOOK_INTERVAL: Duration = Duration::from_secs(600);
 /// The pause after a failed read of the audit log. All retries give a network disk almost a minute.
 pub(crate) const LOG_READ_RETRY: Duration = Duration::from_secs(10);
+
+/// The time between two extensions of the search index. A search indexes the rest itself.
+pub(crate) const INDEX_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The time between two looks at the log's budget. The fastest log grows by 50 MB meanwhile.
+pub(crate) const ARCHIVE_POLL: Duration = Duration::from_secs(5);
+
+/// The pause after an archive has failed, which also spaces the warnings.
+pub(crate) const ARCHIVE_RETRY: Duration = Duration::from_secs(60);
+
+/// The time after which an upload command counts as hung. It suffices for 30 MB at 35 KB/s.
+pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// The time between two looks at a running upload command, and so the delay of a stop.
+pub(crate) const UPLOAD_POLL: Duration = Duration::from_millis(20);
 /// The pause between checks for the cluster's bundle, short because its administrator is waiting.
 pub(crate) const BUNDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 

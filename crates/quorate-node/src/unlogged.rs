@@ -48,6 +48,17 @@ impl Unlogged {
     }
 }
 
+/// Removes the marks of logged orders now, before their entries leave the store. A mark that
+/// remains makes the next start log its order a second time.
+pub(crate) fn clear(core: &Core) {
+    loop {
+        let batch = core.unlogged.sweep(Batch::new());
+        if batch.is_empty() || core.store.commit(batch).is_err() {
+            return;
+        }
+    }
+}
+
 /// The most marks that one batch removes, so that it remains below the store's limit.
 const SWEPT: usize = 64;
 

@@ -109,7 +109,11 @@ impl Format for Used {
 
 /// The counts of this process.
 #[derive(Debug, Default)]
-pub(crate) struct Usage(Mutex<Counts>);
+pub(crate) struct Usage(
+    Mutex<Counts>,
+    /// Held while the counts are stored.
+    Mutex<()>,
+);
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -213,6 +217,23 @@ pub(crate) async fn run(core: Weak<Core>, stop: CancellationToken) {
 
 /// Stores the counts that have changed.
 pub(crate) fn save(core: &Core) -> Result<(), Fault> {
+    save_with_lag(core, UNMARKED)
+}
+
+/// Tries to make the stored counts cover the log up to `end`. Returns how far, up to there, a start
+/// does not need its entries.
+pub(crate) fn cover(core: &Core, end: u64) -> Result<u64, Fault> {
+    if mark(core)?.is_some_and(|marked| marked < end) {
+        // On a full disk this fails, and the old mark still lets the caller make room.
+        let _ = save_with_lag(core, 0);
+    }
+    Ok(mark(core)?.map_or(end, |marked| marked.min(end)))
+}
+
+/// Stores changed counts, or else only the mark if it is more than `lag` entries behind.
+fn save_with_lag(core: &Core, lag: u64) -> Result<(), Fault> {
+    // Otherwise one caller could advance the mark past counts that another has yet to store.
+    let _saving = lock(&core.usage.1);
     // Read the length before the counts, so that a concurrent use counts twice rather than never.
     let length = core.store.audit_head().0;
     let changed: Vec<(Id, Used)> = {
@@ -226,7 +247,7 @@ pub(crate) fn save(core: &Core) -> Result<(), Fault> {
     if changed.is_empty() {
         // Still advance the mark now and then, or the next start would read all uses of unlimited
         // keys.
-        let marked = mark(core)?.filter(|marked| length.saturating_sub(*marked) > UNMARKED);
+        let marked = mark(core)?.filter(|marked| length.saturating_sub(*marked) > lag);
         let Some(_) = marked else { return Ok(()) };
     }
     write(core, &changed, length).map_err(|e| {

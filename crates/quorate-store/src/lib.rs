@@ -36,6 +36,7 @@ mod sled_store;
 mod store;
 #[cfg(test)]
 mod tests;
+mod tile_folder;
 mod timing;
 mod watch;
 
@@ -51,3 +52,4 @@ pub use open::Opening;
 pub use room::Limits;
 pub use sled_store::SledStore;
 pub use store::{MAX_LEAF, Record, Space, Store};
+pub use tile_folder::{ArchiveError, TileFolder};

@@ -1,7 +1,7 @@
 //! Decides whether an order is too old to be applied.
 
 use super::{By, order_fault};
-use crate::{core::Core, records};
+use crate::{core::Core, log_tree, records};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{
     Action, AuditEntry, Event, ExportStep, Format, OrderError, VerifiedOrder, order::LIFE_OVER,
@@ -81,8 +81,8 @@ fn before_our_time(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
         return Ok(true);
     }
     // The first audit entry dates the creation of the store.
-    let first = core.store.audit_read(0, 1).map_err(|e| core.store_fault(&e))?;
-    let begun = first.first().and_then(|(_, leaf)| AuditEntry::from_bytes(leaf).ok());
+    let first = log_tree::first_entry(core).map_err(|e| core.store_fault(&e))?;
+    let begun = first.and_then(|leaf| AuditEntry::from_bytes(&leaf).ok());
     let begun = begun.filter(|entry| entry.event == Event::Started).map(|entry| entry.at);
     Ok(begun.is_some_and(|begun| order.order().expires_at < begun))
 }

@@ -33,6 +33,8 @@ tags! {
     ROTATION_HEAD = b'i',
     /// `order hash` → the audit log's length u64 when the order was applied, until it is logged.
     UNLOGGED = b'u',
+    /// The tag alone → the audit log's first entry, once the node has an archive.
+    FIRST_ENTRY = 20,
     /// `version u32` → the `SignedRoster`.
     ROSTER = b'r',
     /// The tag alone → the roster version u32 at which this node left a discarded chain.

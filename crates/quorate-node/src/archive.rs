@@ -1,0 +1,264 @@
+//! Copies the audit log to an archive, and keeps the store within its budget.
+//!
+//! An entry leaves the store only after the archive has it under a signed log checkpoint. While the
+//! archive fails, the log outgrows its budget: a metric and warnings show that, and nothing is lost.
+
+mod settings;
+mod upload;
+
+pub(crate) use settings::Settings;
+
+use crate::{
+    core::Core,
+    log_tree,
+    quarantine::{self, QuarantineStatus},
+    timing::{ARCHIVE_POLL, ARCHIVE_RETRY},
+    unlogged, usage,
+};
+use quorate_audit::{TILE_WIDTH, Tile, TreeHead, leaf_hash};
+use quorate_rpc::Fault;
+use quorate_store::{ArchiveError, SledStore, Store, StoreError, TileFolder};
+use settings::Destination;
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Instant,
+};
+use tokio_util::sync::CancellationToken;
+
+/// The archive as readers and metrics see it.
+#[derive(Debug, Default)]
+pub(crate) struct ArchiveStatus {
+    pub(crate) location: OnceLock<String>,
+    /// The entries under the archive's checkpoint.
+    pub(crate) entries: AtomicU64,
+    /// Whether the last round has failed.
+    pub(crate) is_failing: AtomicBool,
+}
+
+/// The reason why a round has ended early. The next one tries again.
+#[derive(Debug, thiserror::Error)]
+enum Stalled {
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Log(#[from] Fault),
+    #[error("cannot prepare the upload: {0}")]
+    Staging(#[from] io::Error),
+    #[error("the upload command {program} has failed: {how}")]
+    Command { program: PathBuf, how: String },
+    #[error("{0} has another history of this node's log; keep it as evidence")]
+    OtherHistory(PathBuf),
+    #[error(
+        "the checkpoint in {dir} covers {archived} entries, but {removed} were archived and \
+         removed before: mount or restore that archive"
+    )]
+    Lost { dir: PathBuf, archived: u64, removed: u64 },
+    #[error("the stored entries from {0} on do not match the log's tree")]
+    Damaged(u64),
+    #[error("the node is stopping")]
+    Stopping,
+}
+
+/// The background task.
+pub(crate) struct Archiver {
+    settings: Settings,
+    /// The name of this log's folder in the archive.
+    name: String,
+    /// The folder with the archive's checkpoint. For a command, that is a copy in the store.
+    dir: PathBuf,
+    stop: CancellationToken,
+}
+
+impl Archiver {
+    /// Creates the task, and tells core and store about the archive.
+    pub(crate) fn new(
+        settings: Settings,
+        core: &Core,
+        store: &SledStore,
+        store_dir: &Path,
+        stop: CancellationToken,
+    ) -> Self {
+        let name = TileFolder::name(core.index().get(), core.me.identity.as_bytes());
+        let location = settings.location.trim_end_matches('/');
+        core.archive.location.get_or_init(|| format!("{location}/{name}"));
+        store.set_audit_budget(settings.budget.unwrap_or(u64::MAX));
+        let dir = match &settings.destination {
+            Destination::Folder(folder) => {
+                store.set_audit_archive(folder.join(&name));
+                folder.join(&name)
+            }
+            Destination::Command { .. } => store_dir.join("audit-upload"),
+        };
+        Self { settings, name, dir, stop }
+    }
+
+    /// Archives at each interval, and whenever the log exceeds its budget, until the node stops.
+    pub(crate) async fn run(self, core: Weak<Core>, store: Weak<SledStore>) {
+        let (interval, stop) = (self.settings.interval, self.stop.clone());
+        let archiver = Arc::new(self);
+        let mut due = Instant::now();
+        let mut pause = ARCHIVE_POLL;
+        while stop.run_until_cancelled(tokio::time::sleep(pause.min(interval))).await.is_some() {
+            let Some((core, store)) = core.upgrade().zip(store.upgrade()) else { return };
+            // A restored old image or a clone would overwrite the archive with its own history.
+            if !matches!(quarantine::status(&core), QuarantineStatus::Free) {
+                continue;
+            }
+            let is_due = Instant::now() >= due;
+            let archiver = Arc::clone(&archiver);
+            let round = tokio::task::spawn_blocking(move || {
+                let result = archiver.round(&core, &store, is_due);
+                core.archive.is_failing.store(result.is_err(), Ordering::Relaxed);
+                result
+            });
+            (due, pause) = match round.await {
+                Ok(Ok(())) => (if is_due { Instant::now() + interval } else { due }, ARCHIVE_POLL),
+                Ok(Err(error)) if !stop.is_cancelled() => {
+                    tracing::warn!(%error, "the audit log was not archived; its entries stay here");
+                    (Instant::now(), ARCHIVE_RETRY)
+                }
+                _ => return,
+            };
+        }
+    }
+
+    fn round(&self, core: &Core, store: &SledStore, is_due: bool) -> Result<(), Stalled> {
+        if !is_due && store.audit_excess()? == store.audit_first() {
+            return Ok(());
+        }
+        log_tree::keep_first_entry(core)?;
+        let mut folder = TileFolder::lock(&self.dir)?;
+        let mut archived = self.archived(core, &folder)?;
+        let size = store.audit_head().0;
+        loop {
+            core.archive.entries.store(archived, Ordering::Relaxed);
+            self.trim(core, store, &mut folder, archived)?;
+            if archived >= size {
+                return Ok(());
+            }
+            let next = size.min(full_tiles(archived) + STEP);
+            self.extend(core, &mut folder, archived, next)?;
+            archived = next;
+        }
+    }
+
+    /// Returns the size of the archive, if this log continues it.
+    fn archived(&self, core: &Core, folder: &TileFolder) -> Result<u64, Stalled> {
+        let head = folder.head(&log_tree::key(core))?.unwrap_or_else(TreeHead::empty);
+        let removed = core.store.audit_first();
+        if full_tiles(head.size) < removed {
+            return Err(Stalled::Lost { dir: self.dir.clone(), archived: head.size, removed });
+        }
+        if head.size > core.store.audit_head().0 || log_tree::head_at(core, head.size)? != head {
+            return Err(Stalled::OtherHistory(self.dir.clone()));
+        }
+        Ok(head.size)
+    }
+
+    /// Extends the archive from `old` to `new` entries.
+    fn extend(
+        &self,
+        core: &Core,
+        folder: &mut TileFolder,
+        old: u64,
+        new: u64,
+    ) -> Result<(), Stalled> {
+        let checkpoint = log_tree::sign(core, log_tree::head_at(core, new)?);
+        if let Destination::Command { program, arguments } = &self.settings.destination {
+            let outgoing = self.dir.join("outgoing");
+            self.put(core, &mut self.stage(&outgoing)?, Tile::added(old, new))?;
+            upload::run(program, arguments, &outgoing, &self.stop)?;
+            // A command copies files in any order, so the checkpoint travels alone, and last.
+            self.stage(&outgoing)?.publish(&checkpoint, 0)?;
+            upload::run(program, arguments, &outgoing, &self.stop)?;
+        } else {
+            self.put(core, folder, Tile::added(old, new))?;
+        }
+        // After a crash before this, the next round writes the same tiles again.
+        Ok(folder.publish(&checkpoint, old)?)
+    }
+
+    /// Empties the command's working directory, and returns this log's folder in it.
+    fn stage(&self, outgoing: &Path) -> Result<TileFolder, Stalled> {
+        if outgoing.exists() {
+            fs::remove_dir_all(outgoing)?;
+        }
+        fs::create_dir(outgoing)?;
+        Ok(TileFolder::lock(&outgoing.join(&self.name))?)
+    }
+
+    fn put(
+        &self,
+        core: &Core,
+        folder: &mut TileFolder,
+        tiles: impl Iterator<Item = Tile>,
+    ) -> Result<(), Stalled> {
+        for tile in tiles {
+            if self.stop.is_cancelled() {
+                return Err(Stalled::Stopping);
+            }
+            let hashes = log_tree::roots(core, Ok(tile.subtrees()))?;
+            if tile.level == 0 {
+                let first = tile.index * TILE_WIDTH;
+                let entries = core.store.audit_read(first, tile.width.into())?;
+                let entries: Vec<_> = entries.into_iter().map(|(_, entry)| entry).collect();
+                // This may become the only copy.
+                if !entries.iter().map(|entry| leaf_hash(entry)).eq(hashes.iter().copied()) {
+                    return Err(Stalled::Damaged(first));
+                }
+                folder.put_entries(&tile, &entries)?;
+            }
+            folder.put_hashes(&tile, &hashes)?;
+        }
+        Ok(())
+    }
+
+    /// Removes archived entries from the store, as far as the budget demands.
+    fn trim(
+        &self,
+        core: &Core,
+        store: &SledStore,
+        folder: &mut TileFolder,
+        archived: u64,
+    ) -> Result<(), Stalled> {
+        let first = store.audit_first();
+        // The entries of a partial tile stay, since its bundle will be written again.
+        let end = store.audit_excess()?.min(full_tiles(archived));
+        if end <= first {
+            return Ok(());
+        }
+        // A start looks in the log for uses that are not counted yet, and for marked orders.
+        let end = usage::cover(core, end)?;
+        unlogged::clear(core);
+        if let Destination::Folder(_) = self.settings.destination {
+            // The files may be months old. This is the last chance to mend one.
+            let [from, to] = [first, end].map(|index| index.next_multiple_of(TILE_WIDTH));
+            self.put(core, folder, Tile::added(from, to).filter(|tile| tile.level == 0))?;
+            folder.sync()?;
+        }
+        store.audit_remove_before(end)?;
+        if store.audit_first() > first {
+            tracing::info!(
+                before = store.audit_first(),
+                "removed archived entries of the audit log"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The entries in the full tiles of a tree.
+fn full_tiles(size: u64) -> u64 {
+    size - size % TILE_WIDTH
+}
+
+/// The most entries between two checkpoints of the archive, about 30 MB. It bounds one upload, and
+/// the work that a restart repeats.
+const STEP: u64 = TILE_WIDTH * TILE_WIDTH;
