@@ -4,6 +4,8 @@
 //! only what is proven under it. A coordinator can withhold an answer, but cannot change one.
 
 mod check;
+#[cfg(test)]
+mod tests;
 
 pub use quorate_audit::{Note, TreeHash, TreeHead, VerifierKey};
 

@@ -7,7 +7,7 @@
 //! A throwaway client signs the uses. They are spread over the keys `key-0` to `key-99`, and over
 //! the 30 days that ended an hour ago. The entries stay for good, so never name a real node's home.
 
-use quorate_crypto::{IdentityKey, ShareIndex, hash::Label};
+use quorate_crypto::{IdentityKey, hash::Label};
 use quorate_node::{Config, kek};
 use quorate_store::{Limits, Opening, SledStore, Store};
 use quorate_types::{
@@ -43,7 +43,7 @@ fn open(home: &Path) -> Result<(SledStore, Fingerprint)> {
     let cluster = Cluster::from_genesis(&chain.0)?;
     let node = cluster.entry_of(&identity.public()).ok_or("the roster does not have this node")?;
     let opening = Opening {
-        node: ShareIndex::new(node.index.get())?,
+        node: node.index,
         cluster: cluster.fingerprint().0,
         identity,
         kek,
@@ -59,7 +59,7 @@ fn entry(client: &IdentityKey, cluster: &Fingerprint, number: u64, at: Millis) -
         issued_at: at,
         ttl: 10_000,
         client: client.public(),
-        key: KeyName::new(&format!("key-{}", number % 100))?,
+        key: KeyName::new(format!("key-{}", number % 100))?,
         version: KeyVersion::FIRST,
         operation: Operation::Decrypt,
         context: EncryptionContext::from_pairs([("record", number.to_string())])?,

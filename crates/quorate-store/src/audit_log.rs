@@ -188,6 +188,8 @@ impl AuditLog {
         } else {
             let due = durable.closed[recorded..due].iter().flat_map(|closed| {
                 let tree = durable.tree.records(closed.entries(), &closed.open_tile);
+                #[cfg(test)]
+                let tree = if self.disk.faults.tree_is_out() { Vec::new() } else { tree };
                 tree.into_iter().chain([closed.closing()])
             });
             due.map(|(key, value)| (key, Some(value))).collect()
@@ -203,6 +205,11 @@ impl AuditLog {
     #[cfg(test)]
     pub(crate) fn recorded(&self) -> usize {
         self.recorded.load(Ordering::SeqCst)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn set_segment_len(&self, bytes: u64) {
+        self.segment_len.store(bytes, Ordering::SeqCst);
     }
 
     /// Notes that the closing records of a [`Progress`] are durable.

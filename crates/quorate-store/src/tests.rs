@@ -13,6 +13,7 @@ mod measure;
 mod misuse;
 mod power;
 mod trace;
+mod tree;
 
 pub(crate) use child::{folder, home};
 pub(crate) use faults::Faults;

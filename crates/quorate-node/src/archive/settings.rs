@@ -95,3 +95,39 @@ impl Settings {
 
 /// Leaves room for the name of the node's folder.
 const LONGEST_LOCATION: usize = MAX_LOCATION / 2;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn archive_settings_survive_windows_editors() {
+        let home = tempfile::tempdir().unwrap();
+        assert_eq!(Settings::load(home.path()).unwrap(), None);
+        let text = "\u{feff}folder = 'logs'\r\nbudget_mib = 2\r\n";
+        for bytes in
+            [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()]
+        {
+            fs::write(home.path().join("archive.toml"), bytes).unwrap();
+            let settings = Settings::load(home.path()).unwrap().unwrap();
+            assert_eq!(settings.destination, Destination::Folder(home.path().join("logs")));
+            assert_eq!(settings.budget, Some(2 << 20));
+        }
+    }
+
+    #[test]
+    fn invalid_archive_settings_name_their_rule() {
+        for (text, rule) in [
+            ("budget_mib = 5", "either"),
+            ("folder = 'a'\ncommand = ['b']", "either"),
+            ("command = ['b']", "needs `location`"),
+            ("folder = 'a'\nlocation = \"\\u001b\"", "one line"),
+            ("folder = 'a'\nbudget_mib = 0", "at least 1"),
+            ("folder = 'a'\ninterval_seconds = 0", "1 to 86400"),
+            ("folder = 'a'\nbudget = 5", "unknown field"),
+        ] {
+            let error = Settings::parse(text, Path::new("/home")).unwrap_err();
+            assert!(error.contains(rule), "{error}");
+        }
+    }
+}

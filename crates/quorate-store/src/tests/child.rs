@@ -115,7 +115,7 @@ const SHIM_VARIABLES: [&str; 4] = ["QS_LOG", "QS_KILL_AT", "QS_FAIL_SYNC", "QS_F
 const ACK: usize = 10;
 
 /// Compiles the shim once for each test process.
-fn shim() -> &'static Path {
+pub(crate) fn shim() -> &'static Path {
     static SHIM: OnceLock<PathBuf> = OnceLock::new();
     SHIM.get_or_init(|| {
         let dir = tempfile::tempdir().unwrap().keep();

@@ -16,6 +16,7 @@ struct Plan {
     no_barrier: bool,
     no_rewrite: bool,
     no_closings: bool,
+    no_tree: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,6 +64,15 @@ impl Faults {
     /// Audit segments get no closing records, as in release 0.1.0.
     pub(crate) fn take_closings_out(&self) {
         self.plan.lock().unwrap().no_closings = true;
+    }
+
+    /// Audit segments get closing records but no tree records, as before the log was a tree.
+    pub(crate) fn take_tree_out(&self) {
+        self.plan.lock().unwrap().no_tree = true;
+    }
+
+    pub(crate) fn tree_is_out(&self) -> bool {
+        self.plan.lock().unwrap().no_tree
     }
 
     pub(crate) fn closings_are_out(&self) -> bool {

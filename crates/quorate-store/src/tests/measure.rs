@@ -9,7 +9,7 @@ use std::{
 };
 
 use super::{epoch, open_faulty, opening};
-use crate::{Batch, EpochId, SledStore, Store, Tree};
+use crate::{Batch, EpochId, Search, SledStore, Store, Tree};
 
 /// On a real disk: `/dev/shm` syncs nothing.
 fn disk_home() -> tempfile::TempDir {
@@ -158,6 +158,61 @@ fn child_has_a_long_log() {
     }
     println!("\ntook {} {}", took.as_micros(), memory("VmHWM"));
     store.close().unwrap();
+}
+
+/// Needs 4 GB of disk. `QUORATE_STORE_ENTRIES` sets another number of entries.
+#[test]
+#[ignore = "a measurement"]
+fn ten_million_entries_append_start_and_search() {
+    let entries: u64 =
+        std::env::var("QUORATE_STORE_ENTRIES").map_or(10_000_000, |n| n.parse().unwrap());
+    let home = disk_home();
+    let dir = home.path().join("store");
+    let store = SledStore::create(&dir, opening()).unwrap();
+    store.audit.set_segment_len(SEGMENT_LEN.parse().unwrap());
+    let entry = |n: u64| [&n.to_be_bytes()[..], &[7; 292]].concat();
+    timed(&format!("appending {entries} entries of 300 bytes, 1,000 at once"), || {
+        for first in (0..entries).step_by(1000) {
+            store.audit.append((first..first + 1000).map(entry).collect()).unwrap();
+        }
+    });
+    // Past the store's own method, which in tests writes a manifest after every 16 entries.
+    timed("appending 64,000 more, one at once on each of 64 threads", || {
+        let append = || (0..1000).for_each(|_| _ = store.audit.append(vec![entry(0)]).unwrap());
+        thread::scope(|scope| (0..64).for_each(|_| _ = scope.spawn(append)));
+    });
+    store.audit_excess().unwrap();
+    let head = store.audit_tree().unwrap();
+    drop(store);
+
+    let store = timed("start", || SledStore::open(&dir, opening()).unwrap());
+    assert_eq!(store.audit_tree().unwrap(), head);
+    timed("1,000 inclusion proofs", || {
+        for index in (0..1000).map(|n| n * entries / 1000) {
+            store
+                .audit_subtrees(&quorate_audit::inclusion_path(index, head.size).unwrap())
+                .unwrap();
+        }
+    });
+    let extract = |leaf: &[u8]| {
+        let n = u64::from_be_bytes(leaf[..8].try_into().unwrap());
+        (n, Some((n % 1000).to_string()))
+    };
+    for what in ["building the index", "finding 1,000 entries of a key among a million"] {
+        let mut search = Search { key: Some("7".into()), times: 0..1_000_000, ..Search::default() };
+        timed(what, || {
+            while !search.indices.is_empty() {
+                search.indices.start = store.audit_search(&search, extract).unwrap().covered.end;
+            }
+        });
+    }
+}
+
+fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
+    let begun = Instant::now();
+    let result = work();
+    println!("{what}: {:.2?}", begun.elapsed());
+    result
 }
 
 fn numbered(key: u32) -> EpochId {

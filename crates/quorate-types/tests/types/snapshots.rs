@@ -33,6 +33,18 @@ fn pinned_format<F: Format + PartialEq + std::fmt::Debug>(name: &str, value: &F)
 }
 
 #[test]
+fn log_statements() {
+    use log_statement::{LogSearch, LogState};
+    let (node, root) = (NodeIndex::new(3).unwrap(), Hash([2; 32]));
+    let archive = "/logs".to_owned();
+    let state = LogState { node, nonce: [1; 32], at: Millis(5), size: 9, root, first: 4, archive };
+    pinned_format("log-state", &state);
+    let key = KeyName::new("demo").ok();
+    let search = LogSearch { node, root, key, times: 1..2, first: 4, covered: 5..9, hits: vec![7] };
+    pinned_format("log-search", &search);
+}
+
+#[test]
 fn rosters() {
     let cluster = cluster();
     pinned_format("roster", &genesis());
