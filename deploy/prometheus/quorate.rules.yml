@@ -44,3 +44,10 @@ groups:
         annotations:
           summary: A node's disk fills up
           description: "Without room for the audit log a node answers nothing."
+      - alert: QuorateArchiveFails
+        expr: quorate_node_audit_archive_failing == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A node cannot archive its audit log
+          description: "The log outgrows its budget until the archive works again. The node's warnings name the cause."

@@ -306,6 +306,24 @@ pub fn bundle(text: &str) {
     }
 }
 
+/// The files of an archive, and the key that verifies it.
+pub fn log_files(data: &[u8]) {
+    if let Some(entries) = quorate_audit::split_bundle(data) {
+        let entries: Vec<_> = entries.into_iter().map(<[u8]>::to_vec).collect();
+        assert_eq!(quorate_audit::join_bundle(&entries).as_deref(), Some(data));
+    }
+    let text = String::from_utf8_lossy(data);
+    if let Ok(note) = quorate_audit::Note::parse(&text) {
+        assert_eq!(note.to_string(), text);
+    }
+    if let Ok(checkpoint) = quorate_audit::LogCheckpoint::parse(&text) {
+        assert!(text.starts_with(&checkpoint.text()));
+    }
+    if let Ok(key) = text.parse::<quorate_audit::VerifierKey>() {
+        assert_eq!(key.to_string().parse(), Ok(key));
+    }
+}
+
 /// The tail of an audit log.
 pub fn audit_frames(data: &[u8]) {
     let _ = quorate_audit::verify(&mut Chain::new(), data);

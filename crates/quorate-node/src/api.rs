@@ -4,8 +4,8 @@
 //! dropped at any await, but that thread finishes even if the caller disconnects.
 
 mod chains;
-mod lookups;
 mod log;
+mod lookups;
 mod shown;
 
 use crate::{

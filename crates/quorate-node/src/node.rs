@@ -30,8 +30,8 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        log_server::LogServer, lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
-        readers_server::ReadersServer,
+        log_server::LogServer, lookups_server::LookupsServer, node_server::NodeServer,
+        orders_server::OrdersServer, readers_server::ReadersServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};

@@ -5,11 +5,11 @@ use zeroize::Zeroizing;
 
 use crate::{
     EpochId, StoreError, Tree,
-    log_tree::LogRecords,
     disk::unreadable,
     engine::{Engine, guarded},
     heads::Heads,
     keyring::Keyring,
+    log_tree::LogRecords,
     merkle::{self, Index},
     record::{self, Head, MANIFEST_KEY},
     seal::{self, Owner, record_aad},
@@ -98,7 +98,7 @@ pub(crate) struct Census {
     pub(crate) manifest: Option<Vec<u8>>,
     pub(crate) index: Index,
     pub(crate) sealed: BTreeMap<EpochId, Heads>,
-pub(crate) log: LogRecords,
+    pub(crate) log: LogRecords,
 }
 
 /// Reads every physical record and verifies its checksum. There are about `expected` of them.
