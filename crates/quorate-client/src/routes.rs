@@ -86,6 +86,11 @@ impl Routes {
         self.coordinators.as_deref().unwrap_or_default()
     }
 
+    /// Returns whether the client asks the nodes without a coordinator.
+    pub(crate) fn is_direct(&self) -> bool {
+        self.in_order().iter().all(|route| !route.transport.is_relay())
+    }
+
     /// Returns the number of coordinators that a call tries; `None` if the client uses none.
     fn coordinators_asked(&self) -> Option<usize> {
         self.coordinators.as_ref().map(|_| self.in_order().len())

@@ -28,6 +28,8 @@ pub(crate) enum Selection {
     Coordinators(Vec<Endpoint>),
     /// The node at this address.
     Node(Endpoint),
+    /// The first of the roster's nodes that answers. Only for reading.
+    AnyNode,
     /// A coordinator in no roster.
     Beside(Beside),
 }
@@ -65,6 +67,9 @@ impl Links {
         let orders = match selection {
             Selection::Coordinators(endpoints) => coordinators(&dialer, roster, endpoints)?,
             Selection::Node(endpoint) => vec![node(&dialer, roster, endpoint)?],
+            Selection::AnyNode => (roster.nodes.iter())
+                .map(|entry| node(&dialer, roster, &entry.endpoint))
+                .collect::<Result<_, _>>()?,
             Selection::Beside(Beside { endpoint, key }) => {
                 vec![OrdersApi::new(BESIDE.into(), dialer.channel(endpoint.as_str(), *key)?)]
             }
@@ -74,7 +79,9 @@ impl Links {
                 CoordinatorTransport::all(identity, roster, endpoints)?
             }
             // A node accepts orders, but only coordinators report on the whole cluster.
-            Selection::Node(_) => CoordinatorTransport::all(identity, roster, &[])?,
+            Selection::Node(_) | Selection::AnyNode => {
+                CoordinatorTransport::all(identity, roster, &[])?
+            }
             Selection::Beside(Beside { endpoint, key }) => {
                 vec![CoordinatorTransport::beside(identity, endpoint, *key)?]
             }
@@ -122,7 +129,7 @@ impl Parties {
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         match &self.selection {
             Selection::Coordinators(endpoints) => endpoints,
-            Selection::Node(_) | Selection::Beside(_) => &[],
+            Selection::Node(_) | Selection::AnyNode | Selection::Beside(_) => &[],
         }
     }
 
@@ -133,7 +140,7 @@ impl Parties {
                 Some(roster.coordinators.len())
             }
             Selection::Coordinators(endpoints) => Some(endpoints.len()),
-            Selection::Node(_) | Selection::Beside(_) => None,
+            Selection::Node(_) | Selection::AnyNode | Selection::Beside(_) => None,
         }
     }
 

@@ -3,7 +3,7 @@
 //! A proposal has no authority. Operators see its whole content before they sign it.
 
 use super::{Operator, Parties, Selection};
-use crate::{Client, Error, Heads, Home, client::key_name};
+use crate::{Client, Error, Heads, client::key_name};
 use quorate_types::{
     Action, Committee, CreateKey, Grant, KeyName, KeyVersion, Member, Order, Purpose, Rights,
     RotateKey, VerifiedOrder, order::check_rules,
@@ -17,7 +17,7 @@ impl Client {
     /// the cluster knows only as a member of a group gets no grant.
     ///
     /// # Errors
-    /// [`Error::Party`] if no coordinator answers; [`Error::Order`] if the order would break a
+    /// [`Error::Party`] if no party answers; [`Error::Order`] if the order would break a
     /// rule, such as the one against too many shares in one jurisdiction.
     pub async fn propose_key(&self, name: &str, purpose: Purpose) -> Result<Order, Error> {
         let name = key_name(name)?;
@@ -82,8 +82,11 @@ impl Client {
     /// Returns an [`Operator`] with this client's identity, which may read its own keys' chains.
     fn chain_reader(&self) -> Result<Operator, Error> {
         let identity = self.0.identity.clone();
-        let endpoints = self.0.home.as_ref().map(Home::coordinators).transpose()?;
-        let selection = Selection::Coordinators(endpoints.unwrap_or_default());
+        let selection = if self.0.routes.is_direct() {
+            Selection::AnyNode
+        } else {
+            Selection::Coordinators(self.0.routes.endpoints().to_vec())
+        };
         let parties = Parties::new(identity.clone(), selection, self)?;
         Ok(Operator { identity, client: self.clone(), parties })
     }
