@@ -145,3 +145,42 @@ def test_newer_stanza_does_not_block_the_others(key: AgeKey) -> None:
     )
     answer = run(BIN / "age-plugin-quorate", "--age-plugin=identity-v1", stdin=commands.encode()).stdout
     assert answer.startswith(b"-> file-key 0\n")
+
+
+def test_certified_recipient_proves_its_cluster(
+    cluster: Cluster, key: AgeKey, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    plugin = BIN / "age-plugin-quorate"
+    plain = key.recipient
+    cluster.rotate(key.name)
+    cluster.refresh(key.name)
+    key.recipient = run(plugin, "--home", cluster.home, "--recipient", key.name).stdout.decode().strip()
+    _, fingerprint, *rest = run(plugin, "--inspect", key.recipient).stdout.decode().split()
+    assert rest == ["key", key.name, "version", "2"]
+    assert fingerprint.encode() in cluster.operator("cluster", "show")
+
+    monkeypatch.setenv("QUORATE_AGE_CLUSTERS", f"{'0' * 64}, {fingerprint}")
+    for tool in ("age", "rage", "sops"):
+        assert key.decrypt(tool, key.encrypt(tool)) == MESSAGE
+    listed = write_secret(key.identity.with_name("recipients"), key.recipient)
+    for tool in ("age", "rage"):
+        assert key.decrypt(tool, run(tool, "-R", listed, stdin=MESSAGE).stdout) == MESSAGE
+    with pytest.raises(RuntimeError, match="has no certificate"):
+        run("age", "-r", plain)
+    monkeypatch.setenv("QUORATE_AGE_CLUSTERS", "0" * 64)
+    with pytest.raises(RuntimeError, match="does not list"):
+        key.encrypt("age")
+
+
+def test_sender_with_a_home_notices_a_deletion(
+    cluster: Cluster, key: AgeKey, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("QUORATE_HOME", str(cluster.home))
+    for obstacle in (cluster.grant_withdrawn(key.name), cluster.coordinator_stopped()):
+        with obstacle:
+            file = key.encrypt("age")
+        assert key.decrypt("age", file) == MESSAGE
+    cluster.operator("key", "schedule-deletion", key.name, "--yes")
+    for command in (("age", "-r", key.recipient), (BIN / "age-plugin-quorate", "--recipient", key.name)):
+        with pytest.raises(RuntimeError, match="scheduled for deletion"):
+            run(*command)

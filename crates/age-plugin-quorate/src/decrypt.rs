@@ -83,7 +83,7 @@ async fn unwrap_file_key(
 }
 
 /// Returns the header of a stanza's ciphertext, or `None` for a stanza of another type.
-fn parse_header(stanza: &Stanza) -> Result<Option<CiphertextHeader>, Error> {
+pub(crate) fn parse_header(stanza: &Stanza) -> Result<Option<CiphertextHeader>, Error> {
     match stanza.words()[..] {
         [_, _, STANZA_TYPE, STANZA_VERSION] => {
             let (head, _) = Sealed::split(&stanza.body).map_err(|_| Error::Malformed("stanza"))?;

@@ -2,8 +2,8 @@
 
 use crate::{
     Error, Identity, Recipient, STANZA_TYPE, STANZA_VERSION, connection::Connection, context, home,
+    sender,
 };
-use quorate_client::ErrorKind::{Clock, NoQuorum, Timeout, Unavailable};
 use std::io::{self, BufRead, Write};
 
 /// Encrypts each file key that age sends to each recipient that it names.
@@ -17,7 +17,7 @@ pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Resu
     let mut file_keys = Vec::new();
     for command in age.receive_commands()? {
         match command.words()[..] {
-            ["add-recipient", text] => match text.parse() {
+            ["add-recipient", text] => match sender::checked_recipient(text).await {
                 Ok(recipient) => recipients.push(recipient),
                 Err(error) => return age.fail(&format!("recipient {}", recipients.len()), &error),
             },
@@ -53,18 +53,9 @@ async fn newest_recipient(text: &str, age: &mut Connection<'_>) -> Result<Recipi
     let identity: Identity = text.parse()?;
     let (_, name) = identity.key.as_ref().ok_or(Error::NoKey)?;
     let client = home::open_client(&identity, age)?;
-    let key = client.key(name.as_str()).await?;
-    match client.key_state(name.as_str()).await.map(|key| key.state) {
-        Ok(state) if state.deletion.is_some() || state.disabled.includes(key.version()) => {
-            return Err(Error::Disabled(name.clone()));
-        }
-        // Only an outage passes: operators withdraw the grants before they delete a key.
-        Err(error) if !matches!(error.kind(), Clock | NoQuorum | Timeout | Unavailable) => {
-            return Err(error.into());
-        }
-        _ => {}
-    }
-    Ok(Recipient::from_key(&key)?)
+    let recipient = Recipient::from_key(&client.key(name.as_str()).await?)?;
+    sender::check_state(&client, &recipient.0).await?;
+    Ok(recipient)
 }
 
 #[cfg(test)]

@@ -28,6 +28,15 @@ pub enum Error {
     /// Nodes would refuse to decrypt a new file.
     #[error("key {0} is disabled or scheduled for deletion")]
     Disabled(quorate_client::KeyName),
+    /// The recipient has no certificate, and one is required.
+    #[error("the recipient has no certificate: ask for `age-plugin-quorate --recipient NAME`")]
+    Uncertified,
+    /// The recipient's certificate does not prove its key.
+    #[error("the recipient's certificate does not verify: {0}")]
+    Certificate(String),
+    /// The recipient's cluster is not among those that the sender trusts.
+    #[error("the recipient belongs to the cluster {0}, which QUORATE_AGE_CLUSTERS does not list")]
+    Untrusted(quorate_client::Fingerprint),
     /// The home cannot be opened.
     #[error("{0} (QUORATE_HOME chooses the home)")]
     Home(#[from] quorate_client::HomeError),

@@ -9,12 +9,14 @@ use std::{
 
 /// Opens the client, and asks through age for its passphrase if it has one.
 pub(crate) fn open_client(identity: &Identity, age: &mut Connection<'_>) -> Result<Client, Error> {
-    // The SDK reads this variable itself, and would accept a relative path.
-    variable(STATE_VARIABLE)?;
-    let home = find_home(identity)?;
+    client(&find_home(identity)?, Some(age))
+}
+
+/// Opens the client of a home. Without `age`, a passphrase can come only from a file.
+pub(crate) fn client(home: &Home, age: Option<&mut Connection<'_>>) -> Result<Client, Error> {
     let mut builder = Client::builder().home(home.dir());
     if home.is_sealed()? {
-        builder = builder.passphrase(passphrase(&home, age)?.as_slice());
+        builder = builder.passphrase(passphrase(home, age)?.as_slice());
     }
     // age passes no options to a plugin.
     if env::var_os("QUORATE_DIRECT").is_some_and(|value| value == "1") {
@@ -24,7 +26,10 @@ pub(crate) fn open_client(identity: &Identity, age: &mut Connection<'_>) -> Resu
     Ok(builder.build()?.with_claims(claims))
 }
 
-fn find_home(identity: &Identity) -> Result<Home, Error> {
+/// Returns the home of an identity's cluster.
+pub(crate) fn find_home(identity: &Identity) -> Result<Home, Error> {
+    // The SDK reads this variable itself, and would accept a relative path.
+    variable(STATE_VARIABLE)?;
     // The variable comes first, so that one identity file works on machines with other paths.
     let result =
         variable("QUORATE_HOME").and_then(|dir| open(identity, &dir.ok_or(Error::NoHome)?));
@@ -45,13 +50,13 @@ fn open(identity: &Identity, dir: &Path) -> Result<Home, Error> {
     Ok(home)
 }
 
-fn passphrase(home: &Home, age: &mut Connection<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {
+fn passphrase(home: &Home, age: Option<&mut Connection<'_>>) -> Result<Zeroizing<Vec<u8>>, Error> {
     if let Some(path) = variable("QUORATE_PASSPHRASE_FILE")? {
         let text = file::read_text(&path, MAX_PASSPHRASE_FILE)?;
         return Ok(Zeroizing::new(text.lines().next().unwrap_or_default().into()));
     }
     let prompt = format!("Passphrase for {}:", home.dir().display());
-    match age.call("request-secret", prompt.as_bytes()) {
+    match age.ok_or(Error::NoPassphrase)?.call("request-secret", prompt.as_bytes()) {
         Ok(answer) if answer.words() == ["ok"] => Ok(answer.body),
         _ => Err(Error::NoPassphrase),
     }

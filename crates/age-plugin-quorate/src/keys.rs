@@ -5,8 +5,8 @@
 //! identity  = 0x01 fingerprint[32] name [0x00 home]
 //! ```
 
-use crate::Error;
-use bech32::{Bech32, Hrp, primitives::decode::CheckedHrpstring};
+use crate::{CertifiedRecipient, Error, certified};
+use bech32::{Bech32, Checksum, Hrp, primitives::decode::CheckedHrpstring};
 use quorate_client::{
     EncryptionKey, Fingerprint, Key, KeyName, KeyVersion, types::CiphertextHeader,
 };
@@ -29,7 +29,7 @@ impl Recipient {
         key.encryption_key().map(Self)
     }
 
-    fn from_fields(fields: &[u8]) -> Option<Self> {
+    pub(crate) fn from_fields(fields: &[u8]) -> Option<Self> {
         let (cluster, rest) = fields.split_first_chunk()?;
         let (version, rest) = rest.split_first_chunk()?;
         let (public_key, name) = rest.split_first_chunk()?;
@@ -56,6 +56,9 @@ impl FromStr for Recipient {
     fn from_str(text: &str) -> Result<Self, Error> {
         let parsed = match decode(text, RECIPIENT).as_deref() {
             Some([FORMAT, fields @ ..]) => Self::from_fields(fields),
+            Some([certified::FORMAT, fields @ ..]) => {
+                Some(CertifiedRecipient::from_fields(fields)?.into())
+            }
             Some([_, ..]) => return Err(Error::NewerFormat("recipient")),
             _ => None,
         };
@@ -100,7 +103,7 @@ impl Identity {
         self.key.as_ref().is_none_or(|(cluster, name)| header.is_of(cluster) && header.key == *name)
     }
 
-    fn from_fields(fields: &[u8]) -> Option<Self> {
+    pub(crate) fn from_fields(fields: &[u8]) -> Option<Self> {
         let (cluster, rest) = fields.split_first_chunk()?;
         let mut texts = str::from_utf8(rest).ok()?.splitn(2, '\0');
         let name = texts.next()?.parse().ok()?;
@@ -141,13 +144,27 @@ impl FromStr for Identity {
     }
 }
 
-fn decode(text: &str, prefix: Hrp) -> Option<Vec<u8>> {
-    let checked = CheckedHrpstring::new::<Bech32>(text).ok()?;
+/// Bech32 without its limit of 1,023 characters, as age uses it.
+pub(crate) enum LongBech32 {}
+
+impl Checksum for LongBech32 {
+    type MidstateRepr = <Bech32 as Checksum>::MidstateRepr;
+    type CorrectionField = <Bech32 as Checksum>::CorrectionField;
+    const ROOT_GENERATOR: Self::CorrectionField = Bech32::ROOT_GENERATOR;
+    const ROOT_EXPONENTS: std::ops::RangeInclusive<usize> = Bech32::ROOT_EXPONENTS;
+    const CODE_LENGTH: usize = usize::MAX;
+    const CHECKSUM_LENGTH: usize = Bech32::CHECKSUM_LENGTH;
+    const GENERATOR_SH: [u32; 5] = Bech32::GENERATOR_SH;
+    const TARGET_RESIDUE: u32 = Bech32::TARGET_RESIDUE;
+}
+
+pub(crate) fn decode(text: &str, prefix: Hrp) -> Option<Vec<u8>> {
+    let checked = CheckedHrpstring::new::<LongBech32>(text).ok()?;
     (checked.hrp() == prefix).then(|| checked.byte_iter().collect())
 }
 
 // age finds the plugin's program by the name in these prefixes.
-const RECIPIENT: Hrp = Hrp::parse_unchecked("age1quorate");
+pub(crate) const RECIPIENT: Hrp = Hrp::parse_unchecked("age1quorate");
 const IDENTITY: Hrp = Hrp::parse_unchecked("age-plugin-quorate-");
 const FORMAT: u8 = 1;
 /// The longest path in bytes. With the longest key name it fits Bech32's 1,023 characters.
@@ -203,7 +220,7 @@ pub(crate) mod tests {
         // Anybody could decrypt what is encrypted to the neutral element.
         bytes[37..69].fill(0);
         assert!(matches!(parse(&bytes), Err(Error::Malformed(_))));
-        assert!(matches!(parse(&[2]), Err(Error::NewerFormat(_))));
+        assert!(matches!(parse(&[3]), Err(Error::NewerFormat(_))));
     }
 
     proptest! {

@@ -1,16 +1,31 @@
 //! The program that age starts for Quorate's recipients and identities.
 
-use age_plugin_quorate::{unwrap_file_keys, wrap_file_keys};
+use age_plugin_quorate::{CertifiedRecipient, Error, unwrap_file_keys, wrap_file_keys};
 use clap::Parser;
-use std::{io, process::ExitCode};
+use std::{
+    env,
+    io::{self, Write},
+    path::PathBuf,
+    process::ExitCode,
+};
 
 /// Lets age, rage and SOPS encrypt to keys of a Quorate cluster. They start it from PATH.
 #[derive(Parser)]
 #[command(version, arg_required_else_help = true, after_help = EXAMPLE)]
+#[command(group = clap::ArgGroup::new("task").required(true))]
 struct Arguments {
     /// The part of the plugin protocol to speak on stdin and stdout
-    #[arg(long, value_name = "STATE_MACHINE")]
-    age_plugin: StateMachine,
+    #[arg(long, value_name = "STATE_MACHINE", group = "task")]
+    age_plugin: Option<StateMachine>,
+    /// Print a recipient that carries the certificate of this key
+    #[arg(long, value_name = "NAME", group = "task")]
+    recipient: Option<String>,
+    /// The home of a client or an operator, for --recipient [default: QUORATE_HOME]
+    #[arg(long, value_name = "DIR")]
+    home: Option<PathBuf>,
+    /// Verify a recipient's certificate offline, and print its cluster, key and version
+    #[arg(long, value_name = "RECIPIENT", group = "task")]
+    inspect: Option<String>,
 }
 
 #[derive(Clone, clap::ValueEnum)]
@@ -22,9 +37,14 @@ enum StateMachine {
 // A worker thread keeps connections alive while the main thread waits for age.
 #[tokio::main(worker_threads = 1)]
 async fn main() -> ExitCode {
-    let result = match Arguments::parse().age_plugin {
-        StateMachine::RecipientV1 => wrap_file_keys(io::stdin().lock(), io::stdout()).await,
-        StateMachine::IdentityV1 => unwrap_file_keys(io::stdin().lock(), io::stdout()).await,
+    let arguments = Arguments::parse();
+    let result = match arguments.age_plugin {
+        Some(StateMachine::RecipientV1) => wrap_file_keys(io::stdin().lock(), io::stdout()).await,
+        Some(StateMachine::IdentityV1) => unwrap_file_keys(io::stdin().lock(), io::stdout()).await,
+        None => match describe(arguments).await {
+            Ok(text) => writeln!(io::stdout(), "{text}"),
+            Err(error) => Err(io::Error::other(error)),
+        },
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -36,6 +56,29 @@ async fn main() -> ExitCode {
         }
     }
 }
+
+/// Returns the output of `--recipient` or `--inspect`.
+async fn describe(Arguments { recipient, home, inspect, .. }: Arguments) -> Result<String, Error> {
+    let Some(name) = recipient else {
+        let certified: CertifiedRecipient = inspect.unwrap_or_default().trim().parse()?;
+        let key = certified.key();
+        return Ok(format!(
+            "cluster {}\nkey {}\nversion {}",
+            key.cluster(),
+            key.name(),
+            key.version()
+        ));
+    };
+    let home = home.or_else(|| env::var_os("QUORATE_HOME").map(PathBuf::from));
+    let text = CertifiedRecipient::fetch(&home.ok_or(Error::NoHome)?, &name).await?.to_string();
+    if text.len() > MAX_LINE {
+        eprintln!("this recipient is too long for `age -R FILE`: use `age -r \"$(cat FILE)\"`");
+    }
+    Ok(text)
+}
+
+/// The longest line that age reads from a file of recipients.
+const MAX_LINE: usize = 8192;
 
 const EXAMPLE: &str = "\
 Example:

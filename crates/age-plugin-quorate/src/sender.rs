@@ -1,0 +1,52 @@
+//! A sender's checks before it encrypts: whose key is this, and will nodes still decrypt with it?
+
+use crate::{CertifiedRecipient, Error, Identity, Recipient, home};
+use quorate_client::{
+    Client, EncryptionKey,
+    ErrorKind::{Clock, NoQuorum, Timeout, Unavailable},
+};
+use std::{env, time::Duration};
+
+/// Parses a recipient, and refuses it if the sender can know that it is foreign or unusable.
+pub(crate) async fn checked_recipient(text: &str) -> Result<Recipient, Error> {
+    let recipient = match env::var_os("QUORATE_AGE_CLUSTERS") {
+        // An empty or mistyped list matches nothing, so a mistake cannot turn the check off.
+        Some(trusted) => trusted_recipient(text, &trusted.to_string_lossy())?,
+        None => text.parse()?,
+    };
+    let lookup = async {
+        let home = home::find_home(&Identity::new(&recipient, None))?;
+        check_state(&home::client(&home, None)?, &recipient.0).await
+    };
+    match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
+        Ok(Err(error @ Error::Disabled(_))) => Err(error),
+        // Encryption to a recipient needs no home, no grant and no network.
+        _ => Ok(recipient),
+    }
+}
+
+fn trusted_recipient(text: &str, trusted: &str) -> Result<Recipient, Error> {
+    let certified: CertifiedRecipient = text.parse()?;
+    let cluster = *certified.key().cluster();
+    if !trusted.split(',').any(|entry| entry.trim().eq_ignore_ascii_case(&cluster.to_string())) {
+        return Err(Error::Untrusted(cluster));
+    }
+    Ok(certified.into())
+}
+
+/// Fails if the cluster reports that a key is disabled, being deleted, or not granted.
+pub(crate) async fn check_state(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
+    match client.key_state(key.name().as_str()).await.map(|key| key.state) {
+        Ok(state) if state.deletion.is_some() || state.disabled.includes(key.version()) => {
+            Err(Error::Disabled(key.name().clone()))
+        }
+        // Only an outage passes: operators withdraw the grants before they delete a key.
+        Err(error) if !matches!(error.kind(), Clock | NoQuorum | Timeout | Unavailable) => {
+            Err(error.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The longest delay for a sender that has a home and is offline. A lookup takes few round trips.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
