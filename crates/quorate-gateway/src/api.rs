@@ -15,10 +15,13 @@ mod proto {
     pub const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("quorate.gateway.v1");
 }
 
-use crate::base::{Access, Backend, Door, Listen, StartError};
+use crate::{
+    base::{Access, Backend, Door, Listen, StartError},
+    timing::HEALTH_PAUSE,
+};
 use guard::Guard;
 use proto::gateway_server::{GatewayServer, SERVICE_NAME};
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc};
 use tonic::service::Routes;
 use tonic_health::{ServingStatus, server::HealthReporter};
 
@@ -39,6 +42,8 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     let guard = Arc::new(Guard::new(door.clone(), settings.token_file.as_deref())?);
     let access = if settings.token_file.is_some() { Access::Credentials } else { Access::Local };
     let listener = settings.listen.bind(access)?;
+    let watched = Arc::clone(&guard);
+    door.watch_files("credentials", move || watched.reload_fails());
 
     let grpc = GatewayServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
     let guarded = routes::http()
@@ -89,5 +94,3 @@ async fn set_health(reporter: &HealthReporter, is_ready: bool) {
 
 /// Bytes of a request in either encoding. Stock gRPC clients have the same limit for responses.
 const MAX_MESSAGE: usize = 4 * 1024 * 1024;
-/// The pause between two looks at the cached health.
-const HEALTH_PAUSE: Duration = Duration::from_millis(250);

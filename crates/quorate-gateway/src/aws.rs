@@ -1,23 +1,34 @@
 //! The parts that both AWS protocols use: credentials, request signatures and JSON bodies.
 
 pub(crate) mod credentials;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
 pub(crate) mod json;
 pub(crate) mod new_credential;
+mod replay;
 pub(crate) mod sigv4;
 
-use crate::base::{self, Backend, Failure, FailureKind, SecretFile, StartError};
+pub(crate) use replay::RepeatWindow;
+
+use crate::base::{self, Backend, Door, Failure, FailureKind, Peer, SecretFile, StartError};
 use axum::body::Body;
 use credentials::Credentials;
 use http::request::Parts;
 use quorate_client::{Key, KeyName, Report};
+use replay::{Arrival, Replays};
 use sigv4::{Authorization, Rejection};
-use std::{path::Path, time::SystemTime};
+use std::{
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Instant, SystemTime},
+};
 use zeroize::Zeroizing;
 
 /// Authenticates the requests to one AWS service against a file of credentials.
 pub(crate) struct Authenticator {
     service: &'static str,
-    credentials: SecretFile<Credentials>,
+    credentials: Arc<SecretFile<Credentials>>,
+    replays: Mutex<Replays>,
 }
 
 /// A request with a valid signature.
@@ -30,12 +41,19 @@ pub(crate) struct SignedRequest {
 }
 
 impl Authenticator {
-    pub(crate) fn open(service: &'static str, credentials: &Path) -> Result<Self, StartError> {
-        let credentials = SecretFile::open(credentials, Credentials::parse)?;
+    pub(crate) fn open(
+        door: &Door,
+        service: &'static str,
+        credentials: &Path,
+        window: &RepeatWindow,
+    ) -> Result<Self, StartError> {
+        let credentials = Arc::new(SecretFile::open(credentials, Credentials::parse)?);
         if credentials.current().is_empty() {
             tracing::warn!(service, "the file has no credential, so every request will be refused");
         }
-        Ok(Self { service, credentials })
+        let watched = Arc::clone(&credentials);
+        door.watch_files("credentials", move || watched.reload_fails());
+        Ok(Self { service, credentials, replays: Mutex::new(Replays::new(window)) })
     }
 
     /// Reads the body of a request and verifies the signature. `E` is the protocol's error.
@@ -50,6 +68,16 @@ impl Authenticator {
         // Only now: a stranger must not be able to make the gateway buffer a body.
         let body = base::read_body(body, MAX_BODY).await?;
         authorization.verify(&credential.secret, &body)?;
+        // The body of every XKS request has a `kmsRequestId`.
+        let has_id = self.service == XKS_SERVICE || authorization.covers("amz-sdk-invocation-id");
+        let arrival = Arrival {
+            credential: authorization.access_key_id,
+            signature: authorization.signature,
+            signed_at: authorization.signed_at,
+            only_sender: head.extensions.get::<Peer>().filter(|_| has_id),
+        };
+        let mut replays = self.replays.lock().unwrap_or_else(PoisonError::into_inner);
+        replays.admit(&arrival, SystemTime::now(), Instant::now())?;
         let region = authorization.region.to_owned();
         Ok(SignedRequest { credential: credential.name.clone(), region, body })
     }
@@ -70,5 +98,7 @@ pub(crate) fn log_liars(report: &Report) {
     }
 }
 
+/// The service in the scope of an XKS request's signature.
+pub(crate) const XKS_SERVICE: &str = "kms-xks-proxy";
 /// The largest body in bytes. The largest that AWS sends has about 22 KiB.
 const MAX_BODY: usize = 128 * 1024;

@@ -12,7 +12,7 @@ mod operation;
 mod sign;
 
 use crate::{
-    aws::{Authenticator, SignedRequest},
+    aws::{Authenticator, RepeatWindow, SignedRequest},
     base::{Access, Door, Listen, Outcome, Peer, StartError},
 };
 use axum::{
@@ -37,11 +37,15 @@ pub(crate) struct Settings {
     /// The credentials that callers sign with (`quorate-gateway aws-credentials` creates them)
     #[arg(long, value_name = "FILE")]
     credentials_file: PathBuf,
+    #[command(flatten)]
+    #[serde(flatten)]
+    repeats: RepeatWindow,
 }
 
 /// Starts the service.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
-    let authenticator = Authenticator::open("kms", &settings.credentials_file)?;
+    let authenticator =
+        Authenticator::open(&door, "kms", &settings.credentials_file, &settings.repeats)?;
     let service = Arc::new(Service { door: door.clone(), authenticator });
     let router = Router::new().fallback(handle).with_state(service);
     door.serve_http(settings.listen.bind(Access::Credentials)?, router);

@@ -1,14 +1,17 @@
 //! The parts that all doors share.
 
+pub(crate) mod address;
 mod backend;
 mod client_settings;
 mod context;
 mod door;
 mod failure;
+mod grant;
 mod health;
 mod http;
 mod listen;
 mod metrics;
+mod quota;
 mod reload;
 mod shutdown;
 mod start_error;
@@ -21,7 +24,7 @@ pub(crate) use context::{Protocol, caller_context};
 pub(crate) use door::Door;
 pub(crate) use failure::{Failure, FailureKind, Outcome};
 pub(crate) use health::{Health, Quorum, is_serving};
-pub(crate) use http::{is_from_browser, json_response, read_body};
+pub(crate) use http::{Meter, body_failure, is_from_browser, json_response, read_body};
 pub(crate) use listen::{Access, Listen, Listener, Peer, Socket, Stream};
 pub(crate) use metrics::Metrics;
 pub(crate) use reload::{SecretFile, secrets_equal};

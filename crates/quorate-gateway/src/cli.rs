@@ -7,7 +7,7 @@ use crate::{
     plugin::opentofu,
     process,
 };
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use std::{io::Write, path::PathBuf, process::ExitCode};
 
 /// Serves the protocols of other key services with a Quorate cluster.
@@ -36,6 +36,11 @@ enum Command {
     XksCredentials(crate::xks::ConsoleFile),
     /// Create a credential for `aws-kms`, and print it as a profile for ~/.aws/credentials
     AwsCredentials(crate::aws::new_credential::NewCredential),
+    /// Print a script that completes commands and options
+    Completions {
+        /// The shell that will read the script
+        shell: clap_complete::Shell,
+    },
 }
 
 /// Runs `quorate-gateway` with the arguments of this process.
@@ -64,7 +69,18 @@ fn run(Cli { command, shared }: Cli) -> Result<(), StartError> {
         Command::Run { config } => process::run(Config::load(&config, shared)?),
         Command::XksCredentials(file) => file.print(),
         Command::AwsCredentials(credential) => credential.print_profile(),
+        Command::Completions { shell } => print_completions(shell),
     }
+}
+
+fn print_completions(shell: clap_complete::Shell) -> Result<(), StartError> {
+    // The generator panics if a write fails, so it writes to memory.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "quorate-gateway", &mut script);
+    // For bash, clap_complete spells the hyphen of the program's name in two ways that must match.
+    let script =
+        String::from_utf8_lossy(&script).replace("quorate__subcmd__gateway", "quorate__gateway");
+    std::io::stdout().write_all(script.as_bytes()).map_err(|error| StartError::io("stdout", &error))
 }
 
 /// `EX_USAGE` of sysexits.h.
@@ -77,7 +93,6 @@ const EXAMPLES: &str = "Examples:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn flags_of_all_doors_are_consistent() {

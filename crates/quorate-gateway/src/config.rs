@@ -1,7 +1,7 @@
 //! The settings of the whole process, and the file that holds them with those of the doors.
 
 use crate::{
-    base::{ClientSettings, StartError},
+    base::{ClientSettings, StartError, address},
     doors::DoorSettings,
 };
 use quorate_client::file;
@@ -27,7 +27,8 @@ pub(crate) struct Shared {
     #[arg(long, global = true, value_name = "MS")]
     pub(crate) refresh_ms: Option<u64>,
     /// Serve /metrics, /healthz and /readyz at this address
-    #[arg(long, global = true, value_name = "IP:PORT")]
+    #[arg(long, global = true, value_name = "IP:PORT", value_parser = address::parse)]
+    #[serde(default, deserialize_with = "address::deserialize")]
     pub(crate) metrics_listen: Option<SocketAddr>,
     /// The format of the log on stderr [default: text]
     #[arg(long, global = true, value_name = "FORMAT")]

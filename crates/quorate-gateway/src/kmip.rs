@@ -2,10 +2,13 @@
 //!
 //! A request passes through `ttlv` (bytes), `message` (header and batch) and `session` (operations).
 //! `store` keeps each object's attributes. No key is stored in the clear: `material` has a quorum
-//! derive or unwrap it for every Get.
+//! derive or unwrap it for every Get, Encrypt and Decrypt.
 
 mod attribute;
+mod cipher;
 mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
 mod identifier;
 mod locate;
 mod material;
@@ -18,10 +21,13 @@ mod tag;
 mod tests;
 mod ttlv;
 
-use crate::base::{Access, Door, FailureKind, Listen, Peer, StartError, Stream};
+use crate::{
+    base::{Access, Door, FailureKind, Listen, Peer, StartError, Stream},
+    timing::KMIP_TRANSFER,
+};
 use error::{Error, Reason};
 use quorate_client::{KeyName, Purpose};
-use std::{io, path::PathBuf, sync::Arc, time::Duration};
+use std::{io, path::PathBuf, sync::Arc};
 use store::Store;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -96,7 +102,7 @@ async fn converse(server: Arc<Server>, mut stream: Stream, peer: Peer) -> io::Re
             () = server.door.stopping() => break,
         };
         let Ok(first_byte) = first_byte else { break };
-        match timeout(TRANSFER, receive(first_byte, &mut stream)).await?? {
+        match timeout(KMIP_TRANSFER, receive(first_byte, &mut stream)).await?? {
             Ok(request) => {
                 send(&mut stream, message::answer(&server, &peer, &request).await).await?
             }
@@ -108,7 +114,7 @@ async fn converse(server: Arc<Server>, mut stream: Stream, peer: Peer) -> io::Re
             }
         }
     }
-    timeout(TRANSFER, stream.shutdown()).await?
+    timeout(KMIP_TRANSFER, stream.shutdown()).await?
 }
 
 async fn receive(first_byte: u8, stream: &mut Stream) -> io::Result<error::Result<Item>> {
@@ -126,11 +132,9 @@ async fn receive(first_byte: u8, stream: &mut Stream) -> io::Result<error::Resul
 }
 
 async fn send(stream: &mut Stream, response: Item) -> io::Result<()> {
-    timeout(TRANSFER, stream.write_all(&response.encode())).await??;
-    timeout(TRANSFER, stream.flush()).await?
+    timeout(KMIP_TRANSFER, stream.write_all(&response.encode())).await??;
+    timeout(KMIP_TRANSFER, stream.flush()).await?
 }
 
 /// Bytes of a request: room for any key or password with its attributes.
 const MAX_REQUEST: usize = 64 * 1024;
-/// The time to receive or send one message.
-const TRANSFER: Duration = Duration::from_secs(30);

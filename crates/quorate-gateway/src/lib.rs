@@ -13,6 +13,8 @@ mod base;
 mod cli;
 mod config;
 mod doors;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzz;
 mod kmip;
 mod kms2;
 #[cfg(test)]
@@ -20,6 +22,7 @@ mod mutation;
 mod plugin;
 mod process;
 mod ssh_agent;
+mod timing;
 mod transit;
 mod xks;
 

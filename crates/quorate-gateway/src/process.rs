@@ -3,6 +3,7 @@
 use crate::{
     base::{Backend, Door, Listener, Metrics, Shutdown, StartError},
     config::{Config, LogFormat, Shared},
+    timing::{DEFAULT_REFRESH_MS, EXIT_TIMEOUT},
 };
 use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
 use std::{
@@ -22,7 +23,7 @@ pub(crate) fn run(config: Config) -> Result<(), StartError> {
         .map_err(|error| StartError::io("cannot start threads", &error))?;
     let result = runtime.block_on(serve(config));
     // Dropping the tasks removes their sockets. A thread that still blocks must not delay the exit.
-    runtime.shutdown_timeout(Duration::from_secs(1));
+    runtime.shutdown_timeout(EXIT_TIMEOUT);
     result
 }
 
@@ -82,6 +83,3 @@ async fn serve(Config { shared, doors }: Config) -> Result<(), StartError> {
     shutdown.drain().await;
     Ok(())
 }
-
-/// Short enough for Kubernetes, which polls an unhealthy plugin every ten seconds.
-const DEFAULT_REFRESH_MS: u64 = 5000;

@@ -3,15 +3,19 @@
 //! The agent lists keys and signs. It answers every other request with a failure, as the protocol
 //! (draft-ietf-sshm-ssh-agent) prescribes. A failure has no text, so its reason goes to the log.
 
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
 mod purpose;
 mod wire;
 
-use crate::base::{Door, Failure, FailureKind, Peer, Socket, StartError, Stream};
+use crate::{
+    base::{Door, Failure, FailureKind, Peer, Socket, StartError, Stream},
+    timing::AGENT_TRANSFER,
+};
 use quorate_client::{EncryptionContext, Key, KeyName, Purpose};
 use std::{
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -72,9 +76,9 @@ impl Agent {
             }
             // `ssh-add FILE` sends a private key, which must be wiped although it is refused.
             let mut message = Zeroizing::new(vec![0; length]);
-            timeout(TRANSFER_TIME, stream.read_exact(&mut message)).await??;
+            timeout(AGENT_TRANSFER, stream.read_exact(&mut message)).await??;
             let response = self.respond(&message, &peer).await.unwrap_or_else(wire::failure);
-            timeout(TRANSFER_TIME, stream.write_all(&response)).await??;
+            timeout(AGENT_TRANSFER, stream.write_all(&response)).await??;
         }
     }
 
@@ -160,5 +164,3 @@ impl Agent {
 
 /// The longest message in bytes, as in OpenSSH's agent.
 const MAX_MESSAGE: usize = 256 * 1024;
-/// The time in which a caller must finish a message, or accept the response.
-const TRANSFER_TIME: Duration = Duration::from_secs(30);

@@ -1,14 +1,17 @@
 //! The Transit API of Vault and OpenBao (docs/gateways/transit.md).
 //!
 //! A request is routed by its path (`route`), authenticated (`auth`), parsed (`fields`), and then
-//! handled by `cipher`, `signing`, `keys`, `tools` or `system`. Status codes, field names and
+//! handled by `cipher`, `signing`, `keys`, `kv`, `tools` or `system`. Status codes, field names and
 //! several error texts are OpenBao's, because clients match on them.
 
 mod auth;
 mod batch;
 mod cipher;
 mod fields;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
 mod keys;
+mod kv;
 mod orders;
 mod reply;
 mod route;
@@ -54,23 +57,40 @@ pub(crate) struct Settings {
     /// A folder in which requests to create or rotate a key wait as orders for operators to sign
     #[arg(long, value_name = "DIR")]
     orders_dir: Option<PathBuf>,
+    /// Serve a key/value engine at /v1/kv, with its secrets in this folder, which must exist
+    #[arg(long, value_name = "DIR")]
+    kv_dir: Option<PathBuf>,
+    /// The key, with the purpose wrap, that protects the secrets in --kv-dir
+    #[arg(long, value_name = "NAME")]
+    kv_key: Option<String>,
 }
 
 /// Checks the settings and starts to serve.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
     let mount = settings.mount.as_deref().unwrap_or("transit");
-    let transit = Transit {
+    let secrets = match (settings.kv_dir, &settings.kv_key) {
+        (None, None) => None,
+        (Some(_), _) if mount.trim_matches('/').split('/').next() == Some("kv") => {
+            return Err(StartError::config("--kv-dir needs the path kv, which --mount has taken"));
+        }
+        (Some(dir), Some(key)) => Some(kv::Secrets::open(&door, dir, key)?),
+        _ => return Err(StartError::config("give both --kv-dir and --kv-key")),
+    };
+    let transit = Arc::new(Transit {
         authenticator: Authenticator::open(
             settings.token_file.as_deref(),
             settings.approle_file.as_deref(),
         )?,
         mount: route::check_mount(mount).map_err(StartError::config)?.to_owned(),
         orders: settings.orders_dir.map(OrderFolder::open).transpose()?,
+        secrets,
         door: door.clone(),
-    };
+    });
+    let watched = Arc::clone(&transit);
+    door.watch_files("credentials", move || watched.authenticator.reload_fails());
     let listener = settings.listen.bind(Access::Credentials)?;
     // axum's routes know neither the method LIST nor a name with slashes in the middle of a path.
-    door.serve_http(listener, Router::new().fallback(handle).with_state(Arc::new(transit)));
+    door.serve_http(listener, Router::new().fallback(handle).with_state(transit));
     Ok(())
 }
 
@@ -80,6 +100,7 @@ struct Transit {
     authenticator: Authenticator,
     mount: String,
     orders: Option<OrderFolder>,
+    secrets: Option<kv::Secrets>,
 }
 
 /// An authenticated request about one key.
@@ -156,6 +177,11 @@ impl Transit {
                 let client = self.door.client(peer, [caller.claim()])?;
                 self.use_key(operation, &KeyRequest { backend, client, name, fields }).await
             }
+            Protected::Kv(operation, path) => {
+                let Some(secrets) = &self.secrets else { return Ok(unknown_path()) };
+                let claims = [caller.claim(), ("transit.operation", route.label())];
+                secrets.perform(operation, path, &body.0, &self.door.client(peer, claims)?).await
+            }
             Protected::ListKeys => keys::list(backend, head.uri.query()).await,
             Protected::Random(path) => tools::random(path, fields),
             Protected::Hash(algorithm) => tools::hash(algorithm, fields),
@@ -164,7 +190,7 @@ impl Transit {
             Protected::WrongMethod => {
                 Ok(Reply::error(StatusCode::METHOD_NOT_ALLOWED, "unsupported operation"))
             }
-            Protected::Unknown => Ok(Reply::error(StatusCode::NOT_FOUND, "unsupported path")),
+            Protected::Unknown => Ok(unknown_path()),
         }
     }
 
@@ -186,6 +212,10 @@ impl Transit {
             KeyOperation::Rotate => keys::rotate(request, self.orders.as_ref()).await,
         }
     }
+}
+
+fn unknown_path() -> Reply {
+    Reply::error(StatusCode::NOT_FOUND, "unsupported path")
 }
 
 fn unsupported(reason: impl std::fmt::Display) -> Failure {

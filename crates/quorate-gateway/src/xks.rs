@@ -15,7 +15,7 @@ mod route;
 pub(crate) use console::ConsoleFile;
 
 use crate::{
-    aws::{Authenticator, SignedRequest},
+    aws::{Authenticator, RepeatWindow, SignedRequest, XKS_SERVICE},
     base::{Access, Door, Failure, FailureKind, Listen, Outcome, Peer, StartError},
 };
 use axum::{
@@ -42,6 +42,9 @@ pub(crate) struct Settings {
     /// The credentials that AWS signs with (`quorate-gateway xks-credentials` creates them)
     #[arg(long, value_name = "FILE")]
     credentials_file: PathBuf,
+    #[command(flatten)]
+    #[serde(flatten)]
+    repeats: RepeatWindow,
     /// The part of the URI path before /kms/xks/v1, such as /production
     #[arg(long, value_name = "PATH")]
     path_prefix: Option<String>,
@@ -65,7 +68,12 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     }
     let proxy = Proxy {
         path: UriPath::new(settings.path_prefix.as_deref())?,
-        authenticator: Authenticator::open("kms-xks-proxy", &settings.credentials_file)?,
+        authenticator: Authenticator::open(
+            &door,
+            XKS_SERVICE,
+            &settings.credentials_file,
+            &settings.repeats,
+        )?,
         fleet: Fleet::watch(&door, &settings),
         in_flight: Semaphore::new(MAX_IN_FLIGHT),
         door: door.clone(),

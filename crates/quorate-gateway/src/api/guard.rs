@@ -53,6 +53,10 @@ impl Guard {
         Ok(Self { door, tokens, streams: Arc::new(Semaphore::new(MAX_STREAMS)) })
     }
 
+    pub(super) fn reload_fails(&self) -> bool {
+        self.tokens.as_ref().is_some_and(SecretFile::reload_fails)
+    }
+
     fn caller(&self, peer: &Peer, headers: &HeaderMap) -> Result<Caller, Failure> {
         if is_from_browser(headers) {
             return Err(Failure::new(FailureKind::Denied, "web pages may not use this API"));

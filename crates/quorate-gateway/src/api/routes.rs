@@ -4,9 +4,12 @@ use super::{
     MAX_MESSAGE, json,
     operations::Caller,
     proto::{gateway_server::Gateway, *},
-    streams::{Direction, Job},
+    streams::{Direction, Job, stalled},
 };
-use crate::base::{Failure, FailureKind, json_response, read_body};
+use crate::{
+    base::{Failure, FailureKind, Meter, body_failure, json_response, read_body},
+    timing::STREAM_STALL,
+};
 use axum::{
     Extension, Router,
     body::Body,
@@ -15,6 +18,7 @@ use axum::{
     routing::post,
 };
 use http::{HeaderMap, HeaderValue, StatusCode, Version, header};
+use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
 
@@ -104,8 +108,11 @@ type GrpcOutput = GrpcResult<BoxStream<StreamResponse>>;
 
 async fn grpc_stream(direction: Direction, request: GrpcInput) -> GrpcOutput {
     let caller = caller(&request);
+    let meter = meter(request.extensions());
     let mut messages = request.into_inner();
+    // Until the job has one of the places for streams, the limits of an ordinary request apply.
     let StreamRequest { key, data, context } = messages.message().await?.unwrap_or_default();
+    meter.begin_stream();
     let rest = messages.map(|message| match message {
         Ok(message) if message.key.is_empty() && message.context.is_empty() => Ok(message.data),
         Ok(_) => Err(Failure::invalid("only the first message has a key and a context")),
@@ -129,13 +136,15 @@ async fn http_stream(
     let key = String::from_utf8_lossy(header_bytes(headers, "quorate-key")).into_owned();
     let context = json::parse(header_bytes(headers, "quorate-context"))
         .map_err(|failure| JsonError(Failure::invalid(format!("Quorate-Context: {failure}"))))?;
-    let mut input = request
-        .into_body()
-        .into_data_stream()
-        .map(|piece| piece.map_err(Failure::invalid))
-        .peekable();
+    // The first piece may take long, as in `pg_dump | curl`, and hyper keeps it small.
+    meter(request.extensions()).begin_stream();
+    let mut input =
+        request.into_body().into_data_stream().map(|piece| piece.map_err(body_failure)).peekable();
     // Reading sends "100 Continue". A client that sees the response first may never upload.
-    input.peek().await;
+    let first = timeout(STREAM_STALL, input.peek()).await.map_err(|_| JsonError(stalled()))?;
+    if let Some(Err(failure)) = first {
+        return Err(JsonError(failure.clone()));
+    }
 
     let mut output = Job { direction, key, context, pieces: Box::pin(input) }.start(caller);
     // Refusals come before the first piece, and can still set the status.
@@ -146,6 +155,10 @@ async fn http_stream(
 
 fn caller<T>(request: &Request<T>) -> Caller {
     request.extensions().get::<Caller>().expect("the guard wraps this service").clone()
+}
+
+fn meter(extensions: &http::Extensions) -> Meter {
+    extensions.get::<Meter>().expect("every connection meters its requests").clone()
 }
 
 fn header_bytes<'a>(headers: &'a HeaderMap, name: &str) -> &'a [u8] {

@@ -4,14 +4,16 @@
 //! request and the response, so a slow caller slows the work down instead of filling a buffer.
 
 use super::operations::{Caller, wiped};
-use crate::base::{Failure, FailureKind, caller_context};
+use crate::{
+    base::{Failure, FailureKind, caller_context},
+    timing::STREAM_STALL,
+};
 use prost::bytes::{Buf, Bytes};
 use quorate_client::{Error, types::ciphertext::MAX_HEAD};
 use std::{
     collections::HashMap,
     io::{self, Read, Write},
     pin::Pin,
-    time::Duration,
 };
 use tokio::{runtime::Handle, sync::mpsc, time::timeout};
 use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
@@ -96,7 +98,7 @@ impl Input {
     /// Returns at least `length` unread bytes, or fewer at the end of the input.
     async fn peek(&mut self, length: usize) -> Result<&[u8], Failure> {
         while self.unread.len() < length {
-            let next = timeout(STALL, self.pieces.next()).await.map_err(|_| stalled())?;
+            let next = timeout(STREAM_STALL, self.pieces.next()).await.map_err(|_| stalled())?;
             let Some(piece) = next.transpose()? else { break };
             self.unread = if self.unread.is_empty() {
                 piece
@@ -123,7 +125,7 @@ struct Output {
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let send = self.sender.send_timeout(wiped(bytes.to_vec()), STALL);
+        let send = self.sender.send_timeout(wiped(bytes.to_vec()), STREAM_STALL);
         self.runtime.block_on(send).map_err(|_| io::Error::other("the caller does not read"))?;
         Ok(bytes.len())
     }
@@ -133,13 +135,11 @@ impl Write for Output {
     }
 }
 
-fn stalled() -> Failure {
-    Failure::invalid(format!("the caller has sent nothing for {} s", STALL.as_secs()))
+pub(super) fn stalled() -> Failure {
+    Failure::invalid(format!("the caller has sent nothing for {} s", STREAM_STALL.as_secs()))
 }
 
 /// Streams at a time. Each takes three threads and about 7 MiB.
 pub(super) const MAX_STREAMS: usize = 32;
 /// Pieces of about 64 KiB that wait for the caller.
 const QUEUED_PIECES: usize = 8;
-/// A stream that makes no progress for this long gives its place back.
-const STALL: Duration = Duration::from_secs(300);

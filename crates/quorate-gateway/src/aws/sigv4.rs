@@ -4,6 +4,7 @@
 //! Neither protocol has query strings or paths that need escaping, so this module refuses the first
 //! and takes the path as it arrived. A signature always covers the body.
 
+use crate::timing::MAX_SKEW;
 use hmac::{Hmac, KeyInit, Mac};
 use http::request::Parts;
 use sha2::{Digest, Sha256};
@@ -36,7 +37,8 @@ pub(crate) struct Authorization<'a> {
     /// `day/region/service/aws4_request`
     scope: &'a str,
     signed_headers: &'a str,
-    signature: [u8; 32],
+    pub(super) signature: [u8; 32],
+    pub(super) signed_at: SystemTime,
 }
 
 impl<'a> Authorization<'a> {
@@ -66,7 +68,21 @@ impl<'a> Authorization<'a> {
         if scope != format!("{}/{region}/{service}/aws4_request", &timestamp[..8]) {
             return Err(Rejection::Scope(service));
         }
-        Ok(Self { access_key_id, region, head, timestamp, scope, signed_headers, signature })
+        Ok(Self {
+            access_key_id,
+            region,
+            head,
+            timestamp,
+            scope,
+            signed_headers,
+            signature,
+            signed_at,
+        })
+    }
+
+    /// Returns whether the signature covers a header.
+    pub(super) fn covers(&self, header: &str) -> bool {
+        self.signed_headers.split(';').any(|name| name == header)
     }
 
     /// Verifies the signature, in constant time.
@@ -166,8 +182,6 @@ fn hmac(key: &[u8], message: &str) -> Hmac<Sha256> {
 }
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// The largest difference between the signer's clock and ours, as the XKS specification sets it.
-const MAX_SKEW: Duration = Duration::from_secs(5 * 60);
 
 #[cfg(test)]
 mod tests;

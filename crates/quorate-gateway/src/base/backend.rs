@@ -4,8 +4,11 @@
 //! health are cached and refreshed in the background. The cache holds public values only and
 //! permits nothing: the nodes decide every request.
 
-use super::{Failure, FailureKind, Health};
-use quorate_client::{Client, Key, KeyName, KeySummary, KeyVersion, Purpose, types::SetKeyState};
+use super::{Failure, FailureKind, Health, grant};
+use crate::timing::{GRANT_CHECK, KEY_IDLE};
+use quorate_client::{
+    Client, Key, KeyName, KeySummary, KeyVersion, Millis, Purpose, types::SetKeyState,
+};
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -29,6 +32,8 @@ struct CachedKey {
     /// refresh, so that not every request waits for a cluster that is away.
     state: Option<Result<SetKeyState, Failure>>,
     last_used: Instant,
+    grant_end: Option<Millis>,
+    grant_checked: Option<Instant>,
 }
 
 impl Backend {
@@ -62,7 +67,13 @@ impl Backend {
             return Ok(cached.newest.clone());
         }
         if cache.len() < MAX_KEYS {
-            let cached = CachedKey { newest: key.clone(), state: None, last_used: Instant::now() };
+            let cached = CachedKey {
+                newest: key.clone(),
+                state: None,
+                last_used: Instant::now(),
+                grant_end: None,
+                grant_checked: None,
+            };
             cache.insert(name.to_owned(), cached);
         }
         Ok(key)
@@ -147,6 +158,12 @@ impl Backend {
         cache.values().any(|cached| health.quorum(&cached.newest).is_available())
     }
 
+    /// Returns the cached keys whose grant has an end.
+    pub(super) fn grant_ends(&self) -> Vec<(String, Millis)> {
+        let end = |cached: &CachedKey| Some((cached.newest.name().to_string(), cached.grant_end?));
+        self.cache().values().filter_map(end).collect()
+    }
+
     pub(super) fn last_health(&self) -> Arc<Health> {
         self.health.borrow().clone().unwrap_or_default()
     }
@@ -186,7 +203,7 @@ impl Backend {
 
     async fn refresh_keys(&self) {
         if self.cache().len() > WARM_KEYS {
-            self.cache().retain(|_, cached| cached.last_used.elapsed() < IDLE);
+            self.cache().retain(|_, cached| cached.last_used.elapsed() < KEY_IDLE);
         }
         let names: Vec<String> = self.cache().keys().cloned().collect();
         for batch in names.chunks(PARALLEL_LOOKUPS) {
@@ -200,10 +217,29 @@ impl Backend {
         if failure.is_none() && self.cached_state(&name).is_some() {
             failure = self.fresh_state(&name).await.err();
         }
+        if failure.is_none() {
+            self.refresh_grant(&name).await;
+        }
         // An outage leaves the entry in place. After any other failure, the next caller repeats
         // the lookup and sees the reason.
         if failure.is_some_and(|failure| failure.kind != FailureKind::Unavailable) {
             self.cache().remove(&name);
+        }
+    }
+
+    async fn refresh_grant(&self, name: &str) {
+        let key = match self.cache().get_mut(name) {
+            Some(cached) if cached.grant_checked.is_none_or(|at| at.elapsed() >= GRANT_CHECK) => {
+                // A failed check counts too, or it would slow down every refresh during an outage.
+                cached.grant_checked = Some(Instant::now());
+                cached.newest.clone()
+            }
+            _ => return,
+        };
+        if let Ok(end) = grant::check_end(&self.client, &key).await
+            && let Some(cached) = self.cache().get_mut(name)
+        {
+            cached.grant_end = end;
         }
     }
 
@@ -241,7 +277,5 @@ pub(crate) fn refuse_alias(name: &str, key: Key) -> Result<Key, Failure> {
 const WARM_KEYS: usize = 64;
 /// Cached keys. Further ones work too, with a lookup for each request.
 const MAX_KEYS: usize = 1024;
-/// In a fuller cache, a key that nobody has used for this long is dropped.
-const IDLE: Duration = Duration::from_secs(15 * 60);
 /// Lookups at a time during a refresh, which must leave the coordinator to real requests.
 const PARALLEL_LOOKUPS: usize = 8;

@@ -2,14 +2,15 @@
 
 use super::{
     Backend, Failure, FailureKind, Listener, Metrics, Outcome, Peer, Shutdown, Stream, http,
-    tls::Tls,
+    quota::Quota, tls::Tls,
 };
+use crate::timing::{ACCEPT_PAUSE, EXPIRY_CHECK, EXPIRY_NOTICE, FILE_CHECK, WARNING_PAUSE};
 use quorate_client::{Claims, Client, Purpose};
 use std::{
     io::{self, Write},
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
+    time::Instant,
 };
 use time::OffsetDateTime;
 use tokio::sync::Semaphore;
@@ -57,8 +58,16 @@ impl Door {
     /// Serves HTTP/1.1 and HTTP/2 in the background. Each request has its [`Peer`] as an extension.
     pub(crate) fn serve_http(&self, listener: Listener, router: axum::Router) {
         let shutdown = self.shutdown.clone();
+        let bytes = listener.limits.request_bytes();
+        let memory = Quota::new(bytes, bytes / 2);
         self.serve_streams(listener, move |stream, peer| {
-            http::serve_connection(stream, peer, router.clone(), shutdown.clone())
+            http::serve_connection(
+                stream,
+                peer,
+                router.clone(),
+                Arc::clone(&memory),
+                shutdown.clone(),
+            )
         });
     }
 
@@ -72,7 +81,8 @@ impl Door {
         // Scripts read the port from this line. A closed stdout is no reason to stop.
         let _ = writeln!(io::stdout(), "{} listens on {}", self.name, listener.address());
         if let Some(tls) = listener.tls.clone() {
-            self.spawn(self.clone().watch_certificate(tls));
+            self.spawn(self.clone().watch_certificate(Arc::clone(&tls)));
+            self.watch_files("tls", move || tls.reload_fails());
         }
         self.spawn(self.clone().accept_all(listener, handle));
     }
@@ -88,6 +98,21 @@ impl Door {
                 Err(failure) => failure.message,
             };
             tracing::warn!(door = door.name, key = name, error, "cannot use a configured key");
+        });
+    }
+
+    /// Keeps the gauge of failed reloads current, also while no request reads the files.
+    pub(crate) fn watch_files(
+        &self,
+        files: &'static str,
+        reload_fails: impl Fn() -> bool + Send + 'static,
+    ) {
+        let door = self.clone();
+        self.spawn(async move {
+            loop {
+                door.metrics.set_reload_failing(door.name, files, reload_fails());
+                tokio::time::sleep(FILE_CHECK).await;
+            }
         });
     }
 
@@ -168,6 +193,8 @@ impl Door {
         F: Future<Output = io::Result<()>> + Send + 'static,
     {
         let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        // The semaphore limits the total, since it makes further connections wait.
+        let addresses = Quota::new(usize::MAX, listener.limits.connections_per_address());
         while let Ok(place) = Arc::clone(&places).acquire_owned().await {
             let accepted = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -177,6 +204,12 @@ impl Door {
                     continue;
                 }
             };
+            let mut lease = addresses.lease(accepted.peer.limited_address);
+            if !lease.grow(1) {
+                // It is closed: waiting would hold up the other addresses in the kernel's queue.
+                self.count("connect", FailureKind::Throttled);
+                continue;
+            }
             let door = self.clone();
             let handle = handle.clone();
             self.shutdown.spawn_awaited(async move {
@@ -191,7 +224,7 @@ impl Door {
                 if let Err(error) = result {
                     tracing::debug!(door = door.name, %error, "connection failed");
                 }
-                drop(place);
+                drop((place, lease));
             });
         }
     }
@@ -214,11 +247,3 @@ impl Drop for Timer<'_> {
 
 /// Open connections of one door. Further ones wait in the kernel's queue.
 const MAX_CONNECTIONS: usize = 4096;
-/// Accepting fails when descriptors run out, and would fail again at once.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
-/// The least time between two warnings that strangers can cause.
-const WARNING_PAUSE: Duration = Duration::from_secs(10);
-/// The warning begins this long before a certificate ends. ACME clients renew earlier.
-const EXPIRY_NOTICE: time::Duration = time::Duration::days(14);
-/// The pause between two looks at the certificate, and so between two warnings.
-const EXPIRY_CHECK: Duration = Duration::from_secs(3600);

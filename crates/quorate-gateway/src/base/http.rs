@@ -1,26 +1,31 @@
 //! HTTP connections, and what the doors that speak HTTP have in common.
 
+mod meter;
 mod socket_authority;
 
-use super::{Failure, FailureKind, Peer, Shutdown, Stream, shutdown::DRAIN};
+pub(crate) use meter::{Meter, body_failure};
+
+use super::{Failure, FailureKind, Peer, Shutdown, Stream, quota::Quota};
+use crate::timing::{BODY_TIMEOUT, CONNECTION_IDLE, DRAIN, FIRST_REQUEST_TIMEOUT};
 use axum::{
     Router,
     body::{Body, Bytes, HttpBody},
     response::{IntoResponse, Response},
 };
 use http::{HeaderMap, StatusCode, header};
+use hyper::body::Incoming;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
 };
 use serde::Serialize;
-use std::{io, pin::pin, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, pin::pin, sync::Arc};
 use tokio::{sync::Notify, time::timeout};
 use tokio_stream::StreamExt;
 use tower::ServiceExt;
 use zeroize::Zeroizing;
 
-/// Reads a body of at most `max` bytes.
+/// Reads a body of at most `max` bytes. Its [`Meter`] limits the time.
 pub(crate) async fn read_body(body: Body, max: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
     let too_large =
         || Failure::new(FailureKind::TooLarge, format!("a request has at most {max} bytes"));
@@ -28,20 +33,16 @@ pub(crate) async fn read_body(body: Body, max: usize) -> Result<Zeroizing<Vec<u8
     if declared > max {
         return Err(too_large());
     }
-    let read = async {
-        let mut bytes = Zeroizing::new(Vec::with_capacity(declared));
-        let mut chunks = body.into_data_stream();
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(|_| Failure::invalid("the request's body is incomplete"))?;
-            if bytes.len() + chunk.len() > max {
-                return Err(too_large());
-            }
-            bytes.extend_from_slice(&chunk);
+    let mut bytes = Zeroizing::new(Vec::with_capacity(declared));
+    let mut chunks = body.into_data_stream();
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(body_failure)?;
+        if bytes.len() + chunk.len() > max {
+            return Err(too_large());
         }
-        Ok(bytes)
-    };
-    let late = |_| Failure::invalid("the request's body did not arrive in time");
-    timeout(BODY_TIMEOUT, read).await.map_err(late)?
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes)
 }
 
 /// Builds a JSON response that no cache keeps.
@@ -62,20 +63,21 @@ pub(super) async fn serve_connection(
     stream: Stream,
     peer: Peer,
     router: Router,
+    memory: Arc<Quota>,
     shutdown: Shutdown,
 ) -> io::Result<()> {
     let is_unix = peer.address.is_none();
     let stream = if is_unix { socket_authority::repair(stream) } else { stream };
     let first_request = Arc::new(Notify::new());
     let arrived = Arc::clone(&first_request);
-    let service = hyper::service::service_fn(move |mut request: http::Request<_>| {
+    let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
         arrived.notify_one();
         request.extensions_mut().insert(peer.clone());
-        router.clone().oneshot(request)
+        respond(router.clone(), request, Meter::new(memory.lease(peer.limited_address)))
     });
     // hyper's own timers start only once it knows the protocol.
     let stays_silent = async {
-        if timeout(FIRST_REQUEST, first_request.notified()).await.is_ok() {
+        if timeout(FIRST_REQUEST_TIMEOUT, first_request.notified()).await.is_ok() {
             std::future::pending::<()>().await;
         }
     };
@@ -90,29 +92,35 @@ pub(super) async fn serve_connection(
     timeout(DRAIN, connection).await?.map_err(io::Error::other)
 }
 
+async fn respond(
+    router: Router,
+    mut request: http::Request<Incoming>,
+    meter: Meter,
+) -> Result<Response, Infallible> {
+    request.extensions_mut().insert(meter.clone());
+    let target = request.uri().path_and_query().map_or("", |target| target.as_str());
+    let headers = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
+    let head_bytes = target.len() + headers.sum::<usize>();
+    let request = request.map(|body| meter.request(Body::new(body), head_bytes, BODY_TIMEOUT));
+    Ok(router.oneshot(request).await?.map(|body| meter.response(body)))
+}
+
 fn connection_builder() -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(IDLE)
+        .header_read_timeout(CONNECTION_IDLE)
         .max_buf_size(MAX_HEAD.into());
     builder
         .http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(IDLE)
+        .keep_alive_interval(CONNECTION_IDLE)
         .max_concurrent_streams(MAX_STREAMS)
         .max_header_list_size(MAX_HEAD.into());
     builder
 }
 
-/// The time from a new connection to the head of its first request.
-const FIRST_REQUEST: Duration = Duration::from_secs(30);
-/// The time for a whole body.
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// An idle connection is closed (HTTP/1.1) or probed (HTTP/2) after this time. Clients and load
-/// balancers mostly close theirs after 60 or 90 s, and so never send into a closing one.
-const IDLE: Duration = Duration::from_secs(120);
 /// Bytes of a request's headers.
 const MAX_HEAD: u16 = u16::MAX;
 /// Requests at a time on one HTTP/2 connection.

@@ -1,14 +1,15 @@
 //! Listening sockets, their settings, and the identity of their peers.
 
 use super::{
-    StartError,
+    StartError, address,
     tls::{ClientNames, Tls},
     unix_socket::{Mode, UnixSocket},
 };
 use serde::Deserialize;
 use std::{
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
+    num::NonZeroU16,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -22,8 +23,9 @@ use tokio::{
 #[derive(Clone, Debug, Default, clap::Args, Deserialize)]
 #[serde(default)]
 pub(crate) struct Listen {
-    /// Listen on this TCP address
-    #[arg(long, value_name = "IP:PORT")]
+    /// Listen on this TCP address; localhost means 127.0.0.1
+    #[arg(long, value_name = "IP:PORT", value_parser = address::parse)]
+    #[serde(deserialize_with = "address::deserialize")]
     pub(crate) listen: Option<SocketAddr>,
     /// Listen on this Unix socket
     #[arg(long, value_name = "PATH")]
@@ -46,6 +48,12 @@ pub(crate) struct Listen {
     /// Serve without TLS beyond loopback, behind a proxy that ends TLS
     #[arg(long)]
     pub(crate) allow_plaintext: bool,
+    /// The most connections from one address [default: 1024; no limit for loopback or with --allow-plaintext]
+    #[arg(long, value_name = "N")]
+    connections_per_address: Option<NonZeroU16>,
+    /// The most MiB of HTTP and gRPC requests in progress [default: 256]
+    #[arg(long, value_name = "MIB")]
+    request_memory_mib: Option<NonZeroU16>,
 }
 
 // The settings of a door whose protocol runs on Unix sockets only.
@@ -75,6 +83,8 @@ pub(crate) enum Access {
 pub(crate) struct Peer {
     /// The remote address of a TCP connection.
     pub(crate) address: Option<SocketAddr>,
+    /// The address whose limits the connection counts against, unless many callers share it.
+    pub(super) limited_address: Option<IpAddr>,
     /// The user at the other end of a Unix socket.
     pub(crate) uid: Option<u32>,
     /// The name in the verified client certificate.
@@ -94,6 +104,15 @@ pub(crate) struct Listener {
     socket: Bound,
     address: String,
     pub(super) tls: Option<Arc<Tls>>,
+    pub(super) limits: Limits,
+}
+
+/// The settings that limit a listener's callers.
+#[derive(Default)]
+pub(super) struct Limits {
+    connections_per_address: Option<NonZeroU16>,
+    request_memory_mib: Option<NonZeroU16>,
+    is_behind_proxy: bool,
 }
 
 enum Bound {
@@ -124,7 +143,12 @@ impl Listen {
             (None, Some(path)) => Listener::unix(path, self.socket_mode)?,
             _ => return Err(StartError::config("give either --listen IP:PORT or --socket PATH")),
         };
-        Ok(Listener { tls: tls.map(Arc::new), ..listener })
+        let limits = Limits {
+            connections_per_address: self.connections_per_address,
+            request_memory_mib: self.request_memory_mib,
+            is_behind_proxy: self.allow_plaintext,
+        };
+        Ok(Listener { tls: tls.map(Arc::new), limits, ..listener })
     }
 
     fn check(&self, access: Access) -> Result<(), &'static str> {
@@ -169,14 +193,14 @@ impl Listener {
         let failed = |error| StartError::io(format!("cannot listen on {address}"), &error);
         let listener = bind_tcp(address).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?.to_string();
-        Ok(Self { socket: Bound::Tcp(listener), address, tls: None })
+        Ok(Self { socket: Bound::Tcp(listener), address, tls: None, limits: Limits::default() })
     }
 
     fn unix(path: &Path, mode: Option<Mode>) -> Result<Self, StartError> {
         let address = path.display().to_string();
         let socket = UnixSocket::bind(path, mode.unwrap_or(Mode::OWNER), BACKLOG)
             .map_err(|error| StartError::io(format!("cannot listen on {address}"), &error))?;
-        Ok(Self { socket: Bound::Unix(socket), address, tls: None })
+        Ok(Self { socket: Bound::Unix(socket), address, tls: None, limits: Limits::default() })
     }
 
     /// Returns the socket's path, or its address with the port that it got.
@@ -192,6 +216,7 @@ impl Listener {
                 // Responses are small, and would otherwise wait for a delayed acknowledgement.
                 stream.set_nodelay(true)?;
                 peer.address = Some(address);
+                peer.limited_address = Some(address.ip()).filter(|ip| self.limits.apply_to(*ip));
                 Box::new(stream)
             }
             Bound::Unix(socket) => {
@@ -201,6 +226,23 @@ impl Listener {
             }
         };
         Ok(Accepted { stream, peer, tls: self.tls.clone() })
+    }
+}
+
+impl Limits {
+    pub(super) fn connections_per_address(&self) -> usize {
+        self.connections_per_address.map_or(CONNECTIONS_PER_ADDRESS, NonZeroU16::get).into()
+    }
+
+    pub(super) fn request_bytes(&self) -> usize {
+        usize::from(self.request_memory_mib.map_or(REQUEST_MEMORY_MIB, NonZeroU16::get))
+            .saturating_mul(1 << 20)
+    }
+
+    fn apply_to(&self, address: IpAddr) -> bool {
+        // Where all callers have one address, its limit would only lower the door's.
+        let is_shared = self.is_behind_proxy || address.to_canonical().is_loopback();
+        self.connections_per_address.is_some() || !is_shared
     }
 }
 
@@ -222,6 +264,10 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
+/// A quarter of a door's connections, and twice what AWS needs at its full quota for XKS.
+const CONNECTIONS_PER_ADDRESS: u16 = 1024;
+/// Room for eight of Transit's largest requests, or 15,000 small ones.
+const REQUEST_MEMORY_MIB: u16 = 256;
 /// Connections that the kernel queues for a door.
 const BACKLOG: u32 = 1024;
 

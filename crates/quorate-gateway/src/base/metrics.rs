@@ -1,4 +1,4 @@
-//! Metrics and probes. Labels are constants, so no caller can create a series.
+//! Metrics and probes. Labels are constants or names of cached keys, so no caller can create a series.
 
 use super::Backend;
 use axum::{Router, extract::State, response::IntoResponse, routing::get};
@@ -8,7 +8,10 @@ use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
     registry::Registry,
 };
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
@@ -20,6 +23,10 @@ pub(crate) struct Metrics {
     nodes_serving: Gauge,
     ready: Gauge,
     expiries: Family<Labels<1>, Gauge>,
+    failing_reloads: Family<Labels<2>, Gauge>,
+    grant_ends: Family<[(&'static str, String); 1], Gauge>,
+    /// Held while a scrape rebuilds `grant_ends`, which another scrape must not see half done.
+    scraping: Mutex<()>,
 }
 
 impl Metrics {
@@ -31,8 +38,21 @@ impl Metrics {
             nodes_serving: Gauge::default(),
             ready: Gauge::default(),
             expiries: Family::default(),
+            failing_reloads: Family::default(),
+            grant_ends: Family::default(),
+            scraping: Mutex::default(),
         };
-        let Self { registry, requests, durations, nodes_serving, ready, expiries } = &mut metrics;
+        let Self {
+            registry,
+            requests,
+            durations,
+            nodes_serving,
+            ready,
+            expiries,
+            failing_reloads,
+            grant_ends,
+            ..
+        } = &mut metrics;
         registry.register("requests", "Requests by outcome", requests.clone());
         registry.register("request_duration_seconds", "Time to answer", durations.clone());
         registry.register("nodes_serving", "Nodes that serve", nodes_serving.clone());
@@ -42,6 +62,8 @@ impl Metrics {
             "End of the TLS certificate",
             expiries.clone(),
         );
+        registry.register("reload_failing", "Whether files are invalid", failing_reloads.clone());
+        registry.register("grant_expiry_seconds", "End of the grant", grant_ends.clone());
         metrics
     }
 
@@ -63,6 +85,10 @@ impl Metrics {
         self.expiries.get_or_create(&[("door", door)]).set(unix_time);
     }
 
+    pub(super) fn set_reload_failing(&self, door: &'static str, files: &'static str, fails: bool) {
+        self.failing_reloads.get_or_create(&[("door", door), ("files", files)]).set(fails.into());
+    }
+
     pub(super) fn time(&self, door: &'static str, operation: &'static str, duration: Duration) {
         let labels = [("door", door), ("operation", operation)];
         self.durations.get_or_create(&labels).observe(duration.as_secs_f64());
@@ -72,6 +98,11 @@ impl Metrics {
 async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> impl IntoResponse {
     metrics.nodes_serving.set(backend.last_health().serving().count().try_into().unwrap_or(0));
     metrics.ready.set(backend.is_ready().into());
+    let _turn = metrics.scraping.lock().unwrap_or_else(PoisonError::into_inner);
+    metrics.grant_ends.clear();
+    for (key, end) in backend.grant_ends() {
+        metrics.grant_ends.get_or_create(&[("key", key)]).set((end.0 / 1000).cast_signed());
+    }
     let mut text = String::new();
     encode(&mut text, &metrics.registry).expect("writing to a string cannot fail");
     ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)

@@ -1,13 +1,14 @@
 //! Values from files that are replaced while the gateway runs: tokens, credentials, certificates.
 
 use super::StartError;
+use crate::timing::{RELOAD_GRACE, RELOAD_PAUSE};
 use sha2::{Digest, Sha256};
 use std::{
     fs::{self, File},
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
+    time::Instant,
 };
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
@@ -67,15 +68,22 @@ impl<T: 'static> SecretFile<T> {
         self.current_at(Instant::now())
     }
 
+    /// Returns whether the files have changed and cannot be loaded.
+    pub(crate) fn reload_fails(&self) -> bool {
+        self.current();
+        let loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        loaded.confirmed < loaded.checked
+    }
+
     fn current_at(&self, now: Instant) -> Arc<T> {
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
-        if now.duration_since(loaded.checked) >= CHECK_EVERY {
+        if now.duration_since(loaded.checked) >= RELOAD_PAUSE {
             loaded.checked = now;
             match self.reload_if_changed(&mut loaded) {
                 Ok(()) => loaded.confirmed = now,
                 // The old stamps stay, so the attempt and the warning repeat until the file is valid.
                 Err(error) if self.empty.is_some() => {
-                    tracing::error!(%error, "cannot reload; its credentials end within {GRACE:?}")
+                    tracing::error!(%error, "cannot reload; its credentials end within {RELOAD_GRACE:?}")
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot reload; the old content stays in force")
@@ -83,7 +91,7 @@ impl<T: 'static> SecretFile<T> {
             }
         }
         // Whoever removed or broke the file may have meant to revoke a credential.
-        let is_stale = now.duration_since(loaded.confirmed) > GRACE;
+        let is_stale = now.duration_since(loaded.confirmed) > RELOAD_GRACE;
         Arc::clone(self.empty.as_ref().filter(|_| is_stale).unwrap_or(&loaded.value))
     }
 
@@ -128,10 +136,6 @@ fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
     paths.iter().map(stamp).collect()
 }
 
-/// Requests in between touch no file.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Credentials outlast their file by this time, so that a half-written one interrupts no traffic.
-const GRACE: Duration = Duration::from_secs(60);
 /// Bytes of a file: room for a system's whole bundle of authorities.
 const MAX_FILE: u64 = 1024 * 1024;
 
@@ -152,7 +156,7 @@ mod tests {
         let mut now = Instant::now();
         for (text, expected) in [("\u{feff}22\r\n", 22), ("broken", 22), ("333", 333)] {
             fs::write(&file, text).unwrap();
-            now += CHECK_EVERY;
+            now += RELOAD_PAUSE;
             assert_eq!(*secret.current_at(now), expected);
         }
     }
@@ -171,12 +175,12 @@ mod tests {
         fs::write(&file, "1").unwrap();
         let secret = SecretFile::open(file.path(), number).unwrap();
         let start = Instant::now();
-        assert_eq!(*secret.current_at(start + 2 * GRACE), 1);
+        assert_eq!(*secret.current_at(start + 2 * RELOAD_GRACE), 1);
         let moved = tempfile::NamedTempFile::new().unwrap();
         fs::rename(&file, &moved).unwrap();
-        assert_eq!(*secret.current_at(start + 3 * GRACE), 1);
-        assert_eq!(*secret.current_at(start + 3 * GRACE + CHECK_EVERY), 0);
+        assert_eq!(*secret.current_at(start + 3 * RELOAD_GRACE), 1);
+        assert_eq!(*secret.current_at(start + 3 * RELOAD_GRACE + RELOAD_PAUSE), 0);
         fs::rename(&moved, &file).unwrap();
-        assert_eq!(*secret.current_at(start + 4 * GRACE), 1);
+        assert_eq!(*secret.current_at(start + 4 * RELOAD_GRACE), 1);
     }
 }

@@ -1,6 +1,6 @@
 //! The orderly end of a gateway's tasks.
 
-use std::time::Duration;
+use crate::timing::DRAIN;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -43,6 +43,3 @@ impl Shutdown {
         }
     }
 }
-
-/// Longer than a request to the cluster takes by default, shorter than the 30 s of Kubernetes.
-pub(super) const DRAIN: Duration = Duration::from_secs(15);

@@ -9,6 +9,7 @@ use super::{
     SecretFile, StartError, Stream,
     reload::{read_secret, read_text},
 };
+use crate::timing::HANDSHAKE_TIMEOUT;
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig,
     SignatureScheme,
@@ -25,7 +26,6 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 use time::OffsetDateTime;
 use tokio_rustls::TlsAcceptor;
@@ -60,10 +60,14 @@ impl Tls {
         self.files.current().expiry
     }
 
+    pub(super) fn reload_fails(&self) -> bool {
+        self.files.reload_fails()
+    }
+
     /// Performs the handshake, and returns the stream with the client's name.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Option<String>)> {
         let handshake = TlsAcceptor::from(Arc::clone(&self.files.current().config)).accept(stream);
-        let stream = tokio::time::timeout(HANDSHAKE, handshake).await??;
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??;
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let name = leaf.and_then(|leaf| self.client_names.find(leaf));
         Ok((Box::new(stream), name))
@@ -171,6 +175,3 @@ impl ClientCertVerifier for NamedClients {
         self.chain.supported_verify_schemes()
     }
 }
-
-/// The time for a handshake, during which a stranger occupies a connection.
-const HANDSHAKE: Duration = Duration::from_secs(10);

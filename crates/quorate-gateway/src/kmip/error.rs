@@ -24,6 +24,7 @@ pub(super) enum Reason {
     MissingData = 0x06,
     InvalidField = 0x07,
     FeatureNotSupported = 0x08,
+    CryptographicFailure = 0x0a,
     PermissionDenied = 0x0c,
     KeyFormatTypeNotSupported = 0x10,
     GeneralFailure = 0x100,
@@ -40,6 +41,7 @@ impl Error {
             Reason::OperationNotSupported
             | Reason::FeatureNotSupported
             | Reason::KeyFormatTypeNotSupported => FailureKind::Unsupported,
+            Reason::CryptographicFailure => FailureKind::BadCiphertext,
             Reason::PermissionDenied => FailureKind::Denied,
             Reason::GeneralFailure => FailureKind::Internal,
         };

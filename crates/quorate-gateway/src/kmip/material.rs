@@ -164,7 +164,7 @@ fn aes(bits: usize) -> [Item; 2] {
 }
 
 /// A Cryptographic Algorithm.
-const AES: u32 = 3;
+pub(super) const AES: u32 = 3;
 /// A Key Format Type.
 const RAW: u32 = 1;
 /// Bytes of an imported identifier: room for a UUID or a digest in hexadecimal.

@@ -49,6 +49,13 @@ pub(super) enum State {
     DestroyedCompromised = 6,
 }
 
+/// A use of a key by the server, with its bit in the Cryptographic Usage Mask.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    Encrypt = 4,
+    Decrypt = 8,
+}
+
 impl Object {
     pub(super) fn new(
         id: String,
@@ -109,8 +116,35 @@ impl Object {
             .filter(|attribute| self.material.is_some() && attribute.is(tag::NAME))
     }
 
+    /// Checks that the object's state, dates and usage mask permit a use.
+    pub(super) fn permit(&self, usage: Usage, now: i64) -> Result<()> {
+        match (self.state(now), usage) {
+            // A revoked key still opens what it has protected.
+            (State::Active, _) | (State::Deactivated | State::Compromised, Usage::Decrypt) => {}
+            (state, _) => return Err(wrong_state(state, "it must be active")),
+        }
+        let obstacle = match (usage, self.value(tag::CRYPTOGRAPHIC_USAGE_MASK)) {
+            (_, Some(Value::Integer(mask))) if mask & usage as i32 == 0 => {
+                tag::CRYPTOGRAPHIC_USAGE_MASK
+            }
+            (Usage::Encrypt, _) if self.date(tag::PROTECT_STOP_DATE).is_some_and(|at| at < now) => {
+                tag::PROTECT_STOP_DATE
+            }
+            (Usage::Decrypt, _) if self.date(tag::PROCESS_START_DATE) > Some(now) => {
+                tag::PROCESS_START_DATE
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::new(Reason::PermissionDenied, format!("the {obstacle} forbids {usage:?}")))
+    }
+
+    /// Returns the first value of a stored attribute.
+    pub(super) fn value(&self, name: Tag) -> Option<&Value> {
+        Some(&self.attributes.iter().find(|attribute| attribute.is(name))?.value)
+    }
+
     fn date(&self, name: Tag) -> Option<i64> {
-        match self.attributes.iter().find(|attribute| attribute.is(name))?.value {
+        match *self.value(name)? {
             Value::DateTime(seconds) => Some(seconds),
             _ => None,
         }

@@ -3,11 +3,12 @@
 use super::{
     Server,
     attribute::{Attribute, Name},
+    cipher::{self, Cipher},
     error::{Error, Reason, Result},
     locate::Search,
     material::Source,
     message::Version,
-    object::{Object, SECRET_DATA, SYMMETRIC_KEY},
+    object::{Object, SECRET_DATA, SYMMETRIC_KEY, Usage},
     tag::{self, Tag},
     ttlv::{Item, Value},
 };
@@ -38,10 +39,12 @@ enum Operation {
     Destroy,
     Query,
     DiscoverVersions,
+    Encrypt,
+    Decrypt,
 }
 
 /// The supported operations, with their codes and their names in metrics.
-const OPERATIONS: [(u32, Operation, &str); 13] = [
+const OPERATIONS: [(u32, Operation, &str); 15] = [
     (0x01, Operation::Create, "create"),
     (0x03, Operation::Register, "register"),
     (0x08, Operation::Locate, "locate"),
@@ -55,6 +58,8 @@ const OPERATIONS: [(u32, Operation, &str); 13] = [
     (0x14, Operation::Destroy, "destroy"),
     (0x18, Operation::Query, "query"),
     (0x1e, Operation::DiscoverVersions, "discover_versions"),
+    (0x1f, Operation::Encrypt, "encrypt"),
+    (0x20, Operation::Decrypt, "decrypt"),
 ];
 
 impl<'a> Session<'a> {
@@ -100,6 +105,8 @@ impl<'a> Session<'a> {
                 self.change_state(payload, |object| object.revoke(payload, now)).await
             }
             Operation::Destroy => self.change_state(payload, |object| object.destroy(now)).await,
+            Operation::Encrypt => self.use_key(Usage::Encrypt, "encrypt", payload).await,
+            Operation::Decrypt => self.use_key(Usage::Decrypt, "decrypt", payload).await,
             Operation::Query => Ok(self.query(payload)),
             Operation::DiscoverVersions => Ok(discover_versions(payload)),
         }
@@ -137,6 +144,20 @@ impl<'a> Session<'a> {
         }
         let object_type = tag::OBJECT_TYPE.enumeration(object.object_type);
         Ok(vec![object_type, tag::UNIQUE_IDENTIFIER.text(object.id), secret])
+    }
+
+    async fn use_key(&self, usage: Usage, operation: &str, payload: &Item) -> Result<Vec<Item>> {
+        let object = self.object(payload).await?;
+        object.permit(usage, self.now)?;
+        let cipher = Cipher::parse(payload, object.value(tag::CRYPTOGRAPHIC_PARAMETERS))?;
+        // The key is not cached, so the nodes decide and log each use.
+        let secret = self.source(operation)?.reveal(&object).await?;
+        let key = cipher::aes_key(&secret)?;
+        let fields = match usage {
+            Usage::Encrypt => cipher.encrypt(key, self.version >= Version(1, 4))?,
+            Usage::Decrypt => vec![cipher.decrypt(key)?],
+        };
+        Ok(identified(&object.id, fields))
     }
 
     async fn get_attributes(&self, payload: &Item) -> Result<Vec<Item>> {
@@ -199,6 +220,7 @@ impl<'a> Session<'a> {
             let offered = OPERATIONS.into_iter().filter(|(_, operation, _)| match operation {
                 Operation::Register => can_register,
                 Operation::DiscoverVersions => self.version >= Version(1, 1),
+                Operation::Encrypt | Operation::Decrypt => self.version >= Version(1, 2),
                 _ => true,
             });
             fields.extend(offered.map(|(code, ..)| tag::OPERATION.enumeration(code)));

@@ -95,6 +95,11 @@ impl Item {
         Ok(text)
     }
 
+    pub(super) fn to_bytes(&self) -> Result<&[u8]> {
+        let Value::Bytes(bytes) = &self.value else { return Err(self.must_be("a Byte String")) };
+        Ok(&bytes.0)
+    }
+
     fn must_be(&self, expected: &str) -> Error {
         Error::invalid(format!("{} must be {expected}", self.tag))
     }
@@ -163,6 +168,10 @@ impl Tag {
 
     pub(super) fn text(self, text: impl fmt::Display) -> Item {
         self.with(Value::Text(text.to_string()))
+    }
+
+    pub(super) fn bytes(self, bytes: &[u8]) -> Item {
+        self.with(Value::Bytes(bytes.into()))
     }
 
     pub(super) fn date(self, seconds: i64) -> Item {

@@ -4,7 +4,10 @@
 //! credentials. So it survives a restart, works at every gateway with the same file, and ends when
 //! the role's line is removed. Like OpenBao's batch tokens it can be neither renewed nor revoked.
 
-use crate::base::{SecretFile, StartError, secrets_equal};
+use crate::{
+    base::{SecretFile, StartError, secrets_equal},
+    timing::LOGIN_LIFE,
+};
 use hmac::{Hmac, KeyInit, Mac};
 use http::{HeaderMap, header::AUTHORIZATION};
 use quorate_client::Millis;
@@ -59,6 +62,11 @@ impl Authenticator {
         let token = presented_token(headers)?;
         let listed = self.tokens.as_ref().and_then(|file| find_token(&file.current(), token));
         listed.or_else(|| find_login(&self.roles.as_ref()?.current(), token, now))
+    }
+
+    pub(super) fn reload_fails(&self) -> bool {
+        self.tokens.as_ref().is_some_and(SecretFile::reload_fails)
+            || self.roles.as_ref().is_some_and(SecretFile::reload_fails)
     }
 
     /// Issues a token for the credentials of a role.
@@ -182,8 +190,6 @@ fn check_name(name: &str) -> Result<String, &'static str> {
     Ok(name.to_owned())
 }
 
-/// The lifetime of a login token in milliseconds: one day.
-pub(super) const LOGIN_LIFE: u64 = Millis::DAY;
 /// The tolerated lead of another gateway's clock, in milliseconds.
 const CLOCK_SKEW: u64 = 5 * 60 * 1000;
 /// The fewest characters of a token or a secret ID. Attempts to guess one are not limited.

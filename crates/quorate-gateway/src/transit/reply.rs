@@ -58,6 +58,9 @@ impl From<Failure> for Reply {
 
 impl IntoResponse for Reply {
     fn into_response(self) -> Response {
+        if self.status == StatusCode::NO_CONTENT {
+            return self.status.into_response();
+        }
         json_response(self.status, &self.body.0)
     }
 }

@@ -19,6 +19,8 @@ pub(super) enum Protected<'a> {
     /// An operation with the key of this name.
     Key(KeyOperation, &'a str),
     ListKeys,
+    /// An operation of the key/value engine at this path.
+    Kv(KvOperation, &'a str),
     /// Random bytes. The rest of the path can name a source and a length.
     Random(&'a str),
     Hash(Option<Algorithm>),
@@ -42,6 +44,15 @@ pub(super) enum KeyOperation {
     Read,
     Create,
     Rotate,
+}
+
+/// An operation of the key/value engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KvOperation {
+    Read,
+    List,
+    Write,
+    Delete,
 }
 
 /// A method as OpenBao understands it.
@@ -71,7 +82,7 @@ impl<'a> Route<'a> {
             (Verb::Write, "auth/token/revoke-self") => Protected::Refused(NOT_REVOCABLE),
             _ => match path.strip_prefix(mount).and_then(|rest| rest.strip_prefix('/')) {
                 Some(path) => engine_route(verb, path),
-                None => Protected::Unknown,
+                None => kv_route(verb, path),
             },
         })
     }
@@ -91,6 +102,10 @@ impl Protected<'_> {
             Self::Key(KeyOperation::Read, _) => "read_key",
             Self::Key(KeyOperation::Create, _) => "create_key",
             Self::Key(KeyOperation::Rotate, _) => "rotate_key",
+            Self::Kv(KvOperation::Read, _) => "kv_read",
+            Self::Kv(KvOperation::List, _) => "kv_list",
+            Self::Kv(KvOperation::Write, _) => "kv_write",
+            Self::Kv(KvOperation::Delete, _) => "kv_delete",
             Self::ListKeys => "list_keys",
             Self::Random(_) => "random",
             Self::Hash(_) => "hash",
@@ -144,6 +159,20 @@ fn engine_route(verb: Verb, path: &str) -> Protected<'_> {
         _ => return Protected::Unknown,
     };
     if verb == Verb::Write { route } else { Protected::WrongMethod }
+}
+
+/// Routes a path outside the Transit engine.
+fn kv_route(verb: Verb, path: &str) -> Protected<'_> {
+    let ("kv", path) = path.split_once('/').unwrap_or((path, "")) else {
+        return Protected::Unknown;
+    };
+    match verb {
+        Verb::Read => Protected::Kv(KvOperation::Read, path),
+        Verb::List => Protected::Kv(KvOperation::List, path),
+        Verb::Write => Protected::Kv(KvOperation::Write, path),
+        Verb::Delete => Protected::Kv(KvOperation::Delete, path),
+        Verb::Other => Protected::Unknown,
+    }
 }
 
 /// Routes a path below `keys/`.

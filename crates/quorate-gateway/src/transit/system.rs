@@ -1,12 +1,12 @@
 //! The routes below `sys/` and `auth/`, with which clients check a server and their token.
 
 use super::{
-    auth::{Caller, LOGIN_LIFE},
+    auth::Caller,
     now,
     reply::{Reply, timestamp},
     route::parameter,
 };
-use crate::base::Backend;
+use crate::{base::Backend, timing::LOGIN_LIFE};
 use http::{StatusCode, Uri};
 use quorate_client::Millis;
 use serde_json::{Value, json};

@@ -4,13 +4,14 @@ use super::{Call, Settings, keys, metadata::BareRequest};
 use crate::{
     aws::json,
     base::{self, Backend, Door, Failure, FailureKind, Quorum, json_response},
+    timing::{XKS_LIST_PAUSE, XKS_LIST_RETRY},
 };
 use axum::response::Response;
 use http::StatusCode;
 use quorate_client::Purpose;
 use serde::Serialize;
 use serde_json::json;
-use std::{collections::BTreeSet, num::NonZeroU32, time::Duration};
+use std::{collections::BTreeSet, num::NonZeroU32};
 use tokio::sync::watch;
 
 /// The state from which health checks are answered. A dead node delays a listing of keys by more
@@ -137,7 +138,8 @@ async fn list_committees(backend: Backend, sender: watch::Sender<Option<BTreeSet
                 .collect();
         }
         sender.send_replace(Some(committees.clone()));
-        tokio::time::sleep(if committees.is_empty() { LIST_SOON } else { LIST_EVERY }).await;
+        tokio::time::sleep(if committees.is_empty() { XKS_LIST_RETRY } else { XKS_LIST_PAUSE })
+            .await;
     }
 }
 
@@ -155,10 +157,6 @@ fn test_key_failed(failure: Failure) -> Failure {
 const MAX_ROWS: usize = 10;
 /// No key can be used with fewer nodes.
 const LEAST_THRESHOLD: usize = 2;
-/// The pause between listings. The specification permits results that are a minute old.
-const LIST_EVERY: Duration = Duration::from_secs(30);
-/// The pause while no threshold is known: the cluster was away at the start, or no key exists yet.
-const LIST_SOON: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {

@@ -1,0 +1,219 @@
+//! Encrypt and Decrypt with AES in CBC, GCM, or key wrap with padding (RFC 5649).
+//!
+//! The results are those of the standard modes, so a key that is imported from another server opens
+//! that server's ciphertexts.
+
+use super::{
+    error::{Error, Reason, Result},
+    material::AES,
+    tag,
+    ttlv::{Item, Value},
+};
+use aws_lc_rs::{
+    aead::{self, Aad, LessSafeKey, Nonce, UnboundKey},
+    cipher::{
+        self, DecryptingKey, DecryptionContext, EncryptingKey, EncryptionContext,
+        PaddedBlockDecryptingKey, PaddedBlockEncryptingKey, UnboundCipherKey,
+    },
+    error::Unspecified,
+    key_wrap::{self, AesKek, KeyWrapPadded},
+};
+use zeroize::Zeroizing;
+
+/// The payload of an Encrypt or Decrypt.
+pub(super) struct Cipher<'a> {
+    mode: Mode,
+    data: &'a [u8],
+    iv: Option<&'a [u8]>,
+    associated_data: &'a [u8],
+    tag: Option<&'a [u8]>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Cbc,
+    PaddedCbc,
+    Gcm,
+    KeyWrap,
+}
+
+type AesResult<T> = std::result::Result<T, Unspecified>;
+
+impl<'a> Cipher<'a> {
+    /// Parses a payload. Its Cryptographic Parameters take precedence over the object's.
+    pub(super) fn parse(payload: &'a Item, stored: Option<&Value>) -> Result<Self> {
+        if payload
+            .optional(tag::INIT_INDICATOR)
+            .or(payload.optional(tag::CORRELATION_VALUE))
+            .is_some()
+        {
+            return Err(Error::unsupported("an operation in several parts"));
+        }
+        let stored = tag::CRYPTOGRAPHIC_PARAMETERS
+            .with(stored.cloned().unwrap_or(Value::Structure(Vec::new())));
+        let mode = Mode::parse(payload.optional(tag::CRYPTOGRAPHIC_PARAMETERS).unwrap_or(&stored))?;
+        let bytes = |name| payload.optional(name).map(Item::to_bytes).transpose();
+        let iv = bytes(tag::IV_COUNTER_NONCE)?.filter(|iv| !iv.is_empty());
+        if iv.is_some_and(|iv| iv.len() != mode.iv_len()) {
+            let length = mode.iv_len();
+            return Err(Error::invalid(format!(
+                "this Block Cipher Mode has an IV of {length} bytes"
+            )));
+        }
+        let associated_data =
+            bytes(tag::AUTHENTICATED_ENCRYPTION_ADDITIONAL_DATA)?.unwrap_or_default();
+        let tag = bytes(tag::AUTHENTICATED_ENCRYPTION_TAG)?;
+        // Ignoring these would let the client believe that they are checked.
+        if mode != Mode::Gcm && (tag.is_some() || !associated_data.is_empty()) {
+            return Err(Error::invalid("only GCM has additional data and a tag"));
+        }
+        Ok(Self { mode, data: payload.required(tag::DATA)?.to_bytes()?, iv, associated_data, tag })
+    }
+
+    /// Returns the fields of the response. `has_tag_field` is false before KMIP 1.4.
+    pub(super) fn encrypt(&self, key: &[u8], has_tag_field: bool) -> Result<Vec<Item>> {
+        let random: [u8; BLOCK] = rand::random();
+        let iv = self.iv.unwrap_or(&random[..self.mode.iv_len()]);
+        let mut sealed = (self.seal(key, iv)).map_err(|_| {
+            Error::invalid("the length of the data or the key does not fit the mode")
+        })?;
+        let length = self.data.len();
+        let gcm_tag = (self.mode == Mode::Gcm && has_tag_field).then(|| sealed.split_off(length));
+        let mut fields = vec![tag::DATA.bytes(&sealed)];
+        if self.iv.is_none() && !iv.is_empty() {
+            fields.push(tag::IV_COUNTER_NONCE.bytes(iv));
+        }
+        fields.extend(gcm_tag.map(|bytes| tag::AUTHENTICATED_ENCRYPTION_TAG.bytes(&bytes)));
+        Ok(fields)
+    }
+
+    /// Returns the Data of the response.
+    pub(super) fn decrypt(&self, key: &[u8]) -> Result<Item> {
+        if self.iv.is_none() && self.mode.iv_len() > 0 {
+            return Err(Error::new(Reason::MissingData, "Decrypt needs the IV/Counter/Nonce"));
+        }
+        self.open(key, self.iv.unwrap_or_default()).map_err(|_| {
+            Error::new(Reason::CryptographicFailure, "the data is changed, or of another key")
+        })
+    }
+
+    fn seal(&self, key: &[u8], iv: &[u8]) -> AesResult<Zeroizing<Vec<u8>>> {
+        // With room for padding or a tag, no reallocation leaves a copy of the plaintext.
+        let mut buffer = Zeroizing::new(Vec::with_capacity(self.data.len() + BLOCK));
+        buffer.extend(self.data);
+        let context = || iv.try_into().map(EncryptionContext::Iv128);
+        match self.mode {
+            Mode::Cbc => {
+                EncryptingKey::cbc(cbc_key(key)?)?.less_safe_encrypt(&mut buffer, context()?)?;
+            }
+            Mode::PaddedCbc => {
+                PaddedBlockEncryptingKey::cbc_pkcs7(cbc_key(key)?)?
+                    .less_safe_encrypt(&mut *buffer, context()?)?;
+            }
+            Mode::Gcm => {
+                let nonce = Nonce::try_assume_unique_for_key(iv)?;
+                let associated = Aad::from(self.associated_data);
+                gcm_key(key)?.seal_in_place_append_tag(nonce, associated, &mut *buffer)?;
+            }
+            Mode::KeyWrap => {
+                buffer.resize(self.data.len() + BLOCK, 0);
+                let length = wrapping_key(key)?.wrap_with_padding(self.data, &mut buffer)?.len();
+                buffer.truncate(length);
+            }
+        }
+        Ok(buffer)
+    }
+
+    fn open(&self, key: &[u8], iv: &[u8]) -> AesResult<Item> {
+        let mut buffer = Zeroizing::new([self.data, self.tag.unwrap_or_default()].concat());
+        let context = || iv.try_into().map(DecryptionContext::Iv128);
+        let plaintext = match self.mode {
+            Mode::Cbc => DecryptingKey::cbc(cbc_key(key)?)?.decrypt(&mut buffer, context()?)?,
+            Mode::PaddedCbc if !buffer.len().is_multiple_of(BLOCK) => return Err(Unspecified),
+            Mode::PaddedCbc => PaddedBlockDecryptingKey::cbc_pkcs7(cbc_key(key)?)?
+                .decrypt(&mut buffer, context()?)?,
+            Mode::Gcm => {
+                let nonce = Nonce::try_assume_unique_for_key(iv)?;
+                gcm_key(key)?.open_in_place(nonce, Aad::from(self.associated_data), &mut buffer)?
+            }
+            Mode::KeyWrap => wrapping_key(key)?.unwrap_with_padding(self.data, &mut buffer)?,
+        };
+        Ok(tag::DATA.bytes(plaintext))
+    }
+}
+
+impl Mode {
+    fn parse(parameters: &Item) -> Result<Self> {
+        let code = |name| parameters.optional(name).map(Item::to_enumeration).transpose();
+        if code(tag::CRYPTOGRAPHIC_ALGORITHM)?.is_some_and(|algorithm| algorithm != AES) {
+            return Err(Error::unsupported("an algorithm other than AES"));
+        }
+        let tag_length = parameters.optional(tag::TAG_LENGTH).map_or(Ok(BLOCK), Item::to_count)?;
+        match (code(tag::BLOCK_CIPHER_MODE)?, code(tag::PADDING_METHOD)?.unwrap_or(NO_PADDING)) {
+            (Some(CBC), NO_PADDING) => Ok(Self::Cbc),
+            (Some(CBC), PKCS5) => Ok(Self::PaddedCbc),
+            (Some(GCM), NO_PADDING) if tag_length == BLOCK => Ok(Self::Gcm),
+            // A client that names no mode may keep nothing but the Data, and this mode needs no
+            // more. Stored ciphertexts depend on this default.
+            (Some(KEY_WRAP_PADDING) | None, NO_PADDING) => Ok(Self::KeyWrap),
+            _ => Err(Error::unsupported(
+                "a mode other than CBC (PKCS5 or no padding), GCM (tag of 16 bytes) and \
+                 AESKeyWrapPadding",
+            )),
+        }
+    }
+
+    fn iv_len(self) -> usize {
+        match self {
+            Self::Cbc | Self::PaddedCbc => BLOCK,
+            Self::Gcm => aead::NONCE_LEN,
+            Self::KeyWrap => 0,
+        }
+    }
+}
+
+/// Returns the bytes of the AES key in a Symmetric Key structure.
+pub(super) fn aes_key(secret: &Item) -> Result<&[u8]> {
+    let block = secret.required(tag::KEY_BLOCK)?;
+    let is_aes = block.fields().contains(&tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(AES));
+    // A client may have registered a key that it has wrapped itself.
+    let is_wrapped = block.optional(tag::KEY_WRAPPING_DATA).is_some();
+    if secret.tag != tag::SYMMETRIC_KEY || !is_aes || is_wrapped {
+        return Err(Error::invalid("the object is not a plain AES key"));
+    }
+    block.required(tag::KEY_VALUE)?.required(tag::KEY_MATERIAL)?.to_bytes()
+}
+
+fn cbc_key(key: &[u8]) -> AesResult<UnboundCipherKey> {
+    let algorithm = match key.len() {
+        16 => &cipher::AES_128,
+        24 => &cipher::AES_192,
+        32 => &cipher::AES_256,
+        _ => return Err(Unspecified),
+    };
+    UnboundCipherKey::new(algorithm, key)
+}
+
+fn gcm_key(key: &[u8]) -> AesResult<LessSafeKey> {
+    let algorithm = match key.len() {
+        16 => &aead::AES_128_GCM,
+        24 => &aead::AES_192_GCM,
+        32 => &aead::AES_256_GCM,
+        _ => return Err(Unspecified),
+    };
+    UnboundKey::new(algorithm, key).map(LessSafeKey::new)
+}
+
+fn wrapping_key(key: &[u8]) -> AesResult<AesKek> {
+    AesKek::new(if key.len() == 16 { &key_wrap::AES_128 } else { &key_wrap::AES_256 }, key)
+}
+
+/// Bytes of a block of AES, and of GCM's tag.
+const BLOCK: usize = 16;
+// Block Cipher Mode.
+const CBC: u32 = 0x01;
+const GCM: u32 = 0x09;
+const KEY_WRAP_PADDING: u32 = 0x0c;
+// Padding Method.
+const NO_PADDING: u32 = 1;
+const PKCS5: u32 = 3;

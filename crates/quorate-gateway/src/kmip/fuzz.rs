@@ -1,0 +1,22 @@
+//! The fuzzer's way to TTLV and to the parsers of payloads.
+
+use super::{
+    attribute::Attribute, cipher::Cipher, identifier::DerivedId, locate::Search, tag, ttlv::Item,
+};
+
+/// Reads bytes as a KMIP payload.
+///
+/// # Panics
+/// If an item does not survive its own encoding.
+pub fn ttlv(bytes: &[u8]) {
+    let Ok(item) = Item::decode(bytes) else { return };
+    assert_eq!(item.encode().len(), bytes.len());
+    assert_eq!(Item::decode(&item.encode()).ok().as_ref(), Some(&item));
+    let _ = Attribute::parse_all(&item);
+    let _ = Search::parse(&item);
+    let _ = item.required(tag::UNIQUE_IDENTIFIER).and_then(Item::to_text).map(DerivedId::parse);
+    if let Ok(cipher) = Cipher::parse(&item, None) {
+        let _ = cipher.encrypt(&[7; 32], true);
+        let _ = cipher.decrypt(&[7; 32]);
+    }
+}

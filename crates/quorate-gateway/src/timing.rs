@@ -1,0 +1,79 @@
+//! The gateway's time limits, each with its reason.
+
+use quorate_client::Millis;
+use std::time::Duration;
+
+// Connections
+
+/// The time for a handshake, during which a stranger occupies a connection.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time from a new connection to the head of its first request.
+pub(crate) const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// An idle connection is closed (HTTP/1.1) or probed (HTTP/2) after this time. Clients and load
+/// balancers mostly close theirs after 60 or 90 s, and so never send into a closing one.
+pub(crate) const CONNECTION_IDLE: Duration = Duration::from_secs(120);
+/// The pause after a failed accept. It fails when descriptors run out, and would fail again at once.
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
+/// The time for requests to finish after a signal: longer than a request to the cluster takes by
+/// default, shorter than the 30 s of Kubernetes.
+pub(crate) const DRAIN: Duration = Duration::from_secs(15);
+/// The wait for threads that still block after the drain.
+pub(crate) const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+// Requests
+
+/// The time for a whole body, or for the first message of a gRPC stream.
+pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+/// A stream that makes no progress for this long gives its place back.
+pub(crate) const STREAM_STALL: Duration = Duration::from_secs(300);
+/// The time to receive or send one message.
+pub(crate) const KMIP_TRANSFER: Duration = Duration::from_secs(30);
+/// The time in which a caller must finish a message, or accept the response.
+pub(crate) const AGENT_TRANSFER: Duration = Duration::from_secs(30);
+
+// Credentials
+
+/// The largest difference between the signer's clock and ours, as the XKS specification sets it.
+pub(crate) const MAX_SKEW: Duration = Duration::from_secs(5 * 60);
+/// The lifetime of a login token in milliseconds: one day.
+pub(crate) const LOGIN_LIFE: u64 = Millis::DAY;
+/// The least time between two looks at a file. Requests in between touch no disk.
+pub(crate) const RELOAD_PAUSE: Duration = Duration::from_secs(1);
+/// Credentials outlast their file by this time, so that a half-written one interrupts no traffic.
+pub(crate) const RELOAD_GRACE: Duration = Duration::from_secs(60);
+/// The default time in which a SigV4 signature may arrive again. Equal calls of one second have one
+/// signature, and a lost packet delays a new connection by up to 3 s.
+pub(crate) const REPEAT_WINDOW: Duration = Duration::from_secs(5);
+/// The age up to which a signature is remembered. Its time is checked before its body arrives, so
+/// a slow body can make it older than [`MAX_SKEW`].
+pub(crate) const SIGNATURE_RETENTION: Duration =
+    MAX_SKEW.saturating_add(BODY_TIMEOUT.saturating_mul(2));
+
+// The view of the cluster
+
+/// The pause between refreshes: short enough for Kubernetes, which
+/// polls an unhealthy plugin every ten seconds.
+pub(crate) const DEFAULT_REFRESH_MS: u64 = 5000;
+/// In a fuller cache, a key that nobody has used for this long is dropped.
+pub(crate) const KEY_IDLE: Duration = Duration::from_secs(15 * 60);
+/// The pause between two looks at the cached health.
+pub(crate) const HEALTH_PAUSE: Duration = Duration::from_millis(250);
+/// The pause between listings. The specification permits results that are a minute old.
+pub(crate) const XKS_LIST_PAUSE: Duration = Duration::from_secs(30);
+/// The pause while no threshold is known: the cluster was away at the start, or no key exists yet.
+pub(crate) const XKS_LIST_RETRY: Duration = Duration::from_secs(3);
+
+// Warnings
+
+/// The least time between two warnings that strangers can cause.
+pub(crate) const WARNING_PAUSE: Duration = Duration::from_secs(10);
+/// The warning begins this long before a certificate ends. ACME clients renew earlier.
+pub(crate) const EXPIRY_NOTICE: time::Duration = time::Duration::days(14);
+/// The pause between two looks at the certificate, and so between two warnings.
+pub(crate) const EXPIRY_CHECK: Duration = Duration::from_secs(3600);
+/// The pause between two looks at files that no request reads. Scrapes are rarely more frequent.
+pub(crate) const FILE_CHECK: Duration = Duration::from_secs(5);
+/// The pause between two looks at a key's grants, each of which asks the cluster.
+pub(crate) const GRANT_CHECK: Duration = Duration::from_secs(600);
+/// The warning begins this long before a grant ends, since several operators must sign a new one.
+pub(crate) const GRANT_NOTICE_MS: u64 = 14 * Millis::DAY;

@@ -1,0 +1,31 @@
+//! The fuzzer's way to Transit's routes, fields and text forms.
+
+use super::{
+    fields::{self, Fields},
+    route::{self, Route},
+    versioned,
+};
+use base64::prelude::BASE64_STANDARD;
+use http::Method;
+
+/// Reads bytes as a path below the mount, a line feed and a body.
+///
+/// # Panics
+/// If the path needs no token, or a ciphertext does not survive its own text form.
+pub fn transit(bytes: &[u8]) {
+    let (target, body) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\n').unwrap_or(0));
+    let target = String::from_utf8_lossy(target);
+    let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+    let path = route::normalize(&format!("/v1/transit/{path}"));
+    for method in [Method::GET, Method::PUT, Method::DELETE] {
+        assert!(matches!(Route::new(&method, &path, Some(query), "transit"), Route::Protected(_)));
+    }
+    let Ok(json) = fields::parse(body) else { return };
+    let Ok(fields) = Fields::new(&json.0) else { return };
+    let _ = (fields.bytes("context"), fields.number("key_version"), fields.is_set("derived"));
+    let parse = |text: &str| versioned::parse(&BASE64_STANDARD, "ciphertext", text).ok();
+    if let Some((version, bytes)) = fields.text("ciphertext").ok().flatten().and_then(parse) {
+        let text = versioned::format(&BASE64_STANDARD, version, &bytes);
+        assert_eq!(parse(&text), Some((version, bytes)));
+    }
+}
