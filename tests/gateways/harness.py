@@ -25,6 +25,7 @@ ROOT = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("QUORATE_BIN", ROOT / "target/debug"))
 # Seconds until a wait fails. Tests wait for events, so only a failing test takes this long.
 PATIENCE = 90
+COMPILE_PATIENCE = 900
 
 T = TypeVar("T")
 Argument = str | Path
@@ -38,11 +39,12 @@ def run(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     check: bool = True,
+    timeout: int = PATIENCE,
 ) -> subprocess.CompletedProcess[bytes]:
     """Runs a program to its end, with `env` added to the environment."""
     environment = {**os.environ, **(env or {})}
     result = subprocess.run(
-        command, input=stdin, env=environment, cwd=cwd, capture_output=True, timeout=PATIENCE
+        command, input=stdin, env=environment, cwd=cwd, capture_output=True, timeout=timeout
     )
     if check and result.returncode != 0:
         raise RuntimeError(f"{command} exited with {result.returncode}: {result.stderr.decode()}")
@@ -53,6 +55,18 @@ def program(name: str) -> str:
     """Returns the path of a third-party program, or skips the test if it is not installed."""
     give_up = pytest.fail if os.environ.get("QUORATE_NO_SKIPS") else pytest.skip
     return shutil.which(name) or give_up(f"{name} is not installed")
+
+
+def library(path: str) -> str:
+    """Returns the path of one of Debian's libraries, or skips the test if it is not installed."""
+    return path if Path(path).exists() else program(path)
+
+
+def build_go(source: Path, workspace: Path) -> Path:
+    """Compiles a program offline, against Debian's libraries and those in `workspace/src`."""
+    env = {"GOPATH": f"{workspace}:/usr/share/gocode", "GO111MODULE": "off", "CGO_ENABLED": "0"}
+    run(program("go"), "build", "-o", workspace / source.stem, source, env=env, timeout=COMPILE_PATIENCE)
+    return workspace / source.stem
 
 
 def eventually(attempt: Callable[[], T]) -> T:

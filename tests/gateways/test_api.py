@@ -324,7 +324,7 @@ def test_python_example_is_logged_with_its_user(launch: Launcher, cluster: Clust
 )
 def test_http_example(api: Api, keys: dict[str, str], command: str) -> None:
     name, *arguments = command.split()
-    offline = {"GOPROXY": "off", "GOTOOLCHAIN": "local"}
+    offline = {"GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}
     result = run(program(name), *arguments, api.url, keys["decrypt"], "hello", cwd=EXAMPLES, env=offline)
     assert result.stdout == b"hello\n"
 

@@ -1,7 +1,8 @@
-"""The JSON API of AWS KMS, with boto3, the AWS Encryption SDK, SOPS and curl."""
+"""The JSON API of AWS KMS, with boto3, the AWS CLI, the AWS Encryption SDK, SOPS and curl."""
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 from collections.abc import Callable, Iterator
@@ -106,6 +107,19 @@ def with_sops(arn: str) -> Tool:
     )
 
 
+def with_cli(arn: str) -> Tool:
+    def kms(*arguments: str, stdin: bytes) -> bytes:
+        endpoint = f"--endpoint-url={os.environ['AWS_ENDPOINT_URL_KMS']}"
+        options = (endpoint, f"--key-id={arn}", "--encryption-context", "app=payroll", "--output=text")
+        command = (program("aws"), "kms", *arguments, "fileb:///dev/stdin", *options)
+        return base64.b64decode(run(*command, stdin=stdin).stdout)
+
+    return Tool(
+        lambda data: kms("encrypt", "--query=CiphertextBlob", "--plaintext", stdin=data),
+        lambda data: kms("decrypt", "--query=Plaintext", "--ciphertext-blob", stdin=data),
+    )
+
+
 def failure_text(tool: Tool, ciphertext: bytes, caplog: pytest.LogCaptureFixture) -> str:
     """Returns what a user sees of a failed decryption. The Encryption SDK only logs the cause."""
     caplog.clear()
@@ -115,7 +129,7 @@ def failure_text(tool: Tool, ciphertext: bytes, caplog: pytest.LogCaptureFixture
     return " ".join(f"{failure.value} {caplog.text}".replace("|", "").split())
 
 
-@pytest.mark.parametrize("make_tool", [with_boto3, with_encryption_sdk, with_sops])
+@pytest.mark.parametrize("make_tool", [with_boto3, with_encryption_sdk, with_sops, with_cli])
 def test_client_through_the_life_of_a_key(
     cluster: Cluster, gateway: Server, make_tool: Callable[[str], Tool], caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -73,7 +73,7 @@ def state(client: ProxyKmipClient, identifier: str) -> State:
     return attribute.attribute_value.value
 
 
-def ttlv(tag: Tags, value: list[bytes] | int | Enum | str) -> bytes:
+def ttlv(tag: Tags, value: list[bytes] | int | Enum | str | bytes) -> bytes:
     """Encodes an item, for what PyKMIP cannot send."""
     match value:
         case list():
@@ -82,6 +82,8 @@ def ttlv(tag: Tags, value: list[bytes] | int | Enum | str) -> bytes:
             kind, content = 5, value.value.to_bytes(4)
         case int():
             kind, content = 2, value.to_bytes(4)
+        case bytes():
+            kind, content = 8, value
         case str():
             kind, content = 7, value.encode()
     return (

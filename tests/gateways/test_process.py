@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import re
+import time
 
 from cryptography.x509 import load_pem_x509_certificate
 
 from authority import Authority
-from harness import BIN, ROOT, Argument, Cluster, Launcher, eventually, free_port, program, run
+from harness import BIN, ROOT, Argument, Cluster, Launcher, eventually, free_port, program, run, write_secret
 
 GATEWAY = BIN / "quorate-gateway"
 
@@ -103,3 +104,42 @@ def test_log_warns_of_certificates_and_keys(launch: Launcher, cluster: Cluster) 
     eventually(lambda: all(warning in server.log() for warning in warnings))
     end = load_pem_x509_certificate((launch.path / "ca-server.pem").read_bytes()).not_valid_after_utc
     assert f'expiry_seconds{{door="kmip"}} {end.timestamp():.0f}\n' in curl(f"127.0.0.1:{port}/metrics")
+
+
+def test_gauges_announce_coming_outages(launch: Launcher, cluster: Cluster) -> None:
+    key = cluster.create_key()
+    cluster.grant(key, "--days", "3")
+    tokens = write_secret(launch.path / "tokens", "token-for-tests-only")
+    door = free_port()
+    port = free_port()
+    config = launch.path / "gateway.toml"
+    config.write_text(
+        f"home = '{cluster.home}'\nmetrics_listen = 'localhost:{port}'\nrefresh_ms = 200\n"
+        f"[api]\nlisten = 'localhost:{door}'\ntoken_file = 'tokens'\nrequest_memory_mib = 8\n"
+    )
+    server = launch.server(GATEWAY, "run", "--config", config, endpoint=port)
+
+    def gauge(series: str) -> int:
+        return int(curl(f"127.0.0.1:{port}/metrics").split(series)[1].split()[0])
+
+    curl(
+        "--oauth2-bearer", tokens.read_text(), "-d", json.dumps({"key": key}), f"127.0.0.1:{door}/v1/get-key"
+    )
+    end = eventually(lambda: gauge(f'grant_expiry_seconds{{key="{key}"}}'))
+    assert round((end - time.time()) / 86400) == 3 and "the grant ends" in server.log()
+    failing = 'reload_failing{door="api",files="credentials"}'
+    assert gauge(failing) == 0
+    write_secret(tokens, "short")
+    eventually(lambda: gauge(failing) == 1)
+
+
+def test_completions_offer_the_flags_of_a_door() -> None:
+    script = (
+        run(GATEWAY, "completions", "bash").stdout
+        + b"""
+        COMP_WORDS=(quorate-gateway transit --orders) COMP_CWORD=2
+        $(complete -p quorate-gateway | grep -o '_quorate[^ ]*') quorate-gateway --orders transit
+        echo $COMPREPLY
+    """
+    )
+    assert run("bash", stdin=script).stdout == b"--orders-dir\n"

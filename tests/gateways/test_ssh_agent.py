@@ -9,7 +9,18 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives.serialization import load_ssh_public_identity
 
-from harness import PATIENCE, Argument, Cluster, Launcher, eventually, program, restart_under_load, run
+from harness import (
+    PATIENCE,
+    Argument,
+    Cluster,
+    Launcher,
+    build_go,
+    eventually,
+    library,
+    program,
+    restart_under_load,
+    run,
+)
 
 
 class Agent:
@@ -128,3 +139,13 @@ def test_callers_cannot_change_the_offered_keys(cluster: Cluster, launch: Launch
     assert b"no-ssh-key" not in listed
     with cluster.unreachable():
         assert agent.run("ssh-add", "-L") == listed
+
+
+@pytest.mark.large
+def test_signer_of_step_ca_issues_a_certificate(launch: Launcher) -> None:
+    library("/usr/share/gocode/src/github.com/smallstep/certificates")
+    signer = build_go(Path(__file__).with_name("step_signer.go"), launch.path)
+    agent = Agent(launch)
+    certificate = load_ssh_public_identity(agent.run(str(signer), agent.key).strip())
+    certificate.verify_cert_signature()
+    assert certificate.signature_key() == load_ssh_public_identity(agent.public_key.strip())
