@@ -13,6 +13,10 @@ fn main() -> io::Result<()> {
             formats.push(bytes(&fs::read_to_string(entry?.path())?)?);
         }
     }
+    formats.extend(quorate_gateway::fuzz::SEEDS.map(Vec::from));
+    formats.push(age_plugin_quorate::fuzz::SEED.into());
+    let recipient = "../crates/age-plugin-quorate/tests/snapshots/certified-recipient.hex";
+    formats.push(bytes(&fs::read_to_string(here.join(recipient))?)?.split_off(1));
     for entry in fs::read_dir(here.join("fuzz_targets"))? {
         let target = entry?.path();
         let target = target.file_stem().ok_or(io::ErrorKind::InvalidData)?;
