@@ -26,6 +26,7 @@
 
 mod check;
 mod ciphertext;
+mod divisor;
 mod open;
 mod partial;
 mod seal;
@@ -39,8 +40,9 @@ pub(crate) mod tests;
 #[cfg(test)]
 mod vectors;
 
-pub use check::{BatchFault, Verified, verify, verify_batch};
+pub use check::{BatchFault, Unverified, Verified, verify, verify_batch, verify_together};
 pub use ciphertext::{CIPHERTEXT_LEN, Ciphertext, CiphertextFault};
+pub use divisor::Divisor;
 pub use open::{Combiner, OpenError, decapsulate};
 pub use partial::{PartialFault, partial, partial_batch, prove_partials, verify_partials};
 pub(crate) use partial::{prove_points, verify_points};

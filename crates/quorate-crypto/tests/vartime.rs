@@ -38,6 +38,8 @@ const ALLOWED: &[(&str, &str, usize, &str)] = &[
         "verifier: received proof and key",
     ),
     ("voprf/proof.rs", "vartime_multiscalar_mul", 2, "composites and verifier: hashed weights"),
+    ("tdh2/divisor.rs", "vartime_small_sum", 2, "its definition, and a public divisor"),
+    ("tdh2/open.rs", "vartime_small_sum", 1, "Lagrange coefficients of public indices"),
     ("tdh2/open.rs", "vartime_multiscalar_mul", 1, "Lagrange coefficients of public indices"),
 ];
 

@@ -406,3 +406,17 @@ fn ciphertext_cannot_open_in_two_ways() {
     lie[1].1 = encode_point(&(decode_point(&lie[1].1).unwrap() + shift));
     assert_eq!(open(&lie).err(), Some(OpenError::Commitment));
 }
+
+/// Two requests under different keys have errors that an unweighted sum would cancel.
+#[test]
+fn errors_of_two_requests_do_not_cancel() {
+    let request = |error: Scalar| {
+        let toy = Toy::new(2);
+        let (mut ciphertext, _) = toy.seal();
+        ciphertext.z = (Scalar::from_bytes_mod_order(ciphertext.z) + error).to_bytes();
+        Unverified::decode(&toy.binding(), LABEL, &[(HEADER, ciphertext)]).unwrap()
+    };
+    let requests = [Scalar::ZERO, Scalar::ONE, Scalar::ZERO, -Scalar::ONE].map(request);
+    let results = verify_together(requests.into(), &mut rand::rng());
+    assert_eq!(results.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true, false]);
+}

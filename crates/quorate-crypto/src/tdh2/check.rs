@@ -14,7 +14,7 @@ use curve25519_dalek::{
 use rand_core::CryptoRng;
 use std::sync::LazyLock;
 
-/// A ciphertext whose proof is valid. Only [`verify`] and [`verify_batch`] make one, and only this
+/// A ciphertext whose proof is valid. Only the checks of this module make one, and only this
 /// type can be evaluated. The share must be of the key in the binding.
 #[derive(Clone, Debug)]
 pub struct Verified {
@@ -63,21 +63,57 @@ pub fn verify_batch(
     items: &[(&[u8], Ciphertext)],
     rng: &mut impl CryptoRng,
 ) -> Result<Vec<Verified>, BatchFault> {
-    let mut statements = Vec::with_capacity(items.len());
-    for (item, (header, ciphertext)) in items.iter().enumerate() {
-        let statement = Statement::decode(binding, label, header, ciphertext);
-        statements.push(statement.map_err(|fault| BatchFault { item, fault })?);
+    Unverified::decode(binding, label, items)?.verify(rng)
+}
+
+/// Checks the ciphertexts of several requests, under any bindings and labels, with the one sum of
+/// [`verify_batch`]. Returns a result for each request: an invalid item fails only its own.
+pub fn verify_together(
+    requests: Vec<Unverified>,
+    rng: &mut impl CryptoRng,
+) -> Vec<Result<Vec<Verified>, BatchFault>> {
+    // Key and label enter the equations only through `e`, so they may differ within the sum.
+    let all: Vec<&Statement> = requests.iter().flat_map(|request| &request.0).collect();
+    if requests.len() > 1 && all_hold(&all, rng) {
+        return requests.into_iter().map(|request| Ok(request.accept())).collect();
     }
-    // The usual case: all are valid, at a fraction of the cost.
-    if items.len() > 1 && all_hold(&statements, rng) {
-        return Ok(statements.into_iter().map(|s| s.verified).collect());
+    requests.into_iter().map(|request| request.verify(rng)).collect()
+}
+
+/// The decoded ciphertexts of one request, whose proofs wait for [`verify_together`].
+pub struct Unverified(Vec<Statement>);
+
+impl Unverified {
+    /// Decodes ciphertexts, each with its header.
+    ///
+    /// # Errors
+    /// [`BatchFault`] with the first item that does not decode.
+    pub fn decode(
+        binding: &Binding<'_>,
+        label: &[u8],
+        items: &[(&[u8], Ciphertext)],
+    ) -> Result<Self, BatchFault> {
+        let statements = items.iter().enumerate().map(|(item, (header, ciphertext))| {
+            let statement = Statement::decode(binding, label, header, ciphertext);
+            statement.map_err(|fault| BatchFault { item, fault })
+        });
+        statements.collect::<Result<_, _>>().map(Self)
     }
-    // A failed batch does not show which item is invalid.
-    statements
-        .into_iter()
-        .enumerate()
-        .map(|(item, s)| s.check().map_err(|fault| BatchFault { item, fault }))
-        .collect()
+
+    fn verify(self, rng: &mut impl CryptoRng) -> Result<Vec<Verified>, BatchFault> {
+        // Even a single ciphertext gains, since its two equations share their doublings.
+        if all_hold(&self.0.iter().collect::<Vec<_>>(), rng) {
+            return Ok(self.accept());
+        }
+        // A failed sum does not show which item is invalid.
+        (self.0.into_iter().enumerate())
+            .map(|(item, s)| s.check().map_err(|fault| BatchFault { item, fault }))
+            .collect()
+    }
+
+    fn accept(self) -> Vec<Verified> {
+        self.0.into_iter().map(|s| s.verified).collect()
+    }
 }
 
 /// The decoded fields of a ciphertext, not checked yet.
@@ -126,7 +162,7 @@ impl Statement {
 }
 
 /// Returns whether the weighted sum over all statements is the identity.
-fn all_hold(statements: &[Statement], rng: &mut impl CryptoRng) -> bool {
+fn all_hold(statements: &[&Statement], rng: &mut impl CryptoRng) -> bool {
     let seed = weight_seed(statements, rng);
     let mut on_b = Scalar::ZERO;
     let mut on_b2 = Scalar::ZERO;
@@ -148,7 +184,7 @@ fn all_hold(statements: &[Statement], rng: &mut impl CryptoRng) -> bool {
 }
 
 /// Returns a seed for the weights, from fresh randomness and all statements.
-fn weight_seed(statements: &[Statement], rng: &mut impl CryptoRng) -> [u8; 64] {
+fn weight_seed(statements: &[&Statement], rng: &mut impl CryptoRng) -> [u8; 64] {
     let mut fresh = [0; 32];
     rng.fill_bytes(&mut fresh);
     // Hashing the statements keeps the check sound even if the generator is predictable.

@@ -1,6 +1,10 @@
 //! The combination of partials, which the client does locally.
 
-use super::{Binding, Ciphertext, seal::wrapping_cipher};
+use super::{
+    Binding, Ciphertext, Divisor,
+    divisor::{small_integer, vartime_small_sum},
+    seal::wrapping_cipher,
+};
 use crate::{
     SecretBytes, ShareIndex, Threshold,
     group::{PointBytes, decode_point},
@@ -49,6 +53,8 @@ pub struct Combiner {
     /// The values `λ_i / 2`. The sum is doubled while it is encoded, so that a batch shares one
     /// inversion.
     half_lambdas: Vec<Scalar>,
+    /// The same values as integers, if all are small.
+    small: Option<Vec<i128>>,
 }
 
 impl Combiner {
@@ -68,7 +74,17 @@ impl Combiner {
         let lambdas = lagrange_at_zero(nodes).map_err(|_| count)?;
         // The batch encoding doubles each point, so the coefficients are halved in advance.
         let half_lambdas = lambdas.iter().map(Scalar::div_by_2).collect();
-        Ok(Self { nodes: nodes.to_vec(), half_lambdas })
+        Ok(Self { nodes: nodes.to_vec(), half_lambdas, small: None })
+    }
+
+    /// Adapts the combiner to partials that each node has divided by its [`Divisor`].
+    #[must_use]
+    pub fn divided(mut self, divisor: impl Fn(ShareIndex) -> Divisor) -> Self {
+        for (node, weight) in self.nodes.iter().zip(&mut self.half_lambdas) {
+            *weight *= Scalar::from(divisor(*node).get());
+        }
+        self.small = self.half_lambdas.iter().map(small_integer).collect();
+        self
     }
 
     /// Opens a ciphertext. `partials` are in the sequence of the combiner's nodes.
@@ -149,7 +165,10 @@ impl Combiner {
             let point = decode_point(partial);
             points.push(point.map_err(|_| OpenError::Partial { index: *index })?);
         }
-        let half = RistrettoPoint::vartime_multiscalar_mul(&self.half_lambdas, points.iter());
+        let half = match &self.small {
+            Some(weights) => vartime_small_sum(weights, &points),
+            None => RistrettoPoint::vartime_multiscalar_mul(&self.half_lambdas, points.iter()),
+        };
         Ok(Zeroizing::new(half))
     }
 }
