@@ -5,9 +5,15 @@
 //! the moment a request was meant to begin, so that waiting is counted (a closed loop
 //! hides every stall). With rate 0 requests go one after the other.
 
+mod compare;
 mod load;
+mod operation;
+mod overload;
 
-use self::load::{Measured, load, show};
+use self::{
+    load::{Measured, load, show},
+    operation::{Kind, Operation},
+};
 use crate::{
     args::{Bench, Global, Workload},
     cmd::share::refresh_once,
@@ -16,74 +22,57 @@ use crate::{
     output::{Progress, Report},
     session, timing,
 };
-use quorate_client::{Client, EncryptionContext, Key};
+use quorate_client::{EncryptionContext, Key};
 use quorate_types::{KeyName, Purpose};
 use serde_json::json;
 use std::{
     io,
-    sync::Arc,
     time::{Duration, Instant},
 };
-
-/// Ciphertexts that requests are drawn from.
-const POOL: usize = 64;
 
 /// Runs the chosen benchmark.
 ///
 /// # Errors
 /// Fails if the key does not verify, or nothing at all succeeds.
 pub async fn run(global: &Global, args: &Bench) -> Result<Report, Failure> {
-    let opened = async || {
-        let client = session::client(global)?;
-        let key = client.key(&args.key).await?;
-        Ok::<_, Failure>((client, key))
-    };
-    match args.workload {
-        Workload::Encrypt => encrypt(&opened().await?.1, args),
-        Workload::Stream => stream(opened().await?.1, args).await,
-        Workload::Decrypt => decrypt(opened().await?, args, 1).await,
-        Workload::BatchDecrypt => decrypt(opened().await?, args, args.batch.clamp(1, 1024)).await,
-        Workload::Derive => derive(opened().await?, args).await,
-        Workload::Wrap => wrap(opened().await?, args).await,
-        Workload::Sign => sign(opened().await?, args).await,
-        Workload::Refresh => refresh(global, args).await,
+    if Duration::try_from_secs_f64(args.seconds).is_err() {
+        return Err(Failure::usage("--seconds takes a number of seconds, such as 10 or 0.5"));
     }
+    let key = async || Ok::<_, Failure>(session::client(global)?.key(&args.key).await?);
+    let kind = match args.workload {
+        Workload::Encrypt => return encrypt(&key().await?, args),
+        Workload::Stream => return stream(key().await?, args).await,
+        Workload::Refresh => return refresh(global, args).await,
+        Workload::Compare => return compare::run(global, args).await,
+        Workload::Overload => return overload::run(global, args).await,
+        Workload::Decrypt => Kind::Decrypt(1),
+        Workload::BatchDecrypt => Kind::Decrypt(batch_size(args)),
+        Workload::Derive => Kind::Derive,
+        Workload::Wrap => Kind::Wrap,
+        Workload::Sign => Kind::Sign,
+    };
+    requests(global, args, kind).await
 }
 
-async fn decrypt(
-    (client, key): (Client, Key),
-    args: &Bench,
-    items: usize,
-) -> Result<Report, Failure> {
-    let context = EncryptionContext::default();
-    let plaintext = vec![0x5a; args.size];
-    let plaintexts = vec![plaintext; POOL.max(items)];
-    // Encrypted in advance, so that only decryption is measured.
-    let (pool, _) = client.encrypt_batch(&key, &plaintexts, &context).await?;
-    let pool = Arc::new(pool);
-    let request = move |at: usize| {
-        let client = client.clone();
-        let pool = Arc::clone(&pool);
-        async move {
-            let context = EncryptionContext::default();
-            if items == 1 {
-                client.decrypt(&pool[at % pool.len()], &context).await.map(drop)
-            } else {
-                let results = client.decrypt_batch(&pool[..items], &context).await?;
-                results.into_iter().try_for_each(|r| r.map(drop))
-            }
-        }
-    };
+fn batch_size(args: &Bench) -> usize {
+    args.batch.clamp(1, 1024)
+}
+
+/// Measures one operation that needs a quorum.
+async fn requests(global: &Global, args: &Bench, kind: Kind) -> Result<Report, Failure> {
+    let client = session::client(global)?;
+    let key = client.key(&args.key).await?;
+    let operation = Operation::prepare(&client, &key, kind, args.size).await?;
+    let request = |number| operation.request(&client, number);
     // The first run is discarded, because it pays for connections and sessions.
-    load(args, timing::BENCH_WARM_UP, request.clone()).await?;
+    load(args, timing::BENCH_WARM_UP, request).await?;
     let measured = load(args, Duration::from_secs_f64(args.seconds), request).await?;
     if measured.latency.is_empty() {
         return Err(Failure::new(format!("nothing succeeded: {:?}", measured.failed)));
     }
-    // The floor models TDH2, which a wrap key does not use.
-    if key.public().purpose == Purpose::Wrap {
-        let workload = if items == 1 { "unwrap" } else { "batch-unwrap" };
-        return plain_report(workload, items, &key, args, &measured);
+    let items = operation.items();
+    if key.public().purpose != Purpose::Decrypt {
+        return plain_report(operation.name(), items, &key, args, &measured);
     }
     let threshold = key.public().committee.threshold().get();
     tokio::task::spawn_blocking(move || report(&measured, threshold, items))
@@ -133,60 +122,7 @@ fn report(measured: &Measured, threshold: u16, items: usize) -> Result<Report, F
     Ok(Report::new(lines.join("\n"), json))
 }
 
-/// Measures verified signatures, with nonces fetched in advance as for a busy key.
-async fn sign((client, key): (Client, Key), args: &Bench) -> Result<Report, Failure> {
-    let message = Arc::new(vec![0x5a; args.size]);
-    let signing = key.clone();
-    let request = move |_| {
-        let client = client.clone();
-        let key = signing.clone();
-        let message = Arc::clone(&message);
-        async move {
-            let none = EncryptionContext::default();
-            client.sign_with_report(&key, &[&message[..]], &none).await.map(drop)
-        }
-    };
-    load(args, timing::BENCH_WARM_UP, request.clone()).await?;
-    let measured = load(args, Duration::from_secs_f64(args.seconds), request).await?;
-    plain_report("sign", 1, &key, args, &measured)
-}
-
-/// Measures derivations from distinct inputs.
-async fn derive((client, key): (Client, Key), args: &Bench) -> Result<Report, Failure> {
-    let deriving = key.clone();
-    let size = args.size;
-    let request = move |at: usize| {
-        let client = client.clone();
-        let key = deriving.clone();
-        async move {
-            let none = EncryptionContext::default();
-            let mut input = vec![0x5a; size];
-            input.extend(at.to_be_bytes());
-            client.derive_with_report(&key, &[&input[..]], &none).await.map(drop)
-        }
-    };
-    load(args, timing::BENCH_WARM_UP, request.clone()).await?;
-    let measured = load(args, Duration::from_secs_f64(args.seconds), request).await?;
-    plain_report("derive", 1, &key, args, &measured)
-}
-
-/// Measures wrapping, for which every node proves its partial.
-async fn wrap((client, key): (Client, Key), args: &Bench) -> Result<Report, Failure> {
-    let shared = Arc::new((client, key.clone(), vec![0x5a; args.size]));
-    let request = move |_| {
-        let shared = Arc::clone(&shared);
-        async move {
-            let (client, key, plaintext) = &*shared;
-            let item = quorate_client::ToWrap { plaintext, other_data: &[] };
-            client.wrap(key, &[item], &EncryptionContext::default()).await.map(drop)
-        }
-    };
-    load(args, timing::BENCH_WARM_UP, request.clone()).await?;
-    let measured = load(args, Duration::from_secs_f64(args.seconds), request).await?;
-    plain_report("wrap", 1, &key, args, &measured)
-}
-
-/// Reports a workload that has no floor to compare with.
+/// Reports a workload without its floor.
 fn plain_report(
     workload: &str,
     items: usize,
@@ -194,9 +130,6 @@ fn plain_report(
     args: &Bench,
     measured: &Measured,
 ) -> Result<Report, Failure> {
-    if measured.latency.is_empty() {
-        return Err(Failure::new(format!("nothing succeeded: {:?}", measured.failed)));
-    }
     let flush = floor::flush(&std::env::temp_dir())
         .map_err(|e| Failure::io("the temporary directory", &e))?;
     let mut lines = measured.lines();

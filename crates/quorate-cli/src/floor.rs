@@ -1,5 +1,10 @@
 //! Measures the *floor* of a request: the cost of its cryptography on this machine, summed over `t`
 //! nodes and the client.
+//!
+//! The floor is that of a lone request with plain partials. Requests that share a check, and divided
+//! partials, can stay below it.
+
+pub(crate) mod operations;
 
 use quorate_crypto::{
     EncodedPoint, IdentityKey, SecretScalar, ShareIndex, Threshold,
@@ -18,7 +23,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The processor time of the cryptography in one decrypt request.
+/// The processor time of the cryptography in one request.
 #[derive(Debug, Clone)]
 pub struct Floor {
     /// Items in the request.
@@ -36,6 +41,10 @@ impl Floor {
     #[must_use]
     pub fn total(&self) -> Duration {
         self.node * u32::from(self.threshold) + self.client
+    }
+
+    fn plus(self, node: Duration, client: Duration) -> Self {
+        Self { node: self.node + node, client: self.client + client, ..self }
     }
 
     /// The floor for `--output json`.
@@ -77,6 +86,12 @@ struct TestKey {
     threshold: Threshold,
 }
 
+impl TestKey {
+    fn nodes(&self) -> Vec<ShareIndex> {
+        self.shares.iter().map(|(node, _)| *node).collect()
+    }
+}
+
 fn test_key(t: u16) -> TestKey {
     let mut rng = UnwrapErr(SysRng);
     // Any t scalars are shares of some key of threshold t; its public key is combined
@@ -110,28 +125,13 @@ pub fn decrypt(t: u16, items: usize) -> Floor {
     // A single item is short and noisy, so it needs more samples than a batch.
     let rounds = if items == 1 { 101 } else { 7 };
 
-    let client_key = IdentityKey::generate(&mut rng);
-    let head = vec![1u8; 300];
-    let signature = client_key.sign(Label::SIG_REQUEST, &fingerprint, &head);
-    let answer_key = AnswerKey::generate(&mut rng);
-    let reply_key = ReplyKey::generate(&mut rng);
-    let session = SealingSession::new(&answer_key, &reply_key.public(), b"", &mut rng)
-        .expect("a fresh reply key is no small-order point");
-    let opening =
-        OpeningSession::new(&reply_key, &answer_key.public(), &session.encapsulated(), b"")
-            .expect("a fresh answer key is no small-order point");
-    let plain = vec![0u8; 32 * items + 8];
-
     let node = median(rounds, || {
-        let verified =
-            client_key.public().verify(Label::SIG_REQUEST, &fingerprint, &head, &signature);
         let checked = if items == 1 {
             vec![tdh2::verify(&binding, b"", batch[0].0, &batch[0].1).expect("made above")]
         } else {
             tdh2::verify_batch(&binding, b"", &batch, &mut UnwrapErr(SysRng)).expect("made above")
         };
-        let partials = tdh2::partial_batch(&key.shares[0].1, &checked);
-        (verified, partials, session.seal(b"", &plain))
+        tdh2::partial_batch(&key.shares[0].1, &checked)
     });
     // Prepare the client's inputs outside of its measurement.
     let checked: Vec<_> = (batch.iter())
@@ -140,21 +140,48 @@ pub fn decrypt(t: u16, items: usize) -> Floor {
     let partials: Vec<Vec<[u8; 32]>> = (0..items)
         .map(|i| key.shares.iter().map(|(_, s)| tdh2::partial(s, &checked[i])).collect())
         .collect();
-    let nodes: Vec<ShareIndex> = key.shares.iter().map(|(i, _)| *i).collect();
-    let (counter, answer) = session.seal(b"", &plain).expect("far from 2^32 answers");
+    let nodes = key.nodes();
     let bytes: Vec<[u8; 240]> = sealed.iter().map(Ciphertext::to_bytes).collect();
     let client = median(rounds, || {
         let root = merkle_root(&bytes);
-        let signature = client_key.sign(Label::SIG_REQUEST, &fingerprint, &head);
-        for _ in 0..t {
-            black_box(opening.open(counter, b"", &answer)).expect("sealed above");
-        }
         let combiner = Combiner::new(key.threshold, &nodes).expect("t distinct nodes");
         let items: Vec<_> =
             (batch.iter().zip(&partials)).map(|((h, c), p)| (*h, c, p.as_slice())).collect();
         let opened = combiner.open_batch(&binding, b"", &items);
         assert!(opened.iter().all(Result::is_ok), "the floor measures work that succeeds");
-        (root, signature, opened)
+        (root, opened)
+    });
+    envelope(t, items).plus(node, client)
+}
+
+/// Measures the part that all operations share: the request's signature, and the sealed answers.
+fn envelope(t: u16, items: usize) -> Floor {
+    const ROUNDS: usize = 101;
+    let mut rng = UnwrapErr(SysRng);
+    let client_key = IdentityKey::generate(&mut rng);
+    let answer_key = AnswerKey::generate(&mut rng);
+    let reply_key = ReplyKey::generate(&mut rng);
+    let session = SealingSession::new(&answer_key, &reply_key.public(), b"", &mut rng)
+        .expect("a fresh reply key is no small-order point");
+    let opening =
+        OpeningSession::new(&reply_key, &answer_key.public(), &session.encapsulated(), b"")
+            .expect("a fresh answer key is no small-order point");
+    let plain = vec![0u8; 32 * items + 8];
+    let (counter, answer) = session.seal(b"", &plain).expect("far from 2^32 answers");
+
+    let mut requests = Vec::with_capacity(ROUNDS);
+    let client = median(ROUNDS, || {
+        // Valid signatures are remembered, so each round needs another head.
+        let head = requests.len().to_be_bytes().repeat(40);
+        requests.push((client_key.sign(Label::SIG_REQUEST, &[7; 32], &head), head));
+        for _ in 0..t {
+            black_box(opening.open(counter, b"", &answer)).expect("sealed above");
+        }
+    });
+    let node = median(ROUNDS, || {
+        let (signature, head) = requests.pop().expect("one for each round");
+        let verified = client_key.public().verify(Label::SIG_REQUEST, &[7; 32], &head, &signature);
+        (verified, session.seal(b"", &plain))
     });
     Floor { items, threshold: t, node, client }
 }

@@ -2,7 +2,7 @@
 
 use crate::{args::Global, failure::Failure, passphrase};
 use quorate_client::{
-    Client, Error, Home, Operator,
+    Client, ClientBuilder, Error, Home, Operator,
     operator::{Beside, Via},
 };
 use quorate_coordinator::{Coordinator, StartError};
@@ -50,17 +50,29 @@ pub fn home(global: &Global) -> Result<Home, Failure> {
 /// As [`home`]; also for a passphrase that is missing or wrong.
 pub fn client(global: &Global) -> Result<Client, Failure> {
     let home = home(global)?;
-    let mut builder = Client::builder().home(home.dir());
+    let mut builder = client_builder(global, &home)?;
     if let Some(passphrase) = passphrase(&home)? {
         builder = builder.passphrase(passphrase.to_vec());
     }
-    if let Some(endpoint) = coordinator(global, &home)? {
+    Ok(builder.build()?)
+}
+
+/// Opens the home as several clients with separate connections. Asks for a passphrase only once.
+pub(crate) fn clients(global: &Global, count: usize) -> Result<Vec<Client>, Failure> {
+    let home = home(global)?;
+    let passphrase = passphrase(&home)?;
+    let identity = home.identity(passphrase.as_ref().map(|p| p.as_slice())).map_err(Error::from)?;
+    (0..count)
+        .map(|_| Ok(client_builder(global, &home)?.identity(identity.clone()).build()?))
+        .collect()
+}
+
+fn client_builder(global: &Global, home: &Home) -> Result<ClientBuilder, Failure> {
+    let mut builder = Client::builder().home(home.dir());
+    if let Some(endpoint) = coordinator(global, home)? {
         builder = builder.coordinator(endpoint);
     }
-    if global.direct {
-        builder = builder.direct();
-    }
-    Ok(builder.build()?)
+    Ok(if global.direct { builder.direct() } else { builder })
 }
 
 /// Opens the home as an operator; with `--direct`, through a coordinator in this process.

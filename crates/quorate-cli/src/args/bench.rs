@@ -7,13 +7,13 @@ pub struct Bench {
     /// The operation to measure
     #[arg(value_enum, default_value_t = Workload::Decrypt)]
     pub workload: Workload,
-    /// The key's name
+    /// The key's name; for compare, several with commas between them
     #[arg(long)]
     pub key: String,
     /// Requests per second, arriving at random (open loop); 0: one after the other
     #[arg(long, default_value_t = 0.0)]
     pub rate: f64,
-    /// Seconds to measure, after one second of warm-up
+    /// Seconds to measure, after one second of warm-up; for a table, in each row
     #[arg(long, default_value_t = 10.0)]
     pub seconds: f64,
     /// Items in a request (batch decrypt)
@@ -47,4 +47,8 @@ pub enum Workload {
     /// Refresh the key's shares repeatedly (needs an operator's home). Each refresh is real and
     /// adds an order to the key's chain.
     Refresh,
+    /// Show every operation of the keys in one table, with floor, processor time and tail.
+    Compare,
+    /// Offer ten times the load that the cluster serves. Other users of the cluster will notice.
+    Overload,
 }

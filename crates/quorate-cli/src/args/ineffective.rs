@@ -187,7 +187,7 @@ const RULES: &[Rule] = &[
     Rule {
         commands: &["bench"],
         options: &["batch"],
-        applies: |line| !line.measures(&[Workload::BatchDecrypt]),
+        applies: |line| !line.measures(&[Workload::BatchDecrypt, Workload::Compare]),
         why: "it goes with batch-decrypt",
     },
     Rule {
@@ -195,6 +195,12 @@ const RULES: &[Rule] = &[
         options: &["rate", "in_flight"],
         applies: |line| line.measures(&[Workload::Encrypt, Workload::Stream, Workload::Refresh]),
         why: "this is measured one after the other",
+    },
+    Rule {
+        commands: &["bench"],
+        options: &["rate", "in_flight"],
+        applies: |line| line.measures(&[Workload::Compare, Workload::Overload]),
+        why: "each row of the table sets its own load",
     },
     Rule {
         commands: &["bench"],

@@ -1,12 +1,14 @@
 //! Generates load and records its latencies.
 
+use super::operation::Operation;
 use crate::{args::Bench, failure::Failure, floor::micros, output::Progress};
 use hdrhistogram::Histogram;
-use quorate_client::Error;
+use quorate_client::{Client, Error};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::task::JoinSet;
@@ -52,7 +54,7 @@ impl Measured {
             "seconds": self.elapsed.as_secs_f64(),
             "per_second": self.rate(),
             "min_us": self.latency.min(), "p10_us": us(0.1), "p50_us": us(0.5),
-            "p90_us": us(0.9), "p99_us": us(0.99), "p999_us": us(0.999),
+            "p90_us": us(0.9), "p95_us": us(0.95), "p99_us": us(0.99), "p999_us": us(0.999),
             "max_us": self.latency.max(),
         })
     }
@@ -140,6 +142,42 @@ where
         take(&mut calls, &mut measured).await;
     }
     measured.elapsed = begun.elapsed();
+    Ok(measured)
+}
+
+/// Keeps `at_once` requests running for the time `span`. Fails if none succeeds.
+pub(super) async fn closed_loop(
+    client: &Client,
+    operation: &Arc<Operation>,
+    at_once: usize,
+    span: Duration,
+) -> Result<Measured, Failure> {
+    let begun = Instant::now();
+    let mut callers = JoinSet::new();
+    for first in 0..at_once {
+        let (client, operation) = (client.clone(), Arc::clone(operation));
+        callers.spawn(async move {
+            let mut results = Vec::new();
+            while results.is_empty() || begun.elapsed() < span {
+                let started = Instant::now();
+                let result = operation.request(&client, first + results.len() * at_once).await;
+                let pause = result.as_ref().err().and_then(Error::retry_after);
+                results.push((started.elapsed(), result));
+                if let Some(pause) = pause {
+                    tokio::time::sleep(pause.min(span.saturating_sub(begun.elapsed()))).await;
+                }
+            }
+            results
+        });
+    }
+    let mut results: Vec<_> = callers.join_all().await.into_iter().flatten().collect();
+    let mut measured = Measured { elapsed: begun.elapsed(), ..Measured::new()? };
+    if results.iter().all(|(_, result)| result.is_err())
+        && let Some((_, Err(error))) = results.pop()
+    {
+        return Err(error.into());
+    }
+    results.into_iter().for_each(|(took, result)| measured.count(took, result));
     Ok(measured)
 }
 

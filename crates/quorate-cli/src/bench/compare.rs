@@ -1,0 +1,170 @@
+//! `quorate bench compare`: every operation of some keys beside its floor, in one table.
+
+use super::{
+    batch_size,
+    load::{Measured, closed_loop},
+    operation::{Kind, Operation},
+};
+use crate::{
+    args::{Bench, Global},
+    failure::Failure,
+    floor::{self, Floor, micros},
+    output::{Progress, Report, table},
+    session, timing,
+};
+use serde_json::{Value, json};
+use std::{sync::Arc, time::Duration};
+
+const HEADINGS: [&str; 13] = [
+    "KEY",
+    "OPERATION",
+    "AT ONCE",
+    "ITEMS/S",
+    "FLOOR",
+    "CPU",
+    "OF FLOOR",
+    "P50",
+    "P95",
+    "P99",
+    "P99/P50",
+    "P50/LEAST",
+    "FAILED",
+];
+
+struct Machine {
+    cores: u32,
+    flush: Duration,
+}
+
+/// One operation at one level of concurrency.
+struct Row {
+    operation: Arc<Operation>,
+    at_once: usize,
+    floor: Floor,
+    measured: Measured,
+    /// The processor time of the whole machine during the run, if the system reports it.
+    busy: Option<Duration>,
+}
+
+pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure> {
+    let client = session::client(global)?;
+    // All keys come first, so that a misspelt name wastes no measurement.
+    let mut operations = Vec::new();
+    for name in args.key.split(',') {
+        let key = client.key(name.trim()).await?;
+        for kind in Kind::all(&key, batch_size(args)) {
+            operations.push(Operation::prepare(&client, &key, kind, args.size).await?);
+        }
+    }
+    let span = Duration::from_secs_f64(args.seconds);
+    let mut progress = Progress::new();
+    let mut rows = Vec::new();
+    for operation in operations {
+        let shared = Arc::clone(&operation);
+        let floor =
+            tokio::task::spawn_blocking(move || shared.floor()).await.map_err(Failure::new)?;
+        let levels: &[usize] = if operation.items() == 1 { &[1, 16, 64] } else { &[1, 4] };
+        for &at_once in levels {
+            progress.show(&format!("{}, {at_once} at once", operation.name()));
+            closed_loop(&client, &operation, at_once, timing::BENCH_WARM_UP.min(span / 4)).await?;
+            let before = busy_time();
+            let measured = closed_loop(&client, &operation, at_once, span).await?;
+            let busy = busy_time().zip(before).map(|(after, before)| after.saturating_sub(before));
+            let (operation, floor) = (Arc::clone(&operation), floor.clone());
+            rows.push(Row { operation, at_once, floor, measured, busy });
+        }
+    }
+    progress.clear();
+    report(&rows)
+}
+
+fn report(rows: &[Row]) -> Result<Report, Failure> {
+    let flush = floor::flush(&std::env::temp_dir())
+        .map_err(|e| Failure::io("the temporary directory", &e))?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let machine = Machine { cores: u32::try_from(cores).unwrap_or(1), flush };
+    let mut cells = vec![HEADINGS.map(String::from).to_vec()];
+    cells.extend(rows.iter().map(|row| row.cells(&machine)));
+    let text = format!(
+        "{}\n\nTimes are milliseconds for one request. CPU counts every program on this machine.\n\
+         LEAST is the floor on {cores} cores, plus one flush of {} ms.",
+        table(&cells).trim_end(),
+        millis(flush),
+    );
+    let rows: Vec<Value> = rows.iter().map(|row| row.json(&machine)).collect();
+    Ok(Report::new(
+        text,
+        json!({ "workload": "compare", "cores": cores, "flush_us": micros(flush), "rows": rows }),
+    ))
+}
+
+impl Row {
+    fn cells(&self, machine: &Machine) -> Vec<String> {
+        vec![
+            self.operation.key.name().to_string(),
+            self.operation.name().into(),
+            self.at_once.to_string(),
+            format!("{:.0}", self.items_per_second()),
+            millis(self.floor.total()),
+            self.cpu().map_or("-".into(), millis),
+            format!("{:.0} %", 100.0 * self.of_floor(machine)),
+            millis(self.measured.quantile(0.5)),
+            millis(self.measured.quantile(0.95)),
+            millis(self.measured.quantile(0.99)),
+            format!("{:.1}", self.tail()),
+            self.over_least(machine).map_or("-".into(), |ratio| format!("{ratio:.1}")),
+            self.measured.failed.values().sum::<u64>().to_string(),
+        ]
+    }
+
+    fn json(&self, machine: &Machine) -> Value {
+        json!({
+            "key": self.operation.key.name().as_str(),
+            "operation": self.operation.name(),
+            "at_once": self.at_once,
+            "items_per_second": self.items_per_second(),
+            "floor": self.floor.json(),
+            "cpu_us": self.cpu().map(micros),
+            "of_floor_throughput": self.of_floor(machine),
+            "p99_over_p50": self.tail(),
+            "p50_over_least": self.over_least(machine),
+            "measured": self.measured.json(),
+        })
+    }
+
+    fn items_per_second(&self) -> f64 {
+        self.measured.rate() * self.operation.items() as f64
+    }
+
+    fn cpu(&self) -> Option<Duration> {
+        self.busy?.checked_div(u32::try_from(self.measured.latency.len()).ok()?)
+    }
+
+    fn of_floor(&self, machine: &Machine) -> f64 {
+        (self.floor.total() / machine.cores).as_secs_f64() * self.measured.rate()
+    }
+
+    fn tail(&self) -> f64 {
+        self.measured.quantile(0.99).div_duration_f64(self.measured.quantile(0.5))
+    }
+
+    /// Compares the median with the least possible time, which only a lone request can approach.
+    fn over_least(&self, machine: &Machine) -> Option<f64> {
+        let least = self.floor.total() / machine.cores + machine.flush;
+        (self.at_once == 1).then(|| self.measured.quantile(0.5).div_duration_f64(least))
+    }
+}
+
+pub(super) fn millis(time: Duration) -> String {
+    format!("{:.2}", time.as_secs_f64() * 1000.0)
+}
+
+/// Returns the time for which this machine's processors have worked; `None` outside Linux.
+fn busy_time() -> Option<Duration> {
+    let stat = std::fs::read_to_string("/proc/stat").ok()?;
+    let fields = stat.lines().next()?.split_whitespace().skip(1);
+    let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
+    let [user, nice, system, _idle, _iowait, irq, softirq, ..] = ticks[..] else { return None };
+    // The kernel reports hundredths of a second here, whatever its own tick is.
+    Some(Duration::from_millis(10 * (user + nice + system + irq + softirq)))
+}
