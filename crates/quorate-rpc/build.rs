@@ -12,6 +12,7 @@ const FILES: [&str; 11] = [
     "lookup",
     "node",
     "order",
+    "pipeline",
     "types",
     "uses",
 ];

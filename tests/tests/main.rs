@@ -22,6 +22,7 @@ mod image;
 mod install;
 mod kills;
 mod lifecycle;
+mod load;
 mod loss;
 mod missed;
 mod nonces;

@@ -8,6 +8,7 @@ use crate::{
     journal::Journal,
     operation::sign::NoncePool,
     pins::Pins,
+    queue::{self, Queue},
     report::GrantEnds,
     request::AnswerOpener,
     routes::Routes,
@@ -35,6 +36,7 @@ pub struct ClientBuilder {
     cluster: Option<Cluster>,
     coordinators: Vec<Endpoint>,
     direct: bool,
+    queue: Option<usize>,
     transports: Vec<Arc<dyn Transport>>,
     timeout: Option<Duration>,
     clock: Option<fn() -> Millis>,
@@ -117,6 +119,15 @@ impl ClientBuilder {
         self
     }
 
+    /// Sets how many calls may wait while 64 run: 32,768 by default. Further calls fail at once,
+    /// and [`Error::retry_after`] says when to try again. A short queue keeps a server's latency
+    /// low under overload.
+    #[must_use]
+    pub fn queue(mut self, length: usize) -> Self {
+        self.queue = Some(length);
+        self
+    }
+
     /// Replaces the system's clock, for tests.
     #[doc(hidden)]
     #[must_use]
@@ -152,6 +163,7 @@ impl ClientBuilder {
         let shared = Inner {
             answers: AnswerOpener::new(identity.public()),
             nonces: NoncePool::default(),
+            queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH)),
             statements,
             grant_ends: GrantEnds::default(),
             pins: home.as_ref().map_or_else(Pins::memory, Home::pins),

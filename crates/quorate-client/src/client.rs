@@ -2,7 +2,7 @@
 
 use crate::{
     builder::ClientBuilder, error::Error, home::Home, journal::Journal, key::Key,
-    operation::sign::NoncePool, pins::Pins, report::GrantEnds, request::AnswerOpener,
+    operation::sign::NoncePool, pins::Pins, queue::Queue, report::GrantEnds, request::AnswerOpener,
     routes::Routes, statements::Statements,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
@@ -34,6 +34,7 @@ pub(crate) struct Inner {
     pub(crate) trust: Mutex<()>,
     pub(crate) answers: AnswerOpener,
     pub(crate) nonces: NoncePool,
+    pub(crate) queue: Queue,
     pub(crate) statements: Arc<Statements>,
     pub(crate) grant_ends: GrantEnds,
     pub(crate) timeout: Duration,

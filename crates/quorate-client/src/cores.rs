@@ -11,6 +11,10 @@ pub(crate) fn spread<T: Sync, R: Send>(
     items: &[T],
     work: impl Fn(usize, &[T]) -> Vec<R> + Sync,
 ) -> Vec<R> {
+    // Counting the cores reads several files, which takes longer than a small batch.
+    if items.len() <= MIN_SHARE {
+        return work(0, items);
+    }
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let share = items.len().div_ceil(cores).max(MIN_SHARE);
     if share >= items.len() {

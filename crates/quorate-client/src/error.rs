@@ -238,6 +238,12 @@ impl Error {
         }
     }
 
+    /// Returns the pause that an overloaded party has asked for.
+    pub(crate) fn overload_pause(&self) -> Option<std::time::Duration> {
+        let Self::Party { fault, .. } = self else { return None };
+        fault.retry_after.filter(|_| fault.kind == FaultKind::ResourceExhausted)
+    }
+
     /// Returns whether a party was unreachable or temporarily unable to serve.
     pub(crate) fn is_outage(&self) -> bool {
         matches!(self, Self::Party { fault, .. } if fault.retry() != quorate_rpc::Retry::Never)

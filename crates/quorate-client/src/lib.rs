@@ -44,6 +44,7 @@ pub mod operator;
 mod overview;
 mod payload;
 mod pins;
+mod queue;
 mod report;
 mod request;
 mod routes;

@@ -9,9 +9,11 @@ mod answers;
 mod blame;
 mod collect;
 mod journaling;
+mod quorum;
 
 pub(crate) use answers::AnswerOpener;
-pub(crate) use collect::{Collection, Exact, Partials, Quorum};
+pub(crate) use collect::{Collection, Exact};
+pub(crate) use quorum::{Partials, Quorum};
 
 use crate::{
     ciphertext::CiphertextError,
@@ -23,7 +25,7 @@ use crate::{
     timing::BUSY_PAUSES,
     transport::{BoxFuture, Details, Question, Replies, Transport},
 };
-use quorate_crypto::{hash::Label, merkle::merkle_root};
+use quorate_crypto::{hash::Label, merkle::merkle_root, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault};
 use quorate_types::{
     Answer, Claims, Cluster, EncryptionContext, Format, Hash, HeadWithClaims, Millis, NodeIndex,
@@ -80,6 +82,21 @@ impl Client {
     /// Performs `work` with a quorum of the key's nodes. Tries the next coordinator after any
     /// failure that a coordinator could have caused.
     pub(crate) async fn work<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
+        // The running calls may spend their time limit at each coordinator before they make room.
+        let routes = u32::try_from(self.0.routes.in_order().len()).unwrap_or(1);
+        let place = self.0.queue.enter(self.0.timeout * routes).await?;
+        // Boxed, so that a waiting call takes little memory.
+        let result = Box::pin(self.work_now(key, work)).await;
+        if let Err(Failed::Error(error)) = &result
+            && let Some(pause) = error.overload_pause()
+        {
+            place.note_overload(pause);
+        }
+        result
+    }
+
+    /// Performs `work` like [`Client::work`], without waiting in the client's queue.
+    pub(crate) async fn work_now<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
         let known = self.cluster();
         match self.work_through_any(key, work).await {
             // Operators may have replaced every coordinator since this process started.
@@ -291,10 +308,11 @@ impl<'a> Call<'a> {
     pub(crate) async fn ask(
         &self,
         question: Question,
+        divisor: Divisor,
         deadline: Deadline,
     ) -> Result<(Replies, Details), Fault> {
         let statements = self.client.statements.for_request(deadline).await;
-        self.transport.evaluate_with(question, statements, deadline).await
+        self.transport.evaluate_divided(question, statements, divisor, deadline).await
     }
 
     /// Sets the operation and items of this call's next request.

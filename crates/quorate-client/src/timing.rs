@@ -18,6 +18,12 @@ pub(crate) const BUSY_PAUSES: [Duration; 4] = [
     Duration::from_millis(400),
 ];
 
+/// The shortest pause that a full queue asks for, or the load would return at once.
+pub(crate) const MIN_QUEUE_RETRY: Duration = Duration::from_millis(50);
+
+/// The longest such pause, since the estimate behind it soon grows stale.
+pub(crate) const MAX_QUEUE_RETRY: Duration = Duration::from_secs(10);
+
 /// The tolerance for the validity of a node's answer key, which the node dates by its own clock.
 pub(crate) const CLOCK_SLACK_MILLIS: u64 = 5 * 60 * 1000;
 

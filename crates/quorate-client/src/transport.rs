@@ -2,7 +2,7 @@
 //! process for tests. All data from a transport is untrusted until the client verifies it.
 
 use crate::{ClusterStatus, Error, KeysPage};
-use quorate_crypto::Signature;
+use quorate_crypto::{Signature, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{KeyName, KeyVersion, NodeIndex, Roster};
 use std::{future::Future, pin::Pin, sync::Arc};
@@ -180,5 +180,17 @@ pub trait Transport: Send + Sync {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
         Box::pin(async move { Ok((self.evaluate(question, deadline).await?, Details::new())) })
+    }
+
+    /// Sends a request like [`Transport::evaluate_with`], and asks for divided partials. Plain ones
+    /// serve too, so the default implementation omits the divisor.
+    fn evaluate_divided(
+        &self,
+        question: Question,
+        statements: Vec<Vec<u8>>,
+        _divisor: Divisor,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
+        self.evaluate_with(question, statements, deadline)
     }
 }

@@ -2,10 +2,10 @@
 
 use crate::{lock::lock, readers::Caller, records::Known, state::State};
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded, index,
+    Deadline, Fault, FaultKind, index,
     v1::{
         EvaluateRequest, EvaluateResponse, NodeAnswer, NodeEvaluateRequest, NodeFailure,
-        node_answer, node_client::NodeClient,
+        node_answer,
     },
 };
 use quorate_types::{Format, HeadWithClaims, NodeIndex, RefusalReason, SignedRefusal};
@@ -23,13 +23,13 @@ impl State {
         request: EvaluateRequest,
         deadline: Deadline,
     ) -> Result<EvaluateResponse, Fault> {
-        let EvaluateRequest { head, signature, items, avoid, want, statements } = request;
+        let EvaluateRequest { head, signature, items, avoid, want, statements, divisor } = request;
         let HeadWithClaims { head: parsed, .. } =
             HeadWithClaims::from_bytes(&head).map_err(|e| Fault::invalid(e.to_string()))?;
         if items.len() != usize::from(parsed.item_count) {
             return Err(Fault::invalid("the number of items is not the one in the signed head"));
         }
-        let message = Arc::new(NodeEvaluateRequest { head, signature, items, statements });
+        let message = Arc::new(NodeEvaluateRequest { head, signature, items, statements, divisor });
         let avoid: BTreeSet<u32> = avoid.into_iter().collect();
         let key = match self.record(&parsed.key, parsed.version.get(), deadline).await {
             Ok(key) => key,
@@ -106,13 +106,14 @@ impl State {
         let refusals = Arc::new(Mutex::new(Vec::new()));
         let outcome = self
             .pool
-            .ask(candidates, want, deadline, |node, channel| {
+            .ask(candidates, want, deadline, |node, _| {
+                let pipeline = self.pool.pipeline(node);
                 let message = Arc::clone(message);
                 let refusals = Arc::clone(&refusals);
                 async move {
-                    let request = deadline.request(NodeEvaluateRequest::clone(&message))?;
-                    let mut client = bounded!(NodeClient::new(channel), MAX_CEREMONY_BYTES);
-                    let answer = client.evaluate(request).await?.into_inner();
+                    let pipeline = pipeline
+                        .ok_or_else(|| Fault::unavailable("the node has left the roster"))?;
+                    let answer = pipeline.ask_node(&message, deadline).await?;
                     settle(node, answer, &refusals)
                 }
             })

@@ -19,7 +19,7 @@ use crate::{
 };
 use quorate_ceremony::{StepKind, SurveyRequest};
 use quorate_rpc::{
-    Deadline, Fault, Unserved,
+    Deadline, Fault, Peer, PipelineHandler, Unserved,
     v1::{
         EvaluateRequest, EvaluateResponse, GetKeyRequest, GetKeyResponse, GetRosterRequest,
         GetRosterResponse, KeyStateRequest, KeyStateResponse, ListKeysRequest, ListKeysResponse,
@@ -116,12 +116,8 @@ impl Keys for KeysService {
         &self,
         request: Request<EvaluateRequest>,
     ) -> Result<Response<EvaluateResponse>, Status> {
-        let begun = Instant::now();
-        let deadline =
-            Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT).for_collecting();
-        let caller = Caller::new(&request);
-        let result = self.0.evaluate(caller, request.into_inner(), deadline).await;
-        self.0.metrics.evaluated(begun.elapsed(), &result);
+        let deadline = Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT);
+        let result = self.relay(Caller::new(&request), request.into_inner(), deadline).await;
         let mut response = Response::new(result?);
         // Anyone can provoke refusals, so they must not keep an anonymous connection open.
         if !has_partials(response.get_ref()) {
@@ -134,7 +130,7 @@ impl Keys for KeysService {
         &self,
         request: Request<SurveyKeyRequest>,
     ) -> Result<Response<SurveyKeyResponse>, Status> {
-        let peer = quorate_rpc::Peer::from_request(&request);
+        let peer = Peer::from_request(&request);
         if !peer.is_some_and(|p| self.0.cluster().roster().is_operator(&p.key)) {
             return Err(Fault::denied("surveys are for operators of the roster").into());
         }
@@ -159,6 +155,35 @@ impl Keys for KeysService {
             roster_version: self.0.cluster().roster().version,
             nodes,
         }))
+    }
+}
+
+impl PipelineHandler for KeysService {
+    type Request = EvaluateRequest;
+    type Response = EvaluateResponse;
+
+    async fn call(
+        &self,
+        peer: Peer,
+        request: EvaluateRequest,
+        deadline: Deadline,
+    ) -> Result<EvaluateResponse, Fault> {
+        self.relay(Caller::from_peer(peer), request, deadline).await
+    }
+}
+
+impl KeysService {
+    /// Relays and counts a request, whether it came as a unary call or on a stream.
+    async fn relay(
+        &self,
+        caller: Caller,
+        request: EvaluateRequest,
+        deadline: Deadline,
+    ) -> Result<EvaluateResponse, Fault> {
+        let begun = Instant::now();
+        let result = self.0.evaluate(caller, request, deadline.for_collecting()).await;
+        self.0.metrics.evaluated(begun.elapsed(), &result);
+        result
     }
 }
 

@@ -23,6 +23,10 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
+    pub(crate) fn from_peer(peer: Peer) -> Self {
+        Self { identity: Some(peer.key), statements: Vec::new() }
+    }
+
     pub(crate) fn new<T>(request: &Request<T>) -> Self {
         let identity = Peer::from_request(request).map(|peer| peer.key);
         Self { identity, statements: stated_memberships(request.metadata()) }

@@ -243,7 +243,8 @@ pub(crate) async fn serve(
         requests_in_flight,
         timing::REQUEST_QUEUE_WAIT,
         timing::REQUEST_TIMEOUT,
-    );
+    )
+    .fair();
     let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
     let status = Class::status();
     let (builder, reporter) = port.described(&status);
@@ -258,6 +259,7 @@ pub(crate) async fn serve(
     let builder = builder
         .add_service(&status, log)
         .add_service(&requests, keys)
+        .add_pipeline(&requests, KeysService(Arc::clone(state)))
         .add_service(
             &orders,
             bounded!(OrdersServer::new(OrdersService(Arc::clone(state))), MAX_REQUEST_BYTES),

@@ -4,6 +4,7 @@
 //! dropped at any await, but that thread finishes even if the caller disconnects.
 
 mod chains;
+mod evaluate;
 mod log;
 mod lookups;
 mod shown;
@@ -13,10 +14,10 @@ use crate::{
     core::Core,
     exports, inquiry, orders, quarantine,
     readers::{self, Reader},
-    requests::{self, Answered, Incoming, Reply},
     rosters,
     timing::{QUEUE_TIMEOUT, REQUEST_TIMEOUT},
     views, witness,
+    workers::Workers,
 };
 use quorate_ceremony::StepKind;
 use quorate_crypto::PublicKey;
@@ -29,7 +30,7 @@ use quorate_rpc::{
         NodeEvaluateRequest, NodeHealth, NodeStatusRequest, OrderProgress, OwnerDealingRequest,
         OwnerDealingResponse, PutRosterRequest, PutRosterResponse, ReportRequest, ReportResponse,
         RosterRequest, RosterResponse, StepRequest, StepResponse, SubmitOrderRequest,
-        WitnessRequest, WitnessResponse, ceremony_server::Ceremony, node_answer, node_server::Node,
+        WitnessRequest, WitnessResponse, ceremony_server::Ceremony, node_server::Node,
         orders_server::Orders,
     },
 };
@@ -46,12 +47,14 @@ pub(crate) struct Api {
     uses: Arc<Semaphore>,
     /// Permits for all other calls, so that neither kind can starve the other.
     others: Arc<Semaphore>,
+    workers: Arc<Workers>,
 }
 
 impl Api {
     pub(crate) fn new(core: Arc<Core>, in_flight: usize) -> Self {
         let uses = Arc::new(Semaphore::new(in_flight));
-        Self { core, uses, others: Arc::new(Semaphore::new(ROOM_FOR_OTHERS)) }
+        let workers = Workers::new(Arc::clone(&core));
+        Self { core, workers, uses, others: Arc::new(Semaphore::new(ROOM_FOR_OTHERS)) }
     }
 
     /// Waits briefly for a permit to use a key.
@@ -137,10 +140,6 @@ impl Api {
     }
 }
 
-/// The metrics label for faults and durations of key uses. Decisions are counted under the
-/// requested operation, which is known only after the signature has been verified.
-const EVALUATE: &str = "evaluate";
-
 /// The most concurrent calls that use no key: ceremonies, orders, status.
 pub(crate) const ROOM_FOR_OTHERS: usize = 96;
 
@@ -151,36 +150,8 @@ impl Node for Api {
         request: Request<NodeEvaluateRequest>,
     ) -> Result<Response<NodeAnswer>, Status> {
         let peer = self.peer(&request)?;
-        let deadline = Deadline::of(request.metadata(), REQUEST_TIMEOUT).instant().into_std();
-        let NodeEvaluateRequest { head, signature, items, statements } = request.into_inner();
-        let incoming = Incoming { peer, head, signature, items, statements, deadline };
-        let permit = self.room_for_use(EVALUATE).await?;
-        let work = move |core: &Core| {
-            core.metrics.in_flight.inc();
-            let reply = requests::answer(core, &incoming);
-            core.metrics.in_flight.dec();
-            let Answered { operation, reply, ends, receipt } = reply?;
-            core.metrics.count(operation.as_str(), reply.outcome());
-            Ok((reply, ends, receipt))
-        };
-        let (reply, ends, receipt) = self.finish(EVALUATE, permit, work).await?;
-        // Beside a sealed answer, `why` carries the warning that the grant expires soon.
-        let (outcome, also, why) = match reply {
-            Reply::Sealed(bytes, also) => (node_answer::Outcome::Sealed(bytes), also, ends),
-            Reply::Refused(_, bytes) => {
-                (node_answer::Outcome::Refusal(bytes), Vec::new(), Vec::new())
-            }
-            Reply::Unmet(_, bytes, why) => (node_answer::Outcome::Refusal(bytes), Vec::new(), why),
-        };
-        let node = u32::from(self.core.index().get());
-        Ok(Response::new(NodeAnswer {
-            node,
-            outcome: Some(outcome),
-            also,
-            why,
-            log_receipt: receipt,
-            ..Default::default()
-        }))
+        let deadline = Deadline::of(request.metadata(), REQUEST_TIMEOUT);
+        Ok(Response::new(self.use_key(peer, request.into_inner(), deadline).await?))
     }
 
     async fn get_key(

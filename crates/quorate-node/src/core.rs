@@ -191,20 +191,19 @@ impl Core {
         self.log_all(vec![event])
     }
 
-    /// Writes an event like [`Core::log`], and returns the index of its entry.
-    pub(crate) fn log_indexed(&self, event: Event) -> Result<u64, Fault> {
-        let leaf = AuditEntry { at: self.now().wall, event }.to_bytes();
-        self.store.audit_append(leaf).map_err(|e| self.store_fault(&e))
-    }
-
     /// Writes several consecutive events, like [`Core::log`].
     pub(crate) fn log_all(&self, events: Vec<Event>) -> Result<(), Fault> {
         if events.is_empty() {
             return Ok(());
         }
+        self.log_indexed(events).map(drop)
+    }
+
+    /// Writes one or more consecutive events, and returns the index of the first one's entry.
+    pub(crate) fn log_indexed(&self, events: Vec<Event>) -> Result<u64, Fault> {
         let at = self.now().wall;
         let leaves = events.into_iter().map(|event| AuditEntry { at, event }.to_bytes()).collect();
-        self.store.audit_append_many(leaves).map(drop).map_err(|e| self.store_fault(&e))
+        self.store.audit_append_many(leaves).map_err(|e| self.store_fault(&e))
     }
 
     /// Converts a store error into the fault that the caller sees. A poisoned store also ends the

@@ -8,10 +8,10 @@ use crate::{
     clients::ClientStatus,
     clock::Now,
     core::Core,
-    entropy,
     evaluator::Items,
     groups::{self, Vouched},
     keys::{ReadyKey, ShareKind},
+    proofs::{Proofs, Proved, Ticket},
     quarantine, records,
     replay::Seen,
     requests::{Authentic, Granted, Task},
@@ -21,7 +21,7 @@ use crate::{
 };
 use quorate_crypto::{
     merkle::merkle_root,
-    tdh2::{self, Binding, Ciphertext, Verified},
+    tdh2::{Binding, Ciphertext, Unverified},
     voprf::BlindedElement,
     wrap::{Scope, WrapPoint},
 };
@@ -61,20 +61,35 @@ impl From<RefusalReason> for Denial {
     }
 }
 
-/// Grants or refuses a request. The outer error is an outage, not a decision.
-pub(crate) fn decide(
+/// A request that has passed every check except its ciphertexts' proofs and its grant's limits.
+pub(crate) struct Examined {
+    key: Arc<ReadyKey>,
+    task: Pending,
+    covering: Vec<KeyGrant>,
+    vouched: Vec<Vouched>,
+}
+
+enum Pending {
+    Ready(Task),
+    Proofs(Ticket),
+}
+
+/// Checks a request, and adds its ciphertexts to `proofs`. The outer error is an outage, not a
+/// decision.
+pub(crate) fn examine(
     core: &Core,
     request: &Authentic,
     items: &[Vec<u8>],
     statements: &[Vec<u8>],
-) -> Result<Result<Granted, Denial>, Fault> {
+    proofs: &mut Proofs,
+) -> Result<Result<Examined, Denial>, Fault> {
     let head = &request.head;
     let key = core
         .keys
         .get(&head.key, head.version, || records::load_key(core, &head.key, head.version))?;
     // A node in quarantine signs no refusal either, since its grants may be outdated.
     quarantine::check(core, key.as_ref().and_then(|k| k.threshold()))?;
-    Ok(check(core, request, items, statements, key))
+    Ok(check(core, request, items, statements, key, proofs))
 }
 
 fn check(
@@ -83,7 +98,8 @@ fn check(
     items: &[Vec<u8>],
     statements: &[Vec<u8>],
     key: Option<Arc<ReadyKey>>,
-) -> Result<Granted, Denial> {
+    proofs: &mut Proofs,
+) -> Result<Examined, Denial> {
     let head = &request.head;
     let now = core.now();
     let (vouched, fault) = groups::vouched(core, head.client, statements);
@@ -134,18 +150,39 @@ fn check(
     // The purpose has fixed the operation. If a ciphertext's point could pass as a blinded element,
     // the node would decrypt it without checking its proof.
     let task = match head.operation {
-        Operation::Decrypt => Task::Partials(Items::Decrypt(verify_items(core, head, items, key)?)),
-        Operation::Derive => Task::Partials(Items::Derive(blinded_elements(items)?)),
-        Operation::Wrap => Task::Partials(Items::Wrap(wrap_points(core, head, items)?)),
-        Operation::SignCommit => Task::Draw(signing::nonce_order(items, key)?),
-        Operation::Sign => Task::Sign(signing::sign_items(core, items, key)?),
+        Operation::Decrypt => Pending::Proofs(proofs.add(ciphertexts(core, head, items, key)?)),
+        Operation::Derive => {
+            Pending::Ready(Task::Partials(Items::Derive(blinded_elements(items)?)))
+        }
+        Operation::Wrap => {
+            Pending::Ready(Task::Partials(Items::Wrap(wrap_points(core, head, items)?)))
+        }
+        Operation::SignCommit => Pending::Ready(Task::Draw(signing::nonce_order(items, key)?)),
+        Operation::Sign => Pending::Ready(Task::Sign(signing::sign_items(core, items, key)?)),
     };
+    let covering = covering.into_iter().cloned().collect();
+    Ok(Examined { key: Arc::clone(key), task, covering, vouched })
+}
+
+/// Grants or refuses an examined request, once the proofs are verified.
+pub(crate) fn conclude(
+    core: &Core,
+    request: &Authentic,
+    examined: Result<Examined, Denial>,
+    proved: &mut Proved,
+) -> Result<Granted, Denial> {
+    let Examined { key, task, covering, vouched } = examined?;
+    let task = match task {
+        Pending::Ready(task) => task,
+        Pending::Proofs(ticket) => Task::Partials(Items::Decrypt(proved.redeem(ticket)?)),
+    };
+    let covering: Vec<&KeyGrant> = covering.iter().collect();
     // Count last, so that a refused request does not use up a limit.
-    let grant = usage::take(core, key.access(), &covering, head)?;
+    let grant = usage::take(core, key.access(), &covering, &request.head)?;
     // Only the statement behind the chosen grant belongs in the audit log.
     let vouched = vouched.into_iter().find(|v| is_to(grant, v));
-    let ends = grant.until.filter(|until| *until < now.wall.plus(GRANT_WARNING_MS));
-    Ok(Granted { key: Arc::clone(key), task, vouched, ends })
+    let ends = grant.until.filter(|until| *until < core.now().wall.plus(GRANT_WARNING_MS));
+    Ok(Granted { key, task, vouched, ends })
 }
 
 fn is_to(grant: &KeyGrant, vouched: &Vouched) -> bool {
@@ -195,14 +232,13 @@ fn wrap_points(
     items.iter().enumerate().map(point).collect()
 }
 
-/// Verifies the proof of every ciphertext. Without this check a node would be a Diffie–Hellman
-/// oracle for its share.
-fn verify_items(
+/// Decodes ciphertexts of this key, for the check of their proofs.
+fn ciphertexts(
     core: &Core,
     head: &RequestHead,
     items: &[Vec<u8>],
     key: &ReadyKey,
-) -> Result<Vec<Verified>, Denial> {
+) -> Result<Unverified, Denial> {
     let Some(share) = key.share() else { return Err(RefusalReason::NoShare.into()) };
     let ShareKind::Ristretto { key: point, .. } = &share.kind else {
         return Err(RefusalReason::WrongPurpose.into());
@@ -229,12 +265,5 @@ fn verify_items(
         // The proof binds the header's bytes, which end where the KEM begins.
         parsed.push((&bytes[..bytes.len() - item.kem.len()], ciphertext));
     }
-    match &parsed[..] {
-        [(header, single)] => {
-            tdh2::verify(&binding, &label, header, single).map(|v| vec![v]).map_err(|_| bad_item(0))
-        }
-        // Batch verification needs weights that the sender cannot predict.
-        many => tdh2::verify_batch(&binding, &label, many, &mut entropy::rng())
-            .map_err(|fault| bad_item(fault.item)),
-    }
+    Unverified::decode(&binding, &label, &parsed).map_err(|fault| bad_item(fault.item))
 }

@@ -1,5 +1,6 @@
 //! The one place where a share is used.
 
+use crate::cores::spread;
 use quorate_crypto::{
     EncodedPoint, IdentityKey, SecretScalar,
     dleq::Proof,
@@ -29,7 +30,8 @@ pub enum Items {
 /// A program that embeds a node can supply its own implementation, as the demo does for its lying
 /// node. The `quorate-node` program always uses [`Honest`].
 pub trait Evaluator: Send + Sync {
-    /// Returns one partial for each item, in the same order.
+    /// Returns one partial for each item, in the same order. The share is already divided if the
+    /// client has asked for that ([`tdh2::Divisor`]).
     fn partials(&self, share: &SecretScalar, items: &Items) -> Vec<[u8; 32]>;
 
     /// Consumes the nonce pairs, and returns one signature share for each pair and its set.
@@ -65,10 +67,10 @@ impl Evaluator for Honest {
         match items {
             Items::Decrypt(verified) => match &verified[..] {
                 [single] => vec![tdh2::partial(share, single)],
-                many => tdh2::partial_batch(share, many),
+                many => spread(many, |part| tdh2::partial_batch(share, part)),
             },
-            Items::Derive(elements) => voprf::evaluate(share, elements),
-            Items::Wrap(points) => wrap::partials(share, points),
+            Items::Derive(elements) => spread(elements, |part| voprf::evaluate(share, part)),
+            Items::Wrap(points) => spread(points, |part| wrap::partials(share, part)),
         }
     }
 }

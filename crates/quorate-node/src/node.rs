@@ -265,6 +265,7 @@ async fn serve(
     let builder = builder
         .add_service(&status, log)
         .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_pipeline(&requests, api.clone())
         .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))

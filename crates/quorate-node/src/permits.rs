@@ -1,6 +1,6 @@
 //! Limits the number of threads that compute at the same time.
 //!
-//! A request runs on one blocking thread from start to finish. It holds a permit while it computes,
+//! A batch runs on one blocking thread from start to finish. It holds a permit while it computes,
 //! and releases it while it waits for the disk. More requests can then reach the audit log and
 //! share one flush.
 
@@ -10,13 +10,19 @@ use std::sync::{Condvar, Mutex};
 /// A counting semaphore for blocking threads.
 #[derive(Debug)]
 pub(crate) struct Permits {
+    count: usize,
     free: Mutex<usize>,
     returned: Condvar,
 }
 
 impl Permits {
     pub(crate) fn new(count: usize) -> Self {
-        Self { free: Mutex::new(count.max(1)), returned: Condvar::new() }
+        Self { count, free: Mutex::new(count.max(1)), returned: Condvar::new() }
+    }
+
+    /// Returns the number of permits, free or taken.
+    pub(crate) fn count(&self) -> usize {
+        self.count
     }
 
     /// Waits for a permit.

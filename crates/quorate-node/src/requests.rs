@@ -5,17 +5,21 @@
 //! a [`Logged`] one, whose audit entry is durable, reaches the share. Unauthenticated callers are
 //! counted but never logged, so they cannot fill the disk.
 
+mod batch;
+
+pub(crate) use batch::answer_all;
+
 use crate::{
     core::Core,
-    decide::{self, Denial},
+    decide::Denial,
     entropy,
     evaluator::Items,
     groups::Vouched,
     keys::{ReadyKey, Share, ShareKind},
-    log_receipts,
+    sessions::Subject,
     signing::{self, Signing},
 };
-use quorate_crypto::{PublicKey, Signature, hash::Label};
+use quorate_crypto::{PublicKey, Signature, hash::Label, tdh2::Divisor};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{
     Answer, Claims, Decision, EpochName, Event, Format, Hash, HeadWithClaims, Millis, Operation,
@@ -35,6 +39,8 @@ pub(crate) struct Incoming {
     pub(crate) items: Vec<Vec<u8>>,
     /// Issuers' statements about the client's groups.
     pub(crate) statements: Vec<Vec<u8>>,
+    /// The number by which the caller wants the partials divided; 0 for none.
+    pub(crate) divisor: u64,
     /// The time after which the caller no longer waits.
     pub(crate) deadline: Instant,
 }
@@ -78,6 +84,16 @@ pub(crate) struct Authentic {
     pub(crate) hash: Hash,
     bytes: Vec<u8>,
     signature: Signature,
+    /// The divisor of the partials. It is not signed, so the answer's seal binds it.
+    divisor: Divisor,
+}
+
+impl Authentic {
+    fn event(&self, decision: Decision) -> Event {
+        // Log the signed bytes themselves, so that auditors can verify that the client made the
+        // request.
+        Event::Request { head: self.bytes.clone(), signature: self.signature, decision }
+    }
 }
 
 /// A request that passed every check.
@@ -88,6 +104,20 @@ pub(crate) struct Granted {
     pub(crate) vouched: Option<Vouched>,
     /// The expiry of the grant, if it is near.
     pub(crate) ends: Option<Millis>,
+}
+
+impl Granted {
+    /// Returns the epoch under which the use is logged.
+    fn epoch(&self) -> Result<EpochName, Fault> {
+        let Some(share) = self.key.share() else {
+            return Err(Fault::new(FaultKind::Internal, "granted without a share"));
+        };
+        Ok(match &self.task {
+            Task::Partials(_) => share.public.epoch,
+            Task::Draw(order) => order.epoch,
+            Task::Sign(signing) => signing.epoch(),
+        })
+    }
 }
 
 /// The checked work that a request asks for.
@@ -101,48 +131,16 @@ pub(crate) enum Task {
 }
 
 /// A request whose audit entry is durable.
-struct Logged(Granted);
+struct Logged {
+    granted: Granted,
+    /// The entry's position in the log.
+    index: u64,
+}
 
-/// Answers a request. Blocks, so it must not run on an async thread.
+/// Answers a request that comes alone.
+#[cfg(test)]
 pub(crate) fn answer(core: &Core, incoming: &Incoming) -> Result<Answered, Fault> {
-    admit(core, incoming)?;
-    let permit = core.permits.take();
-    // The wait for the permit may have used up the deadline. Working on would add to the overload.
-    if Instant::now() >= incoming.deadline {
-        return Err(Fault::new(FaultKind::DeadlineExceeded, "the request waited too long"));
-    }
-    let request = authenticate(core, incoming)?;
-    check_item_sizes(&request.head, &incoming.items)?;
-    let granted = match decide::decide(core, &request, &incoming.items, &incoming.statements)? {
-        Ok(granted) => granted,
-        Err(denial) => {
-            if denial.logged {
-                let (logged, _permit) =
-                    permit.lend(|| log(core, &request, Decision::Refused(denial.reason)));
-                logged?;
-            }
-            let operation = request.head.operation;
-            let reply = refuse(core, &request, &denial);
-            return Ok(Answered { operation, reply, ends: Vec::new(), receipt: Vec::new() });
-        }
-    };
-    let Some(share) = granted.key.share() else {
-        return Err(Fault::new(FaultKind::Internal, "granted without a share"));
-    };
-    let epoch = match &granted.task {
-        Task::Partials(_) => share.public.epoch,
-        Task::Draw(order) => order.epoch,
-        Task::Sign(signing) => signing.epoch(),
-    };
-    // The entry is durable before share or nonces are touched, so the log misses no use.
-    let (logged, _permit) = permit.lend(|| {
-        log_vouched(core, &request, granted.vouched.as_ref())?;
-        log(core, &request, Decision::Granted(epoch))
-    });
-    let receipt = log_receipts::sign(core, request.hash, logged?);
-    let ends = granted.ends.map(|at| detail(core, &request, Why::Ends(at))).unwrap_or_default();
-    let reply = evaluate(core, &request, &Logged(granted))?;
-    Ok(Answered { operation: request.head.operation, reply, ends, receipt })
+    answer_all(core, &[incoming]).remove(0)
 }
 
 /// Checks sizes and the caller, before any cryptography is spent on the request.
@@ -201,15 +199,10 @@ fn authenticate(core: &Core, incoming: &Incoming) -> Result<Authentic, Fault> {
     let HeadWithClaims { head, claims } =
         HeadWithClaims::from_bytes(bytes).map_err(|e| Fault::invalid(e.to_string()))?;
     let hash = RequestHead::hash(core.fingerprint(), bytes);
-    Ok(Authentic { head, claims, hash, bytes: bytes.clone(), signature })
-}
-
-fn log(core: &Core, request: &Authentic, decision: Decision) -> Result<u64, Fault> {
-    // Log the signed bytes themselves, so that auditors can verify that the client made the
-    // request.
-    let head = request.bytes.clone();
-    let signature = request.signature;
-    core.log_indexed(Event::Request { head, signature, decision })
+    // Proofs cover plain partials, and no other operation combines partials without proofs.
+    let divides = !head.prove && matches!(head.operation, Operation::Decrypt | Operation::Wrap);
+    let divisor = if divides { Divisor::new(incoming.divisor) } else { Divisor::ONE };
+    Ok(Authentic { head, claims, hash, bytes: bytes.clone(), signature, divisor })
 }
 
 /// Logs an issuer's statement before the first use that depends on it.
@@ -238,7 +231,7 @@ fn detail(core: &Core, request: &Authentic, why: Why) -> Vec<u8> {
 }
 
 fn evaluate(core: &Core, request: &Authentic, logged: &Logged) -> Result<Reply, Fault> {
-    let Granted { key, task, .. } = &logged.0;
+    let Granted { key, task, .. } = &logged.granted;
     let (epoch, words) = match task {
         Task::Partials(items) => return partials(core, request, key, items),
         Task::Draw(order) => (order.epoch, signing::draw(core, request, key, order)),
@@ -251,7 +244,7 @@ fn evaluate(core: &Core, request: &Authentic, logged: &Logged) -> Result<Reply, 
         }
         // The log already shows the request as granted, so add that it failed.
         Err(denial) => {
-            log(core, request, Decision::Refused(denial.reason))?;
+            core.log(request.event(Decision::Refused(denial.reason)))?;
             Ok(refuse(core, request, &denial))
         }
     }
@@ -279,7 +272,7 @@ fn answer_for_epoch(
     share: &Share,
     items: &Items,
 ) -> Result<Vec<u8>, Fault> {
-    let partials = core.evaluator.partials(&share.secret, items);
+    let partials = core.evaluator.partials(&request.divisor.divide(&share.secret), items);
     let proof = if request.head.prove {
         let public = &share.public;
         let node = core.index();
@@ -307,8 +300,9 @@ fn seal(
     answer: &Answer,
 ) -> Result<Vec<u8>, Fault> {
     let head = &request.head;
+    let subject = Subject { request: request.hash, epoch, divisor: request.divisor };
     core.sessions
-        .seal(&head.client, &head.reply_key, request.hash, epoch, answer, core.now())
+        .seal(&head.client, &head.reply_key, subject, answer, core.now())
         .map_err(|e| Fault::invalid(format!("the answer cannot be sealed: {e}")))
 }
 

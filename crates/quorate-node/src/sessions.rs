@@ -9,6 +9,7 @@ use crate::{
 use quorate_crypto::{
     IdentityKey, PublicKey,
     answer::{AnswerError, AnswerKey, SealingSession},
+    tdh2::Divisor,
 };
 use quorate_types::{
     Answer, AnswerKeyCard, EpochName, Fingerprint, Format, Hash, Millis, NodeIndex, SealedAnswer,
@@ -31,6 +32,13 @@ pub(crate) struct Sessions {
     today: Mutex<Option<Today>>,
 }
 
+/// The request that an answer is for, and the share that it was computed with.
+pub(crate) struct Subject {
+    pub(crate) request: Hash,
+    pub(crate) epoch: EpochName,
+    pub(crate) divisor: Divisor,
+}
+
 struct Today {
     key: AnswerKey,
     card: AnswerKeyCard,
@@ -49,14 +57,14 @@ impl Sessions {
         &self,
         client: &PublicKey,
         reply_key: &[u8; 32],
-        request: Hash,
-        epoch: EpochName,
+        Subject { request, epoch, divisor }: Subject,
         answer: &Answer,
         now: Now,
     ) -> Result<Vec<u8>, AnswerError> {
         let plaintext = Zeroizing::new(answer.to_bytes());
-        // Bind request, node and epoch, so that a relay cannot present the answer as another.
-        let aad = SealedAnswer::associated_data(&request, self.node, &epoch);
+        // Bind node and subject, so that a relay cannot present the answer as another.
+        let mut aad = SealedAnswer::associated_data(&request, self.node, &epoch);
+        aad.extend(divisor.associated_data());
         // Two attempts are enough: an exhausted session is replaced by a fresh one.
         for _ in 0..2 {
             let (session, key) = self.session(client, reply_key, now)?;
@@ -162,7 +170,8 @@ mod tests {
         let answer = Answer { partials: vec![[6; 32]], proof: None };
         let reply = ReplyKey::generate(&mut UnwrapErr(SysRng));
         let seal = |reply: &[u8; 32], now| {
-            let sealed = sessions.seal(&client, reply, Hash([7; 32]), epoch, &answer, at(now));
+            let subject = Subject { request: Hash([7; 32]), epoch, divisor: Divisor::ONE };
+            let sealed = sessions.seal(&client, reply, subject, &answer, at(now));
             SealedAnswer::from_bytes(&sealed.unwrap()).unwrap()
         };
         let day = 10 * Millis::DAY;

@@ -1,6 +1,7 @@
 //! Attacks on a node without its network, and what a crash at each point means.
 
 mod access;
+mod batches;
 mod ceremonies;
 mod chains;
 mod derive;

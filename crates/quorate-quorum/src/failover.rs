@@ -1,7 +1,7 @@
 //! Calls one of several equivalent servers, preferring the one that answered last.
 
 use crate::{budget::Budget, timing};
-use quorate_rpc::{Channel, Deadline, Fault, FaultKind, Retry};
+use quorate_rpc::{Channel, Deadline, Fault, FaultKind, Pipeline, Retry};
 use rand::RngExt;
 use std::{
     future::Future,
@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 /// Channels to servers that are equivalent for the caller.
 #[derive(Debug)]
 pub struct Failover {
-    channels: Vec<Channel>,
+    channels: Vec<Pipeline>,
     preferred: AtomicUsize,
     budget: Budget,
 }
@@ -22,6 +22,7 @@ impl Failover {
     /// Creates a failover that starts with the first of `channels`.
     #[must_use]
     pub fn new(channels: Vec<Channel>) -> Self {
+        let channels = channels.into_iter().map(Pipeline::new).collect();
         Self { channels, preferred: AtomicUsize::new(0), budget: Budget::default() }
     }
 
@@ -39,6 +40,18 @@ impl Failover {
     pub async fn call<T, F, Fut>(&self, deadline: Deadline, call: F) -> Result<T, Fault>
     where
         F: Fn(Channel) -> Fut,
+        Fut: Future<Output = Result<T, Fault>>,
+    {
+        self.call_pipeline(deadline, move |pipeline| call(pipeline.channel())).await
+    }
+
+    /// Does the same as [`Failover::call`], with each server's pipeline in place of its channel.
+    ///
+    /// # Errors
+    /// The fault of the last attempt.
+    pub async fn call_pipeline<T, F, Fut>(&self, deadline: Deadline, call: F) -> Result<T, Fault>
+    where
+        F: Fn(Pipeline) -> Fut,
         Fut: Future<Output = Result<T, Fault>>,
     {
         let count = self.channels.len();

@@ -3,7 +3,7 @@
 use crate::{budget::Budget, health::Health, timing};
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_rpc::{
-    Channel, Deadline, DialOptions, Dialer, EndpointError, Fault, FaultKind, TlsError,
+    Channel, Deadline, DialOptions, Dialer, EndpointError, Fault, FaultKind, Pipeline, TlsError,
 };
 use quorate_types::{Endpoint, NodeIndex, Roster};
 use std::{
@@ -42,7 +42,7 @@ pub struct Peer {
 
 struct Link {
     peer: Peer,
-    channel: Channel,
+    pipeline: Pipeline,
     health: Mutex<Health>,
 }
 
@@ -125,7 +125,7 @@ impl Pool {
             let link = match unchanged {
                 Some(link) => link,
                 None => Arc::new(Link {
-                    channel: self.dialer.channel(peer.endpoint.as_str(), peer.key)?,
+                    pipeline: Pipeline::new(self.dialer.channel(peer.endpoint.as_str(), peer.key)?),
                     health: Mutex::default(),
                     peer,
                 }),
@@ -139,7 +139,13 @@ impl Pool {
     /// Returns the channel to a peer.
     #[must_use]
     pub fn channel(&self, index: NodeIndex) -> Option<Channel> {
-        self.link(index).map(|l| l.channel.clone())
+        self.link(index).map(|l| l.pipeline.channel())
+    }
+
+    /// Returns the pipeline to a peer, on which requests share a stream.
+    #[must_use]
+    pub fn pipeline(&self, index: NodeIndex) -> Option<Pipeline> {
+        self.link(index).map(|l| l.pipeline.clone())
     }
 
     /// Returns the estimates of a peer's speed and reachability.
@@ -322,7 +328,7 @@ impl<T: Send + 'static> Round<T> {
         let index = link.peer.index;
         link.note(Health::asked);
         self.asked.insert(index, (Arc::clone(&link), Instant::now()));
-        let work = call(index, link.channel.clone());
+        let work = call(index, link.pipeline.channel());
         let begun = Instant::now();
         // The task measures the latency itself, so the wait to be collected does not count.
         self.calls.spawn(async move {

@@ -54,12 +54,19 @@ impl<U: Message + Default> Decoder for ProtoDecoder<U> {
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
         // tonic gathers a message in one piece, so its first chunk is all of it.
-        if exceeds(bytes.chunk(), MAX_FIELDS) {
-            return Err(malformed(&format!("more than {MAX_FIELDS} fields")));
-        }
-        // prost's text names fields and rules, not the bytes that broke them.
-        U::decode(bytes).map(Some).map_err(|error| malformed(&error.to_string()))
+        let message = decode(bytes.chunk())?;
+        bytes.advance(bytes.remaining());
+        Ok(Some(message))
     }
+}
+
+/// Decodes a message within the limit on fields.
+pub(crate) fn decode<U: Message + Default>(bytes: &[u8]) -> Result<U, Status> {
+    if exceeds(bytes, MAX_FIELDS) {
+        return Err(malformed(&format!("more than {MAX_FIELDS} fields")));
+    }
+    // prost's text names fields and rules, not the bytes that broke them.
+    U::decode(bytes).map_err(|error| malformed(&error.to_string()))
 }
 
 /// The most fields of one message. An empty item takes two bytes on the wire and 24 in memory, so a

@@ -3,6 +3,7 @@
 
 use crate::{
     codec::blame_sender,
+    connection::Peer,
     deadline::Deadline,
     limits::Class,
     status::{Fault, FaultKind},
@@ -61,15 +62,16 @@ where
             let stated = Deadline::stated(request.headers());
             // A caller can shorten the time limit, but not extend it.
             let limit = stated.map_or(class.time_limit, |stated| stated.min(class.time_limit));
-            // The limit covers reading the body, so a slow sender cannot keep its permit.
-            let served = timeout(limit, async {
-                version::check(request.headers())?;
-                // The permit is taken before the body is read, so a refused call costs no decoding.
-                let _permit = class.enter(limit).await?;
-                // Infallible: the answer is always a response.
-                inner.call(request).await.map_err(|never| match never {})
-            });
-            let outcome = served.await.unwrap_or_else(|_| Err(class.too_slow()));
+            let peer = request.extensions().get().copied();
+            let version = version::check(request.headers());
+            // Reading the body is part of the call, so a refused call costs no decoding, and a slow
+            // sender cannot keep its permit.
+            let call = async { inner.call(request).await.map_err(|never| match never {}) };
+            let outcome = async {
+                version?;
+                class.run(peer, limit, call).await
+            };
+            let outcome = outcome.await;
             let mut response = outcome.unwrap_or_else(|fault| Status::from(fault).into_http());
             blame_sender(response.headers_mut());
             Ok(response)
@@ -84,19 +86,42 @@ impl Class {
         self.shed.load(std::sync::atomic::Ordering::Relaxed)
     }
 
-    /// Takes a permit, after a bounded wait if necessary.
-    async fn enter(&self, limit: Duration) -> Result<OwnedSemaphorePermit, Fault> {
-        if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
-            return Ok(permit);
-        }
+    /// Runs a call under a permit of this class, for at most `limit`.
+    pub(crate) async fn run<T>(
+        &self,
+        peer: Option<Peer>,
+        limit: Duration,
+        call: impl Future<Output = Result<T, Fault>>,
+    ) -> Result<T, Fault> {
+        let counted = self.fairness.as_ref().map(|fairness| fairness.count(peer));
+        let served = timeout(limit, async {
+            // A returned permit goes to the queue first, so this overtakes nobody.
+            let _permit = match Arc::clone(&self.permits).try_acquire_owned() {
+                Ok(permit) => permit,
+                Err(_) if counted.as_ref().is_some_and(|call| call.is_excess) => {
+                    return Err(self.full());
+                }
+                Err(_) => self.wait(limit).await.ok_or_else(|| self.congested())?,
+            };
+            call.await
+        });
+        served.await.unwrap_or_else(|_| Err(self.too_slow()))
+    }
+
+    /// Waits a bounded time for a permit.
+    async fn wait(&self, limit: Duration) -> Option<OwnedSemaphorePermit> {
         // The queue is bounded too, so that overload leads to refusals instead of delays.
-        let _place = self.waiting.try_acquire().map_err(|_| self.full())?;
+        let _place = self.waiting.try_acquire().ok()?;
         // A call that has waited for half of its time would mostly be answered too late.
         let wait = self.max_wait.min(limit / 2);
-        match timeout(wait, Arc::clone(&self.permits).acquire_owned()).await {
-            Ok(Ok(permit)) => Ok(permit),
-            _ => Err(self.full()),
+        timeout(wait, Arc::clone(&self.permits).acquire_owned()).await.ok()?.ok()
+    }
+
+    fn congested(&self) -> Fault {
+        if let Some(fairness) = &self.fairness {
+            fairness.note_congestion();
         }
+        self.full()
     }
 
     fn full(&self) -> Fault {

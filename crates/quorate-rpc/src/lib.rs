@@ -10,6 +10,7 @@
 //!
 //! * dial a roster entry: [`Dialer`], [`Deadline`]
 //! * serve: [`Server`], [`Limits`], [`Class`], [`bounded!`]
+//! * many calls on one stream: [`Pipeline`], [`PipelineHandler`]
 //! * errors on the wire: [`Fault`], the only mapping to and from gRPC status
 //! * health checks and reflection: [`describe`]
 //! * POST to a server outside the cluster: [`web`]
@@ -22,10 +23,12 @@ mod codec;
 mod connection;
 mod deadline;
 pub mod describe;
+mod fairness;
 mod fields;
 mod gate;
 mod limits;
 mod listen;
+mod pipeline;
 mod reach;
 mod server;
 mod statements;
@@ -48,6 +51,7 @@ pub use limits::{
     MAX_STREAMS, check_descriptors,
 };
 pub use listen::{ListenAddressError, everywhere, listen, listen_address};
+pub use pipeline::{Pipeline, PipelineHandler};
 pub use server::{OpenPort, ServeError, Server, ServerBuilder, ServerHandle};
 pub use statements::{state_memberships, stated_memberships};
 pub use status::{Fault, FaultKind, Retry};

@@ -1,7 +1,7 @@
 //! The limits of a server on connections, calls and messages. tonic's defaults leave most of them
 //! open.
 
-use crate::timing;
+use crate::{fairness::Fairness, timing};
 use std::{
     sync::{Arc, atomic::AtomicU64},
     time::Duration,
@@ -115,6 +115,7 @@ pub struct Class {
     pub(crate) max_wait: Duration,
     pub(crate) time_limit: Duration,
     pub(crate) shed: Arc<AtomicU64>,
+    pub(crate) fairness: Option<Arc<Fairness>>,
 }
 
 impl Class {
@@ -138,7 +139,15 @@ impl Class {
             max_wait,
             time_limit,
             shed: Arc::default(),
+            fairness: None,
         }
+    }
+
+    /// Makes a new class fair. While it is congested, only callers that have less than an even part
+    /// of it may wait. The others are refused at once.
+    #[must_use]
+    pub fn fair(self) -> Self {
+        Self { fairness: Some(Arc::new(Fairness::new(self.permits.available_permits()))), ..self }
     }
 
     /// Returns the class for uses of keys. They are bound by the processor, so `in_flight` should

@@ -6,6 +6,7 @@ use crate::{
     caller::{OpenServices, PassCheck},
     gate::Gate,
     limits::{ANONYMOUS_STREAMS, Class, Limits},
+    pipeline::{PipelineHandler, PipelineService},
     timing,
     tls::{TlsError, TlsIdentity},
     tls_root::TlsRoot,
@@ -55,6 +56,7 @@ impl Server {
             open: None,
             routes: Routes::builder(),
             services: Vec::new(),
+            stop: CancellationToken::new(),
         })
     }
 }
@@ -85,6 +87,7 @@ pub struct ServerBuilder {
     open: Option<OpenPort>,
     routes: RoutesBuilder,
     services: Vec<&'static str>,
+    stop: CancellationToken,
 }
 
 impl std::fmt::Debug for ServerBuilder {
@@ -134,6 +137,16 @@ impl ServerBuilder {
         self
     }
 
+    /// Takes the calls of `handler` on streams, each within the limit of `class`. Set the port's
+    /// [limits](ServerBuilder::limits) first.
+    #[must_use]
+    pub fn add_pipeline(self, class: &Class, handler: impl PipelineHandler) -> Self {
+        let service =
+            PipelineService::server(handler, class.clone(), &self.limits, self.stop.clone());
+        // Opening has a class of its own, since streams save most when `class` is full.
+        self.add_service(&Class::status(), service)
+    }
+
     /// Returns the names of the services that were added.
     #[must_use]
     pub fn services(&self) -> &[&'static str] {
@@ -165,7 +178,7 @@ impl ServerBuilder {
         };
         let (ready, connections) = mpsc::channel(READY_QUEUE);
         let (anonymous, anonymous_connections) = mpsc::channel(READY_QUEUE);
-        let stop = CancellationToken::new();
+        let stop = self.stop;
         let kill = CancellationToken::new();
         let acceptor = Acceptor {
             tls: TlsAcceptor::from(Arc::new(tls)),

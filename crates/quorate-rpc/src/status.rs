@@ -4,7 +4,7 @@
 //! connection as any of three codes. So this module lists the codes that are *decisions*, which a
 //! retry would not change, and treats all others as outages.
 
-use crate::{channel::DialError, fields::FieldError, timing};
+use crate::{channel::DialError, fields::FieldError, timing, v1::PipelineStatus};
 use std::{error::Error, fmt, time::Duration};
 use tonic::{Code, Status, metadata::MetadataValue};
 
@@ -296,6 +296,25 @@ impl From<&Status> for Fault {
 impl From<Status> for Fault {
     fn from(status: Status) -> Self {
         Self::from(&status)
+    }
+}
+
+impl From<Fault> for PipelineStatus {
+    fn from(fault: Fault) -> Self {
+        let millis = |pause: Duration| u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
+        let retry_after_millis = fault.retry_after.map(millis);
+        Self { code: fault.kind.code().into(), message: fault.message, retry_after_millis }
+    }
+}
+
+impl From<PipelineStatus> for Fault {
+    fn from(received: PipelineStatus) -> Self {
+        // By way of `Status`, the peer's text and pause get the same limits as in a unary call.
+        let mut status = Status::new(received.code.into(), received.message);
+        if let Some(millis) = received.retry_after_millis {
+            status.metadata_mut().insert(PUSHBACK, MetadataValue::from(millis));
+        }
+        status.into()
     }
 }
 

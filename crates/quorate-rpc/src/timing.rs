@@ -41,6 +41,13 @@ pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait for connections to close once they are cut, so that none can block the shutdown.
 pub(crate) const CUT_TIMEOUT: Duration = Duration::from_secs(1);
 
+// Streams
+
+/// The time for which a stream takes calls. It also removes idle streams and slow senders.
+pub(crate) const PIPELINE_LIFETIME: Duration = Duration::from_secs(10);
+/// The time for which a caller uses a stream, short enough that no call meets the stream's end.
+pub(crate) const PIPELINE_USE: Duration = Duration::from_secs(8);
+
 // Calls
 
 /// The longest duration of any call. An operator's call waits for a whole ceremony.
@@ -55,6 +62,9 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const QUEUE_WAIT: Duration = Duration::from_millis(50);
 /// The longest wait of a ceremony step for a slot. No other node can take this step over.
 pub(crate) const CEREMONY_QUEUE_WAIT: Duration = Duration::from_secs(1);
+/// The time for which a class counts as congested after its queue has failed a call: several
+/// waits long, so that most refusals of a lasting overload come at once.
+pub(crate) const CONGESTION: Duration = Duration::from_secs(2);
 /// The shortest pause that an overloaded server requests, or the load would return at once.
 pub(crate) const MIN_RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The longest pause that a peer can request, so that it cannot silence its callers.

@@ -11,10 +11,10 @@ use crate::{
     timing::CALL_TIMEOUT,
     transport::{BoxFuture, Details, KeyStates, Question, Records, Replies, Transport},
 };
-use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_crypto::{IdentityKey, PublicKey, tdh2::Divisor};
 use quorate_quorum::Failover;
 use quorate_rpc::{
-    Channel, Deadline, DialOptions, Dialer, Fault, MAX_CEREMONY_BYTES, bounded,
+    Channel, Deadline, DialOptions, Dialer, Fault, MAX_CEREMONY_BYTES, Pipeline, bounded,
     v1::{self, audit_client::AuditClient, keys_client::KeysClient, log_client::LogClient},
 };
 use quorate_types::{AuditEntry, Endpoint, Format, KeyName, KeyVersion, NodeIndex, Roster};
@@ -285,21 +285,31 @@ impl Transport for CoordinatorTransport {
         statements: Vec<Vec<u8>>,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
+        self.evaluate_divided(question, statements, Divisor::ONE, deadline)
+    }
+
+    fn evaluate_divided(
+        &self,
+        question: Question,
+        statements: Vec<Vec<u8>>,
+        divisor: Divisor,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
         Box::pin(async move {
-            let request = v1::EvaluateRequest {
+            let request = &v1::EvaluateRequest {
                 head: question.head.to_vec(),
                 signature: question.signature.0.to_vec(),
                 items: question.items.to_vec(),
                 avoid: avoided(&question),
                 want: u32::try_from(question.want).unwrap_or(0),
                 statements,
+                divisor: divisor.get(),
             };
             // A retry sends the same signed bytes, so nodes recognise it by its id.
-            let call = |channel| {
-                let request = request.clone();
-                async move { Ok(keys(channel).evaluate(deadline.request(request)?).await?.into_inner()) }
+            let call = |pipeline: Pipeline| async move {
+                pipeline.ask_coordinator(request, deadline).await
             };
-            let mut answer = self.failover.call(deadline, call).await?;
+            let mut answer = self.failover.call_pipeline(deadline, call).await?;
             let details = details(answer.answers.iter_mut());
             let replies = Replies {
                 answers: answer.answers.into_iter().filter_map(reply).collect(),

@@ -11,7 +11,7 @@ use crate::{
         BoxFuture, Details, KeyStates, Question, Records, Replies, Reply, RosterChain, Transport,
     },
 };
-use quorate_crypto::IdentityKey;
+use quorate_crypto::{IdentityKey, tdh2::Divisor};
 use quorate_quorum::{Peer, Pool};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
@@ -272,6 +272,16 @@ impl Transport for NodesTransport {
         statements: Vec<Vec<u8>>,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
+        self.evaluate_divided(question, statements, Divisor::ONE, deadline)
+    }
+
+    fn evaluate_divided(
+        &self,
+        question: Question,
+        statements: Vec<Vec<u8>>,
+        divisor: Divisor,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
         Box::pin(async move {
             let nodes: Vec<NodeIndex> = (question.committee.iter().copied())
                 .filter(|i| !question.avoid.contains(i))
@@ -281,6 +291,7 @@ impl Transport for NodesTransport {
                 signature: question.signature.0.to_vec(),
                 items: question.items.to_vec(),
                 statements,
+                divisor: divisor.get(),
             };
             let call = |_: NodeIndex, channel: Channel| {
                 let request = request.clone();

@@ -7,6 +7,7 @@
 mod check;
 mod older;
 mod pool;
+mod refill;
 mod verify;
 
 pub(crate) use pool::NoncePool;
@@ -29,6 +30,7 @@ use quorate_types::{
         MAX_MESSAGE, MAX_MESSAGE_BEFORE, MAX_NONCES, NonceOrder, SignItem, SignerCommitments,
     },
 };
+use refill::{Demand, REFILL_PAIRS};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -132,6 +134,7 @@ impl Client {
         let mut report = Report::default();
         // Items contain their messages, so the longest one decides the size of a batch.
         let longest = messages.iter().map(|m| m.as_ref().len()).max().unwrap_or(0);
+        let demand = Demand::new(self, key, messages.len());
         for batch in messages.chunks(max_messages(key, longest)) {
             let messages: Vec<&[u8]> = batch.iter().map(AsRef::as_ref).collect();
             let (batch_signatures, batch_report) =
@@ -142,7 +145,7 @@ impl Client {
             signatures.extend(batch_signatures);
             report.merge(batch_report);
         }
-        self.refill(key);
+        demand.refill(key, context);
         Ok((signatures, report))
     }
 
@@ -158,23 +161,10 @@ impl Client {
         // A node creates at most `MAX_NONCES` pairs for one request.
         for from in (0..count).step_by(usize::from(MAX_NONCES)) {
             let count = (count - from).min(usize::from(MAX_NONCES));
-            self.work(key, &Drawing { count, context }).await.map_err(Failed::into_error)?;
+            // The calls that fill the queue may be waiting for this turn.
+            self.work_now(key, &Drawing { count, context }).await.map_err(Failed::into_error)?;
         }
         Ok(())
-    }
-
-    /// Requests nonces in the background for a key that signs often and has few left.
-    fn refill(&self, key: &Key) {
-        let t = key.public().committee.threshold().as_usize();
-        let Some(count) = self.0.nonces.runs_low(&pool_id(key), t) else { return };
-        let client = self.clone();
-        let key = key.clone();
-        tokio::spawn(async move {
-            if let Err(error) = client.prepare_signing(&key, count).await {
-                // The next signature then requests its own nonces, and reports any error.
-                tracing::debug!(%error, "cannot request nonces in advance");
-            }
-        });
     }
 }
 
@@ -227,7 +217,7 @@ impl Work for Drawing<'_> {
     }
 
     fn attempt<'a>(&'a self, mut call: Call<'a>) -> BoxFuture<'a, Result<(), Failed>> {
-        Box::pin(async move { draw(&mut call, self.count, None).await.map(drop) })
+        Box::pin(async move { stock(&mut call, self.count, None).await.map(drop) })
     }
 }
 
@@ -288,6 +278,11 @@ async fn signers(
         if let Some(taken) = call.client.nonces.take(&id, &candidates, t, need) {
             return Ok(taken);
         }
+        // A small call draws its own pairs, so it waits for no other call and loses none to one.
+        if need <= REFILL_PAIRS {
+            call.client.nonces.note_miss(&id);
+            return draw(call, need, None).await;
+        }
         if turn.is_none() {
             // While this call waits for its turn, another one may fill the pool.
             turn = call.client.nonces.turn(call.deadline.remaining()).await;
@@ -295,19 +290,31 @@ async fn signers(
                 return Ok(taken);
             }
         }
-        let count = call.client.nonces.to_draw(&id, need).min(usize::from(MAX_NONCES));
+        let count = need.min(usize::from(MAX_NONCES));
         // Prefer the same nodes as before, so that `t` of them reach the needed number.
-        before = Some(draw(call, count, before.as_ref()).await?);
+        before = Some(stock(call, count, before.as_ref()).await?);
     }
     Err(Error::Invalid(kind::TOO_FEW_NONCES.into()).into())
 }
 
 /// Adds nonces of `t` nodes to the pool, and returns these nodes.
-async fn draw(
+async fn stock(
     call: &mut Call<'_>,
     count: usize,
     first: Option<&BTreeSet<NodeIndex>>,
 ) -> Result<BTreeSet<NodeIndex>, Failed> {
+    let drawn = draw(call, count, first).await?;
+    let nodes = drawn.keys().copied().collect();
+    call.client.nonces.put(&pool_id(call.key), drawn.into_values().flatten());
+    Ok(nodes)
+}
+
+/// Requests `count` nonce pairs from each of `t` nodes.
+async fn draw(
+    call: &mut Call<'_>,
+    count: usize,
+    first: Option<&BTreeSet<NodeIndex>>,
+) -> Result<BTreeMap<NodeIndex, Vec<Drawn>>, Failed> {
     let id = pool_id(call.key);
     // Nonces are drawn for one epoch's share, and end with that epoch.
     let order = NonceOrder { epoch: id.epoch, count: u16::try_from(count).unwrap_or(MAX_NONCES) };
@@ -316,13 +323,10 @@ async fn draw(
     // request it would make the honest signers refuse.
     let check = DrawCheck::new(order.count);
     let quorum = Collection::new(call, &check, false)?.gather(first).await?;
-    let mut decoded = check.into_drawn();
-    let mut nodes = BTreeSet::new();
-    for (node, _) in &quorum.partials {
-        nodes.insert(*node);
-        call.client.nonces.put(&id, decoded.remove(node).unwrap_or_default());
-    }
-    Ok(nodes)
+    let mut drawn = check.into_drawn();
+    // A hedged request can bring the pairs of more than `t` nodes.
+    drawn.retain(|node, _| quorum.partials.iter().any(|(member, _)| member == node));
+    Ok(drawn)
 }
 
 /// Asks the exact set to sign.

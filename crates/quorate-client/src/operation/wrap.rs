@@ -22,7 +22,7 @@ use crate::{
 use quorate_crypto::{
     SecretBytes,
     dleq::Proof,
-    tdh2::{Combiner, OpenError},
+    tdh2::OpenError,
     wrap::{self, NONCE_LEN, Nonce, OneTimeKey, Scope, TAG_LEN, WrapPoint, Wrapping},
 };
 use quorate_types::{
@@ -282,7 +282,7 @@ impl Unwrapping<'_> {
     /// with proofs.
     async fn run(&self, mut call: Call<'_>) -> Result<Opened, Failed> {
         let inputs: Vec<&KeyInput> = self.items.iter().map(|i| &i.inputs).collect();
-        let fast = Collection::new(&mut call, &Unproved, false)?.gather(None).await?;
+        let fast = Collection::new(&mut call, &Unproved, false)?.divided().gather(None).await?;
         let keys = self.opened(&call, &inputs, &fast);
         if keys.iter().all(Result::is_ok) {
             return Ok((keys, call.report(&fast)));
@@ -318,8 +318,7 @@ fn combine(
     inputs: &[&KeyInput],
     quorum: &Quorum,
 ) -> Vec<Result<OneTimeKey, OpenError>> {
-    let nodes: Vec<NodeIndex> = quorum.partials.iter().map(|(node, _)| *node).collect();
-    let combiner = match Combiner::new(call.key.public().committee.threshold(), &nodes) {
+    let combiner = match quorum.combiner(call.key.public().committee.threshold()) {
         Ok(combiner) => combiner,
         Err(error) => return inputs.iter().map(|_| Err(error)).collect(),
     };

@@ -8,6 +8,7 @@ use crate::{
 use quorate_crypto::{
     PublicKey,
     answer::{OpeningSession, ReplyKey},
+    tdh2::Divisor,
 };
 use quorate_types::{
     Answer, AnswerKeyCard, CodecError, Committee, EpochName, Fingerprint, Format, Hash, Millis,
@@ -25,8 +26,8 @@ const MAX_SESSIONS: usize = 1024;
 /// The verified content of a node's reply.
 #[derive(Debug)]
 pub(crate) enum Response {
-    /// Partials of this epoch's share, sealed by the node itself.
-    Answered(EpochName, Answer),
+    /// Partials of this epoch's share, divided and sealed by the node itself.
+    Answered(EpochName, Answer, Divisor),
     /// An authentic answer under an answer key that is not valid by the client's clock.
     Outdated,
     /// A refusal with the node's valid signature.
@@ -64,6 +65,8 @@ pub(crate) struct Expected<'a> {
     pub(crate) committee: &'a Committee,
     pub(crate) request: Hash,
     pub(crate) now: Millis,
+    /// The divisor that the request asks for. A node may ignore it.
+    pub(crate) divisor: Divisor,
 }
 
 /// Opens answers with the client's reply key. Caches sessions, since a new one costs two
@@ -116,16 +119,21 @@ impl AnswerOpener {
         let session = self.session(&sealed, expected)?;
         // The seal covers request, node and epoch, so a coordinator cannot relabel the partials.
         let aad = SealedAnswer::associated_data(&expected.request, node, &sealed.epoch);
-        let plain = session
-            .open(sealed.counter, &aad, &sealed.sealed)
-            .map(Zeroizing::new)
+        let open = |divisor: Divisor| {
+            let aad = [&aad[..], &divisor.associated_data()].concat();
+            let plain = session.open(sealed.counter, &aad, &sealed.sealed);
+            plain.map(|plain| (Zeroizing::new(plain), divisor))
+        };
+        // The seal also proves whether the node has divided its partials. An older one has not.
+        let (plain, divisor) = open(expected.divisor)
+            .or_else(|_| open(Divisor::ONE))
             .map_err(|_| "does not open: it was changed, or sealed for somebody else")?;
         // Only now is it certain that the node chose this answer key.
         if !is_valid(&sealed.key, expected.now) {
             return Ok((node, Response::Outdated));
         }
         let answer = Answer::from_bytes(&plain).map_err(|_| "holds no partials")?;
-        Ok((node, Response::Answered(sealed.epoch, answer)))
+        Ok((node, Response::Answered(sealed.epoch, answer, divisor)))
     }
 
     fn session(
@@ -225,7 +233,8 @@ mod tests {
         for (seeds, is_accepted) in [([1, 2, 3], true), ([9, 2, 3], false)] {
             let member = |(i, seed)| Member { index: index(i), identity: identity(seed).public() };
             let committee = &Committee::new((1..).zip(seeds).map(member).collect(), 2).unwrap();
-            let expected = Expected { fingerprint, committee, request, now: Millis(0) };
+            let expected =
+                Expected { fingerprint, committee, request, now: Millis(0), divisor: Divisor::ONE };
             assert_eq!(opener.session(&sealed, &expected).is_ok(), is_accepted);
         }
     }

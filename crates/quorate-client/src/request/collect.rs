@@ -5,16 +5,16 @@ use crate::{
     error::{Error, Missing},
     report::Report,
     request::{
-        AnswerCheck, Call, Failed, Signed,
+        AnswerCheck, Call, Failed, Partials, Quorum, Signed,
         answers::{Discarded, Expected, OUTDATED, Response},
         blame::Suspicion,
     },
     transport::{Details, Replies, Reply, ReplyOutcome},
 };
-use quorate_crypto::MAX_COMMITTEE;
+use quorate_crypto::{MAX_COMMITTEE, tdh2::Divisor};
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
-    Answer, EpochName, Format, Millis, NodeIndex, Refusal, RefusalReason, SignedRefusalDetail, Why,
+    Answer, Format, Millis, NodeIndex, Refusal, RefusalReason, SignedRefusalDetail, Why,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use zeroize::Zeroizing;
@@ -23,28 +23,12 @@ use zeroize::Zeroizing;
 /// of a few pauses.
 const MAX_ROUNDS: usize = 70;
 
-/// One node's partials, one for each item. They are secret: those of `t` nodes give the result.
-pub(crate) type Partials = Zeroizing<Vec<[u8; 32]>>;
-
-/// Partials for every item from exactly `t` nodes of one epoch.
-pub(crate) struct Quorum {
-    pub(crate) epoch: EpochName,
-    pub(crate) partials: Vec<(NodeIndex, Partials)>,
-}
-
-impl Quorum {
-    /// Returns the partials of one item, in the order of the nodes.
-    pub(crate) fn item_partials(&self, item: usize) -> Partials {
-        Zeroizing::new(self.partials.iter().map(|(_, partials)| partials[item]).collect())
-    }
-}
-
 impl Call<'_> {
     /// Marks the nodes as liars whose proved partials differ from their earlier, unproved ones.
     pub(crate) fn mark_changed_partials(&mut self, before: &Quorum, proved: &Quorum) {
         for (node, partials) in &proved.partials {
             // A partial is deterministic, so an honest node gives the same one both times.
-            if before.partials.iter().any(|(other, before)| other == node && before != partials) {
+            if before.contradicts(*node, partials) {
                 self.findings.liars.insert(*node);
             }
         }
@@ -89,6 +73,9 @@ pub(crate) struct Collection<'c, 'a> {
     call: &'c mut Call<'a>,
     check: &'c dyn AnswerCheck,
     signed: Signed,
+    /// The divisor that nodes are asked to apply, and the one that each answer has.
+    divisor: Divisor,
+    divisors: BTreeMap<NodeIndex, Divisor>,
     /// Partials of the known epoch. Other epochs' partials are useless without their certificate,
     /// which states the threshold and the committee.
     answers: BTreeMap<NodeIndex, Partials>,
@@ -114,6 +101,8 @@ impl<'c, 'a> Collection<'c, 'a> {
             call,
             check,
             signed,
+            divisor: Divisor::ONE,
+            divisors: BTreeMap::new(),
             answers: BTreeMap::new(),
             elsewhere: BTreeSet::new(),
             refusals: BTreeMap::new(),
@@ -121,6 +110,12 @@ impl<'c, 'a> Collection<'c, 'a> {
             failures: BTreeMap::new(),
             opened: Vec::new(),
         })
+    }
+
+    /// Asks for divided partials, which combine faster. Proofs cover only plain ones.
+    pub(crate) fn divided(self) -> Self {
+        let committee: Vec<NodeIndex> = self.call.key.public().committee.indices().collect();
+        Self { divisor: Divisor::for_committee(&committee), ..self }
     }
 
     /// Sends the same signed request until `t` nodes of one epoch have answered, or no further node
@@ -149,7 +144,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             let want = t - self.answers.len();
             let question = self.call.question(&self.signed, avoid, want);
             let deadline = self.call.deadline;
-            let (replies, details) = match self.call.ask(question, deadline).await {
+            let (replies, details) = match self.call.ask(question, self.divisor, deadline).await {
                 Ok(response) => response,
                 // An earlier round showed which nodes fail. Report them instead of a timeout.
                 Err(fault) if fault.kind == FaultKind::DeadlineExceeded && self.has_failures() => {
@@ -185,7 +180,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         // If a node of this set hangs, time must remain for another set.
         let soon = Deadline::after(self.call.client.timeout / 3);
         let deadline = self.call.deadline.min(soon);
-        let response = self.call.ask(question, deadline).await;
+        let response = self.call.ask(question, self.divisor, deadline).await;
         let (replies, details) = response.map_err(|fault| Error::party(&self.call.party, fault))?;
         self.note(&details);
         self.absorb_and_journal(&replies, &details).await?;
@@ -193,7 +188,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             // A coordinator may add answers of nodes outside the set.
             let partials = self.answers.into_iter().filter(|(i, _)| set.contains(i)).collect();
             let epoch = self.call.key.public().epoch;
-            return Ok(Exact::All(Quorum { epoch, partials }));
+            return Ok(Exact::All(Quorum { epoch, partials, divisors: self.divisors }));
         }
         let missing = (set.iter().filter(|i| !self.answers.contains_key(i)))
             .map(|i| (*i, (self.describe_absence(*i), self.refusals.get(i).map(|r| r.reason))));
@@ -232,7 +227,11 @@ impl<'c, 'a> Collection<'c, 'a> {
     fn quorum(self, t: usize) -> Quorum {
         let epoch = self.call.key.public().epoch;
         // A hedged request can bring more than `t` answers, and combining takes exactly `t`.
-        Quorum { epoch, partials: self.answers.into_iter().take(t).collect() }
+        Quorum {
+            epoch,
+            partials: self.answers.into_iter().take(t).collect(),
+            divisors: self.divisors,
+        }
     }
 
     /// Records the nodes' signed details about the grant, and ignores those that do not verify.
@@ -294,6 +293,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             committee: &call.key.public().committee,
             request: self.signed.hash,
             now: (call.client.clock)(),
+            divisor: self.divisor,
         };
         let known = call.key.public().epoch;
         let mut other = None;
@@ -312,7 +312,8 @@ impl<'c, 'a> Collection<'c, 'a> {
             }
             match read {
                 Ok((_, Response::Refused(refusal))) => return self.refused(refusal),
-                Ok((node, Response::Answered(epoch, answer))) if epoch == known => {
+                Ok((node, Response::Answered(epoch, answer, divisor))) if epoch == known => {
+                    self.divisors.insert(node, divisor);
                     return self.answered(node, answer);
                 }
                 Ok((node, Response::Answered(..))) => other = Some(node),

@@ -7,7 +7,9 @@ use quorate_client::{
         BoxFuture, Details, KeyStates, NodeSaid, Question, Records, Replies, Reply, Transport,
     },
 };
-use quorate_crypto::{IdentityKey, SecretScalar, Threshold, hash::Label, sharing::Polynomial};
+use quorate_crypto::{
+    IdentityKey, SecretScalar, Threshold, hash::Label, sharing::Polynomial, tdh2::Divisor,
+};
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::*;
 use std::sync::{
@@ -290,6 +292,8 @@ pub(crate) struct Coordinator {
     /// The nodes' reports about the destruction of a key.
     pub(crate) receipts: Mutex<Vec<DestroyedReceipt>>,
     pub(crate) question: Option<Tamper<Question>>,
+    /// The divisor that it relays in place of the client's.
+    pub(crate) divisor: Option<Divisor>,
     pub(crate) replies: Option<Tamper<Replies>>,
     pub(crate) details: Option<Tamper<Details>>,
     /// The number of questions that it relays before it times out.
@@ -315,6 +319,7 @@ impl Coordinator {
             states: Mutex::default(),
             receipts: Mutex::default(),
             question: None,
+            divisor: None,
             replies: None,
             details: None,
             most: usize::MAX,
@@ -332,7 +337,7 @@ impl Coordinator {
         if self.down { Err(Fault::unavailable("connection refused")) } else { Ok(()) }
     }
 
-    fn carry(&self, mut question: Question) -> Result<(Replies, Details), Fault> {
+    fn carry(&self, mut question: Question, divisor: Divisor) -> Result<(Replies, Details), Fault> {
         self.up()?;
         if self.asked.fetch_add(1, Ordering::Relaxed) >= self.most {
             return Err(Fault::new(FaultKind::DeadlineExceeded, "too little is left"));
@@ -353,8 +358,13 @@ impl Coordinator {
                 replies.failures.push((number, "unreachable".into()));
                 continue;
             }
-            let outcome =
-                node.evaluate(behaviour, &question.head, &question.signature, &question.items);
+            let outcome = node.evaluate(
+                behaviour,
+                &question.head,
+                &question.signature,
+                &question.items,
+                self.divisor.unwrap_or(divisor),
+            );
             replies.answers.push(Reply { node: number, outcome, also: Vec::new() });
             details.extend(node.detail(behaviour, &question.head).map(|detail| (number, detail)));
         }
@@ -427,16 +437,17 @@ impl Transport for Coordinator {
     }
 
     fn evaluate(&self, question: Question, _: Deadline) -> BoxFuture<'_, Result<Replies, Fault>> {
-        Box::pin(async move { Ok(self.carry(question)?.0) })
+        Box::pin(async move { Ok(self.carry(question, Divisor::ONE)?.0) })
     }
 
-    fn evaluate_with(
+    fn evaluate_divided(
         &self,
         question: Question,
         _: Vec<Vec<u8>>,
+        divisor: Divisor,
         _: Deadline,
     ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
-        Box::pin(async move { self.carry(question) })
+        Box::pin(async move { self.carry(question, divisor) })
     }
 }
 

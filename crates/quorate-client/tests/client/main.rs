@@ -16,6 +16,7 @@ mod errors;
 mod export;
 mod home;
 mod keys;
+mod load;
 mod network;
 mod node;
 mod operation;

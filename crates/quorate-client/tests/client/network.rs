@@ -241,8 +241,13 @@ impl Node for WireNode {
             return Err(Fault::unavailable("the node is down").into());
         }
         let signature = signature(&request.signature);
-        let outcome =
-            self.0.nodes[self.1].evaluate(behaviour, &request.head, &signature, &request.items);
+        let outcome = self.0.nodes[self.1].evaluate(
+            behaviour,
+            &request.head,
+            &signature,
+            &request.items,
+            quorate_crypto::tdh2::Divisor::new(request.divisor),
+        );
         Ok(Response::new(answer(self.1 as u32 + 1, outcome)))
     }
 

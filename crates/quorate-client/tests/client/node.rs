@@ -9,7 +9,7 @@ use quorate_crypto::{
     group::Group,
     hash::Label,
     merkle::merkle_root,
-    tdh2::{self, Binding, Ciphertext, Verified},
+    tdh2::{self, Binding, Ciphertext, Divisor, Verified},
     voprf::{self, BlindedElement},
     wrap::{self, Scope, WrapPoint},
 };
@@ -35,6 +35,10 @@ pub(crate) enum Behaviour {
     Lies,
     /// Lies unless a proof is demanded.
     LiesUnasked,
+    /// Gives one wrong partial in a batch, unless a proof is demanded.
+    HidesOneLie,
+    /// Answers with plain partials, as an older release does.
+    IgnoresDivisor,
     /// Answers with bytes that are no points.
     Junk,
     /// Answers with one partial too few.
@@ -113,6 +117,7 @@ impl Node {
         head_bytes: &[u8],
         signature: &Signature,
         items: &[Vec<u8>],
+        divisor: Divisor,
     ) -> ReplyOutcome {
         let HeadWithClaims { head, claims } = HeadWithClaims::from_bytes(head_bytes).unwrap();
         let request = RequestHead::hash(&self.fingerprint, head_bytes);
@@ -176,11 +181,12 @@ impl Node {
                     Err(reason) => return refuse(reason, None),
                 };
                 let answer = Answer { partials, proof: None };
-                return self.seal(behaviour, &head, request, epoch, &answer);
+                return self.seal(behaviour, &head, request, epoch, &answer, Divisor::ONE);
             }
         };
-        let (epoch, answer) = self.answer(behaviour, key, &head, request, &items);
-        self.seal(behaviour, &head, request, epoch, &answer)
+        let divisor = if behaviour == Behaviour::IgnoresDivisor { Divisor::ONE } else { divisor };
+        let (epoch, answer) = self.answer(behaviour, key, &head, request, &items, divisor);
+        self.seal(behaviour, &head, request, epoch, &answer, divisor)
     }
 
     fn verify(&self, key: &KeyMaterial, head: &RequestHead, item: &[u8]) -> Option<Verified> {
@@ -200,9 +206,10 @@ impl Node {
         head: &RequestHead,
         request: Hash,
         items: &Items,
+        divisor: Divisor,
     ) -> (EpochName, Answer) {
         let epoch = &key.epochs[usize::from(behaviour == Behaviour::NextEpoch)];
-        let mut share = epoch.polynomial.evaluate(self.index);
+        let mut share = divisor.divide(&epoch.polynomial.evaluate(self.index));
         let lies =
             behaviour == Behaviour::Lies || (behaviour == Behaviour::LiesUnasked && !head.prove);
         if lies {
@@ -213,6 +220,9 @@ impl Node {
             Items::Derive(elements) => voprf::evaluate(&share, elements),
             Items::Wrap(points) => wrap::partials(&share, points),
         };
+        if behaviour == Behaviour::HidesOneLie && !head.prove {
+            partials[4] = partials[0];
+        }
         let public = epoch.polynomial.commit(Group::Ristretto255).ristretto_at(self.index).unwrap();
         let context = PartialContext { public: &epoch.public, node: self.index, request };
         let context = context.to_bytes();
@@ -305,11 +315,13 @@ impl Node {
         request: Hash,
         epoch: EpochName,
         answer: &Answer,
+        divisor: Divisor,
     ) -> ReplyOutcome {
         let info = SealedAnswer::session_info(&self.fingerprint, self.index, &head.client);
         let rng = &mut rand::rng();
         let session = SealingSession::new(&self.answer_key, &head.reply_key, &info, rng).unwrap();
-        let aad = SealedAnswer::associated_data(&request, self.index, &epoch);
+        let mut aad = SealedAnswer::associated_data(&request, self.index, &epoch);
+        aad.extend(divisor.associated_data());
         let (counter, sealed) = session.seal(&aad, &answer.to_bytes()).unwrap();
         let from = if behaviour == Behaviour::OldAnswerKey {
             Millis(NOW.0 - 2 * Millis::DAY)

@@ -68,6 +68,7 @@ fn message(world: &World, ask: &Ask) -> tonic::Request<NodeEvaluateRequest> {
         signature: incoming.signature,
         items: incoming.items,
         statements: incoming.statements,
+        divisor: 0,
     });
     let addr = "127.0.0.1:1".parse().unwrap();
     request.extensions_mut().insert(Peer { key: public(ask.peer), addr });

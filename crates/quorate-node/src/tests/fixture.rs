@@ -677,6 +677,7 @@ impl Ask {
         let signature = key(self.signer).sign(Label::SIG_REQUEST, self.cluster.as_bytes(), &head);
         Incoming {
             peer: public(self.peer),
+            divisor: 0,
             head,
             signature: signature.0.to_vec(),
             items: self.items.clone(),

@@ -10,6 +10,7 @@ mod floods;
 mod identity;
 mod lifetime;
 mod open;
+mod pipeline;
 
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_rpc::{

@@ -106,7 +106,7 @@ impl Attempt<'_> {
     /// asks again with proofs.
     async fn run(mut self) -> Result<Opened, Failed> {
         let check = Unproved { key: self.call.key, items: self.items, context: self.call.context };
-        let quorum = Collection::new(&mut self.call, &check, false)?.gather(None).await?;
+        let quorum = Collection::new(&mut self.call, &check, false)?.divided().gather(None).await?;
         let results = self.combine(&quorum);
         // `Wrapped` is not listed: the commitment matched there, so the partials were right.
         let any_wrong = (results.iter())
@@ -158,10 +158,7 @@ impl Attempt<'_> {
 
     /// Combines a quorum's partials into payload keys. A large batch uses all cores.
     fn combine(&self, quorum: &Quorum) -> Vec<Result<SecretBytes<32>, OpenError>> {
-        let nodes: Vec<NodeIndex> = quorum.partials.iter().map(|(node, _)| *node).collect();
-        let threshold = self.call.key.public().committee.threshold();
-        // The Lagrange coefficients depend only on the nodes, so all items share them.
-        let combiner = match Combiner::new(threshold, &nodes) {
+        let combiner = match quorum.combiner(self.call.key.public().committee.threshold()) {
             Ok(combiner) => combiner,
             Err(error) => return self.items.iter().map(|_| Err(error)).collect(),
         };

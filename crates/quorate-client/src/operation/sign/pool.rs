@@ -2,6 +2,7 @@
 //!
 //! They are public, usable only by this client at these nodes, and kept only in memory.
 
+use super::refill::REFILL_PAIRS;
 use crate::timing::NONCE_LIFETIME;
 use quorate_crypto::frost::NonceCommitments;
 use quorate_types::{EpochName, KeyName, KeyVersion, NodeIndex, signing::SignerCommitments};
@@ -11,8 +12,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The most pairs that one request asks for in advance.
-const MAX_AHEAD: usize = 64;
+/// The largest stock that refills aim at. All processes and keys of a client share a node's limit.
+const MAX_AHEAD: usize = 128;
+/// The number of signatures that find no stock before a key gets one. A single signature thus
+/// leaves no unused nonces at the nodes.
+const MIN_MISSES: usize = 3;
 /// The most pairs that are kept for one node and key.
 const MAX_KEPT: usize = 2048;
 /// The most keys in the pool. A full pool is emptied.
@@ -37,16 +41,20 @@ pub(crate) struct Drawn {
 #[derive(Default)]
 pub(crate) struct NoncePool {
     keys: Mutex<HashMap<PoolId, KeyPool>>,
-    /// Lets one call request nonces while the others wait for them. Nodes limit the unused pairs of
-    /// a client, and a hundred concurrent requests would exceed that limit.
+    /// Lets one large batch request nonces at a time. Nodes limit the unused pairs of a client, and
+    /// concurrent batches would exceed that limit. Small calls and refills never take this lock.
     drawing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
 struct KeyPool {
     nodes: BTreeMap<NodeIndex, VecDeque<(Instant, Drawn)>>,
-    /// The size of the next request, which grows while the key keeps signing.
-    ahead: usize,
+    /// The pairs that the running calls need.
+    demand: usize,
+    /// The running refills.
+    refills: usize,
+    /// The calls that have found no stock since a refill failed or pairs expired.
+    misses: usize,
 }
 
 /// The exclusive right to request nonces.
@@ -87,8 +95,8 @@ impl NoncePool {
         Some(taken.collect())
     }
 
-    /// Returns how many pairs to request if `need` are needed now.
-    pub(crate) fn to_draw(&self, id: &PoolId, need: usize) -> usize {
+    /// Counts the pairs that a new call needs.
+    pub(super) fn add_demand(&self, id: &PoolId, pairs: usize) {
         let mut pools = self.lock();
         if !pools.contains_key(id) {
             // Commitments of this version's earlier epochs are useless now.
@@ -97,11 +105,21 @@ impl NoncePool {
                 pools.clear();
             }
         }
-        let pool = pools.entry(id.clone()).or_default();
-        // A single signature leaves no unused nonces at the nodes; frequent ones double the stock.
-        let count = need.max(pool.ahead);
-        pool.ahead = (2 * count).min(MAX_AHEAD);
-        count
+        pools.entry(id.clone()).or_default().demand += pairs;
+    }
+
+    pub(super) fn remove_demand(&self, id: &PoolId, pairs: usize) {
+        if let Some(pool) = self.lock().get_mut(id) {
+            // The key's entry may have been dropped and created again during the call.
+            pool.demand = pool.demand.saturating_sub(pairs);
+        }
+    }
+
+    /// Records that a call had to request its own nonces.
+    pub(super) fn note_miss(&self, id: &PoolId) {
+        if let Some(pool) = self.lock().get_mut(id) {
+            pool.misses = pool.misses.saturating_add(1);
+        }
     }
 
     pub(crate) fn put(&self, id: &PoolId, drawn: impl IntoIterator<Item = Drawn>) {
@@ -123,18 +141,26 @@ impl NoncePool {
         }
     }
 
-    /// Returns how many pairs to request in advance, if the key signs often and fewer than `t`
-    /// nodes have enough left.
-    pub(crate) fn runs_low(&self, id: &PoolId, t: usize) -> Option<usize> {
-        // A request that is already running may refill the pool.
-        drop(self.drawing.try_lock().ok()?);
+    /// Counts a new refill, if the key signs often and fewer than `t` nodes have enough left.
+    pub(super) fn begin_refill(&self, id: &PoolId, t: usize) -> bool {
         let mut pools = self.lock();
-        let pool = pools.get_mut(id)?;
-        pool.expire(Instant::now());
-        let low = pool.ahead / 4;
-        let ready = pool.nodes.values().filter(|drawn| drawn.len() > low).count();
-        // Single signatures reach 8 with their third request for nonces.
-        (pool.ahead >= 8 && ready < t).then_some(pool.ahead)
+        let Some(pool) = pools.get_mut(id) else { return false };
+        // A refill takes about as long as two signatures, and the stock must last until it ends.
+        let target = pool.demand.saturating_mul(3).min(MAX_AHEAD);
+        let lacking = target.saturating_sub(pool.refills * REFILL_PAIRS);
+        let ready = pool.nodes.values().filter(|drawn| drawn.len() >= lacking).count();
+        let is_due = pool.misses >= MIN_MISSES && lacking > 0 && ready < t;
+        pool.refills += usize::from(is_due);
+        is_due
+    }
+
+    pub(super) fn end_refill(&self, id: &PoolId, has_succeeded: bool) {
+        if let Some(pool) = self.lock().get_mut(id) {
+            pool.refills = pool.refills.saturating_sub(1);
+            if !has_succeeded {
+                pool.misses = 0;
+            }
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<PoolId, KeyPool>> {
@@ -148,6 +174,7 @@ impl KeyPool {
             // Pairs are queued in the order of their arrival, so the expired ones are in front.
             while drawn.front().is_some_and(|(at, _)| now.duration_since(*at) > NONCE_LIFETIME) {
                 drawn.pop_front();
+                self.misses = 0;
             }
         }
     }

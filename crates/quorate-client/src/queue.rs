@@ -1,0 +1,182 @@
+//! The queue in which a client's calls wait for their turn, first come, first served.
+//!
+//! A request is signed only when its turn has come, so it neither expires nor costs anything while
+//! it waits. A call that has no prospect of a turn is refused at once, with a time to retry.
+
+use crate::{
+    error::Error,
+    timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY},
+};
+use quorate_rpc::{Fault, MAX_STREAMS};
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::{Instant, timeout},
+};
+
+/// The most calls that run at once, as many as one connection carries.
+const MAX_RUNNING: usize = MAX_STREAMS as usize;
+/// The default limit for waiting calls.
+pub(crate) const DEFAULT_LENGTH: usize = 32_768;
+/// The number of calls that may wait whatever the estimate is, since a stall makes it too gloomy.
+const BURST: usize = 4096;
+/// The number of calls that an estimate needs. The first ones also pay for connections.
+const MIN_SAMPLES: u32 = 256;
+
+pub(crate) struct Queue {
+    length: usize,
+    turns: Semaphore,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The running and the waiting calls.
+    calls: usize,
+    /// The moving average of a turn's duration.
+    duration: Duration,
+    samples: u32,
+    /// The end of a pause that a coordinator has asked for, and the limit for calls until then.
+    pause: Option<(Instant, usize)>,
+}
+
+/// A call's place in the queue, and then its right to run.
+pub(crate) struct Place<'a> {
+    queue: &'a Queue,
+    turn: Option<(SemaphorePermit<'a>, Instant)>,
+}
+
+impl Queue {
+    pub(crate) fn new(length: usize) -> Self {
+        Self { length, turns: Semaphore::new(MAX_RUNNING), state: Mutex::default() }
+    }
+
+    /// Waits for a turn, at most for `patience`.
+    pub(crate) async fn enter(&self, patience: Duration) -> Result<Place<'_>, Error> {
+        let mut place = self.join(patience)?;
+        let permit = match self.turns.try_acquire() {
+            Ok(permit) => Some(permit),
+            Err(_) => timeout(patience, self.turns.acquire()).await.ok().and_then(Result::ok),
+        };
+        place.turn = Some((permit.ok_or_else(|| self.lock().full())?, Instant::now()));
+        Ok(place)
+    }
+
+    fn join(&self, patience: Duration) -> Result<Place<'_>, Error> {
+        let mut state = self.lock();
+        if let Some((until, limit)) = state.pause
+            && state.calls >= limit
+            && let Some(left) = until.checked_duration_since(Instant::now())
+        {
+            return Err(refusal("the coordinator has asked for a pause", left));
+        }
+        // The margin lets the accepted calls get their turn even if the cluster slows a little.
+        let is_hopeless = state.waiting() >= BURST
+            && state.samples >= MIN_SAMPLES
+            && state.expected_wait() > patience * 3 / 4;
+        if is_hopeless || state.calls >= MAX_RUNNING.saturating_add(self.length) {
+            return Err(state.full());
+        }
+        state.calls += 1;
+        Ok(Place { queue: self, turn: None })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Place<'_> {
+    /// Records that the coordinators have refused this call for overload. During the pause a new
+    /// call may only replace a finished one, so further refusals cost the cluster nothing.
+    pub(crate) fn note_overload(&self, pause: Duration) {
+        let mut state = self.queue.lock();
+        state.pause = Some((Instant::now() + pause, (state.calls - 1).max(1)));
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut state = self.queue.lock();
+        state.calls -= 1;
+        if let Some((_, begun)) = &self.turn {
+            // The average covers about one round of turns.
+            state.duration = (state.duration * (MAX_STREAMS - 1) + begun.elapsed()) / MAX_STREAMS;
+            state.samples = state.samples.saturating_add(1);
+        }
+    }
+}
+
+impl State {
+    fn waiting(&self) -> usize {
+        self.calls.saturating_sub(MAX_RUNNING)
+    }
+
+    fn expected_wait(&self) -> Duration {
+        self.duration.mul_f64(self.waiting() as f64 / MAX_RUNNING as f64)
+    }
+
+    fn full(&self) -> Error {
+        let cause = format!("{MAX_RUNNING} calls run and {} wait", self.waiting());
+        // By then half of the queue is free, so callers that return together find room.
+        refusal(&cause, self.expected_wait() / 2)
+    }
+}
+
+fn refusal(cause: &str, pause: Duration) -> Error {
+    let pause = pause.clamp(MIN_QUEUE_RETRY, MAX_QUEUE_RETRY);
+    let text = format!("{cause}; try again in {} ms", pause.as_millis());
+    Error::party("this client's queue", Fault::overloaded(text, pause))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use tokio::{task::JoinSet, time::sleep};
+
+    const PATIENCE: Duration = Duration::from_secs(10);
+
+    /// Starts calls that take `millis` each, and returns each refusal with the time that it took.
+    async fn burst(queue: &Arc<Queue>, count: usize, millis: u64) -> Vec<(Error, Duration)> {
+        let begun = Instant::now();
+        let call = |queue: Arc<Queue>| async move {
+            let _place = queue.enter(PATIENCE).await.map_err(|error| (error, begun.elapsed()))?;
+            sleep(Duration::from_millis(millis)).await;
+            Ok(())
+        };
+        let calls: JoinSet<_> = (0..count).map(|_| call(Arc::clone(queue))).collect();
+        calls.join_all().await.into_iter().filter_map(Result::err).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn thousands_wait_and_hopeless_calls_fail_immediately() {
+        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        assert!(burst(&queue, 6000, 100).await.is_empty());
+        // At this pace 6,400 calls get their turn in time.
+        let refused = burst(&queue, 10_000, 100).await;
+        assert!((3600..5500).contains(&refused.len()), "{}", refused.len());
+        assert!(
+            refused.iter().all(|(error, took)| took.is_zero() && error.retry_after().is_some())
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn length_and_patience_bound_the_queue() {
+        let queue = Arc::new(Queue::new(1));
+        let refused = burst(&queue, MAX_RUNNING + 2, 60_000).await;
+        assert_eq!(refused.iter().map(|(_, took)| took.as_secs()).collect::<Vec<_>>(), [0, 10]);
+        assert_eq!(queue.lock().calls, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requested_pause_is_kept_and_then_ends() {
+        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
+        assert_eq!(burst(&queue, 10, 300).await.len(), 9);
+        assert!(burst(&queue, 10, 300).await.is_empty());
+    }
+}

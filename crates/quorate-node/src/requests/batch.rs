@@ -1,0 +1,106 @@
+//! Takes requests that arrive together through the stages together. They share one sum over their
+//! ciphertexts' proofs and one flush, but each is decided, logged and answered on its own.
+
+use super::{
+    Answered, Authentic, Granted, Incoming, Logged, admit, authenticate, check_item_sizes, detail,
+    evaluate, log_vouched, refuse,
+};
+use crate::{
+    core::Core,
+    decide::{self, Denial, Examined},
+    log_receipts,
+    proofs::Proofs,
+};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_types::{Decision, Why};
+use std::time::Instant;
+
+/// A request that is granted or refused, and not logged yet.
+struct Decided {
+    request: Authentic,
+    verdict: Result<Granted, Denial>,
+    /// The decision for the audit log; `None` for a refusal that is not logged.
+    entry: Option<Decision>,
+}
+
+/// Answers requests, in their order. Blocks, so it must not run on an async thread.
+pub(crate) fn answer_all(core: &Core, batch: &[&Incoming]) -> Vec<Result<Answered, Fault>> {
+    let permit = core.permits.take();
+    let mut proofs = Proofs::default();
+    let examined: Vec<_> =
+        batch.iter().map(|incoming| examine(core, incoming, &mut proofs)).collect();
+    let mut proved = proofs.verify();
+    let decided: Vec<_> = (examined.into_iter())
+        .map(|examined| {
+            let (request, examined) = examined?;
+            let verdict = decide::conclude(core, &request, examined, &mut proved);
+            Decided::new(request, verdict)
+        })
+        .collect();
+    // The entries are durable before share or nonces are touched, so the log misses no use.
+    let (mut next_index, _permit) = permit.lend(|| log_all(core, &decided));
+    let answer = |decided: Result<Decided, Fault>| {
+        let Decided { request, verdict, entry } = decided?;
+        let index = next_index.clone();
+        if entry.is_some() {
+            next_index = Ok(index.clone()? + 1);
+        }
+        match verdict {
+            Ok(granted) => grant(core, &request, &Logged { granted, index: index? }),
+            Err(denial) => Ok(deny(core, &request, &denial)),
+        }
+    };
+    decided.into_iter().map(answer).collect()
+}
+
+fn examine(
+    core: &Core,
+    incoming: &Incoming,
+    proofs: &mut Proofs,
+) -> Result<(Authentic, Result<Examined, Denial>), Fault> {
+    admit(core, incoming)?;
+    // The wait for a worker may have used up the deadline. Working on would add to the overload.
+    if Instant::now() >= incoming.deadline {
+        return Err(Fault::new(FaultKind::DeadlineExceeded, "the request waited too long"));
+    }
+    let request = authenticate(core, incoming)?;
+    check_item_sizes(&request.head, &incoming.items)?;
+    let examined = decide::examine(core, &request, &incoming.items, &incoming.statements, proofs)?;
+    Ok((request, examined))
+}
+
+impl Decided {
+    fn new(request: Authentic, verdict: Result<Granted, Denial>) -> Result<Self, Fault> {
+        let entry = match &verdict {
+            Ok(granted) => Some(Decision::Granted(granted.epoch()?)),
+            Err(denial) => denial.logged.then_some(Decision::Refused(denial.reason)),
+        };
+        Ok(Self { request, verdict, entry })
+    }
+}
+
+/// Logs the decisions as consecutive entries, and returns the first one's index once all are durable.
+fn log_all(core: &Core, decided: &[Result<Decided, Fault>]) -> Result<u64, Fault> {
+    let mut events = Vec::with_capacity(decided.len());
+    for Decided { request, verdict, entry } in decided.iter().flatten() {
+        if let Ok(granted) = verdict {
+            log_vouched(core, request, granted.vouched.as_ref())?;
+        }
+        events.extend(entry.clone().map(|decision| request.event(decision)));
+    }
+    // Strangers must cause no flush. Without entries, nobody reads the index.
+    if events.is_empty() { Ok(0) } else { core.log_indexed(events) }
+}
+
+fn grant(core: &Core, request: &Authentic, logged: &Logged) -> Result<Answered, Fault> {
+    let ends =
+        logged.granted.ends.map(|at| detail(core, request, Why::Ends(at))).unwrap_or_default();
+    let receipt = log_receipts::sign(core, request.hash, logged.index);
+    let reply = evaluate(core, request, logged)?;
+    Ok(Answered { operation: request.head.operation, reply, ends, receipt })
+}
+
+fn deny(core: &Core, request: &Authentic, denial: &Denial) -> Answered {
+    let reply = refuse(core, request, denial);
+    Answered { operation: request.head.operation, reply, ends: Vec::new(), receipt: Vec::new() }
+}

@@ -1,0 +1,80 @@
+//! Requests that share a batch are each decided and logged as if they came alone.
+
+use super::fixture::*;
+use crate::requests::{Answered, Incoming, Reply, answer_all};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_types::*;
+use std::{sync::atomic::Ordering, time::Instant};
+
+fn together(world: &World, batch: &[Incoming]) -> Vec<Result<Answered, Fault>> {
+    answer_all(&world.nodes[0].core, &batch.iter().collect::<Vec<_>>())
+}
+
+fn outcome(result: &Result<Answered, Fault>) -> &'static str {
+    result.as_ref().map_or_else(|fault| fault.kind.as_str(), |answered| answered.reply.outcome())
+}
+
+#[test]
+fn liars_in_a_batch_fail_alone() {
+    let world = World::with_key();
+    let node = &world.nodes[0];
+    let other = EncryptionContext::new([("app".into(), "other".into())].into()).unwrap();
+    let bad_proof =
+        world.ask_for(vec![world.item(&EncryptionContext::default()), world.item(&other)]);
+    let mut stranger = Ask { signer: 99, ..world.ask() };
+    stranger.head.client = public(99);
+    let (first, last) = (world.ask().again(1), world.ask());
+    let (batch, expected): (Vec<_>, Vec<_>) = [
+        (first.incoming(), "granted"),
+        (Ask { signer: 99, ..world.ask() }.incoming(), "unauthenticated"),
+        (bad_proof.incoming(), "refused_invalid_item"),
+        (stranger.incoming(), "refused_unknown_client"),
+        (world.ask().again(1).incoming(), "refused_replayed"),
+        (Ask { peer: 99, ..world.ask() }.incoming(), "denied"),
+        (Incoming { deadline: Instant::now(), ..world.ask().incoming() }, "timed out"),
+        (last.incoming(), "granted"),
+    ]
+    .into_iter()
+    .unzip();
+    let before = node.audit().len();
+    let results = together(&world, &batch);
+    assert_eq!(results.iter().map(outcome).collect::<Vec<_>>(), expected);
+    let reply = |at: usize| &results[at].as_ref().unwrap().reply;
+    let Reply::Refused(_, refusal) = reply(2) else { panic!("no plain refusal") };
+    assert_eq!(SignedRefusal::from_bytes(refusal).unwrap().refusal.item, Some(1));
+
+    let log = node.audit();
+    assert_eq!(log.len(), before + 4);
+    for (entry, at) in log[before..].iter().zip([0, 2, 4, 7]) {
+        let Event::Request { head, decision, .. } = &entry.event else { panic!("no request") };
+        assert_eq!(*head, batch[at].head);
+        assert_eq!(matches!(decision, Decision::Granted(_)), expected[at] == "granted");
+    }
+    assert_eq!(*node.watch.used_at.lock().unwrap(), [log.len() as u64; 2], "the log comes first");
+    for (at, ask, index) in [(0, first, before), (7, last, before + 3)] {
+        let receipt = LogReceipt::from_bytes(&results[at].as_ref().unwrap().receipt).unwrap();
+        assert_eq!(receipt.index, index as u64);
+        let alone = world.bring(0, &ask).unwrap();
+        assert_eq!(world.open(0, reply(at)).1.partials, world.open(0, &alone).1.partials);
+    }
+}
+
+#[test]
+fn unlogged_batch_never_reaches_the_share() {
+    let world = World::with_key();
+    world.nodes[0].store.refuse_audit.store(true, Ordering::SeqCst);
+    for result in together(&world, &[world.ask().incoming(), world.ask().incoming()]) {
+        assert_eq!(result.unwrap_err().kind, FaultKind::Unavailable);
+    }
+    assert_eq!(world.nodes[0].uses(), 0);
+}
+
+#[test]
+fn proved_partials_are_never_divided() {
+    let world = World::with_key();
+    let mut ask = world.ask();
+    ask.head.prove = true;
+    let results = together(&world, &[ask.incoming(), Incoming { divisor: 48, ..ask.incoming() }]);
+    let partials = |at: usize| world.open(0, &results[at].as_ref().unwrap().reply).1.partials;
+    assert_eq!(partials(0), partials(1));
+}

@@ -1,0 +1,149 @@
+//! Carries many `Evaluate` calls on one gRPC stream, which saves the headers and the HTTP/2 stream
+//! of each. Calls that are ready together share a TLS record.
+//!
+//! A stream is only a faster way. No call waits for one to open, and without one calls are unary.
+//! `docs/protocol/pipeline.md` has the rules.
+
+mod serve;
+mod stream;
+
+pub use serve::PipelineHandler;
+pub(crate) use serve::PipelineService;
+
+use crate::{
+    Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, MAX_STREAMS, codec, timing,
+    v1::{self, keys_client::KeysClient, node_client::NodeClient},
+};
+use prost::Message;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use stream::Stream;
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout_at},
+};
+
+/// A channel whose `Evaluate` calls share a stream if the peer offers one. Clones share it too.
+#[derive(Debug, Clone)]
+pub struct Pipeline(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    channel: Channel,
+    window: Semaphore,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    stream: Option<Arc<Stream>>,
+    /// The time of the last answer to a unary call.
+    answered_at: Option<Instant>,
+    /// The start of the last attempt to open a stream, unless it has succeeded.
+    tried_at: Option<Instant>,
+}
+
+impl Pipeline {
+    /// Wraps a channel. A stream opens once calls follow one another.
+    #[must_use]
+    pub fn new(channel: Channel) -> Self {
+        Self(Arc::new(Shared { channel, window: Semaphore::new(WINDOW), state: Mutex::default() }))
+    }
+
+    /// Returns the channel, for all other calls.
+    #[must_use]
+    pub fn channel(&self) -> Channel {
+        self.0.channel.clone()
+    }
+
+    /// Calls `Node.Evaluate`. Dropping the future cancels the call.
+    ///
+    /// # Errors
+    /// The node's fault, or that of the connection.
+    pub async fn ask_node(
+        &self,
+        request: &v1::NodeEvaluateRequest,
+        deadline: Deadline,
+    ) -> Result<v1::NodeAnswer, Fault> {
+        let unary = || async {
+            let mut node = crate::bounded!(NodeClient::new(self.channel()), MAX_CEREMONY_BYTES);
+            Ok(node.evaluate(deadline.request(request.clone())?).await?.into_inner())
+        };
+        self.call(request, deadline, unary).await
+    }
+
+    /// Calls `Keys.Evaluate`. Dropping the future cancels the call.
+    ///
+    /// # Errors
+    /// The coordinator's fault, or that of the connection.
+    pub async fn ask_coordinator(
+        &self,
+        request: &v1::EvaluateRequest,
+        deadline: Deadline,
+    ) -> Result<v1::EvaluateResponse, Fault> {
+        let unary = || async {
+            let mut keys = crate::bounded!(KeysClient::new(self.channel()), MAX_CEREMONY_BYTES);
+            Ok(keys.evaluate(deadline.request(request.clone())?).await?.into_inner())
+        };
+        self.call(request, deadline, unary).await
+    }
+
+    async fn call<R: Message + Default, F: Future<Output = Result<R, Fault>>>(
+        &self,
+        request: &impl Message,
+        deadline: Deadline,
+        unary: impl FnOnce() -> F,
+    ) -> Result<R, Fault> {
+        let late = |_| Fault::new(FaultKind::DeadlineExceeded, "the peer gave no answer in time");
+        // Both ways count against one window, so a stream adds nothing to the peer's load.
+        let _slot = timeout_at(deadline.instant(), self.0.window.acquire()).await.map_err(late)?;
+        let is_small = request.encoded_len() <= MAX_PIPELINED_BYTES;
+        let stream = lock(&self.0.state).stream.clone().filter(|_| is_small);
+        if let Some(stream) = stream {
+            let call = stream.call(request.encode_to_vec(), deadline.forward()?);
+            if let Some(reply) = timeout_at(deadline.instant(), call).await.map_err(late)? {
+                return Ok(codec::decode(&reply?)?);
+            }
+        }
+        // The future is large, and would otherwise be part of every call on the stream.
+        let response = Box::pin(unary()).await?;
+        if is_small {
+            self.open_if_busy();
+        }
+        Ok(response)
+    }
+
+    /// Opens a stream in the background if this is the second answer within a short time.
+    fn open_if_busy(&self) {
+        let now = Instant::now();
+        let is_recent = |at: Option<Instant>| at.is_some_and(|at| now < at + timing::PIPELINE_USE);
+        let mut state = lock(&self.0.state);
+        let is_busy = is_recent(state.answered_at.replace(now));
+        let is_open = state.stream.as_ref().is_some_and(|stream| stream.is_open());
+        // A peer that has refused is asked again later, since it may have been upgraded.
+        if !is_busy || is_open || is_recent(state.tried_at) {
+            return;
+        }
+        state.tried_at = Some(now);
+        let shared = Arc::clone(&self.0);
+        tokio::spawn(async move {
+            match Stream::open(shared.channel.clone()).await {
+                Ok(stream) => {
+                    let mut state = lock(&shared.state);
+                    state.stream = Some(stream);
+                    state.tried_at = None;
+                }
+                Err(fault) => tracing::debug!(%fault, "no stream; calls stay unary"),
+            }
+        });
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The most unanswered calls on a stream, as many as a connection has unary ones.
+const WINDOW: usize = MAX_STREAMS as usize;
+
+/// The largest request on a stream. A larger one would gain nothing, and delay those behind it.
+const MAX_PIPELINED_BYTES: usize = 16 * 1024;
