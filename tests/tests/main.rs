@@ -6,6 +6,7 @@ mod access;
 mod apply;
 mod arrows;
 mod assurance;
+mod audit;
 mod callers;
 mod cluster;
 mod compat;

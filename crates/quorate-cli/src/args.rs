@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "doc comments here are the help text that people read")]
 
 mod access;
+mod audit;
 mod audit_archive;
 mod bench;
 mod cluster;
@@ -26,6 +27,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
 pub use access::{Group, Issue, KeyGrant, KeyUngrant};
+pub use audit::{AuditExport, AuditFilter, AuditQuery, AuditReconcile, AuditWatch, EventFormat};
 pub use audit_archive::AuditArchive;
 pub use bench::{Bench, Workload};
 pub use cluster::{Cluster, ClusterApply, ClusterInit, Losing, NodeFile, RosterOut};
@@ -51,6 +53,7 @@ pub use sign::{Message, Sign, SignatureForm, Verify};
 /// it over
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, max_term_width = 100, after_help = EXIT_CODES)]
+#[command(arg = audit::journal())]
 pub struct Cli {
     /// Options that every command accepts.
     #[command(flatten)]
@@ -227,6 +230,14 @@ fn seconds(text: &str) -> Result<u32, String> {
 
 #[derive(Debug, Subcommand)]
 pub enum Audit {
+    /// List the uses of keys from all logs, and flag those that too few nodes have logged
+    Query(AuditQuery),
+    /// Compare clients' journals with the logs: uses that nobody asked for, answers never logged
+    Reconcile(AuditReconcile),
+    /// Write uses as JSON Lines, CEF or OpenTelemetry logs
+    Export(AuditExport),
+    /// Follow the logs, and hand each use to a program or a webhook
+    Watch(AuditWatch),
     /// Show the newest entries of one node's log
     Tail {
         /// The node's name or index

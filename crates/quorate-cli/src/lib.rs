@@ -77,6 +77,10 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Share(command) => run_share(global, command).await?,
         Command::Order(command) => run_order(global, command).await?,
         Command::WhoOwns { key } => cmd::key::who_owns(global, key).await?,
+        Command::Audit(Audit::Query(args)) => return cmd::audit::query(global, args).await,
+        Command::Audit(Audit::Export(args)) => return cmd::audit::export(global, args).await,
+        Command::Audit(Audit::Watch(args)) => return cmd::audit::watch(global, args).await,
+        Command::Audit(Audit::Reconcile(args)) => cmd::audit::reconcile(global, args).await?,
         Command::Audit(Audit::Tail { index, count }) => {
             cmd::audit::tail(global, *index, *count).await?
         }

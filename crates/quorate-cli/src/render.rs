@@ -5,8 +5,10 @@ pub(crate) mod key_state;
 mod moves;
 mod orders;
 mod parties;
+pub(crate) mod reconciliation;
 pub(crate) mod roster;
 mod times;
+pub mod uses;
 
 pub use moves::{Before, Moves, member};
 pub use orders::{order, order_after};

@@ -8,9 +8,19 @@ use quorate_client::{
 use quorate_coordinator::{Coordinator, StartError};
 use quorate_crypto::IdentityKey;
 use quorate_types::Endpoint;
-use std::path::PathBuf;
+use std::{
+    path::PathBuf,
+    sync::{Mutex, PoisonError},
+};
 use tokio::{runtime::Handle, task::block_in_place};
 use zeroize::Zeroizing;
+
+/// The folder of `--journal`. Like `QUORATE_JOURNAL`, it applies to the whole process.
+static JOURNAL: Mutex<Option<PathBuf>> = Mutex::new(None);
+
+pub(crate) fn set_journal(dir: Option<PathBuf>) {
+    *JOURNAL.lock().unwrap_or_else(PoisonError::into_inner) = dir;
+}
 
 /// The home directory of a command.
 ///
@@ -71,6 +81,9 @@ fn client_builder(global: &Global, home: &Home) -> Result<ClientBuilder, Failure
     let mut builder = Client::builder().home(home.dir());
     if let Some(endpoint) = coordinator(global, home)? {
         builder = builder.coordinator(endpoint);
+    }
+    if let Some(dir) = &*JOURNAL.lock().unwrap_or_else(PoisonError::into_inner) {
+        builder = builder.journal(dir);
     }
     Ok(if global.direct { builder.direct() } else { builder })
 }

@@ -17,6 +17,18 @@ pub(crate) const NODE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// renewal, and some may be on holiday.
 pub(crate) const GRANT_EXPIRY_NOTICE: Duration = Duration::from_secs(30 * 86_400);
 
+/// The time in which a watch's program or webhook must accept a delivery, such as sending a mail.
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The pause between checks whether that program has ended.
+pub(crate) const PROGRAM_POLL: Duration = Duration::from_millis(10);
+
+/// The shortest pause of a watch, so that it floods neither nodes nor its receiver.
+pub(crate) const SHORTEST_WATCH_PAUSE: Duration = Duration::from_millis(250);
+
+/// The longest pause between deliveries, which is also the delay after a receiver has returned.
+pub(crate) const LONGEST_REDELIVERY_PAUSE: Duration = Duration::from_secs(30);
+
 /// Days until a new cluster's first orders expire. This is the maximum of `--order-days`, because
 /// machines may be started long after the cluster was founded.
 pub(crate) const FIRST_ORDERS_DAYS: u64 = 30;

@@ -7,6 +7,7 @@ mod orders;
 mod reading;
 mod rosters;
 mod status;
+mod uses;
 
 pub use coordinator::{CoordinatorTransport, Surveyed};
 pub(crate) use listed::summaries;

@@ -4,6 +4,10 @@
 //! write appends whole lines and begins with a line break, so processes share a file without a
 //! lock, and the torn line of a crashed process damages no other.
 
+mod read;
+
+pub(crate) use read::Journals;
+
 use crate::{error::Error, file};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_crypto::hash::{Label, hash32};
@@ -159,3 +163,67 @@ const EXTENSION: &str = "journal";
 const CHECKSUM: usize = 8;
 /// The most records that wait for the disk. Further callers wait for room.
 const MAX_GROUP: usize = 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_crypto::IdentityKey;
+    use quorate_types::{Fingerprint, Hash, Operation};
+    use std::fs;
+
+    const CLUSTER: Fingerprint = Fingerprint([1; 32]);
+
+    fn record(number: u8) -> JournalRecord {
+        let client = IdentityKey::from_seed(&[2; 32]).public();
+        JournalRecord {
+            fingerprint: CLUSTER,
+            request: Hash([number; 32]),
+            at: Millis(5),
+            client,
+            key: "payroll".parse().unwrap(),
+            operation: Operation::Decrypt,
+            answers: Vec::new(),
+        }
+    }
+
+    #[tokio::test]
+    async fn torn_line_damages_no_other_record() {
+        let dir = tempfile::tempdir().unwrap();
+        let journal = Journal::open(dir.path()).unwrap();
+        let torn = encode(&record(2));
+        for cut in (1..torn.len()).step_by(9) {
+            fs::write(
+                file_path(dir.path(), 0),
+                format!("{}\r\n{}", encode(&record(1)), &torn[..cut]),
+            )
+            .unwrap();
+            journal.append(record(3)).await.unwrap();
+            let mut read = Journals::open(&[dir.path().into()], CLUSTER).unwrap();
+            assert_eq!(
+                [1, 2, 3].map(|n| read.contains(Millis(5), &Hash([n; 32])).unwrap()),
+                [true, false, true]
+            );
+            assert_eq!(read.damaged().values().sum::<u64>(), 1);
+        }
+    }
+
+    #[tokio::test]
+    async fn reader_follows_concurrent_writers() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut read = Journals::open(&[dir.path().into()], CLUSTER).unwrap();
+        assert!(!read.contains(Millis(5), &Hash([7; 32])).unwrap());
+        let writers = [(); 4].map(|()| Journal::open(&dir.path().join("new")).unwrap());
+        let appends =
+            (0..200).zip(writers.iter().cycle()).map(|(n, writer)| writer.append(record(n)));
+        futures_util::future::try_join_all(appends).await.unwrap();
+        writers[0].append(JournalRecord { at: Millis(3 * HOUR), ..record(201) }).await.unwrap();
+        writers[0]
+            .append(JournalRecord { fingerprint: Fingerprint([9; 32]), ..record(202) })
+            .await
+            .unwrap();
+        read.refresh().unwrap();
+        assert!(read.contains(Millis(5), &Hash([7; 32])).unwrap());
+        assert_eq!(read.requests(Millis(5)).unwrap().len(), 200);
+        assert_eq!(read.hour_after(Millis(5)), Some(3));
+    }
+}

@@ -11,6 +11,7 @@
 //! | sign with Ed25519 | [`Client::sign`], [`Key::verify_signature`] |
 //! | derive secrets from inputs that no node sees | [`Client::derive`] |
 //! | encrypt with only 32 bytes of overhead | [`Client::wrap`] |
+//! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | administer a cluster | [`Operator`] |
 //!
@@ -21,6 +22,7 @@ mod access;
 mod aliases;
 mod api;
 mod async_stream;
+pub mod audit;
 mod builder;
 mod ciphertext;
 mod client;

@@ -31,6 +31,12 @@ pub(crate) const CLOCK_SLACK_MILLIS: u64 = 5 * 60 * 1000;
 /// the requests that fetch and use them can take a minute each.
 pub(crate) const NONCE_LIFETIME: Duration = Duration::from_secs(8 * 60);
 
+/// The milliseconds that a node may need from its check of a request's time to the durable entry.
+pub(crate) const LOG_FLUSH_MILLIS: u64 = 5000;
+
+/// The longest search of a log without a match. It is enough to scan millions of entries.
+pub(crate) const FRUITLESS_SEARCH: Duration = Duration::from_secs(300);
+
 /// The limit for checking whether a grant was extended. It is short, because the result only
 /// decides about a warning.
 pub(crate) const GRANT_CHECK_TIMEOUT: Duration = Duration::from_secs(2);

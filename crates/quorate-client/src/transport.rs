@@ -13,6 +13,9 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// An unverified roster chain: canonical `SignedRoster`s, oldest first.
 pub type RosterChain = Vec<Vec<u8>>;
 
+/// Canonical bytes with a signature over them.
+pub type SignedBytes = (Vec<u8>, Signature);
+
 /// A signed request, with the nodes to which it may go.
 #[derive(Clone, Debug)]
 pub struct Question {
@@ -162,6 +165,18 @@ pub trait Transport: Send + Sync {
     ) -> BoxFuture<'_, Result<KeysPage, Error>> {
         let fault = Fault::new(FaultKind::Unimplemented, "this transport lists no keys");
         Box::pin(async { Err(Error::party(&self.party(), fault)) })
+    }
+
+    /// Sends a `UseQuery` to one node, and returns its `UsePage`.
+    fn uses(
+        &self,
+        _node: NodeIndex,
+        _query: SignedBytes,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<SignedBytes, Fault>> {
+        Box::pin(async {
+            Err(Fault::new(FaultKind::Unimplemented, "this transport reads no logs"))
+        })
     }
 
     /// Sends a request to the nodes and returns their replies.

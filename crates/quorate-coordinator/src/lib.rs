@@ -45,6 +45,7 @@ pub mod state;
 mod tests;
 pub mod timing;
 mod tls;
+mod uses;
 mod visits;
 mod watch;
 

@@ -12,6 +12,7 @@ use crate::{
     state::State,
     timing,
     tls::{TlsService, names},
+    uses::UsesService,
     visits::visit_all,
     watch::watch,
 };
@@ -27,6 +28,7 @@ use quorate_rpc::{
         log_server::LogServer,
         orders_server::OrdersServer,
         tls_server::TlsServer,
+        uses_server::UsesServer,
     },
 };
 use quorate_types::{Cluster, CodecError, NodeIndex, RosterChain, RosterError, keyfile};
@@ -245,6 +247,8 @@ pub(crate) async fn serve(
         timing::REQUEST_TIMEOUT,
     )
     .fair();
+    let searches = Class::new("uses", 128, timing::ORDER_QUEUE_WAIT, timing::REQUEST_TIMEOUT);
+    let uses = UsesServer::new(UsesService(Arc::clone(state)));
     let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
     let status = Class::status();
     let (builder, reporter) = port.described(&status);
@@ -260,6 +264,7 @@ pub(crate) async fn serve(
         .add_service(&status, log)
         .add_service(&requests, keys)
         .add_pipeline(&requests, KeysService(Arc::clone(state)))
+        .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
         .add_service(
             &orders,
             bounded!(OrdersServer::new(OrdersService(Arc::clone(state))), MAX_REQUEST_BYTES),

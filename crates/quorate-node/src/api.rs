@@ -8,6 +8,7 @@ mod evaluate;
 mod log;
 mod lookups;
 mod shown;
+mod uses;
 
 use crate::{
     ceremonies,

@@ -75,6 +75,7 @@ mod tests;
 mod timing;
 mod unlogged;
 mod usage;
+mod uses;
 mod views;
 mod witness;
 mod workers;

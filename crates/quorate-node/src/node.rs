@@ -21,7 +21,7 @@ use crate::{
     log_tree, metrics, old_log, outlook,
     records::RecordError,
     rosters, startup, sync,
-    timing::{QUEUE_TIMEOUT, REQUEST_TIMEOUT, STORE_RELEASE_POLL},
+    timing::{QUEUE_TIMEOUT, REQUEST_TIMEOUT, SEARCH_TIMEOUT, STORE_RELEASE_POLL},
     usage,
 };
 use quorate_rpc::{
@@ -31,7 +31,7 @@ use quorate_rpc::{
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
         log_server::LogServer, lookups_server::LookupsServer, node_server::NodeServer,
-        orders_server::OrdersServer, readers_server::ReadersServer,
+        orders_server::OrdersServer, readers_server::ReadersServer, uses_server::UsesServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};
@@ -253,6 +253,8 @@ async fn serve(
     // are still served when that limit is reached.
     let room = 2 * config.requests_in_flight + api::ROOM_FOR_OTHERS;
     let requests = Class::new("node", room, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
+    // Any client can search the log, and must not crowd out uses of keys or ceremonies.
+    let searches = Class::new("uses", 8, REQUEST_TIMEOUT, SEARCH_TIMEOUT);
     let ceremony = Class::ceremony();
     let status = Class::status();
     let api = Api::new(Arc::clone(&core), config.requests_in_flight);
@@ -270,6 +272,10 @@ async fn serve(
         .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
+        .add_service(
+            &searches,
+            UsesServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
+        )
         .add_service(&requests, bounded!(ReadersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&status, bounded!(AuditServer::new(api), MAX_REQUEST_BYTES));
     let health = ServiceHealth::of_port(reporter, &builder);

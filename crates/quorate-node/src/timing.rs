@@ -8,6 +8,9 @@ use std::time::Duration;
 
 /// The longest time for a use of a key, about ten times the cost of a large batch.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The time for one page of uses, which may have to index a part of the log first.
+pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest wait for a permit to use a key. After that, another node would answer sooner.
 pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_millis(50);
 /// The time for which a nonce pair waits for its message. It lets clients draw in advance, and

@@ -67,6 +67,7 @@ pub(super) fn parse(
     let parsed = command.try_get_matches_from_mut(words);
     let mut matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
     let ineffective = ineffective(&matches);
+    session::set_journal(matches.get_one("journal").cloned());
     let scale = scale::value(&matches);
     let mut cli =
         Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;

@@ -1,4 +1,18 @@
-//! `quorate audit tail`: prints a node's audit log.
+//! `quorate audit`: `tail` prints one node's log, and the submodules read the uses in all logs.
+
+mod cursor;
+mod event;
+mod export;
+mod filter;
+mod query;
+mod reconcile;
+mod sink;
+mod watch;
+
+pub use export::export;
+pub use query::query;
+pub use reconcile::reconcile;
+pub use watch::watch;
 
 use crate::{
     args::Global,

@@ -2,14 +2,16 @@
 
 use super::{
     ClusterStatus, KeysPage, ListedPage, avoided, details, key_states, reading::Reading, records,
-    reply, rosters,
+    reply, rosters, uses,
 };
 use crate::{
     error::Error,
     operator::BESIDE,
     statements::Statements,
     timing::CALL_TIMEOUT,
-    transport::{BoxFuture, Details, KeyStates, Question, Records, Replies, Transport},
+    transport::{
+        BoxFuture, Details, KeyStates, Question, Records, Replies, SignedBytes, Transport,
+    },
 };
 use quorate_crypto::{IdentityKey, PublicKey, tdh2::Divisor};
 use quorate_quorum::Failover;
@@ -223,6 +225,20 @@ impl Transport for CoordinatorTransport {
 
     fn cluster_status(&self, deadline: Deadline) -> BoxFuture<'_, Result<ClusterStatus, Error>> {
         Box::pin(self.status(deadline))
+    }
+
+    fn uses(
+        &self,
+        node: NodeIndex,
+        query: SignedBytes,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<SignedBytes, Fault>> {
+        Box::pin(async move {
+            let request = uses::request(node, query, self.statements.for_request(deadline).await);
+            self.failover
+                .call(deadline, |channel| uses::read(channel, request.clone(), deadline))
+                .await
+        })
     }
 
     fn keys_page(

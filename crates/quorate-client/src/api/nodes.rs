@@ -2,13 +2,14 @@
 
 use super::{
     ClusterStatus, KeysPage, ListedPage, NodeStatus, details, key_states, reading::Reading,
-    records, reply,
+    records, reply, uses,
 };
 use crate::{
     error::Error,
     statements::Statements,
     transport::{
-        BoxFuture, Details, KeyStates, Question, Records, Replies, Reply, RosterChain, Transport,
+        BoxFuture, Details, KeyStates, Question, Records, Replies, Reply, RosterChain, SignedBytes,
+        Transport,
     },
 };
 use quorate_crypto::{IdentityKey, tdh2::Divisor};
@@ -208,6 +209,24 @@ impl Transport for NodesTransport {
     }
 
     /// Merges the lists of all nodes, since each knows only its own keys.
+    fn uses(
+        &self,
+        node: NodeIndex,
+        query: SignedBytes,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<SignedBytes, Fault>> {
+        Box::pin(async move {
+            let request = uses::request(node, query, self.statements.for_request(deadline).await);
+            let call = |_, channel| uses::read(channel, request.clone(), deadline);
+            let mut outcome = self.pool.ask_all(&[node], deadline, call).await;
+            outcome
+                .answers
+                .pop()
+                .map(|(_, page)| page)
+                .ok_or_else(|| most_informative(outcome.failures))
+        })
+    }
+
     fn keys_page(
         &self,
         after: String,

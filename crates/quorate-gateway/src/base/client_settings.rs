@@ -15,6 +15,9 @@ pub(crate) struct ClientSettings {
     /// A directory for pins and newer rosters, if the home is read-only
     #[arg(long, global = true, env = "QUORATE_STATE", value_name = "DIR")]
     state: Option<PathBuf>,
+    /// A directory that records each request and its receipts, for `quorate audit reconcile`
+    #[arg(long, global = true, env = "QUORATE_JOURNAL", value_name = "DIR")]
+    journal: Option<PathBuf>,
     /// A file whose first line is the passphrase of a sealed identity key
     #[arg(long, global = true, env = "QUORATE_PASSPHRASE_FILE", value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
@@ -38,6 +41,9 @@ impl ClientSettings {
         let mut builder = Client::builder().home(home);
         if let Some(state) = &self.state {
             builder = builder.state(state);
+        }
+        if let Some(journal) = &self.journal {
+            builder = builder.journal(journal);
         }
         if let Some(path) = &self.passphrase_file {
             builder = builder.passphrase(read_secret(path)?.lines().next().unwrap_or_default());
@@ -67,6 +73,7 @@ impl ClientSettings {
         Self {
             home: self.home.or(fallback.home),
             state: self.state.or(fallback.state),
+            journal: self.journal.or(fallback.journal),
             passphrase_file: self.passphrase_file.or(fallback.passphrase_file),
             coordinator: if has_route { self.coordinator } else { fallback.coordinator },
             direct: if has_route { self.direct } else { fallback.direct },
@@ -76,7 +83,7 @@ impl ClientSettings {
 
     /// Keeps the meaning of the paths across a change of the working directory.
     pub(crate) fn make_paths_absolute(&mut self) -> Result<(), StartError> {
-        let paths = [&mut self.home, &mut self.state, &mut self.passphrase_file];
+        let paths = [&mut self.home, &mut self.state, &mut self.journal, &mut self.passphrase_file];
         for path in paths.into_iter().flatten() {
             *path = std::path::absolute(&path).map_err(|e| StartError::io(path.display(), &e))?;
         }

@@ -292,6 +292,58 @@ fn audit_entries() {
 }
 
 #[test]
+fn receipts_and_uses() {
+    let (fingerprint, request, client) =
+        (*cluster().fingerprint(), Hash([7; 32]), key(50).public());
+    let receipt =
+        LogReceipt::sign(&fingerprint, NodeIndex::new(1).unwrap(), request, 41, NOW, &key(1));
+    pinned_format("log-receipt", &receipt);
+    let answers = vec![JournalAnswer { node: key(1).public(), receipt: Some(receipt) }];
+    let record = JournalRecord {
+        fingerprint,
+        request,
+        at: NOW,
+        client,
+        key: "payroll".parse().unwrap(),
+        operation: Operation::Decrypt,
+        answers,
+    };
+    pinned_format("journal-record", &record);
+
+    let mut selection = uses::UseSelection::default();
+    selection.key = Some(record.key);
+    selection.since = Some(NOW);
+    selection.ids = vec![request];
+    let query = uses::UseQuery {
+        reader: client,
+        nonce: [3; 32],
+        selection,
+        indices: 5..90,
+        newest_first: true,
+        limit: 10,
+        with_orders: false,
+    };
+    pinned_format("use-query", &query);
+    let page = uses::UsePage {
+        query: query.hash(),
+        at: NOW,
+        window: 30_000,
+        checkpoint: "note".into(),
+        archived_until: None,
+        entries: vec![uses::PageEntry { index: 41, leaf: vec![1, 2] }],
+        proof: vec![[4; 32]],
+        rest: 5..41,
+        orders: Vec::new(),
+    };
+    pinned_format("use-page", &page);
+
+    let mut cursor = uses::UseCursor::default();
+    cursor.positions = vec![(key(1).public(), 42)];
+    cursor.waiting = vec![(NOW, request)];
+    pinned_format("use-cursor", &cursor);
+}
+
+#[test]
 fn sealed_shares() {
     pinned_format("sealed-share", &sealed_share());
 }

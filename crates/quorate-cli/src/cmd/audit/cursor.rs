@@ -1,0 +1,99 @@
+//! The file in which an export or a watch keeps its position.
+
+use crate::{args::AuditFilter, failure::Failure};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use quorate_client::{
+    Client,
+    audit::{Outcome, UseCursor},
+    file,
+};
+use quorate_types::{Format, Operation};
+use rustix::{
+    fs::{FlockOperation, flock},
+    io::Errno,
+};
+use serde_json::{Value, json};
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
+
+/// A cursor file, locked for this process.
+pub(super) struct CursorFile {
+    path: PathBuf,
+    /// The cluster and the filter. Under others, the position would skip uses silently.
+    scope: Value,
+    pub(super) stored: Option<UseCursor>,
+    _lock: File,
+}
+
+impl CursorFile {
+    pub(super) fn open(
+        path: &Path,
+        client: &Client,
+        filter: &AuditFilter,
+    ) -> Result<Self, Failure> {
+        let scope = json!({
+            "cluster": client.cluster().fingerprint().to_string(),
+            "key": filter.key.as_ref().map(|key| key.as_str()), "client": filter.client,
+            "operation": filter.operation.map(Operation::as_str),
+            "outcome": filter.outcome.map(Outcome::as_str),
+            "legal": filter.legal, "flagged": filter.flagged,
+        });
+        let lock = lock(path)?;
+        let exists = path.try_exists().map_err(|e| Failure::io(path.display(), &e))?;
+        let stored = exists.then(|| read(path, &scope)).transpose()?;
+        Ok(Self { path: path.to_owned(), scope, stored, _lock: lock })
+    }
+
+    /// Replaces the position durably. A crash leaves the old one or the new one.
+    pub(super) fn store(&mut self, cursor: UseCursor) -> Result<(), Failure> {
+        if self.stored.as_ref() != Some(&cursor) {
+            let document =
+                json!({ "scope": self.scope, "cursor": STANDARD.encode(cursor.to_bytes()) });
+            file::replace(&self.path, format!("{document:#}\n").as_bytes(), 0o600)
+                .map_err(Failure::new)?;
+            self.stored = Some(cursor);
+        }
+        Ok(())
+    }
+}
+
+/// Locks a file beside the cursor, which is itself replaced at every step.
+fn lock(path: &Path) -> Result<File, Failure> {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".lock");
+    let file = File::options()
+        .create(true)
+        .append(true)
+        .open(&name)
+        .map_err(|e| Failure::io(name.display(), &e))?;
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(file),
+        Err(Errno::WOULDBLOCK) => {
+            Err(Failure::new(format!("another process uses the cursor {}", path.display())))
+        }
+        Err(error) => Err(Failure::io(name.display(), &error.into())),
+    }
+}
+
+fn read(path: &Path, scope: &Value) -> Result<UseCursor, Failure> {
+    let text = file::read_text(path, MAX_BYTES).map_err(Failure::new)?;
+    let path = path.display();
+    let invalid = |cause: String| Failure::new(format!("{path} is no cursor: {cause}"));
+    let document: Value = serde_json::from_str(&text).map_err(|e| invalid(e.to_string()))?;
+    let bytes = STANDARD
+        .decode(document["cursor"].as_str().unwrap_or_default())
+        .map_err(|e| invalid(e.to_string()))?;
+    let cursor = UseCursor::from_bytes(&bytes).map_err(|e| invalid(e.to_string()))?;
+    if document["scope"] != *scope {
+        return Err(Failure::usage(format!(
+            "the cursor {path} is for another cluster or filter: {}",
+            document["scope"]
+        )));
+    }
+    Ok(cursor)
+}
+
+/// The largest file: two full lists of uses in Base64 take 6.4 MB.
+const MAX_BYTES: u64 = 16 << 20;

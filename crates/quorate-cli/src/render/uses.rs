@@ -1,0 +1,123 @@
+//! Formats the uses of keys as lines and as JSON.
+
+use quorate_client::audit::{Coverage, Outcome, Unread, Use, UseEntry};
+use quorate_types::{Decision, Millis, NodeIndex, Roster, uses::LEGAL_PREFIX};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// A use on one line, which no client or node can break or recolour.
+#[must_use]
+pub fn line(used: &Use, roster: &Roster) -> String {
+    let (at, key, version) = (used.at, &used.key, used.version);
+    let result = result(used, roster);
+    let Some(request) = &used.request else {
+        let order = used.export.unwrap_or_default().short();
+        return format!("{at}  EXPORT of {key} version {version} under order {order}: {result}");
+    };
+    let head = &request.head;
+    let client = &head.client.to_string()[..8];
+    let claims = request.claims.pairs().iter().filter(|(name, _)| !name.starts_with(LEGAL_PREFIX));
+    format!(
+        "{at}  {client} {} of {} with {key} version {version}: {result}{}{}{}",
+        head.operation,
+        head.item_count,
+        pairs("context", head.context.pairs()),
+        pairs("claims", claims),
+        pairs("LEGAL PROCESS", used.legal()),
+    )
+}
+
+/// A use as a JSON object.
+#[must_use]
+pub fn json(used: &Use, roster: &Roster) -> Value {
+    let request = used.request.as_ref();
+    let entries: Vec<Value> = used.entries.iter().map(|e| entry(e, roster)).collect();
+    json!({
+        "event": "use", "id": used.id.to_string(), "at": used.at.0, "time": rfc3339(used.at),
+        "key": used.key.as_str(), "version": used.version.get(), "operation": used.operation(),
+        "client": used.client().map(|client| client.to_string()),
+        "request": request.map(|request| request.head.id.to_string()),
+        "items": request.map(|request| request.head.item_count),
+        "context": request.map(|request| request.head.context.pairs()),
+        "claims": request.map(|request| request.claims.pairs()),
+        "legal": Some(used.legal()).filter(|legal| !legal.is_empty()),
+        "order": used.export.map(|order| order.to_string()),
+        "outcome": used.outcome().as_str(), "granted_at": used.granted_at(),
+        "threshold": used.threshold, "coverage": used.coverage.as_str(), "entries": entries,
+    })
+}
+
+/// A sentence about a log that could not be read.
+#[must_use]
+pub fn unread_line(unread: &Unread) -> String {
+    let verdict = if unread.is_proven_fault { "is FALSE" } else { "was not read completely" };
+    format!("the log of {} {verdict}: {}", unread.node, unread.reason)
+}
+
+/// A log that could not be read, as a JSON object.
+#[must_use]
+pub fn unread_json(unread: &Unread) -> Value {
+    json!({
+        "node": unread.node.index.get(), "name": unread.node.name.as_ref().map(|name| name.as_str()),
+        "reason": unread.reason, "proven_fault": unread.is_proven_fault,
+    })
+}
+
+pub(crate) fn rfc3339(at: Millis) -> String {
+    at.to_string().replace(' ', "T").replace('Z', &format!(".{:03}Z", at.0 % 1000))
+}
+
+fn result(used: &Use, roster: &Roster) -> String {
+    let names = |nodes: BTreeSet<NodeIndex>| {
+        nodes.into_iter().map(|node| name(roster, node)).collect::<Vec<_>>().join(", ")
+    };
+    if used.outcome() == Outcome::Refused {
+        let nodes = names(used.entries.iter().map(|entry| entry.node).collect());
+        let reasons: BTreeSet<_> = used.entries.iter().filter_map(reason).collect();
+        return format!("REFUSED by {nodes}: {}", Vec::from_iter(reasons).join("; "));
+    }
+    let needed = used.threshold.map(|t| format!(", {t} needed")).unwrap_or_default();
+    let verdict = match used.coverage {
+        Coverage::BelowThreshold => "BELOW THRESHOLD, ",
+        Coverage::InFlight => "in flight, ",
+        Coverage::Undecided => "undecided, ",
+        _ => "",
+    };
+    format!("{verdict}granted at {} ({}){needed}", used.granted_at(), names(used.granted_by()))
+}
+
+fn entry(entry: &UseEntry, roster: &Roster) -> Value {
+    let epoch = match entry.decision {
+        Decision::Granted(epoch) => Some(epoch.number),
+        Decision::Refused(_) => None,
+    };
+    json!({
+        "node": entry.node.get(), "name": name(roster, entry.node), "index": entry.index,
+        "at": entry.at.0, "epoch": epoch, "refusal": reason(entry),
+    })
+}
+
+fn reason(entry: &UseEntry) -> Option<&'static str> {
+    match entry.decision {
+        Decision::Granted(_) => None,
+        Decision::Refused(reason) => Some(reason.as_str()),
+    }
+}
+
+fn name(roster: &Roster, node: NodeIndex) -> String {
+    roster.node(node).map_or_else(|| format!("node {node}"), |node| node.name.to_string())
+}
+
+fn pairs<T: AsRef<str>>(title: &str, pairs: impl IntoIterator<Item = (T, T)>) -> String {
+    let pairs: Vec<String> = pairs
+        .into_iter()
+        .map(|(name, value)| format!("{}={}", quoted(name.as_ref()), quoted(value.as_ref())))
+        .collect();
+    if pairs.is_empty() { String::new() } else { format!("; {title} {}", pairs.join(", ")) }
+}
+
+/// Quotes text that could pass as a part of the line, and escapes control and direction marks.
+fn quoted(text: &str) -> String {
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
+    if is_plain { text.to_owned() } else { format!("{text:?}") }
+}

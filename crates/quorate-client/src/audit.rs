@@ -1,0 +1,173 @@
+//! The uses of keys, read from the logs of all nodes.
+//!
+//! Every entry is verified: its client has signed the request, and a fresh checkpoint of its node
+//! includes it. The entries of one request become one [`Use`], whose [`Coverage`] says whether as
+//! many nodes have logged it as the key needs. Operators read all uses. A client reads its own, and
+//! those that one of its grants would have permitted.
+//!
+//! ```no_run
+//! # async fn example(client: quorate_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! let mut filter = quorate_client::audit::UseFilter::default();
+//! filter.key = Some("payroll".parse()?);
+//! let mut uses = client.uses(&filter).await?;
+//! while let Some(batch) = uses.next_batch().await? {
+//!     for used in batch {
+//!         println!("{} at {} nodes", used.operation(), used.granted_at());
+//!     }
+//! }
+//! assert!(uses.unread().is_empty(), "the list may be incomplete");
+//! # Ok(())
+//! # }
+//! ```
+
+mod coverage;
+mod logs;
+mod merged;
+mod page;
+mod reconcile;
+mod report;
+mod stream;
+
+pub use coverage::Coverage;
+pub use logs::Unread;
+pub use merged::{Outcome, Use, UseEntry};
+pub use quorate_types::uses::UseCursor;
+pub use reconcile::ReconcileScope;
+pub use report::{Listed, Reconciliation, UnloggedAnswer};
+pub use stream::Uses;
+
+use crate::{client::Client, error::Error};
+use coverage::Committees;
+use logs::Logs;
+use quorate_crypto::PublicKey;
+use quorate_types::{
+    KeyName, Millis, Operation,
+    uses::{MAX_PAGE, UseSelection},
+};
+use std::cmp::Reverse;
+
+/// The conditions that a use must meet. The default selects all uses that the reader may see.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct UseFilter {
+    /// The name of the key, or an alias.
+    pub key: Option<KeyName>,
+    /// The client that signed the request.
+    pub client: Option<PublicKey>,
+    /// The operation of the request.
+    pub operation: Option<Operation>,
+    /// The outcome over all nodes.
+    pub outcome: Option<Outcome>,
+    /// The earliest time, compared with [`Use::at`].
+    pub since: Option<Millis>,
+    /// The first time that is too late.
+    pub until: Option<Millis>,
+    /// Selects only requests that state a legal process.
+    pub legal: bool,
+}
+
+/// Some uses, with the logs that may contain more.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct UseList {
+    /// The uses, newest first.
+    pub uses: Vec<Use>,
+    /// The logs that could not be read completely.
+    pub unread: Vec<Unread>,
+}
+
+impl Client {
+    /// Starts to read the uses that match, oldest first.
+    ///
+    /// # Errors
+    /// [`Error::Verification`] for a roster or a key record that does not verify.
+    pub async fn uses(&self, filter: &UseFilter) -> Result<Uses, Error> {
+        Ok(Uses::new(self, self.selection(filter).await?, filter.outcome, None))
+    }
+
+    /// Starts to read the uses after a cursor, including future ones. Each use comes at least once,
+    /// and again if its coverage changes. A use that is in flight comes when it is decided.
+    ///
+    /// # Errors
+    /// The same as for [`Client::uses`].
+    pub async fn follow_uses(&self, filter: &UseFilter, from: &UseCursor) -> Result<Uses, Error> {
+        let mut selection = self.selection(filter).await?;
+        selection.since = selection.since.max(from.since);
+        Ok(Uses::new(self, selection, filter.outcome, Some(from)))
+    }
+
+    /// Returns the cursor at the present end of all logs.
+    ///
+    /// # Errors
+    /// [`Error::Party`] if no log can be read.
+    pub async fn use_cursor(&self) -> Result<UseCursor, Error> {
+        let selection = self.selection(&UseFilter::default()).await?;
+        Logs::new(self, selection).end().await
+    }
+
+    /// Returns the newest uses that match: `count` of them, and 1,000 at most.
+    ///
+    /// # Errors
+    /// The same as for [`Client::uses`]; [`Error::Party`] if no log can be read.
+    pub async fn last_uses(&self, filter: &UseFilter, count: usize) -> Result<UseList, Error> {
+        let count = count.min(MAX_PAGE);
+        let mut logs = Logs::new(self, self.selection(filter).await?);
+        let mut uses = logs.newest(count, filter.outcome).await?;
+        uses.sort_by_key(|used| Reverse((used.at, used.id)));
+        uses.truncate(count);
+        let mut committees = Committees::default();
+        let mut doubtful = Vec::new();
+        for used in &mut uses {
+            committees.judge(&logs, used).await;
+            // Each log was cut at another point, so further entries may lie just before the cut.
+            if used.coverage.is_short() || filter.outcome == Some(Outcome::Refused) {
+                doubtful.push(used);
+            }
+        }
+        let mut found = logs.complete(doubtful.iter().map(|used| &**used).collect()).await;
+        for used in doubtful {
+            found.remove(&used.id).into_iter().for_each(|other| used.merge(other));
+            committees.judge(&logs, used).await;
+        }
+        uses.retain(|used| filter.outcome.is_none_or(|outcome| used.outcome() == outcome));
+        Ok(UseList { uses, unread: logs.unread() })
+    }
+
+    /// Returns the part of a filter that each node can apply alone.
+    async fn selection(&self, filter: &UseFilter) -> Result<UseSelection, Error> {
+        self.learn_nodes().await?;
+        let mut selection = UseSelection::default();
+        if let Some(name) = &filter.key {
+            selection.key = Some(self.logged_name(name).await?);
+        }
+        selection.client = filter.client;
+        selection.operation = filter.operation;
+        selection.since = filter.since;
+        selection.until = filter.until;
+        selection.legal = filter.legal;
+        Ok(selection)
+    }
+
+    /// Fetches the newest roster, so that no log is overlooked. The first read reports an outage.
+    async fn learn_nodes(&self) -> Result<(), Error> {
+        match self.refresh_roster().await {
+            Err(Error::Party { .. }) => {
+                self.0.find_coordinators(&self.cluster()).await;
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    /// Resolves an alias to the name that logs contain.
+    async fn logged_name(&self, name: &KeyName) -> Result<KeyName, Error> {
+        match self.key(name.as_str()).await {
+            Ok(key) => Ok(key.name().clone()),
+            Err(error) if error.is_outage() || matches!(error, Error::Verification { .. }) => {
+                Err(error)
+            }
+            // A destroyed key still has entries. Nodes refuse a name that no key ever had.
+            Err(_) => Ok(name.clone()),
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! The merge of all logs into one sequence of uses, in bounded memory.
+//!
+//! A node logs a request only while its own clock is near the request's issue time. So the logs
+//! are read side by side, and a use leaves memory once all have come beyond that time. Before a use
+//! counts as short of the threshold, all logs are searched for it again. That search makes the
+//! result independent of clocks that jumped, of cursors, and of the limit on memory.
+
+use super::{Coverage, Outcome, Unread, Use, UseCursor, coverage::Committees, logs::Logs};
+use crate::{client::Client, error::Error};
+use quorate_types::{
+    Hash, Millis, NodeIndex,
+    uses::{MAX_CURSOR_USES, UseSelection},
+};
+use std::collections::{BTreeSet, HashMap};
+
+/// The uses that match a filter, from [`Client::uses`] or [`Client::follow_uses`].
+pub struct Uses {
+    pub(super) logs: Logs,
+    committees: Committees,
+    outcome: Option<Outcome>,
+    /// The uses for which more entries may come.
+    open: HashMap<Hash, Use>,
+    follower: Option<Follower>,
+    /// True once the caller has learned that the pass is over.
+    has_ended: bool,
+}
+
+/// The state that lasts from one pass to the next.
+#[derive(Default)]
+struct Follower {
+    /// The state in which the caller has received some of the open uses.
+    delivered: HashMap<Hash, (Coverage, Outcome)>,
+    /// The uses from the cursor that have not been found again yet.
+    waiting: BTreeSet<(Millis, Hash)>,
+    undecided: BTreeSet<(Millis, Hash)>,
+    /// The logs that the previous pass could not read.
+    unread: Option<Vec<NodeIndex>>,
+}
+
+impl Uses {
+    pub(super) fn new(
+        client: &Client,
+        selection: UseSelection,
+        outcome: Option<Outcome>,
+        from: Option<&UseCursor>,
+    ) -> Self {
+        let mut logs = Logs::new(client, selection);
+        let follower = from.map(|cursor| {
+            logs.resume(&cursor.positions);
+            Follower {
+                waiting: cursor.waiting.iter().copied().collect(),
+                undecided: cursor.undecided.iter().copied().collect(),
+                ..Follower::default()
+            }
+        });
+        Self {
+            logs,
+            committees: Committees::default(),
+            outcome,
+            open: HashMap::new(),
+            follower,
+            has_ended: false,
+        }
+    }
+
+    /// Returns the next uses, or `None` at the end of the logs. A follower pauses and calls again
+    /// after `None` or an error. If it drops a running call, it must start anew from a cursor.
+    ///
+    /// # Errors
+    /// [`Error::Party`] or [`Error::Verification`] if no log at all can be read.
+    pub async fn next_batch(&mut self) -> Result<Option<Vec<Use>>, Error> {
+        if self.has_ended && self.follower.is_some() {
+            self.logs.client.learn_nodes().await?;
+            self.logs.resume(&self.logs.positions());
+            self.committees.begin_pass();
+            self.has_ended = false;
+        }
+        // A search for short uses can end the pass too, and a query must still empty `open`.
+        while self.logs.horizon().is_some() || (self.follower.is_none() && !self.open.is_empty()) {
+            let read = self.logs.advance().await.inspect_err(|_| self.has_ended = true)?;
+            read.into_iter().for_each(|used| used.merge_into(&mut self.open));
+            self.review().await;
+            let mut batch = self.close().await;
+            batch.extend(self.deliver_early().await);
+            batch.retain(|used| self.outcome.is_none_or(|outcome| used.outcome() == outcome));
+            if !batch.is_empty() {
+                batch.sort_by_key(|used| (used.at, used.id));
+                return Ok(Some(batch));
+            }
+        }
+        if let Some(follower) = &mut self.follower {
+            follower.unread = Some(unread_nodes(&self.logs));
+        }
+        self.has_ended = true;
+        Ok(None)
+    }
+
+    /// Returns the logs that could not be read completely. For a follower, this is the newest state.
+    #[must_use]
+    pub fn unread(&self) -> Vec<Unread> {
+        self.logs.unread()
+    }
+
+    /// Returns the position after the batches so far. Store it once they have been processed.
+    #[must_use]
+    pub fn cursor(&self) -> UseCursor {
+        let mut cursor = UseCursor::default();
+        cursor.since = self.logs.selection.since;
+        cursor.positions = self.logs.positions();
+        let mut waiting = BTreeSet::new();
+        for used in self.open.values() {
+            let delivered = self.follower.as_ref().and_then(|f| f.delivered.get(&used.id));
+            if !delivered.is_some_and(|state| is_final(*state, used)) {
+                waiting.insert((used.at, used.id));
+            }
+        }
+        if let Some(follower) = &self.follower {
+            waiting.extend(&follower.waiting);
+            cursor.undecided = follower.undecided.iter().copied().collect();
+        }
+        cursor.waiting = waiting.into_iter().take(MAX_CURSOR_USES).collect();
+        cursor
+    }
+
+    /// Reopens a follower's earlier uses at the end of its first pass, and after a log has returned.
+    async fn review(&mut self) {
+        let Some(follower) = &mut self.follower else { return };
+        if self.logs.horizon().is_some() || follower.unread == Some(unread_nodes(&self.logs)) {
+            return;
+        }
+        let wanted = follower.waiting.union(&follower.undecided).copied().collect();
+        let found = self.logs.find(wanted, 0).await;
+        let is_complete = self.logs.unread().is_empty();
+        // The only entry that grants a use may be in a log that is still away.
+        let stays = |(_, id): &(Millis, Hash)| {
+            !is_complete && found.get(id).is_none_or(|used| used.outcome() == Outcome::Refused)
+        };
+        for (_, id) in follower.undecided.iter().filter(|(_, id)| found.contains_key(id)) {
+            follower.delivered.entry(*id).or_insert((Coverage::Undecided, Outcome::Granted));
+        }
+        follower.waiting.retain(stays);
+        follower.undecided.retain(stays);
+        found.into_values().for_each(|used| used.merge_into(&mut self.open));
+    }
+
+    /// Removes the uses that get no further entries, and returns those that are news to the caller.
+    async fn close(&mut self) -> Vec<Use> {
+        let mut closed = self.take_closed();
+        for used in &mut closed {
+            self.committees.judge(&self.logs, used).await;
+        }
+        let (short, mut closed): (Vec<_>, Vec<_>) =
+            closed.into_iter().partition(|used| used.coverage.is_short());
+        let mut found = self.logs.complete(short.iter().collect()).await;
+        for mut used in short {
+            let mut earlier = Vec::new();
+            if let Some(other) = found.remove(&used.id) {
+                let passed = other.entries.iter().filter(|e| {
+                    e.is_granted()
+                        && !used.entries.contains(e)
+                        && self.logs.has_passed(e.node, e.index)
+                });
+                earlier.extend(passed.map(|entry| entry.node));
+                used.merge(other);
+            }
+            self.committees.judge(&self.logs, &mut used).await;
+            // A late entry about a request that was delivered with its quorum is no new use.
+            if used.export.is_some() || !self.committees.is_certain_quorum(&used, &earlier) {
+                closed.push(used);
+            }
+        }
+        if let Some(follower) = &mut self.follower {
+            closed.retain(|used| follower.close(used));
+        }
+        closed
+    }
+
+    fn take_closed(&mut self) -> Vec<Use> {
+        let (horizon, delay) = (self.logs.horizon(), self.logs.latest_entry());
+        let is_closed = |used: &Use| {
+            horizon.is_none_or(|horizon| used.at.plus(delay) < horizon)
+                && (self.follower.is_none() || !self.logs.is_in_flight(used))
+        };
+        let mut closed: Vec<Use> =
+            self.open.extract_if(|_, used| is_closed(used)).map(|(_, used)| used).collect();
+        if self.open.len() > MAX_OPEN {
+            // A follower's short uses go last: they must stay until their requests have expired.
+            let stays = |used: &Use| self.follower.is_some() && used.coverage.is_short();
+            let mut oldest: Vec<_> =
+                self.open.values().map(|used| (stays(used), used.at, used.id)).collect();
+            oldest.sort_unstable();
+            oldest.truncate(self.open.len() - MAX_OPEN / 2);
+            closed.extend(oldest.iter().filter_map(|(.., id)| self.open.remove(id)));
+        }
+        closed
+    }
+
+    /// Returns a follower's open uses that need no further entries.
+    async fn deliver_early(&mut self) -> Vec<Use> {
+        let Some(follower) = &mut self.follower else { return Vec::new() };
+        let horizon = self.logs.horizon();
+        let mut batch = Vec::new();
+        for used in self.open.values_mut() {
+            let is_delivered =
+                follower.delivered.get(&used.id).is_some_and(|state| is_final(*state, used));
+            if is_delivered || horizon.is_some_and(|horizon| horizon < used.at) {
+                continue;
+            }
+            self.committees.judge(&self.logs, used).await;
+            if !used.coverage.is_short() {
+                follower.delivered.insert(used.id, (used.coverage, used.outcome()));
+                batch.push(used.clone());
+            }
+        }
+        batch
+    }
+}
+
+impl Follower {
+    /// Forgets a use unless it is undecided. Returns whether its state is news to the caller.
+    fn close(&mut self, used: &Use) -> bool {
+        let id = (used.at, used.id);
+        self.undecided.remove(&id);
+        if matches!(used.coverage, Coverage::Undecided | Coverage::InFlight) {
+            self.undecided.insert(id);
+            if self.undecided.len() > MAX_CURSOR_USES {
+                self.undecided.pop_first();
+            }
+        }
+        self.delivered.remove(&used.id) != Some((used.coverage, used.outcome()))
+    }
+}
+
+impl std::fmt::Debug for Uses {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Uses").field("selection", &self.logs.selection).finish_non_exhaustive()
+    }
+}
+
+/// Returns whether a delivery still describes a use. One node's refusal must not mask a later grant.
+fn is_final((coverage, outcome): (Coverage, Outcome), used: &Use) -> bool {
+    !coverage.is_short() && outcome == used.outcome()
+}
+
+fn unread_nodes(logs: &Logs) -> Vec<NodeIndex> {
+    logs.unread().iter().map(|unread| unread.node.index).collect()
+}
+
+/// The most open uses, about 30 MB. A cursor has room for these and for those of an earlier cursor.
+const MAX_OPEN: usize = MAX_CURSOR_USES / 2;

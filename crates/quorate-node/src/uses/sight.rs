@@ -1,0 +1,99 @@
+//! Decides which uses a reader may see.
+//!
+//! An owner of a key is a client with an unexpired grant for it. It sees the requests that this
+//! grant would permit, whoever made them, and the key's exports. So a grant for one tenant's
+//! context shows nothing about other tenants. Every client also sees its own requests.
+
+use crate::{
+    access,
+    core::Core,
+    readers::Reader,
+    records::{self, Read},
+};
+use quorate_crypto::PublicKey;
+use quorate_rpc::Fault;
+use quorate_types::{
+    Grantee, GroupName, KeyGrant, KeyName, KeyVersion, Millis, SetAccess, uses::LoggedUse,
+};
+use std::collections::HashMap;
+
+/// A reader's access to the log during one call.
+pub(super) struct Sight<'a> {
+    core: &'a Core,
+    now: Millis,
+    /// The client with the groups that issuers vouch for; `None` for a reader of everything.
+    client: Option<(PublicKey, Vec<GroupName>)>,
+    grants: HashMap<KeyName, Vec<HeldGrant>>,
+}
+
+/// A grant, with its version if it comes from the order that created that version.
+type HeldGrant = (Option<KeyVersion>, KeyGrant);
+
+impl<'a> Sight<'a> {
+    pub(super) fn new(
+        core: &'a Core,
+        reader: PublicKey,
+        statements: &[Vec<u8>],
+    ) -> Result<Self, Fault> {
+        let client = match Reader::new(core, reader, statements).ok_or_else(Fault::stranger)? {
+            Reader::Client(client, vouched) => Some((client, vouched)),
+            Reader::Party if core.conducts(&reader) || reader == core.me.identity => None,
+            // A seized node must not learn the uses in which it took no part.
+            Reader::Party => return Err(Fault::denied("nodes do not read one another's logs")),
+        };
+        Ok(Self { core, now: core.now().wall, client, grants: HashMap::new() })
+    }
+
+    pub(super) fn owns(&mut self, key: &KeyName) -> Result<bool, Fault> {
+        Ok(self.client.is_none() || !self.grants(key)?.is_empty())
+    }
+
+    pub(super) fn sees(&mut self, logged: &LoggedUse) -> Result<bool, Fault> {
+        let Some((client, _)) = &self.client else { return Ok(true) };
+        let request = logged.request.as_ref();
+        if request.is_some_and(|request| request.head.client == *client) {
+            return Ok(true);
+        }
+        let now = self.now;
+        Ok(self.grants(&logged.key)?.iter().any(|(version, grant)| {
+            version.is_none_or(|version| version == logged.version)
+                && request.is_none_or(|r| {
+                    grant.covers(r.head.operation, &r.head.context, &r.claims, now).is_ok()
+                })
+        }))
+    }
+
+    fn grants(&mut self, key: &KeyName) -> Result<&[HeldGrant], Fault> {
+        if !self.grants.contains_key(key) {
+            let grants = self.load(key).map_err(|e| e.fault(self.core))?;
+            self.grants.insert(key.clone(), grants);
+        }
+        Ok(&self.grants[key])
+    }
+
+    /// Loads the reader's unexpired grants for a key.
+    fn load(&self, key: &KeyName) -> Read<Vec<HeldGrant>> {
+        let Some((client, vouched)) = &self.client else { return Ok(Vec::new()) };
+        let store = &*self.core.store;
+        let lists = match access::held(store, key)? {
+            Some(access) => vec![(None, access)],
+            // The issue time only tells "never" from a distant end, and both lie ahead.
+            None => (records::creations(store, key)?.iter())
+                .map(|create| (Some(create.version), SetAccess::initial(create, self.now)))
+                .collect(),
+        };
+        let applies = |grant: &&KeyGrant| {
+            grant.until.is_none_or(|until| self.now <= until)
+                && match &grant.to {
+                    Grantee::Client { .. } => true,
+                    Grantee::Group(group) => {
+                        self.core.groups.has(group, client) || vouched.contains(group)
+                    }
+                }
+        };
+        let held = lists.iter().flat_map(|(version, access)| {
+            access.grants_for(*client).filter(applies).map(|grant| (*version, grant.clone()))
+        });
+        Ok(held.collect())
+    }
+}
