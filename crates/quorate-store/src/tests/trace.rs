@@ -126,6 +126,7 @@ pub(crate) fn write_all(dir: &Path, files: &Files) {
     fs::create_dir_all(dir.join("sled/blobs")).unwrap();
     fs::create_dir_all(dir.join("audit")).unwrap();
     for (path, bytes) in files {
+        fs::create_dir_all(dir.join(path).parent().unwrap()).unwrap();
         fs::write(dir.join(path), bytes).unwrap();
     }
 }
