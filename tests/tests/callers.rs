@@ -10,8 +10,9 @@ use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, bounded, present_pass,
     v1::{
         self, audit_client::AuditClient, ceremony_client::CeremonyClient,
-        chains_client::ChainsClient, keys_client::KeysClient, node_client::NodeClient,
-        orders_client::OrdersClient, readers_client::ReadersClient, tls_client::TlsClient,
+        chains_client::ChainsClient, keys_client::KeysClient, log_client::LogClient,
+        node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
+        tls_client::TlsClient,
     },
 };
 use quorate_tests::{Cluster, stock};
@@ -193,6 +194,7 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
 
 async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut orders = bounded!(OrdersClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut log = bounded!(LogClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut audit = bounded!(AuditClient::new(channel), MAX_CEREMONY_BYTES);
     Ok(match call {
         "Orders.Submit" => orders.submit(v1::SubmitOrderRequest::default()).await.map(|_| true)?,
@@ -212,6 +214,26 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
         }
         "Orders.PutRoster" => {
             orders.put_roster(v1::PutRosterRequest::default()).await.map(|_| true)?
+        }
+        "Log.State" => {
+            log.state(v1::LogStateRequest { node: 1, nonce: vec![0; 32] }).await.map(|_| true)?
+        }
+        "Log.Entries" => {
+            let request = v1::LogEntriesRequest { node: 1, size: 1, from: 0, limit: 0 };
+            log.entries(request).await?.into_inner().entries.len() == 1
+        }
+        "Log.Prove" => {
+            let subject = Some(v1::log_prove_request::Subject::Index(0));
+            log.prove(v1::LogProveRequest { node: 1, size: 1, subject }).await.map(|_| true)?
+        }
+        "Log.Tile" => {
+            let request = v1::LogTileRequest { node: 1, size: 1, level: 0, index: 0 };
+            log.tile(request).await?.into_inner().hashes.len() == 32
+        }
+        "Log.Search" => {
+            let mut request = v1::LogSearchRequest { node: 1, size: 1, ..Default::default() };
+            (request.to, request.until) = (u64::MAX, u64::MAX);
+            log.search(request).await?.into_inner().entries.len() == 1
         }
         "Audit.Tail" => audit.tail(v1::TailRequest { node: 1, count: 1 }).await.map(|_| true)?,
         other => panic!("the table has a call that the test does not make: {other}"),
@@ -284,10 +306,10 @@ async fn each_caller_sees_what_the_tables_say() {
     let roster = known.cluster().roster();
     let (coordinator, node) = (&roster.coordinators[0], &roster.nodes[0]);
     let at_coordinator =
-        (table(&page, "## At a coordinator"), &["Keys", "Tls", "Orders", "Audit"][..]);
+        (table(&page, "## At a coordinator"), &["Keys", "Tls", "Orders", "Audit", "Log"][..]);
     let at_node = (
         table(&page, "## At a node"),
-        &["Node", "Readers", "Chains", "Ceremony", "Orders", "Audit"][..],
+        &["Node", "Readers", "Chains", "Ceremony", "Orders", "Audit", "Log"][..],
     );
     for (rows, services) in [&at_coordinator, &at_node] {
         let named: BTreeSet<String> = rows.iter().map(|(call, _)| call.clone()).collect();
