@@ -2,11 +2,12 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "audit",
     "ceremony",
     "chain",
     "client",
+    "custody",
     "cosigning",
     "log",
     "lookup",

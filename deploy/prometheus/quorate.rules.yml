@@ -24,6 +24,39 @@ groups:
         annotations:
           summary: A scheduled refresh or rotation is overdue
           description: "{{ $value }} schedules are overdue. `quorate cluster status` names the nodes that they wait for, the coordinator's log the keys and reasons."
+      - alert: QuorateShareLost
+        expr: max by (node) (quorate_coordinator_shares_lost) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A node has lost shares
+          description: "Node {{ $labels.node }} has lost {{ $value }} shares. Do not restart it; `quorate share status --prove` names the keys and the remedy."
+      - alert: QuorateSharesUnproven
+        expr: quorate_coordinator_shares_unproven > 0 or time() - max(quorate_coordinator_share_audit_seconds) > 2 * 86400
+        for: 3h
+        labels: { severity: warning }
+        annotations:
+          summary: Shares have no recent proof
+          description: "A loss could go unnoticed. `quorate share status --prove` says which node gives no proof, and why."
+      - alert: QuorateCanaryLapsed
+        expr: quorate_coordinator_canary_valid == 0 and quorate_coordinator_canary_appointment > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A node's canary does not hold
+          description: "The administrator of node {{ $labels.node }} may be compelled. See `quorate canary list`."
+      - alert: QuorateCanaryExpiring
+        expr: quorate_coordinator_canary_expiring == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A node's canary lapses soon
+          description: "Its administrator renews it with `quorate canary sign {{ $labels.node }}`."
+      - alert: QuorateAdministratorChanged
+        expr: quorate_coordinator_canary_appointment > (quorate_coordinator_canary_appointment offset 1d > 0)
+        labels: { severity: warning }
+        annotations:
+          summary: A node's administrator was appointed anew
+          description: "`quorate canary list` shows the old and the new key of node {{ $labels.node }}."
       - alert: QuorateNodeNotServing
         expr: quorate_node_serving == 0 or quorate_coordinator_node_reachable == 0
         for: 10m

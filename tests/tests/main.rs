@@ -6,6 +6,7 @@ mod access;
 mod apply;
 mod arrows;
 mod assurance;
+mod attestations;
 mod audit;
 mod callers;
 mod cluster;

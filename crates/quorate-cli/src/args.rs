@@ -8,6 +8,7 @@ mod audit_archive;
 mod bench;
 mod cluster;
 mod crypt;
+mod custody;
 mod derive;
 mod drill;
 mod elsewhere;
@@ -32,6 +33,7 @@ pub use audit_archive::AuditArchive;
 pub use bench::{Bench, Workload};
 pub use cluster::{Cluster, ClusterApply, ClusterInit, Losing, NodeFile, RosterOut};
 pub use crypt::{Crypt, DataKey, Encrypt, Reencrypt};
+pub use custody::{Canary, ShareInspect, WhoOwns};
 pub use derive::{Derive, Encoding};
 pub use drill::{Drill, DrillLose, DrillScope, DrillSeize};
 pub use key::{
@@ -127,30 +129,43 @@ pub enum Command {
     #[command(subcommand)]
     Order(Order),
     /// Encrypt stdin or a file; only a wrap key needs nodes for this
+    #[command(args = crate::legal::options())]
     Encrypt(Encrypt),
     /// Decrypt stdin or a file; needs a quorum of nodes
     // A ciphertext names its key. Scripts may still pass `--key`, so it is only hidden.
     #[command(mut_arg("key", |key| key.hide(true)))]
+    #[command(args = crate::legal::options())]
     Decrypt(Crypt),
     /// Decrypt under one key and encrypt under another, or under a newer version
     ///
     /// The plaintext never leaves this process.
+    #[command(args = crate::legal::options())]
     Reencrypt(Reencrypt),
     /// Generate 32-byte data keys, in the clear and encrypted
+    #[command(args = crate::legal::options())]
     Datakey(DataKey),
     /// Derive a secret of 64 bytes from stdin or a file; needs a quorum of nodes
     ///
     /// The same key, version, input and context always give the same secret. No node sees the input
     /// or the secret. Every byte of the input counts, including a final newline.
+    #[command(args = crate::legal::options())]
     Derive(Derive),
     /// Sign stdin or a file (Ed25519); needs a quorum of nodes
     ///
     /// Any Ed25519 verifier accepts the signature. A raw message has at most 64 KiB. The SSH and
     /// minisign formats sign a local hash of the file, so they accept any size.
+    #[command(args = crate::legal::options())]
     Sign(Sign),
     /// Verify a signature under a key of this cluster; needs no node
     Verify(Verify),
     /// Show who holds a key, and which coalitions could use it
+    #[command(name = "who-owns")]
+    Custody(WhoOwns),
+    /// Manage canaries: declarations of nodes' administrators that nothing compels them
+    #[command(subcommand)]
+    Canary(Canary),
+    /// The earlier form of [`Self::Custody`], for programs that build it.
+    #[command(skip)]
     WhoOwns {
         /// The key's name
         key: String,

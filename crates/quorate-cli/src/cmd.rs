@@ -4,6 +4,7 @@ pub mod access;
 pub mod audit;
 pub(crate) mod audit_archive;
 pub mod bundle;
+pub(crate) mod canary;
 mod cards;
 mod claims;
 pub mod client;
@@ -40,6 +41,7 @@ pub mod sign;
 mod threshold;
 mod unborn;
 pub mod verify;
+pub(crate) mod who_owns;
 
 // The paths that release 0.1.0 had.
 #[doc(hidden)]

@@ -138,6 +138,18 @@ fn help(error: &Error) -> Option<&'static str> {
              command ends that: quorate --direct cluster status",
         );
     }
+    let lacks_canary = match error {
+        Error::NoQuorum { missing, .. } => {
+            missing.iter().any(|node| node.reason.contains("canary"))
+        }
+        _ => matches!(error.unmet(), Some(Why::Canary(_))),
+    };
+    if lacks_canary {
+        return Some(
+            "see quorate canary list; administrators renew with quorate canary sign NODE, or \
+             operators lift the demand: quorate key require KEY --no-canaries",
+        );
+    }
     let Error::Refused { reason, .. } = error else { return None };
     // Checked first, because a new grant does not help if the group statement is at fault.
     if let Some(Why::Statement(_)) = error.unmet() {

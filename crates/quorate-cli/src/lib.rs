@@ -24,6 +24,7 @@ pub mod findings;
 pub mod floor;
 mod hint;
 pub mod layout;
+mod legal;
 pub mod local;
 mod ordering;
 pub mod output;
@@ -76,6 +77,8 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         },
         Command::Share(command) => run_share(global, command).await?,
         Command::Order(command) => run_order(global, command).await?,
+        Command::Canary(command) => cmd::canary::run(global, command).await?,
+        Command::Custody(args) => cmd::who_owns::run(global, args).await?,
         Command::WhoOwns { key } => cmd::key::who_owns(global, key).await?,
         Command::Audit(Audit::Query(args)) => return cmd::audit::query(global, args).await,
         Command::Audit(Audit::Export(args)) => return cmd::audit::export(global, args).await,
@@ -178,10 +181,13 @@ async fn run_share(global: &Global, command: &Share) -> Result<Report, Failure> 
         Share::Schedule(args) => cmd::share::schedule(global, args).await,
         Share::Repair(args) => cmd::share::repair(global, args).await,
         Share::Drain(args) => cmd::share::drain(global, args).await,
-        Share::Status(args) => match &args.key {
-            Some(key) => cmd::share::status::run_checking(global, key, args.check).await,
-            None => cmd::share::overview::run(global, args).await,
-        },
+        Share::Inspect(args) if args.prove => cmd::share::prove::run(global, &args.status).await,
+        Share::Status(args) | Share::Inspect(args::ShareInspect { status: args, .. }) => {
+            match &args.key {
+                Some(key) => cmd::share::status::run_checking(global, key, args.check).await,
+                None => cmd::share::overview::run(global, args).await,
+            }
+        }
     }
 }
 

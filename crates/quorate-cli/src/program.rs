@@ -3,6 +3,7 @@
 use crate::{
     args::{CommandLine, Output},
     failure::{Failure, code},
+    legal,
     output::tell,
     run,
 };
@@ -19,27 +20,28 @@ pub fn main() -> ExitCode {
         }
     };
     // Parsing needs the runtime, because resolving a node's name can fetch a newer roster.
-    let line = match runtime.block_on(CommandLine::read(std::env::args_os())) {
-        Ok(line) => line,
-        // Help and version are errors to clap too, but go to stdout and stay text.
-        Err(error) if error.use_stderr() && asks_for_json() => {
-            let text = error.render().to_string();
-            return fail(&Failure::usage(text.trim_end()), Output::Json);
-        }
-        Err(error) => {
-            return match error.print() {
-                Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
-                    fail(&Failure::io("stdout", &e), Output::Text)
-                }
-                _ if error.use_stderr() => ExitCode::from(code::USAGE),
-                _ => ExitCode::SUCCESS,
-            };
-        }
-    };
+    let (line, process) =
+        match runtime.block_on(CommandLine::read_with_process(std::env::args_os())) {
+            Ok(line) => line,
+            // Help and version are errors to clap too, but go to stdout and stay text.
+            Err(error) if error.use_stderr() && asks_for_json() => {
+                let text = error.render().to_string();
+                return fail(&Failure::usage(text.trim_end()), Output::Json);
+            }
+            Err(error) => {
+                return match error.print() {
+                    Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
+                        fail(&Failure::io("stdout", &e), Output::Text)
+                    }
+                    _ if error.use_stderr() => ExitCode::from(code::USAGE),
+                    _ => ExitCode::SUCCESS,
+                };
+            }
+        };
     let CommandLine { cli, ineffective } = line;
     ineffective.iter().for_each(|line| tell(format_args!("warning: {line}")));
     start_log(cli.global.verbose);
-    match runtime.block_on(run(&cli)) {
+    match runtime.block_on(legal::PROCESS.scope(process, Box::pin(run(&cli)))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => fail(&failure, cli.global.output),
     }
@@ -65,8 +67,8 @@ fn asks_for_json() -> bool {
 /// Starts logging to stderr: events with `-v`, details with `-vv`.
 fn start_log(verbose: u8) {
     let level = match verbose {
-        // The one warning that users need unasked: the client cannot write to its home.
-        0 => "off,quorate_client::state=warn",
+        // The warnings that users need unasked: a home that cannot be written, and a canary.
+        0 => "off,quorate_client::state=warn,quorate_client::canary=warn",
         1 => "info",
         _ => "debug",
     };

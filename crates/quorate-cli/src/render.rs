@@ -1,6 +1,7 @@
 //! Formats rosters, orders and keys as text and JSON. Nothing here contacts the cluster.
 
 pub mod access;
+pub(crate) mod canaries;
 pub(crate) mod key_state;
 mod moves;
 mod orders;
@@ -12,6 +13,7 @@ pub mod uses;
 
 pub use moves::{Before, Moves, member};
 pub use orders::{order, order_after};
+pub(crate) use parties::ownership_in_brief;
 pub use parties::{former, node, nodes, ownership};
 pub use roster::differences;
 pub use times::{span, time, until};

@@ -1,6 +1,6 @@
 //! Opens the home that the global options name, as a client or as an operator.
 
-use crate::{args::Global, failure::Failure, passphrase};
+use crate::{args::Global, failure::Failure, legal, passphrase};
 use quorate_client::{
     Client, ClientBuilder, Error, Home, Operator,
     operator::{Beside, Via},
@@ -64,7 +64,7 @@ pub fn client(global: &Global) -> Result<Client, Failure> {
     if let Some(passphrase) = passphrase(&home)? {
         builder = builder.passphrase(passphrase.to_vec());
     }
-    Ok(builder.build()?)
+    legal::attach(builder.build()?)
 }
 
 /// Opens the home as several clients with separate connections. Asks for a passphrase only once.

@@ -5,6 +5,9 @@
 use quorate_types::Millis;
 use std::time::Duration;
 
+/// The time that `who-owns` gives a search of the logs. It then reports the other facts alone.
+pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Limit on fetching a newer roster to resolve node names. It is short because the home's roster is
 /// a good fallback, and the command itself reports silent parties.
 pub(crate) const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);

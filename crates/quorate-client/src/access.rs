@@ -222,7 +222,7 @@ impl Inner {
         Ok(shown)
     }
 
-    fn pinned_access(&self, name: &KeyName) -> Result<Option<VerifiedOrder>, Error> {
+    pub(crate) fn pinned_access(&self, name: &KeyName) -> Result<Option<VerifiedOrder>, Error> {
         let Some(pin) = self.pins.access(name)? else { return Ok(None) };
         let order = self.pinned_order(&pin)?;
         // A pin file could contain a valid order about another key.

@@ -3,6 +3,7 @@
 use crate::{
     api::NodesTransport,
     client::{Client, Inner},
+    custody::CanaryDemands,
     error::{Error, kind},
     home::Home,
     journal::Journal,
@@ -164,6 +165,7 @@ impl ClientBuilder {
             answers: AnswerOpener::new(identity.public()),
             nonces: NoncePool::default(),
             queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH)),
+            canary_demands: CanaryDemands::default(),
             statements,
             grant_ends: GrantEnds::default(),
             pins: home.as_ref().map_or_else(Pins::memory, Home::pins),

@@ -1,9 +1,9 @@
 //! The client, the state that its clones share, and the look-up of keys.
 
 use crate::{
-    builder::ClientBuilder, error::Error, home::Home, journal::Journal, key::Key,
-    operation::sign::NoncePool, pins::Pins, queue::Queue, report::GrantEnds, request::AnswerOpener,
-    routes::Routes, statements::Statements,
+    builder::ClientBuilder, custody::CanaryDemands, error::Error, home::Home, journal::Journal,
+    key::Key, operation::sign::NoncePool, pins::Pins, queue::Queue, report::GrantEnds,
+    request::AnswerOpener, routes::Routes, statements::Statements,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis};
@@ -35,6 +35,7 @@ pub(crate) struct Inner {
     pub(crate) answers: AnswerOpener,
     pub(crate) nonces: NoncePool,
     pub(crate) queue: Queue,
+    pub(crate) canary_demands: CanaryDemands,
     pub(crate) statements: Arc<Statements>,
     pub(crate) grant_ends: GrantEnds,
     pub(crate) timeout: Duration,

@@ -269,7 +269,7 @@ impl Inner {
     }
 
     /// Returns the pinned order about a key's state, verified again.
-    fn pinned_state(&self, name: &KeyName) -> Result<Option<VerifiedOrder>, Error> {
+    pub(crate) fn pinned_state(&self, name: &KeyName) -> Result<Option<VerifiedOrder>, Error> {
         let Some(pin) = self.pins.state(name)? else { return Ok(None) };
         let order = self.pinned_order(&pin)?;
         // A pin file could contain a valid order about another key.

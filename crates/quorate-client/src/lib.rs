@@ -12,6 +12,7 @@
 //! | derive secrets from inputs that no node sees | [`Client::derive`] |
 //! | encrypt with only 32 bytes of overhead | [`Client::wrap`] |
 //! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
+//! | show who holds a key | [`Client::custody`], [`Client::canaries`], [`Operator::prove_shares`] |
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | administer a cluster | [`Operator`] |
 //!
@@ -28,6 +29,7 @@ mod ciphertext;
 mod client;
 mod cores;
 pub mod crypto;
+pub mod custody;
 mod datakey;
 mod encryption_key;
 mod error;

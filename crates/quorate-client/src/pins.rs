@@ -6,7 +6,8 @@ use crate::{
     state_folder,
 };
 use quorate_types::{
-    CodecError, Format, KeyName, KeyRecord, KeyVersion, Part, Reader, SignedOrder, Writer,
+    Canary, CodecError, Format, KeyName, KeyRecord, KeyVersion, NodeIndex, Part, Reader,
+    SignedOrder, Writer,
     armor::{self, Title},
     order::MAX_VERSIONS,
 };
@@ -97,6 +98,7 @@ pub(crate) struct Memory {
     keys: BTreeMap<(KeyName, KeyVersion), Pin>,
     /// The pinned orders, by the file names that they would have.
     states: BTreeMap<String, StatePin>,
+    canaries: BTreeMap<NodeIndex, Canary>,
 }
 
 /// The store of pins: one file for each, or memory if no folder is writable.
@@ -164,6 +166,21 @@ impl Pins {
 
     pub(crate) fn put_alias(&self, alias: &KeyName, pin: &StatePin) -> Result<(), PinError> {
         self.keep_state(format!("{}@alias", file_name(alias)), pin)
+    }
+
+    /// Returns the newest known canary of a node.
+    pub(crate) fn canary(&self, node: NodeIndex) -> Result<Option<Canary>, PinError> {
+        let known = self.lock().canaries.get(&node).cloned();
+        if known.is_some() { Ok(known) } else { self.read(&format!("{node}@canary")) }
+    }
+
+    pub(crate) fn put_canary(&self, node: NodeIndex, canary: &Canary) -> Result<(), PinError> {
+        if self.write(&format!("{node}@canary"), canary)? {
+            self.lock().canaries.remove(&node);
+        } else {
+            self.lock().canaries.insert(node, canary.clone());
+        }
+        Ok(())
     }
 
     fn get_state(&self, file: &str) -> Result<Option<StatePin>, PinError> {

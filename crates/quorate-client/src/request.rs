@@ -219,6 +219,8 @@ pub(crate) struct Call<'a> {
     pub(crate) findings: Findings,
     /// Nodes that this call does not ask again, with the reason.
     pub(crate) failed: BTreeMap<NodeIndex, String>,
+    /// Members that lack a canary which the key demands, with the reason.
+    pub(crate) without_canary: BTreeMap<NodeIndex, String>,
     /// Overloaded nodes, which are skipped while others can answer.
     pub(crate) busy: BTreeSet<NodeIndex>,
     /// The unmet condition of the grant, as each refusing node reports it.
@@ -251,6 +253,7 @@ impl<'a> Call<'a> {
             deadline: Deadline::after(client.0.timeout),
             findings: Findings::default(),
             failed: BTreeMap::new(),
+            without_canary: BTreeMap::new(),
             busy: BTreeSet::new(),
             unmet: BTreeMap::new(),
             ends: BTreeMap::new(),

@@ -41,6 +41,13 @@ pub(crate) const FRUITLESS_SEARCH: Duration = Duration::from_secs(300);
 /// decides about a warning.
 pub(crate) const GRANT_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The time for which a client relies on canaries that it has read, and so the longest that it
+/// overlooks a withdrawal.
+pub(crate) const CANARY_LIFETIME: Duration = Duration::from_secs(30);
+
+/// One call for a proof of shares, in which a node rereads its store.
+pub(crate) const SHARE_PROOF_TIMEOUT: Duration = Duration::from_secs(50);
+
 /// The longest time for which a data key may be cached, and so escape a revocation.
 pub(crate) const MAX_DATA_KEY_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 

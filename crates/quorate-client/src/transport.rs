@@ -3,7 +3,7 @@
 
 use crate::{ClusterStatus, Error, KeysPage};
 use quorate_crypto::{Signature, tdh2::Divisor};
-use quorate_rpc::{Deadline, Fault, FaultKind};
+use quorate_rpc::{Deadline, Fault, FaultKind, v1};
 use quorate_types::{KeyName, KeyVersion, NodeIndex, Roster};
 use std::{future::Future, pin::Pin, sync::Arc};
 
@@ -149,6 +149,28 @@ pub trait Transport: Send + Sync {
         _deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Delivers canaries, and fetches the nodes' reports about theirs.
+    fn canaries(
+        &self,
+        _request: v1::CanariesRequest,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::CanariesResponse, Fault>> {
+        Box::pin(async {
+            Err(Fault::new(FaultKind::Unimplemented, "this transport has no canaries"))
+        })
+    }
+
+    /// Fetches the nodes' signed views of a key.
+    fn attest(
+        &self,
+        _request: v1::AttestRequest,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::AttestResponse, Fault>> {
+        Box::pin(async {
+            Err(Fault::new(FaultKind::Unimplemented, "this transport has no views of keys"))
+        })
     }
 
     /// Returns the health of the nodes, as this party sees it.

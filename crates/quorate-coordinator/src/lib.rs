@@ -14,6 +14,7 @@ mod chains;
 mod clocks;
 mod conduct;
 pub mod config;
+mod custody;
 mod direct;
 mod evaluate;
 mod exports;
@@ -40,6 +41,7 @@ mod rosters;
 mod saved_roster;
 pub mod schedule;
 pub mod server;
+mod share_proofs;
 pub mod state;
 #[cfg(test)]
 mod tests;

@@ -19,7 +19,7 @@ use quorate_types::{
     cluster_bundle::{self, parse_founder},
 };
 use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
-use std::{io::Write, net::SocketAddr, path::PathBuf, process::ExitCode};
+use std::{io::Write, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Relays requests to Quorate nodes and conducts ceremonies. Holds no share and can read no result.
@@ -107,6 +107,10 @@ struct RunArgs {
     /// Read the roster from this file instead of the configured one
     #[arg(long, value_name = "FILE")]
     roster: Option<PathBuf>,
+    /// Seconds between two proofs that all nodes still hold their shares; 0 means never
+    #[arg(long, value_name = "SECONDS", default_value_t = 86_400)]
+    #[arg(env = "QUORATE_PROVE_SHARES_EVERY")]
+    prove_shares_every: u64,
 }
 
 // Exit codes. A supervisor decides by them whether to restart the process.
@@ -196,6 +200,7 @@ fn run(args: RunArgs) -> CommandResult {
             _ = int.recv() => return Ok(()),
         }
         let coordinator = Coordinator::start_with(settings).await.map_err(refused)?;
+coordinator.prove_shares_every(Duration::from_secs(args.prove_shares_every));
         tokio::select! {
             _ = term.recv() => {}
             _ = int.recv() => {}

@@ -1,7 +1,7 @@
 //! Metrics for Prometheus. Labels are outcomes and node indices, so no caller can create new
 //! series.
 
-use crate::evaluate::has_partials;
+use crate::{evaluate::has_partials, share_proofs::Count};
 use prometheus_client::{
     encoding::{EncodeLabelSet, EncodeLabelValue, text::encode},
     metrics::{
@@ -13,6 +13,7 @@ use prometheus_client::{
     registry::{Metric, Registry},
 };
 use quorate_rpc::{Fault, v1::EvaluateResponse};
+use quorate_types::{Canaries, CanaryState, Millis};
 use std::time::Duration;
 
 /// The outcome of a request or a ceremony.
@@ -44,6 +45,9 @@ pub struct Metrics {
     latency: Histogram,
     reachable: Family<ByNode, Gauge>,
     alarms: Family<ByNode, Gauge>,
+    shares: [Family<ByNode, Gauge>; 3],
+    shares_proven_at: Gauge,
+    canaries: [Family<ByNode, Gauge>; 3],
     ceremonies: Family<ByOutcome, Counter>,
     strangers: Counter,
     overdue: Gauge,
@@ -59,10 +63,33 @@ impl Default for Metrics {
             latency: table.add_with("request_seconds", "Latency of client requests", latency),
             reachable: table.add("node_reachable", "1 if the node answered its last call"),
             alarms: table.add("node_alarm", "1 if the node was rolled back or cloned"),
+            shares: [
+                table.add("shares_proven", "Shares that the node proved in the last audit"),
+                table.add("shares_lost", "Shares that the node has lost"),
+                table.add("shares_unproven", "Shares for which the node gave no answer"),
+            ],
+            shares_proven_at: table.add("share_audit_seconds", "Unix time of the last audit"),
+            canaries: [
+                table.add("canary_valid", "1 while the node's canary holds"),
+                table.add("canary_expiring", "1 in the last quarter of the canary's life"),
+                table.add("canary_appointment", "Number of the administrator's appointment"),
+            ],
             ceremonies: table.add("ceremonies", "Ceremonies by outcome"),
             strangers: table.add("strangers", "Refused calls of unknown callers"),
             overdue: table.add("schedules_overdue", "Overdue refreshes and rotations"),
             registry: table.0,
+        }
+    }
+}
+
+/// Replaces all series of three gauges, so that a node which has left raises no further alert.
+fn set_by_node(gauges: &[Family<ByNode, Gauge>; 3], rows: impl Iterator<Item = (u16, [u64; 3])>) {
+    gauges.iter().for_each(Family::clear);
+    for (node, values) in rows {
+        for (gauge, value) in gauges.iter().zip(values) {
+            gauge
+                .get_or_create(&ByNode { node: node.into() })
+                .set(i64::try_from(value).unwrap_or(i64::MAX));
         }
     }
 }
@@ -106,6 +133,26 @@ impl Metrics {
         self.ceremonies.get_or_create(&ByOutcome { outcome: Ended::Refused }).inc();
     }
 
+    /// Replaces the result of the last audit of shares.
+    pub(crate) fn shares(&self, counts: &[Count], at: Option<Millis>) {
+        set_by_node(&self.shares, counts.iter().map(|count| (count.node.get(), count.shares)));
+        self.shares_proven_at.set(at.and_then(|at| i64::try_from(at.0 / 1000).ok()).unwrap_or(0));
+    }
+
+    /// Replaces the gauges of the nodes that have an administrator.
+    pub(crate) fn canaries(&self, canaries: &Canaries, now: Millis) {
+        let rows = canaries.iter().map(|canary| {
+            let appointment = canary.appointment();
+            let state = canaries.state(appointment.node, now);
+            let is_expiring = state == CanaryState::Expiring;
+            (
+                appointment.node.get(),
+                [state.holds().into(), is_expiring.into(), appointment.number.into()],
+            )
+        });
+        set_by_node(&self.canaries, rows);
+    }
+
     /// Counts the refusal of an unknown caller.
     pub(crate) fn stranger(&self) {
         self.strangers.inc();
@@ -119,6 +166,8 @@ impl Metrics {
     /// Sets the gauges of one node.
     pub(crate) fn node(&self, index: u16, reachable: bool, alarm: bool) {
         let node = ByNode { node: u32::from(index) };
+        // Alert rules find their series before the first audit and the first appointment.
+        self.shares.iter().chain(&self.canaries).for_each(|gauge| drop(gauge.get_or_create(&node)));
         self.alarms.get_or_create(&node).set(i64::from(alarm));
         self.reachable.get_or_create(&node).set(i64::from(reachable));
     }

@@ -53,7 +53,7 @@ pub(crate) fn newer(known: Cluster, tls_key: &Path) -> Cluster {
 }
 
 /// Replaces a file atomically: a crash leaves the old content or the new.
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     let mut file = File::create(&temporary)?;
     file.write_all(bytes)?;

@@ -3,13 +3,14 @@
 use crate::{
     audit::AuditService,
     config::{Config, ConfigError},
+    custody::{CustodyService, watch_canaries},
     founding,
     keys::KeysService,
     log::LogService,
     observe::observe,
     orders::OrdersService,
-    saved_roster, schedule,
-    state::State,
+    saved_roster, schedule, share_proofs,
+    state::{State, millis},
     timing,
     tls::{TlsService, names},
     uses::UsesService,
@@ -24,9 +25,11 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer,
+        custody_server::CustodyServer,
         keys_server::{self, KeysServer},
         log_server::LogServer,
         orders_server::OrdersServer,
+        shares_server::SharesServer,
         tls_server::TlsServer,
         uses_server::UsesServer,
     },
@@ -37,7 +40,7 @@ use std::{
     io,
     net::SocketAddr,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use thiserror::Error;
@@ -193,6 +196,12 @@ impl Coordinator {
         let listener = listen(config.listen)?;
         let served = serve(&state, port, listener, config.requests_in_flight, &stop).await?;
         let (server, health) = served;
+        let proofs = share_proofs::run(
+            Arc::clone(&state),
+            config.tls_key.with_file_name(share_proofs::FILE),
+        );
+        tokio::spawn(stop.clone().run_until_cancelled_owned(proofs));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(watch_canaries(Arc::clone(&state))));
         tokio::spawn(watch(Arc::clone(&state), stop.clone()));
         tokio::spawn(visit_all(Arc::clone(&state), stop.clone()));
         tokio::spawn(schedule::run(Arc::clone(&state), stop.clone()));
@@ -215,6 +224,11 @@ impl Coordinator {
     #[must_use]
     pub fn state(&self) -> &Arc<State> {
         &self.state
+    }
+
+    /// Sets the interval at which the nodes prove their shares, a day by default. Zero means never.
+    pub fn prove_shares_every(&self, interval: Duration) {
+        self.state.share_proof_interval.store(millis(interval), Ordering::Relaxed);
     }
 
     /// Requests an immediate visit to nodes that are known to have started.
@@ -252,6 +266,10 @@ pub(crate) async fn serve(
     let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
     let status = Class::status();
     let (builder, reporter) = port.described(&status);
+    let custody = CustodyService(Arc::clone(state));
+    let canaries = CustodyServer::new(custody.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
+    // An audit asks every node of the largest roster at once.
+    let proofs = Class::new("proofs", 256, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
     // Clients of release 0.1.0 ask for the whole roster chain at once.
     let keys = KeysServer::new(KeysService(Arc::clone(state)))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
@@ -265,6 +283,8 @@ pub(crate) async fn serve(
         .add_service(&requests, keys)
         .add_pipeline(&requests, KeysService(Arc::clone(state)))
         .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
+        .add_service(&requests, canaries)
+        .add_service(&proofs, bounded!(SharesServer::new(custody), MAX_REQUEST_BYTES))
         .add_service(
             &orders,
             bounded!(OrdersServer::new(OrdersService(Arc::clone(state))), MAX_REQUEST_BYTES),

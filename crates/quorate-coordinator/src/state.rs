@@ -12,7 +12,9 @@ use quorate_rpc::DialOptions;
 use quorate_types::{Cluster, Millis, NodeEntry, NodeIndex, PartyName, Split};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockWriteGuard},
+    sync::{
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockWriteGuard, atomic::AtomicU64,
+    },
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 use tokio::sync::{Notify, Semaphore};
@@ -37,6 +39,8 @@ pub struct State {
     pub records: Records,
     /// The standing orders and their next attempts.
     pub schedules: Schedules,
+    /// The milliseconds between two audits of shares; 0 for none.
+    pub(crate) share_proof_interval: AtomicU64,
     /// The most recent list of all orders, with the time at which it was gathered.
     pub(crate) listed: Mutex<Option<(Instant, Listed)>>,
     /// The digests of the nodes' orders.
@@ -104,6 +108,7 @@ impl State {
                 current.channel(node).or_else(|| departed.channel(node))
             }),
             schedules: Schedules::default(),
+            share_proof_interval: AtomicU64::new(Millis::DAY),
             listed: Mutex::default(),
             inventory: Inventory::default(),
             unswept: Mutex::default(),

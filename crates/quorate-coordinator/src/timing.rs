@@ -39,6 +39,21 @@ pub(crate) const CHAIN_PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const DIGEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for the tail of an audit log, which a node reads from its disk.
 pub(crate) const AUDIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// One call for a proof of shares, in which a node rereads its store. A node allows 60 seconds.
+pub(crate) const SHARE_PROOF_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// The wait for the first audit of shares, and for the next one after a share had no proof.
+pub(crate) const SHARE_RECHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+/// The interval between two looks at whether an audit of shares is due.
+pub(crate) const SHARE_PROOF_TICK: Duration = Duration::from_secs(1);
+
+/// The pause after an audit of shares that reached no node.
+pub(crate) const SHARE_PROOF_RETRY: Duration = Duration::from_secs(60);
+
+/// The interval between two readings of the canaries, and so the delay of their metrics.
+pub(crate) const CANARY_INTERVAL: Duration = Duration::from_secs(30);
 /// The time for applying an order, which needs a flush, or for listing all orders.
 pub(crate) const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 

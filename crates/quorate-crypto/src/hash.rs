@@ -76,6 +76,12 @@ labels! {
     DEALING_EPHEMERAL = "dealing/ephemeral.";
     /// Schnorr: the prover's nonce.
     SCHNORR_NONCE = "schnorr/nonce.";
+    /// Possession: hash of the context and the verifying keys.
+    POSSESSION_STATEMENT = "possession/statement.";
+    /// Possession: the prover's nonce.
+    POSSESSION_NONCE = "possession/nonce.";
+    /// Possession: challenge of a proof.
+    POSSESSION_CHALLENGE = "possession/challenge.";
     /// Dealing: the ephemeral secret.
     DEALING_EPHEMERAL_SECRET = "dealing/ephemeral-secret.";
     /// Dealing: the randomness in an owner's dealing of an imported key.
@@ -108,6 +114,12 @@ labels! {
     ORDER_HASH = "order/hash.";
     /// The digest of the orders in one bucket, by which coordinators compare nodes.
     ORDER_BUCKET = "order/bucket.";
+    /// Hash of a canary.
+    CANARY_HASH = "canary/hash.";
+    /// Hash of the records and orders that a node holds about a key.
+    CUSTODY_DIGEST = "custody/digest.";
+    /// Challenge that the issuer of a custody statement gives to the nodes.
+    CUSTODY_CHALLENGE = "custody/challenge.";
     /// Hash of a request's head.
     REQUEST_HASH = "request/hash.";
     /// The hash by which a page refers to a query for uses.
@@ -182,6 +194,14 @@ labels! {
     SIG_USE_PAGE = "sig/use-page.";
     /// Signature: the statement that a client is in a group, by an issuer.
     SIG_MEMBERSHIP = "sig/membership.";
+    /// Signature: the appointment of a node's administrator, by operators.
+    SIG_APPOINTMENT = "sig/appointment.";
+    /// Signature: a declaration or its withdrawal, by a node's administrator.
+    SIG_CANARY = "sig/canary.";
+    /// Signature: an answer about canaries, shares or a key's custody, by a node.
+    SIG_ATTESTATION = "sig/attestation.";
+    /// Signature: a custody statement, by its issuer.
+    SIG_CUSTODY = "sig/custody.";
     /// Signature: a pass for calls to a coordinator, by the client.
     SIG_PASS = "sig/pass.";
     /// Signature: an answer key, by a node.

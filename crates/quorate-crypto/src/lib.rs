@@ -21,6 +21,7 @@ mod hashed;
 pub mod index;
 mod memo;
 pub mod merkle;
+pub mod possession;
 pub mod schnorr;
 pub mod secret;
 pub mod sharing;

@@ -2,6 +2,7 @@
 
 use crate::{
     archive::ArchiveStatus,
+    canaries::CanaryCache,
     chains::Promised,
     clients::Clients,
     clock::{self, Clock, Now},
@@ -11,6 +12,7 @@ use crate::{
     holding::Holding,
     inquiry::Inquiries,
     keys::KeyCache,
+    legal::LegalBudget,
     life::Life,
     locks::Locks,
     metrics::Metrics,
@@ -21,6 +23,7 @@ use crate::{
     records,
     replay::{ReplayCache, ReplayLimits},
     sessions::Sessions,
+    share_proofs::DiskChecks,
     sync::{self, lock},
     unlogged::Unlogged,
     usage::Usage,
@@ -29,7 +32,7 @@ use quorate_crypto::{IdentityKey, PublicKey, Threshold};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Store, StoreError};
 use quorate_types::{
-    AuditEntry, Cluster, Event, Fingerprint, Format, KeyName, NodeEntry, NodeIndex,
+    Attested, AuditEntry, Cluster, Event, Fingerprint, Format, KeyName, NodeEntry, NodeIndex,
 };
 use std::{
     sync::{
@@ -65,6 +68,9 @@ pub(crate) struct Core {
     pub(crate) inquiries: Inquiries,
     pub(crate) clients: Clients,
     pub(crate) groups: Groups,
+    pub(crate) canaries: CanaryCache,
+    pub(crate) legal: LegalBudget,
+    pub(crate) disk_checks: DiskChecks,
     pub(crate) usage: Usage,
     pub(crate) outlooks: Outlooks,
     pub(crate) keys: KeyCache,
@@ -127,6 +133,9 @@ impl Core {
             window: limits.window,
             clients: Clients::default(),
             groups: Groups::default(),
+            canaries: CanaryCache::default(),
+            legal: LegalBudget::default(),
+            disk_checks: DiskChecks::default(),
             usage: Usage::default(),
             outlooks: Outlooks::default(),
             keys: KeyCache::new(limits.cached_keys),
@@ -153,6 +162,11 @@ impl Core {
 
     pub(crate) fn fingerprint(&self) -> &Fingerprint {
         &self.fingerprint
+    }
+
+    /// Signs this node's answer to a question.
+    pub(crate) fn attest<T: Format>(&self, question: &[u8], answer: T) -> Attested<T> {
+        Attested::sign(self.index(), question, answer, &self.fingerprint, &self.identity)
     }
 
     /// Returns a snapshot of the current roster chain.

@@ -4,7 +4,7 @@
 //! come from strangers, are outside their time, or were sent too often.
 
 use crate::{
-    access,
+    access, canaries,
     clients::ClientStatus,
     clock::Now,
     core::Core,
@@ -141,6 +141,7 @@ fn check(
     if key.share().is_none() {
         return Err(RefusalReason::NoShare.into());
     }
+    canaries::check(core, key)?;
     // The client signed only the head. The root binds the items, so a relay cannot swap them.
     if items.len() != usize::from(head.item_count)
         || merkle_root(items) != Ok(*head.items_root.as_bytes())

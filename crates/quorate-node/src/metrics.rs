@@ -1,6 +1,7 @@
 //! The node's metrics. All labels are constants, so no caller can create a new series.
 
 use crate::{
+    canaries,
     core::Core,
     quarantine::{self, QuarantineStatus},
     records,
@@ -77,6 +78,11 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
             classes.iter().map(Class::shed).sum(),
         ),
         ("serving", "1 while the node answers requests", u64::from(core.state() == "serving")),
+        (
+            "canary_expiry_seconds",
+            "Unix time at which its canary lapses; 0 without one",
+            canaries::expiry_seconds(core),
+        ),
         ("keys_with_ending_grants", "Keys with a grant that ends within 30 days", outlook.ending),
         ("keys_without_access", "Keys with a version that has no valid grant left", outlook.closed),
     ] {

@@ -30,8 +30,9 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        log_server::LogServer, lookups_server::LookupsServer, node_server::NodeServer,
-        orders_server::OrdersServer, readers_server::ReadersServer, uses_server::UsesServer,
+        custody_server::CustodyServer, log_server::LogServer, lookups_server::LookupsServer,
+        node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
+        shares_server::SharesServer, uses_server::UsesServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};
@@ -270,6 +271,8 @@ async fn serve(
         .add_pipeline(&requests, api.clone())
         .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(&status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(&ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(

@@ -5,7 +5,7 @@
 //! keys and clients reveal much. Refusing a stranger needs no disk access.
 
 use crate::{
-    access,
+    access, canaries,
     clients::ClientStatus,
     core::Core,
     groups, orders,
@@ -49,6 +49,8 @@ impl Reader {
         }
         let (vouched, _) = groups::vouched(core, key, statements);
         let known = status.is_some() || !vouched.is_empty() || core.groups.know(&key);
+        // A node's administrator reads rosters and canaries, like a client without grants.
+        let known = known || canaries::is_administrator(core, &key);
         known.then(|| Self::Client(key, vouched.into_iter().map(|v| v.group).collect()))
     }
 

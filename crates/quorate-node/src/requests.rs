@@ -10,6 +10,7 @@ mod batch;
 pub(crate) use batch::answer_all;
 
 use crate::{
+    canaries,
     core::Core,
     decide::Denial,
     entropy,
@@ -117,6 +118,11 @@ impl Granted {
             Task::Draw(order) => order.epoch,
             Task::Sign(signing) => signing.epoch(),
         })
+    }
+
+    /// Returns the detail that accompanies the answer. It has room for only one.
+    fn notice(&self, core: &Core) -> Option<Why> {
+        canaries::demanded(core, &self.key).map(Why::Canary).or(self.ends.map(Why::Ends))
     }
 }
 

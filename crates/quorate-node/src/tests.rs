@@ -2,6 +2,7 @@
 
 mod access;
 mod batches;
+mod canaries;
 mod ceremonies;
 mod chains;
 mod derive;
@@ -24,6 +25,7 @@ mod reshares;
 mod roster_forks;
 mod rosters;
 mod rotations;
+mod share_proofs;
 mod sign;
 mod sim;
 mod states;

@@ -6,16 +6,20 @@
 //!   (*hedging*).
 //! * [`Pool::ask_all`] asks all nodes and waits for them.
 //! * [`Pool::carry_inquiry`] carries a node's inquiry to its peers.
+//! * [`share_audit`] has all nodes prove that they hold their shares.
 //! * [`Failover`] finds one of several equivalent servers that answers.
 
 mod budget;
+mod custody;
 mod failover;
 mod health;
 mod inquiry;
 mod pool;
+pub mod share_audit;
 mod timing;
 
 pub use budget::Budget;
+pub use custody::merge_canaries;
 pub use failover::Failover;
 pub use health::Health;
 pub use pool::{Outcome, Peer, Pool, PoolError};

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+/// The pause before a missing share is asked for again. A ceremony's step reaches a slow member
+/// within it.
+pub(crate) const SHARE_RECHECK_PAUSE: Duration = Duration::from_millis(500);
+
 /// The latency assumed before the first measurement: that of a node on the next continent.
 pub(crate) const ASSUMED_LATENCY: Duration = Duration::from_millis(50);
 /// The time for which a failed or slow peer is asked last, about as long as a restart takes.

@@ -99,6 +99,11 @@ impl Keyring {
         Ok(Self { owner, file, kek, root, generation, keys, entries: count, length, torn })
     }
 
+    /// Reads the file again by its path, as a start would.
+    pub(crate) fn reopen(&self, dir: &Path) -> Result<Self, StoreError> {
+        Self::open(dir, self.owner, SecretBytes::new(*self.kek.expose()), "key")
+    }
+
     pub(crate) fn get(&self, epoch: &EpochId) -> Option<&SecretBytes<32>> {
         self.keys.get(epoch)
     }

@@ -24,6 +24,7 @@ mod layout;
 mod log_query;
 mod log_tree;
 mod manifest;
+mod medium;
 mod memory;
 mod merkle;
 mod open;

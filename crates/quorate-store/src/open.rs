@@ -165,7 +165,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
 }
 
 /// Checks the live records against sled's manifest, and that manifest against the slots.
-fn verify_manifest(
+pub(crate) fn verify_manifest(
     engine: &Engine,
     census: &mut Census,
     slots: &Slots,

@@ -19,6 +19,7 @@ use crate::{
     engine::Engine,
     group::GroupCommit,
     manifest::Slots,
+    medium::Rehearsal,
     open::{self, Opening, Parts},
     read::Reading,
     room::Room,
@@ -270,6 +271,18 @@ impl Store for SledStore {
     fn manifest_head(&self) -> (u64, [u8; 32]) {
         let live = self.live.read().unwrap_or_else(PoisonError::into_inner);
         (live.manifest.sequence, live.manifest.hash())
+    }
+
+    fn verify_medium(&self) -> Result<(), StoreError> {
+        self.disk.alive()?;
+        let rehearsal = Rehearsal {
+            sled: self.engine.dir(),
+            live: &self.live,
+            owner: &self.owner,
+            identity: self.identity.public(),
+            space: self.room.space(),
+        };
+        rehearsal.run()
     }
 
     fn poisoned(&self) -> bool {

@@ -109,6 +109,17 @@ pub trait Store: Send + Sync {
     /// old disk image when this node restarts.
     fn manifest_head(&self) -> (u64, [u8; 32]);
 
+    /// Rereads all records and their keys from the medium, past every cache, and checks that they
+    /// are those that [`Store::get`] returns. Calls must not overlap. A store in memory has nothing
+    /// to check.
+    ///
+    /// # Errors
+    /// The error with which a start would refuse the store. [`StoreError::Full`],
+    /// [`StoreError::Io`] and [`StoreError::Poisoned`] mean that the check itself failed.
+    fn verify_medium(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Whether a write has failed: the process must end.
     fn poisoned(&self) -> bool;
 

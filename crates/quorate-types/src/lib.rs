@@ -89,6 +89,8 @@
 //!
 //! * [*statement*](Membership): signed bytes in which a node, or an issuer of a group, states a
 //!   fact for others to verify.
+//! * [*canary*](Canary): the expiring declaration of a node's administrator that nothing compels
+//!   them.
 //! * [*checkpoint*](Checkpoint): a node's statement of how far its store has come, by which others
 //!   detect a restored old disk image.
 //! * [*witness*](Witness): a node that reports to a started peer the newest checkpoints that it has
@@ -102,7 +104,9 @@ pub mod access;
 pub mod action;
 pub mod answer;
 pub mod armor;
+pub mod attested;
 pub mod audit_entry;
+pub mod canary;
 pub mod certificate;
 pub mod checkpoint;
 pub mod ciphertext;
@@ -113,9 +117,11 @@ pub mod coalition;
 pub mod codec;
 pub mod committee;
 pub mod context;
+pub mod custody;
 pub mod dealing;
 pub mod demands;
 pub mod export;
+pub mod exposure;
 pub mod fork;
 pub mod group;
 pub mod ids;
@@ -123,6 +129,7 @@ pub mod import;
 pub mod inquiry;
 pub mod key_state;
 pub mod keyfile;
+pub mod legal;
 pub mod log_receipt;
 pub mod log_statement;
 pub mod operator_card;
@@ -140,6 +147,7 @@ pub mod roster;
 pub mod roster_chain;
 pub mod roster_fork;
 pub mod rotate;
+pub mod share_proof;
 pub mod signed;
 pub mod signing;
 pub mod suite;
@@ -150,7 +158,9 @@ pub mod uses;
 pub use access::{Grantee, KeyGrant, Limits, Required, SetAccess};
 pub use action::Revised;
 pub use answer::{Answer, AnswerKeyCard, Refusal, RefusalReason, SealedAnswer, SignedRefusal};
+pub use attested::Attested;
 pub use audit_entry::{AuditEntry, CeremonyStep, Decision, Event};
+pub use canary::{Appointment, Canaries, Canary, CanaryError, CanaryState, VerifiedCanary};
 pub use certificate::{
     Certificate, CertificateError, EpochPublic, KeyRecord, VerifiedEpoch, VerifiedKey,
 };
@@ -165,9 +175,11 @@ pub use coalition::{Holder, Holding, Ownership};
 pub use codec::{CodecError, Format, Part, Reader, Writer};
 pub use committee::{Committee, CommitteeError, Member};
 pub use context::{CeremonyContext, Parent, PartialContext};
+pub use custody::{CustodyError, CustodyStatement, KeyCustody, VerifiedStatement};
 pub use dealing::{AttemptId, DealRequest, PrepareAnswer, SignedDealing, Subject};
 pub use demands::Demands;
 pub use export::{ExportKey, ExportStep, SealedShare, ShareScope};
+pub use exposure::Exposure;
 pub use fork::ResolveFork;
 pub use group::{GroupMember, Issuer, Membership, SetGroup, SignedMembership};
 pub use ids::{
@@ -178,6 +190,7 @@ pub use import::ImportKey;
 pub use inquiry::{DueKey, Inquiry, KeyReport, PeerReport, SignedPeerReport};
 pub use key_state::{Destroyed, DestroyedReceipt, Disabled, SetKeyState, StateRank, Tag};
 pub use keyfile::KeyFileError;
+pub use legal::LegalProcess;
 pub use log_receipt::{JournalAnswer, JournalRecord, LogReceipt};
 pub use operator_card::OperatorCard;
 pub use order::{Action, ChainId, CreateKey, Grant, Order, OrderError, SignedOrder, VerifiedOrder};

@@ -3,6 +3,7 @@
 
 use crate::{
     access::Required,
+    canary::CanaryState,
     claims::RequiredClaim,
     codec::{CodecError, Format, Part, Reader, Writer},
     group::MembershipError,
@@ -64,6 +65,8 @@ pub enum Why {
     Statement(MembershipError),
     /// The request lacks this claim, or has another value for it.
     Claim(RequiredClaim),
+    /// The key demands canaries, and the node's canary is in this state.
+    Canary(CanaryState),
 }
 
 impl fmt::Display for Why {
@@ -78,6 +81,9 @@ impl fmt::Display for Why {
                 write!(f, "{used}: {left} left until the next {window} (UTC) begins")
             }
             Self::Claim(claim) => write!(f, "the grant requires the claim {claim}"),
+            Self::Canary(state) => {
+                write!(f, "the key demands canaries, and the node's canary {state}")
+            }
             Self::Ends(_) => write!(f, "the grant ends soon"),
             Self::Statement(error) => {
                 write!(f, "the issuer's statement about the client is not valid: {error}")
@@ -99,6 +105,10 @@ impl Part for Why {
                 w.u8(*window as u8);
                 w.u32(*left);
                 retry_at.write(w);
+            }
+            Self::Canary(state) => {
+                w.u8(32);
+                state.write(w);
             }
             Self::Ends(at) => {
                 w.u8(4);
@@ -132,6 +142,7 @@ impl Part for Why {
             4 => Ok(Self::Ends(Part::read(r)?)),
             5 => Ok(Self::Statement(Part::read(r)?)),
             6 => Ok(Self::Claim(Part::read(r)?)),
+            32 => Ok(Self::Canary(Part::read(r)?)),
             // A newer node may state conditions that this version does not know.
             other => Err(CodecError::invalid(
                 "detail of a refusal",

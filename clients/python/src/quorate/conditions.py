@@ -64,6 +64,9 @@ def _condition(r: Reader) -> Unmet:
         values = r.many(32, "values of a claim", lambda r: r.text(_MAX_CLAIM_VALUE, "value of a claim"))
         claim = " or ".join(f"{name}={value}" for value in values) or name
         return Unmet(0, f"the grant requires the claim {claim}")
+    if kind == 32:
+        r.u8("canary state")
+        return Unmet(0, "the key demands canaries, and the node has no valid one")
     raise CodecError("detail of a refusal: it is not known here")
 
 

@@ -1,12 +1,12 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
 use super::{Cli, Global, elsewhere, examples, ineffective::ineffective, scale};
-use crate::{session, timing};
+use crate::{legal, session, timing};
 use clap::{
     Arg, Command, CommandFactory, Error, FromArgMatches,
     builder::{PathBufValueParser, TypedValueParser, ValueParser},
 };
-use quorate_types::Roster;
+use quorate_types::{LegalProcess, Roster};
 use std::{
     ffi::OsString,
     path::PathBuf,
@@ -37,19 +37,26 @@ impl CommandLine {
     pub async fn read<W: Into<OsString>>(
         words: impl IntoIterator<Item = W>,
     ) -> Result<Self, Error> {
+        Self::read_with_process(words).await.map(|(line, _)| line)
+    }
+
+    /// Parses a command line, and also returns the legal process that it states.
+    pub(crate) async fn read_with_process<W: Into<OsString>>(
+        words: impl IntoIterator<Item = W>,
+    ) -> Result<(Self, Option<LegalProcess>), Error> {
         let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
         // Resolving a name needs the roster, and finding the roster needs `--home`. So a first pass
         // accepts any name as index 0, and a second pass runs only if there was a name.
         let has_names = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&has_names);
-        let line = parse(&words, move |text: &str| {
+        let (line, process) = parse(&words, move |text: &str| {
             index(text).unwrap_or_else(|| {
                 seen.store(true, Ordering::Relaxed);
                 Ok(0)
             })
         })?;
         if !has_names.load(Ordering::Relaxed) {
-            return Ok(line);
+            return Ok((line, process));
         }
         let roster = roster(&line.cli.global).await;
         parse(&words, move |text: &str| {
@@ -62,17 +69,18 @@ impl CommandLine {
 pub(super) fn parse(
     words: &[OsString],
     node: impl Fn(&str) -> Result<u16, String> + Clone + Send + Sync + 'static,
-) -> Result<CommandLine, Error> {
+) -> Result<(CommandLine, Option<LegalProcess>), Error> {
     let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
     let parsed = command.try_get_matches_from_mut(words);
     let mut matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
     let ineffective = ineffective(&matches);
     session::set_journal(matches.get_one("journal").cloned());
+    let process = legal::stated(&matches);
     let scale = scale::value(&matches);
     let mut cli =
         Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
     cli.command = scale::apply(cli.command, scale);
-    Ok(CommandLine { cli, ineffective })
+    Ok((CommandLine { cli, ineffective }, process))
 }
 
 fn with_parser(command: Command, node: &ValueParser) -> Command {
@@ -164,6 +172,9 @@ mod tests {
             "share repair index",
             "share drain index",
             "share drain to",
+            "canary appoint index",
+            "canary sign index",
+            "canary withdraw index",
             "audit tail index",
         ];
         assert_eq!(found, expected);

@@ -21,6 +21,10 @@ pub enum Share {
     /// Move every key off a node before you switch it off (orders)
     Drain(Box<ShareDrain>),
     /// Show each node's epoch, pending ceremonies, and how many more nodes may fail
+    #[command(name = "status")]
+    Inspect(super::ShareInspect),
+    /// The earlier form of [`Self::Inspect`], for programs that build it.
+    #[command(skip)]
     Status(ShareStatus),
 }
 

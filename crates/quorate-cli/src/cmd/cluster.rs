@@ -12,6 +12,7 @@ use crate::{
     hint::Hint,
     output::{Report, count, table},
     render, session,
+    time::now,
 };
 use quorate_client::{ListedKey, NodeStatus};
 use serde_json::{Value, json};
@@ -179,6 +180,7 @@ pub async fn status_checking(global: &Global, check: Option<Severity>) -> Result
         "software": status.software,
         "roster_version": status.roster_version,
         "serving": serving,
+        "canaries": render::canaries::all_json(&health.canaries, health.cluster.roster(), now()),
         "threshold": threshold,
         "unchecked": health.unchecked,
         "findings": found.iter().map(Finding::json).collect::<Vec<_>>(),

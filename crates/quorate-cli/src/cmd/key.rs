@@ -7,7 +7,7 @@ mod rights;
 mod show;
 
 pub use list::list;
-pub(super) use show::describe;
+pub(super) use show::{describe, owners};
 pub use show::{show, who_owns};
 
 use super::{client::known_clients, threshold, unborn};

@@ -136,6 +136,9 @@ pub async fn require(global: &Global, args: &KeyRequire) -> Result<Report, Failu
         }
         demands.cosignatures = wanted;
     }
+    if args.canaries {
+        super::canary::warn_of_missing(key.operator.client(), &args.name).await;
+    }
     demands.canaries = args.canaries || (demands.canaries && !args.no_canaries);
     state.set_demands(demands);
     key.order(state, &args.order).await

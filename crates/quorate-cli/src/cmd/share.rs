@@ -3,6 +3,7 @@
 pub(super) mod change;
 pub(super) mod many;
 pub mod overview;
+pub(crate) mod prove;
 pub(super) mod single;
 pub mod status;
 

@@ -6,7 +6,8 @@ use quorate_client::{
         BoxFuture, Details, KeyStates, Question, Records, Replies, RosterChain, Transport,
     },
 };
-use quorate_types::{KeyName, KeyVersion, NodeIndex};
+use quorate_rpc::v1::{CanariesRequest, CanariesResponse};
+use quorate_types::{Attested, Format, KeyName, KeyVersion, NodeIndex, canary::CanaryReport};
 use std::sync::{Arc, OnceLock};
 
 /// Wraps a transport, and treats all other nodes as unreachable.
@@ -65,6 +66,22 @@ impl Transport for Subset {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
         self.inner.key(name, version, fresh, deadline)
+    }
+
+    fn canaries(
+        &self,
+        request: CanariesRequest,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<CanariesResponse, Fault>> {
+        Box::pin(async move {
+            let mut response = self.inner.canaries(request, deadline).await?;
+            // Lost nodes would confirm no canary either.
+            response.reports.retain(|bytes| {
+                Attested::<CanaryReport>::from_bytes(bytes)
+                    .is_ok_and(|r| self.nodes.contains(&r.node))
+            });
+            Ok(response)
+        })
     }
 
     fn key_state(

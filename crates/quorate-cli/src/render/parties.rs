@@ -1,7 +1,8 @@
 //! Names nodes, and the coalitions that could use a key.
 
 use quorate_types::{
-    Cluster, Committee, Holding, Member, NodeIndex, Ownership, Roster, coalition::MAX_COALITIONS,
+    Cluster, Committee, Exposure, Holding, Member, NodeIndex, Ownership, Roster,
+    coalition::MAX_COALITIONS,
 };
 use serde_json::{Value, json};
 
@@ -50,20 +51,8 @@ pub fn former(cluster: &Cluster, indices: &[NodeIndex]) -> String {
 #[must_use]
 pub fn ownership(roster: &Roster, committee: &Committee) -> (Vec<String>, Value) {
     let owners = Ownership::of(roster, committee);
-    let t = committee.threshold();
-    let n = committee.size();
-    let k = roster.operators.len();
-    let mut lines = vec![
-        format!("{t} of {n} nodes use it together; fewer learn and can do nothing."),
-        format!(
-            "Operators: any {} of {k} can order shares to be moved, so they count as a coalition.",
-            roster.quorum
-        ),
-        "Held by:".into(),
-    ];
-    lines.extend(committee.members().iter().map(|m| format!("  {}", holder(roster, m))));
     let coalitions = owners.coalitions();
-    lines.push("Smallest coalitions of holders that could use it:".into());
+    let mut lines = vec!["Smallest coalitions of holders that could use it:".into()];
     const SHOWN: usize = 8;
     lines.extend(
         coalitions
@@ -77,6 +66,36 @@ pub fn ownership(roster: &Roster, committee: &Committee) -> (Vec<String>, Value)
         let least = if coalitions.len() >= MAX_COALITIONS { "at least " } else { "" };
         lines.push(format!("  and {least}{hidden} more (all with --output json)"));
     }
+    describe(roster, committee, lines)
+}
+
+/// Like [`ownership`], but counts the coalitions and the bearable losses instead of listing them.
+pub(crate) fn ownership_in_brief(roster: &Roster, committee: &Committee) -> (Vec<String>, Value) {
+    let exposure = Exposure::new(roster, committee);
+    let summary = vec![
+        "Smallest coalitions of holders that could use it:".into(),
+        format!("  {}", exposure.coalition_sentence()),
+        exposure.loss_sentence(),
+    ];
+    describe(roster, committee, summary)
+}
+
+fn describe(roster: &Roster, committee: &Committee, summary: Vec<String>) -> (Vec<String>, Value) {
+    let owners = Ownership::of(roster, committee);
+    let t = committee.threshold();
+    let n = committee.size();
+    let k = roster.operators.len();
+    let mut lines = vec![
+        format!("{t} of {n} nodes use it together; fewer learn and can do nothing."),
+        format!(
+            "Operators: any {} of {k} can order shares to be moved, so they count as a coalition.",
+            roster.quorum
+        ),
+        "Held by:".into(),
+    ];
+    lines.extend(committee.members().iter().map(|m| format!("  {}", holder(roster, m))));
+    let coalitions = owners.coalitions();
+    lines.extend(summary);
     lines.extend(warnings(&owners));
     // A member outside the roster has no known provider, so the coalitions above omit it.
     let gone = committee.members().iter().filter(|m| !is_in_roster(roster, m)).count();

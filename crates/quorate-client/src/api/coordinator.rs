@@ -17,7 +17,10 @@ use quorate_crypto::{IdentityKey, PublicKey, tdh2::Divisor};
 use quorate_quorum::Failover;
 use quorate_rpc::{
     Channel, Deadline, DialOptions, Dialer, Fault, MAX_CEREMONY_BYTES, Pipeline, bounded,
-    v1::{self, audit_client::AuditClient, keys_client::KeysClient, log_client::LogClient},
+    v1::{
+        self, audit_client::AuditClient, custody_client::CustodyClient, keys_client::KeysClient,
+        log_client::LogClient, shares_client::SharesClient,
+    },
 };
 use quorate_types::{AuditEntry, Endpoint, Format, KeyName, KeyVersion, NodeIndex, Roster};
 use std::sync::Arc;
@@ -126,6 +129,21 @@ impl CoordinatorTransport {
         Ok(nodes.collect())
     }
 
+    /// Sends a `ShareQuery` to a node, and returns its unverified report.
+    pub(crate) async fn ask_shares(
+        &self,
+        node: NodeIndex,
+        query: &[u8],
+        deadline: Deadline,
+    ) -> Result<Vec<u8>, Fault> {
+        let call = |channel| async move {
+            let request = v1::SharesRequest { node: node.get().into(), query: query.to_vec() };
+            let mut client = bounded!(SharesClient::new(channel), MAX_CEREMONY_BYTES);
+            Ok(client.ask(deadline.request(request)?).await?.into_inner().report)
+        };
+        self.failover.call(deadline, call).await
+    }
+
     /// Fetches the page of keys whose names follow `after`. Unlike `Client::key`, it verifies
     /// nothing.
     ///
@@ -220,6 +238,38 @@ impl Transport for CoordinatorTransport {
         Box::pin(async move {
             let reading = &Reading::new(&self.statements, deadline).await;
             self.failover.call(deadline, |channel| rosters::fetch(keys(channel), reading)).await
+        })
+    }
+
+    fn canaries(
+        &self,
+        request: v1::CanariesRequest,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::CanariesResponse, Fault>> {
+        Box::pin(async move {
+            let reading = &Reading::new(&self.statements, deadline).await;
+            let request = &request;
+            let call = |channel| async move {
+                let mut client = bounded!(CustodyClient::new(channel), MAX_CEREMONY_BYTES);
+                Ok(client.canaries(reading.request(request.clone())?).await?.into_inner())
+            };
+            self.failover.call(deadline, call).await
+        })
+    }
+
+    fn attest(
+        &self,
+        request: v1::AttestRequest,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::AttestResponse, Fault>> {
+        Box::pin(async move {
+            let reading = &Reading::new(&self.statements, deadline).await;
+            let request = &request;
+            let call = |channel| async move {
+                let mut client = bounded!(CustodyClient::new(channel), MAX_CEREMONY_BYTES);
+                Ok(client.attest(reading.request(request.clone())?).await?.into_inner())
+            };
+            self.failover.call(deadline, call).await
         })
     }
 

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     error::Error,
     statements::Statements,
+    timing::PROBE_TIMEOUT,
     transport::{
         BoxFuture, Details, KeyStates, Question, Records, Replies, Reply, RosterChain, SignedBytes,
         Transport,
@@ -183,6 +184,28 @@ impl Transport for NodesTransport {
                 return Err(most_informative(outcome.failures));
             }
             Ok(outcome.answers.into_iter().map(|(_, record)| record).collect())
+        })
+    }
+
+    fn canaries(
+        &self,
+        request: v1::CanariesRequest,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::CanariesResponse, Fault>> {
+        Box::pin(async move {
+            let statements = self.statements.for_request(deadline).await;
+            self.pool.exchange_canaries(&request, &statements, deadline.within(PROBE_TIMEOUT)).await
+        })
+    }
+
+    fn attest(
+        &self,
+        request: v1::AttestRequest,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<v1::AttestResponse, Fault>> {
+        Box::pin(async move {
+            let statements = self.statements.for_request(deadline).await;
+            self.pool.attest_key(&request, &statements, deadline.within(PROBE_TIMEOUT)).await
         })
     }
 

@@ -154,6 +154,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             };
             // Details come first, because they decide how a `Busy` refusal is treated.
             self.note(&details);
+            self.call.screen_canaries(&details).await?;
             let has_progressed = self.absorb_and_journal(&replies, &details).await?;
             if self.answers.len() >= t {
                 return Ok(self.quorum(t));
@@ -183,6 +184,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         let response = self.call.ask(question, self.divisor, deadline).await;
         let (replies, details) = response.map_err(|fault| Error::party(&self.call.party, fault))?;
         self.note(&details);
+        self.call.screen_canaries(&details).await?;
         self.absorb_and_journal(&replies, &details).await?;
         if set.iter().all(|i| self.answers.contains_key(i)) {
             // A coordinator may add answers of nodes outside the set.
@@ -247,6 +249,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             if is_signed && detail.request == self.signed.hash {
                 match detail.why.clone() {
                     Why::Ends(at) => drop(self.call.ends.insert(detail.node, at)),
+                    Why::Canary(state) if state.holds() => {}
                     why => drop(self.call.unmet.insert(detail.node, why)),
                 }
             }
@@ -275,6 +278,8 @@ impl<'c, 'a> Collection<'c, 'a> {
                 self.absorb_one(reply);
             }
         }
+        self.answers.retain(|node, _| !self.call.without_canary.contains_key(node));
+        self.call.failed.extend(self.call.without_canary.clone());
         // Failures are unsigned. They go into error texts and never exclude a node.
         for (node, reason) in &replies.failures {
             if let Some(node) = node_index(*node) {

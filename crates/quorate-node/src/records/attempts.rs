@@ -5,9 +5,9 @@ use super::{
     record, tag, version_key, versions_prefix,
 };
 use quorate_ceremony::{Attempt, Change, Changes, SecretKind, Subject, VersionState};
-use quorate_crypto::SecretScalar;
+use quorate_crypto::{SecretScalar, group::Group};
 use quorate_store::{Batch, EpochId, Store, StoreError, Tree};
-use quorate_types::{ChainId, Format, KeyName, KeyVersion};
+use quorate_types::{ChainId, Format, KeyName, KeyVersion, share_proof::ShareId};
 use std::collections::BTreeSet;
 
 /// Loads everything that a ceremony step reads.
@@ -153,6 +153,15 @@ pub(super) fn attempt(
     number: u64,
 ) -> Read<Option<Attempt>> {
     get(store, Tree::Records, &attempt_key(tag::ATTEMPT, name, version, number), "attempt")
+}
+
+/// Returns the stored share of exactly this epoch with its group, whether it is served or pending.
+pub(crate) fn stored_share(store: &dyn Store, id: &ShareId) -> Read<Option<(Group, SecretScalar)>> {
+    let attempt = attempt(store, &id.key, id.version, id.epoch.number)?;
+    let receipt =
+        attempt.as_ref().and_then(Attempt::receipt).filter(|r| r.public.epoch == id.epoch);
+    let group = receipt.map(|receipt| receipt.public.suite.group());
+    Ok(group.zip(share(store, &id.key, id.version, id.epoch.number)?))
 }
 
 /// The share of an epoch.

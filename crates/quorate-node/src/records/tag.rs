@@ -62,6 +62,10 @@ tags! {
     /// The tag alone → the length u64 of the audit log that the counts cover.
     USAGE_MARK = b'M',
 
+    // Canaries
+    /// `node index u16` → that node's newest `Canary`.
+    CANARY = 32,
+
     // Key states and exports
     /// `key name` → the hash of the state order with the highest revision.
     KEY_STATE = b's',

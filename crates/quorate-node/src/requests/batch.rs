@@ -8,11 +8,11 @@ use super::{
 use crate::{
     core::Core,
     decide::{self, Denial, Examined},
-    log_receipts,
+    legal, log_receipts,
     proofs::Proofs,
 };
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{Decision, Why};
+use quorate_types::Decision;
 use std::time::Instant;
 
 /// A request that is granted or refused, and not logged yet.
@@ -34,6 +34,7 @@ pub(crate) fn answer_all(core: &Core, batch: &[&Incoming]) -> Vec<Result<Answere
         .map(|examined| {
             let (request, examined) = examined?;
             let verdict = decide::conclude(core, &request, examined, &mut proved);
+            let verdict = verdict.map_err(|denial| legal::log_anyway(core, &request, denial));
             Decided::new(request, verdict)
         })
         .collect();
@@ -94,7 +95,7 @@ fn log_all(core: &Core, decided: &[Result<Decided, Fault>]) -> Result<u64, Fault
 
 fn grant(core: &Core, request: &Authentic, logged: &Logged) -> Result<Answered, Fault> {
     let ends =
-        logged.granted.ends.map(|at| detail(core, request, Why::Ends(at))).unwrap_or_default();
+        logged.granted.notice(core).map(|why| detail(core, request, why)).unwrap_or_default();
     let receipt = log_receipts::sign(core, request.hash, logged.index);
     let reply = evaluate(core, request, logged)?;
     Ok(Answered { operation: request.head.operation, reply, ends, receipt })

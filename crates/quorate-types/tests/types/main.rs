@@ -7,6 +7,7 @@ mod bundle;
 mod certificate;
 mod claims;
 mod coalition;
+mod custody;
 mod decoders;
 mod fixtures;
 mod fork;

@@ -26,7 +26,7 @@ fn pinned(name: &str, bytes: &[u8]) {
     );
 }
 
-fn pinned_format<F: Format + PartialEq + std::fmt::Debug>(name: &str, value: &F) {
+pub(crate) fn pinned_format<F: Format + PartialEq + std::fmt::Debug>(name: &str, value: &F) {
     let bytes = value.to_bytes();
     assert_eq!(&F::from_bytes(&bytes).unwrap(), value);
     pinned(name, &bytes);

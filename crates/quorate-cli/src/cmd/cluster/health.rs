@@ -4,10 +4,11 @@ use crate::{
     cmd::schedules,
     failure::{Failure, code},
     findings::{Finding, Known, Severity, attention, findings},
+    render,
     time::now,
 };
 use quorate_client::{Error, KeyFilter, ListedKey, NodeStatus, Operator};
-use quorate_types::{Cluster, PartyName};
+use quorate_types::{Canaries, Cluster, PartyName};
 use std::sync::Arc;
 
 /// The available facts about a cluster, with notes on those that could not be fetched.
@@ -15,6 +16,7 @@ pub(super) struct Health {
     pub(super) cluster: Arc<Cluster>,
     pub(super) nodes: Vec<NodeStatus>,
     pub(super) keys: Vec<ListedKey>,
+    pub(super) canaries: Canaries,
     silent: Vec<PartyName>,
     ended: Vec<String>,
     /// The look-ups that failed, any of which may hide a finding.
@@ -31,7 +33,8 @@ impl Health {
     ) -> Self {
         let no_filter = KeyFilter::default();
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (silent, listed, ended) = tokio::join!(
+        let (canaries, silent, listed, ended) = tokio::join!(
+            operator.client().canaries(),
             operator.silent_coordinators(),
             operator.listed_keys_where(&no_filter, "", MAX_KEYS),
             schedules::ended(operator),
@@ -43,6 +46,7 @@ impl Health {
         };
         let nodes = nodes.map_err(|e| note("the nodes", e)).unwrap_or_default();
         let silent = silent.map_err(|e| note("the coordinators", e)).unwrap_or_default();
+        let canaries = canaries.map_err(|e| note("the canaries", e)).unwrap_or_default();
         let (keys, more) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
         if more.is_some() {
             gaps.push(format!("{MAX_KEYS} keys were examined; for all, run quorate share status"));
@@ -55,18 +59,21 @@ impl Health {
             }
             ended => ended.map_err(|e| note("for ended schedules", e)).unwrap_or_default(),
         };
-        Self { cluster: operator.cluster(), nodes, keys, silent, ended, unchecked, gaps }
+        Self { cluster: operator.cluster(), nodes, keys, canaries, silent, ended, unchecked, gaps }
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
-        findings(Known {
+        let mut found = findings(Known {
             roster: self.cluster.roster(),
             nodes: &self.nodes,
             keys: &self.keys,
             silent: &self.silent,
             ended: &self.ended,
             now: now(),
-        })
+        });
+        found.extend(render::canaries::findings(&self.canaries, self.cluster.roster(), now()));
+        found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        found
     }
 
     /// The findings as text, followed by the notes on missing facts.

@@ -207,14 +207,19 @@ fn grant_line(g: &KeyGrant) -> String {
 /// # Errors
 /// As [`show`].
 pub async fn who_owns(global: &Global, name: &str) -> Result<Report, Failure> {
-    let client = session::client(global)?;
+    owners(&session::client(global)?, name).await
+}
+
+/// Reports the part of a key's custody that its certificates alone show.
+pub(crate) async fn owners(client: &Client, name: &str) -> Result<Report, Failure> {
     let key = client.key(name).await?;
     let cluster = client.cluster();
-    let (mut lines, mut json) = render::ownership(cluster.roster(), &key.public().committee);
+    let (mut lines, mut json) =
+        render::ownership_in_brief(cluster.roster(), &key.public().committee);
     // Older versions count too, because they still open their ciphertexts.
     let versions = client.versions(&key).await?;
     let imported = imported_versions(&versions);
-    let (exports, orders) = export::history(&client, &versions).await;
+    let (exports, orders) = export::history(client, &versions).await;
     lines.insert(
         0,
         match (imported.is_empty(), exports.is_empty()) {

@@ -1,0 +1,120 @@
+//! `quorate share status --prove`.
+
+use crate::{
+    args::{Global, ShareStatus},
+    failure::Failure,
+    findings::{Finding, Severity, attention},
+    output::{Report, count, table},
+    render, session,
+};
+use quorate_client::{
+    FaultKind,
+    custody::{Loss, ShareAudit, Shortfall},
+};
+use quorate_types::{NodeIndex, Roster};
+use serde_json::{Value, json};
+
+pub(crate) async fn run(global: &Global, args: &ShareStatus) -> Result<Report, Failure> {
+    let operator = session::operator(global)?;
+    // The look-up resolves an alias, and keeps a mistyped name from passing with nothing to prove.
+    let key = match &args.key {
+        Some(name) => Some(operator.client().key(name).await?.name().clone()),
+        None => None,
+    };
+    let mut audit = operator.prove_shares(key.as_ref()).await?;
+    // The keys that are closest to their loss come first.
+    audit.shortfalls.sort_by_key(|key| (key.proven.len() + 1).saturating_sub(key.threshold));
+    let cluster = operator.cluster();
+    let roster = cluster.roster();
+
+    let mut rows = vec![["NODE", "PROVEN", "LOST", "UNPROVEN"].map(String::from).to_vec()];
+    rows.extend(audit.nodes.iter().map(|(node, tally)| {
+        let counts = [tally.proven, tally.lost, tally.unproven].map(|count| count.to_string());
+        [render::nodes(roster, [node])].into_iter().chain(counts).collect()
+    }));
+    let mut lines = vec![table(&rows)];
+    let limit = if args.all { usize::MAX } else { args.limit as usize };
+    lines.extend(audit.shortfalls.iter().take(limit).map(|key| line(roster, key)));
+    if audit.shortfalls.len() > limit {
+        lines.push(format!("and {} more: say --all", audit.shortfalls.len() - limit));
+    }
+    let found = findings(roster, &audit);
+    lines.extend(found.iter().map(Finding::line));
+    let whole = audit.versions - audit.shortfalls.len() as u64;
+    let versions = count(audit.versions, "key version", "key versions");
+    lines.push(format!("{versions}: {whole} proven by all of their nodes"));
+    Ok(Report::new(lines.join("\n"), json(&audit, &found)).ending(attention(&found, args.check)))
+}
+
+fn line(roster: &Roster, key: &Shortfall) -> String {
+    let failed = key
+        .failed
+        .iter()
+        .map(|(node, loss)| format!("{} {}", render::nodes(roster, [node]), loss.as_str()));
+    format!(
+        "{} version {}: {} proven, {} needed; {}",
+        key.share.key,
+        key.share.version,
+        key.proven.len(),
+        key.threshold,
+        failed.collect::<Vec<_>>().join(", ")
+    )
+}
+
+fn findings(roster: &Roster, audit: &ShareAudit) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let mut add =
+        |severity, text, mend| found.push(Finding { severity, about: "shares", text, mend });
+    for (node, tally) in &audit.nodes {
+        let name = render::nodes(roster, [node]);
+        if tally.lost > 0 {
+            let text = format!("{name} has lost {}", count(tally.lost, "share", "shares"));
+            add(Severity::Critical, text, remedy(audit, *node, &name));
+        } else if tally.unproven > 0 && !audit.silent.contains_key(node) {
+            let text = format!("shares of {name} moved during the proof");
+            add(Severity::Notice, text, "quorate share status --prove".into());
+        }
+    }
+    // A silent node counts even without known shares, since only it may know some keys.
+    for (node, fault) in &audit.silent {
+        let reason = match fault.kind {
+            FaultKind::Unimplemented => "its release has no proofs".into(),
+            _ => fault.to_string().replace(char::is_control, " "),
+        };
+        let text = format!("{} gave no proof ({reason})", render::nodes(roster, [node]));
+        add(Severity::Warning, text, "quorate cluster status".into());
+    }
+    found
+}
+
+fn remedy(audit: &ShareAudit, node: NodeIndex, name: &str) -> String {
+    let has = |loss| audit.shortfalls.iter().any(|key| key.failed.get(&node) == Some(&loss));
+    if has(Loss::Damaged) {
+        format!(
+            "it would not start again, so leave it running until quorate cluster replace {name}"
+        )
+    } else if has(Loss::Departed) {
+        "quorate cluster apply".into()
+    } else {
+        "quorate share refresh KEY gives every member a new share".into()
+    }
+}
+
+fn json(audit: &ShareAudit, found: &[Finding]) -> Value {
+    json!({
+        "versions": audit.versions,
+        "nodes": audit.nodes.iter().map(|(node, tally)| json!({
+            "node": node.get(), "proven": tally.proven, "lost": tally.lost,
+            "unproven": tally.unproven,
+        })).collect::<Value>(),
+        "keys": audit.shortfalls.iter().map(|key| json!({
+            "key": key.share.key.as_str(), "version": key.share.version.get(),
+            "epoch": key.share.epoch.number, "threshold": key.threshold,
+            "proven": key.proven.iter().map(|node| node.get()).collect::<Value>(),
+            "failed": key.failed.iter().map(|(node, loss)| json!({
+                "node": node.get(), "reason": loss.as_str(), "lost": loss.is_certain(),
+            })).collect::<Value>(),
+        })).collect::<Value>(),
+        "findings": found.iter().map(Finding::json).collect::<Value>(),
+    })
+}

@@ -1,0 +1,139 @@
+//! A key's last uses and legal processes, from the nodes' logs.
+
+use super::sections::party;
+use crate::{output::count, render, timing::HISTORY_TIMEOUT};
+use quorate_client::{
+    Client,
+    audit::{Coverage, Outcome, Use, UseFilter},
+};
+use quorate_types::{KeyCustody, LegalProcess};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The two searches of the logs.
+pub(super) struct History {
+    pub(super) uses: Listing,
+    pub(super) legal: Listing,
+}
+
+/// The result of one search.
+pub(super) struct Listing {
+    pub(super) lines: Vec<String>,
+    /// Null if no log was read. An empty list would claim that nothing happened.
+    json: Value,
+    /// The reasons for which the result may be incomplete.
+    gaps: Vec<String>,
+}
+
+type Rows = Vec<(String, Value)>;
+
+impl History {
+    pub(super) async fn read(client: &Client, custody: &KeyCustody, count: usize) -> Self {
+        let mut all = UseFilter::default();
+        all.key = Some(custody.name().clone());
+        let mut legal = all.clone();
+        legal.legal = true;
+        let (uses, legal) = tokio::join!(
+            search(client, &all, count, |uses| uses.iter().map(|u| describe(custody, u)).collect()),
+            search(client, &legal, MAX_LEGAL, |uses| processes(custody, uses)),
+        );
+        Self { uses, legal }
+    }
+
+    pub(super) fn extend(&self, json: &mut Value) {
+        json["last_uses"] = self.uses.json.clone();
+        json["legal_processes"] = self.legal.json.clone();
+        json["gaps"] = json!({ "last_uses": self.uses.gaps, "legal_processes": self.legal.gaps });
+    }
+}
+
+async fn search(
+    client: &Client,
+    filter: &UseFilter,
+    limit: usize,
+    rows: impl Fn(&[Use]) -> Rows,
+) -> Listing {
+    let list = match tokio::time::timeout(HISTORY_TIMEOUT, client.last_uses(filter, limit)).await {
+        Ok(Ok(list)) => list,
+        Ok(Err(error)) => return Listing::new(None, vec![format!("unknown: {error}")]),
+        Err(_) => {
+            return Listing::new(
+                None,
+                vec!["unknown: the search took too long; see quorate audit query".into()],
+            );
+        }
+    };
+    let unread = list
+        .unread
+        .iter()
+        .map(|log| format!("the log of {} was not read: {}", log.node, log.reason));
+    let mut gaps: Vec<String> = unread.collect();
+    if filter.legal && list.uses.len() == limit {
+        gaps.push(format!("only the newest {limit} requests are counted; see quorate audit query"));
+    }
+    Listing::new(Some(rows(&list.uses)), gaps)
+}
+
+impl Listing {
+    fn new(rows: Option<Rows>, gaps: Vec<String>) -> Self {
+        let (mut lines, json) = match rows {
+            None => (Vec::new(), Value::Null),
+            Some(rows) if rows.is_empty() => (vec!["none found".into()], json!([])),
+            Some(rows) => {
+                let (lines, entries) = rows.into_iter().unzip();
+                (lines, Value::Array(entries))
+            }
+        };
+        lines.extend(gaps.iter().map(|gap| gap.replace(char::is_control, " ")));
+        Self { lines, json, gaps }
+    }
+}
+
+fn describe(custody: &KeyCustody, used: &Use) -> (String, Value) {
+    let by = used.client().map_or("operators".into(), |client| party(custody, &client));
+    let nodes = if used.granted_at() > 0 { used.granted_at() } else { used.entries.len() };
+    let alarm = if matches!(used.coverage, Coverage::BelowThreshold) {
+        ", FEWER THAN THE THRESHOLD"
+    } else {
+        ""
+    };
+    let line = format!(
+        "{}: {} by {by}, {} at {}{alarm}",
+        used.at,
+        used.operation(),
+        used.outcome().as_str(),
+        count(nodes, "node", "nodes")
+    );
+    (line, render::uses::json(used, custody.cluster.roster()))
+}
+
+/// Sums up the requests of each process and client. `uses` has the newest first.
+fn processes(custody: &KeyCustody, uses: &[Use]) -> Rows {
+    let mut groups: BTreeMap<_, Vec<&Use>> = BTreeMap::new();
+    for used in uses {
+        if let Some(request) = &used.request
+            && let Some(process) = LegalProcess::from_claims(&request.claims)
+        {
+            groups.entry((process, request.head.client)).or_default().push(used);
+        }
+    }
+    let rows = groups.into_iter().map(|((process, client), uses)| {
+        let granted = uses.iter().filter(|used| matches!(used.outcome(), Outcome::Granted)).count();
+        let refused = uses.len() - granted;
+        let last = uses[0].at;
+        let by = party(custody, &client);
+        let json = json!({
+            "authority": process.authority, "reference": process.reference,
+            "may_be_told": process.may_be_told, "client": client.to_string(),
+            "granted": granted, "refused": refused, "last_at": last.0,
+        });
+        (
+            format!("{process}, stated by {by}: {granted} granted, {refused} refused, last {last}"),
+            json,
+        )
+    });
+    rows.collect()
+}
+
+/// The most requests under a legal process that are read.
+const MAX_LEGAL: usize = 1000;

@@ -1,0 +1,273 @@
+//! The content of a key's custody, as the terminal and the page both show it.
+//!
+//! A page verifies only if it is rendered again to the same bytes. So this wording is part of the
+//! statement's format, and a test verifies a stored page.
+
+use crate::render::{self, canaries};
+use quorate_crypto::PublicKey;
+use quorate_types::{
+    Committee, Exposure, Grantee, KeyCustody, Millis, PartyName, VerifiedOrder, VerifiedStatement,
+};
+
+/// A heading with rows, each a label (which may be empty) and a text.
+pub(super) struct Section {
+    pub(super) title: &'static str,
+    pub(super) rows: Vec<(String, String)>,
+}
+
+impl Section {
+    pub(super) fn list(title: &'static str, lines: Vec<String>) -> Self {
+        Self { title, rows: lines.into_iter().map(|line| (String::new(), line)).collect() }
+    }
+}
+
+/// Formats sections for a terminal. Each line begins with a line break.
+pub(super) fn text(sections: &[Section]) -> String {
+    let mut text = String::new();
+    for Section { title, rows } in sections {
+        text += &format!("\n{title}:");
+        let width = rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+        for (label, value) in rows {
+            let label = if label.is_empty() { String::new() } else { format!("{label:width$}  ") };
+            text += &format!("\n  {label}{value}");
+        }
+    }
+    text
+}
+
+/// Answers the question in one sentence.
+pub(super) fn verdict(custody: &KeyCustody) -> String {
+    let name = custody.name();
+    let roster = custody.cluster.roster();
+    let is_concentrated = custody.versions.iter().any(|(_, epoch)| {
+        let exposure = Exposure::new(roster, &epoch.public().committee);
+        exposure.providers.smallest == 1 || exposure.jurisdictions.smallest == 1
+    });
+    if !copies(custody).is_empty() {
+        format!("Whoever has {name} outside of its nodes can use it alone, unseen.")
+    } else if is_concentrated {
+        format!("One provider or jurisdiction alone could use {name}.")
+    } else {
+        format!("No provider and no jurisdiction alone can use {name}.")
+    }
+}
+
+/// Returns all sections of a statement.
+pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
+    let custody = &verified.custody;
+    let mut sections = vec![
+        Section { title: "Copies outside of its nodes", rows: copies(custody) },
+        key(custody),
+        holders(custody),
+    ];
+    sections.retain(|section| !section.rows.is_empty());
+    sections.extend(details(custody, verified.at));
+    sections.push(Section::list("Last uses, according to the issuer", verified.uses.clone()));
+    sections
+        .push(Section::list("Legal processes, according to the issuer", verified.legal.clone()));
+    let roster = custody.cluster.roster();
+    let rows = vec![
+        row("Cluster", format!("{}, roster version {}", roster.cluster, roster.version)),
+        row("Fingerprint", custody.cluster.fingerprint()),
+        row("Confirmed by", render::nodes(roster, custody.views.iter().map(|view| &view.node))),
+        row("Issuer", party(custody, &verified.issuer)),
+        row("Issuer's key", verified.issuer),
+    ];
+    sections.push(Section { title: "Signatures", rows });
+    sections
+}
+
+/// Returns the sections that follow the holders of the newest version.
+pub(super) fn details(custody: &KeyCustody, now: Millis) -> Vec<Section> {
+    let mut sections = vec![older(custody), declarations(custody, now), access(custody, now)];
+    sections.retain(|section| !section.rows.is_empty());
+    sections
+}
+
+/// Names the owner of a public key, as far as signed orders and rosters do.
+pub(super) fn party(custody: &KeyCustody, key: &PublicKey) -> String {
+    if let Some(operator) = custody.cluster.roster().operators.iter().find(|o| o.key == *key) {
+        return format!("operator {}", operator.name);
+    }
+    let granted = custody.access().grants.into_iter().find_map(|grant| match grant.to {
+        Grantee::Client { client, name } if client == *key => Some(format!("client {name}")),
+        _ => None,
+    });
+    granted.unwrap_or_else(|| format!("unnamed identity {:.8}", key.to_string()))
+}
+
+fn key(custody: &KeyCustody) -> Section {
+    let public = custody.epoch().public();
+    let is_exportable = custody.versions.iter().any(|(birth, _)| birth.create().rights.exportable);
+    let rows = vec![
+        row("Version", format!("{}, to {} ({})", public.version, public.purpose, public.suite)),
+        row("Public key", hex::encode(public.public_key())),
+        row("Export", if is_exportable { "operators can order it" } else { "not permitted" }),
+    ];
+    Section { title: "Key", rows }
+}
+
+fn copies(custody: &KeyCustody) -> Vec<(String, String)> {
+    let imports = custody.versions.iter().filter(|(birth, _)| birth.order().import().is_some());
+    let imports = imports.map(|(birth, _)| {
+        row(
+            "IMPORTED",
+            format!("version {}, by {}", birth.public().version, decision(custody, birth.order())),
+        )
+    });
+    let exports = custody.orders.iter().filter_map(|order| {
+        let export = order.export()?;
+        let recipient = hex::encode(export.recipient()?);
+        Some(row(
+            "EXPORTED",
+            format!("version {} to {recipient}, by {}", export.version, decision(custody, order)),
+        ))
+    });
+    imports.chain(exports).collect()
+}
+
+fn holders(custody: &KeyCustody) -> Section {
+    let cluster = &custody.cluster;
+    let roster = cluster.roster();
+    let committee = &custody.epoch().public().committee;
+    let members =
+        committee.members().iter().map(|member| match cluster.entry_of(&member.identity) {
+            Some(node) => {
+                let gone = if cluster.names(member.index, &member.identity) {
+                    ""
+                } else {
+                    "; LEFT THE ROSTER, not counted below"
+                };
+                row(
+                    &node.name,
+                    format!(
+                        "{}, based in {}; machine in {}{gone}",
+                        node.provider, node.home, node.location
+                    ),
+                )
+            }
+            None => row(format!("node {}", member.index), "in no roster"),
+        });
+    let mut rows: Vec<_> = members.collect();
+    let exposure = Exposure::new(roster, committee);
+    let operators = names(roster.operators.iter().map(|operator| &operator.name));
+    rows.extend([
+        row(
+            "Threshold",
+            format!("{} of {} nodes use it together.", committee.threshold(), committee.size()),
+        ),
+        row("Coalitions", exposure.coalition_sentence()),
+        row("Losses", exposure.loss_sentence()),
+        row(
+            "Operators",
+            format!("Any {} of these can grant it or move its shares: {operators}", roster.quorum),
+        ),
+        row("Placed by", decision(custody, custody.epoch().order())),
+    ]);
+    Section { title: "Holders", rows }
+}
+
+/// Older versions still open their ciphertexts, and other nodes may hold them.
+fn older(custody: &KeyCustody) -> Section {
+    let newest = &custody.epoch().public().committee;
+    let describe = |committee: &Committee| {
+        let members =
+            committee.members().iter().filter_map(|m| custody.cluster.entry_of(&m.identity));
+        let members: Vec<_> = members
+            .map(|n| format!("{} ({}, {}/{})", n.name, n.provider, n.location, n.home))
+            .collect();
+        let exposure = Exposure::new(custody.cluster.roster(), committee);
+        format!(
+            "{} of {}. {} {}",
+            committee.threshold(),
+            members.join(", "),
+            exposure.coalition_sentence(),
+            exposure.loss_sentence()
+        )
+    };
+    let epochs = custody.versions.iter().map(|(_, epoch)| epoch.public());
+    let rows = epochs
+        .filter(|public| public.committee != *newest)
+        .map(|public| row(format!("version {}", public.version), describe(&public.committee)));
+    Section { title: "Older versions with other holders", rows: rows.collect() }
+}
+
+fn declarations(custody: &KeyCustody, now: Millis) -> Section {
+    let cluster = &custody.cluster;
+    let is_demanded = custody.state().is_some_and(|state| state.demands().canaries);
+    let title = if is_demanded { "Canaries, which the key demands" } else { "Canaries" };
+    if custody.canaries.is_empty() {
+        let is_known = custody.canaries.is_confirmed();
+        let line =
+            if is_known { "no node has an administrator" } else { "unknown: too few nodes report" };
+        return Section::list(title, vec![line.into()]);
+    }
+    let committees = || custody.versions.iter().map(|(_, epoch)| &epoch.public().committee);
+    let holders = cluster.roster().nodes.iter().filter(|node| {
+        committees().flat_map(Committee::members).any(|member| member.identity == node.identity)
+    });
+    let rows = holders.map(|node| {
+        let state = custody.canaries.state(node.index, now);
+        row(&node.name, canaries::describe(custody.canaries.get(node.index), state))
+    });
+    Section { title, rows: rows.collect() }
+}
+
+fn access(custody: &KeyCustody, now: Millis) -> Section {
+    let mut rows = Vec::new();
+    for grant in &custody.access().grants {
+        let terms = render::access::terms(grant, now);
+        rows.push(match &grant.to {
+            Grantee::Client { name, client } if custody.is_revoked(client) => {
+                row(format!("client {name}"), "REVOKED")
+            }
+            Grantee::Client { name, client } => {
+                row(format!("client {name}"), format!("{terms} (key {:.8})", client.to_string()))
+            }
+            Grantee::Group(name) => row(format!("group {name}"), terms),
+        });
+    }
+    if rows.is_empty() {
+        rows.push(row("", "nobody"));
+    }
+    rows.push(row("Decided by", decision(custody, custody.access_order())));
+    // Until the first access order, each version has the grants of its own creation.
+    if custody.access_order().access().is_none() {
+        let newest = custody.access();
+        for create in custody.versions.iter().map(|(birth, _)| birth.create()) {
+            let others =
+                create.grants.iter().filter(|grant| newest.of(grant.client).next().is_none());
+            rows.extend(others.map(|g| {
+                row(format!("client {}", g.name), format!("was granted version {}", create.version))
+            }));
+        }
+    }
+    if let Some(state) = custody.state() {
+        let versions = custody.versions.iter().map(|(birth, _)| birth.public().version);
+        let disabled: Vec<_> =
+            versions.filter(|v| state.disabled.has(*v)).map(|v| v.to_string()).collect();
+        rows.extend(
+            (!disabled.is_empty())
+                .then(|| row("DISABLED", format!("version {}", disabled.join(", ")))),
+        );
+        rows.extend(
+            state
+                .deletion
+                .map(|at| row("DELETION", format!("ordered for {at}; nobody can use it"))),
+        );
+    }
+    Section { title: "Who may use it", rows }
+}
+
+fn decision(custody: &KeyCustody, order: &VerifiedOrder) -> String {
+    let signers = names(custody.signers(order).iter());
+    format!("{signers} in order {} of {}", order.hash().short(), order.order().issued_at)
+}
+
+fn names<'a>(names: impl Iterator<Item = &'a PartyName>) -> String {
+    names.map(PartyName::as_str).collect::<Vec<_>>().join(", ")
+}
+
+fn row(label: impl ToString, text: impl ToString) -> (String, String) {
+    (label.to_string(), text.to_string())
+}

@@ -1,0 +1,50 @@
+//! The services that give evidence of custody: canaries, views of keys, and proofs of shares.
+
+use super::Api;
+use crate::{canaries, key_view, share_proofs};
+use quorate_rpc::v1::{
+    AttestRequest, AttestResponse, CanariesRequest, CanariesResponse, SharesRequest,
+    SharesResponse, custody_server::Custody, shares_server::Shares,
+};
+use tonic::{Request, Response, Status};
+
+#[tonic::async_trait]
+impl Custody for Api {
+    async fn canaries(
+        &self,
+        request: Request<CanariesRequest>,
+    ) -> Result<Response<CanariesResponse>, Status> {
+        self.reader("canaries", &request)?;
+        let request = request.into_inner();
+        self.run("canaries", move |core| canaries::exchange(core, &request))
+            .await
+            .map(Response::new)
+    }
+
+    async fn attest(
+        &self,
+        request: Request<AttestRequest>,
+    ) -> Result<Response<AttestResponse>, Status> {
+        let reader = self.reader("attest", &request)?;
+        let request = request.into_inner();
+        let view = self.run("attest", move |core| {
+            reader.must_read(core, &request.key)?;
+            key_view::attest(core, &request)
+        });
+        Ok(Response::new(AttestResponse { views: vec![view.await?] }))
+    }
+}
+
+#[tonic::async_trait]
+impl Shares for Api {
+    async fn ask(
+        &self,
+        request: Request<SharesRequest>,
+    ) -> Result<Response<SharesResponse>, Status> {
+        self.conductor("prove_shares", &request)?;
+        let query = request.into_inner().query;
+        let report =
+            self.run("prove_shares", move |core| share_proofs::answer(core, &query)).await?;
+        Ok(Response::new(SharesResponse { report }))
+    }
+}

@@ -1,0 +1,149 @@
+//! The canaries that a node keeps: its own, which some keys demand, and those of its peers, so that
+//! a seized peer cannot hide its administrator's withdrawal.
+
+use crate::{
+    core::Core,
+    decide::Denial,
+    keys::ReadyKey,
+    records::{Read, RecordError, Scan, tag, tagged},
+    sync::{self, lock},
+};
+use quorate_crypto::PublicKey;
+use quorate_rpc::{
+    Fault,
+    v1::{CanariesRequest, CanariesResponse},
+};
+use quorate_store::{Batch, Store, Tree};
+use quorate_types::{
+    Canary, CanaryState, Cluster, Format, Hash, NodeIndex, RefusalReason, VerifiedCanary, Why,
+    canary::{CanaryReport, TimeStamp},
+    roster::MAX_NODES,
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, RwLock},
+};
+
+type ByNode = BTreeMap<NodeIndex, VerifiedCanary>;
+
+/// The stored canaries, verified once for each roster.
+#[derive(Default)]
+pub(crate) struct CanaryCache {
+    held: RwLock<Option<(Hash, Arc<ByNode>)>>,
+    /// Serialises loads and deliveries, so that an older canary never overwrites a newer one.
+    writing: Mutex<()>,
+}
+
+/// Refuses the use of a key that demands canaries, unless this node's holds.
+pub(crate) fn check(core: &Core, key: &ReadyKey) -> Result<(), Denial> {
+    match demanded(core, key) {
+        // Older clients cannot read a new reason. To them the key is disabled at this node.
+        Some(state) if !state.holds() => {
+            Err(Denial { why: Some(Why::Canary(state)), ..RefusalReason::Disabled.into() })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the state of this node's canary if the key demands one. Answers carry it, so that a
+/// client learns of the demand from any honest node.
+pub(crate) fn demanded(core: &Core, key: &ReadyKey) -> Option<CanaryState> {
+    key.demands().canaries.then(|| match held(core) {
+        Ok(held) => held
+            .get(&core.index())
+            .map_or(CanaryState::Unappointed, |own| own.state(core.now().wall)),
+        Err(_) => CanaryState::Unconfirmed,
+    })
+}
+
+/// Returns the seconds since 1970 at which this node's declaration lapses, or 0 without one.
+pub(crate) fn expiry_seconds(core: &Core) -> u64 {
+    let expiry = held(core).ok().and_then(|held| held.get(&core.index())?.expires_at());
+    expiry.map_or(0, |at| at.0 / 1000)
+}
+
+/// Whether operators have appointed this key for any node.
+pub(crate) fn is_administrator(core: &Core, key: &PublicKey) -> bool {
+    held(core).is_ok_and(|held| held.values().any(|c| c.appointment().administrator == *key))
+}
+
+/// Stores the delivered canaries that are valid and newer, and reports all that the node holds.
+pub(crate) fn exchange(core: &Core, request: &CanariesRequest) -> Result<CanariesResponse, Fault> {
+    let nonce = quorate_rpc::array32("nonce", &request.nonce)?;
+    if request.deliver.len() > MAX_NODES {
+        return Err(Fault::invalid(format!("a call delivers at most {MAX_NODES} canaries")));
+    }
+    for bytes in &request.deliver {
+        let canary = Canary::from_bytes(bytes).map_err(|e| Fault::invalid(e.to_string()))?;
+        keep(core, &canary).map_err(|e| e.fault(core))?;
+    }
+    let held = held(core).map_err(|e| e.fault(core))?;
+    let stamp = core.attest(&[], TimeStamp(core.now().wall));
+    let report = CanaryReport::new(stamp, held.values().map(|c| c.canary().hash()).collect());
+    Ok(CanariesResponse {
+        reports: vec![core.attest(&nonce, report).to_bytes()],
+        canaries: held.values().map(|c| c.canary().to_bytes()).collect(),
+    })
+}
+
+/// Stores a canary, or ignores it. The report tells the sender which of the two happened.
+fn keep(core: &Core, canary: &Canary) -> Read<()> {
+    let cluster = core.cluster();
+    let Some(new) = verify(&cluster, canary) else { return Ok(()) };
+    let node = new.appointment().node;
+    let _turn = lock(&core.canaries.writing);
+    let mut held = ByNode::clone(&*load(core, &cluster)?);
+    let old = held.get(&node);
+    // An appointment outlives its operators, but former operators can make no new one.
+    let is_approved = old.is_some_and(|old| old.appointment() == new.appointment())
+        || canary.check_approval(core.fingerprint(), cluster.roster()).is_ok();
+    if !is_approved || old.is_some_and(|old| !new.supersedes(old)) {
+        return Ok(());
+    }
+    // The commit precedes the report, so no crash takes back an acknowledged withdrawal.
+    let place = tagged(tag::CANARY, &node.get().to_be_bytes());
+    core.store.commit(Batch::new().put(Tree::Orders, place, canary.to_bytes()))?;
+    let state = new.state(core.now().wall).as_str();
+    tracing::info!(%node, administrator = %new.appointment().administrator, state, "canary");
+    held.insert(node, new);
+    *sync::write(&core.canaries.held) = Some((cluster.roster_hash(), Arc::new(held)));
+    Ok(())
+}
+
+fn held(core: &Core) -> Read<Arc<ByNode>> {
+    let cluster = core.cluster();
+    if let Some(held) = cached(core, &cluster) {
+        return Ok(held);
+    }
+    let _turn = lock(&core.canaries.writing);
+    load(core, &cluster)
+}
+
+fn cached(core: &Core, cluster: &Cluster) -> Option<Arc<ByNode>> {
+    let (roster, held) = sync::read(&core.canaries.held).clone()?;
+    (roster == cluster.roster_hash()).then_some(held)
+}
+
+/// Fills the cache if the roster has changed. The caller holds the lock for writing.
+fn load(core: &Core, cluster: &Cluster) -> Read<Arc<ByNode>> {
+    if let Some(held) = cached(core, cluster) {
+        return Ok(held);
+    }
+    let held = Arc::new(stored(&*core.store, cluster)?);
+    *sync::write(&core.canaries.held) = Some((cluster.roster_hash(), Arc::clone(&held)));
+    Ok(held)
+}
+
+fn stored(store: &dyn Store, cluster: &Cluster) -> Read<ByNode> {
+    let mut held = ByNode::new();
+    for record in Scan::new(store, Tree::Orders, tag::CANARY) {
+        let canary = Canary::from_bytes(&record?.1).map_err(|_| RecordError::Damaged("canary"))?;
+        // Its node may have been replaced since, or its roster may have lost a fork.
+        held.extend(verify(cluster, &canary).map(|canary| (canary.appointment().node, canary)));
+    }
+    Ok(held)
+}
+
+fn verify(cluster: &Cluster, canary: &Canary) -> Option<VerifiedCanary> {
+    canary.verify(cluster).ok().filter(|canary| canary.appointment().is_current(cluster))
+}

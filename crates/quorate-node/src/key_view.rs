@@ -1,0 +1,57 @@
+//! Signs what this node holds about a key, for custody statements.
+
+use crate::{
+    clients::ClientStatus,
+    core::Core,
+    exports, quarantine,
+    records::{self, Read, named, tag},
+    revisions, states,
+};
+use quorate_crypto::PublicKey;
+use quorate_rpc::{Fault, v1::AttestRequest};
+use quorate_types::{
+    Format, Grantee, KeyName,
+    custody::{KeyView, digest},
+    order::order_hash,
+};
+use std::collections::BTreeSet;
+
+/// Returns the attested `KeyView`.
+pub(crate) fn attest(core: &Core, request: &AttestRequest) -> Result<Vec<u8>, Fault> {
+    let name = KeyName::new(&request.key).map_err(|e| Fault::invalid(e.to_string()))?;
+    let challenge = quorate_rpc::array32("challenge", &request.challenge)?;
+    // A node in quarantine may run on an old disk image, and would confirm outdated facts.
+    quarantine::check(core, core.greatest_threshold())?;
+    let view = view(core, &name).map_err(|e| e.fault(core))?;
+    Ok(core.attest(&challenge, view).to_bytes())
+}
+
+fn view(core: &Core, name: &KeyName) -> Read<KeyView> {
+    let store = &*core.store;
+    let mut epochs = Vec::new();
+    let mut orders = Vec::new();
+    for birth in records::births(store, name)? {
+        let version = birth.certificate.public.version;
+        epochs.push(records::newest(store, name, version)?.unwrap_or(birth).certificate.public);
+        let exports = exports::history(store, name, version)?;
+        orders.extend(exports.iter().map(|order| order_hash(core.fingerprint(), &order.0.body)));
+    }
+    orders.extend(states::held(store, name)?.map(|order| order.hash));
+    orders.extend(revisions::newest(store, &named(tag::ACCESS, name))?.map(|order| order.hash));
+    let mut revoked = grantees(core, name)?;
+    revoked.retain(|client| core.clients.status(client) == Some(ClientStatus::Revoked));
+    let digest = digest(&core.cluster(), epochs.iter(), orders);
+    Ok(KeyView::new(core.now().wall, digest, revoked.into_iter().collect()))
+}
+
+fn grantees(core: &Core, name: &KeyName) -> Read<BTreeSet<PublicKey>> {
+    let Some(access) = crate::access::held(&*core.store, name)? else {
+        let creations = records::creations(&*core.store, name)?;
+        return Ok(creations.iter().flat_map(|create| &create.grants).map(|g| g.client).collect());
+    };
+    let clients = access.grants.iter().filter_map(|grant| match grant.to {
+        Grantee::Client { client, .. } => Some(client),
+        Grantee::Group(_) => None,
+    });
+    Ok(clients.collect())
+}

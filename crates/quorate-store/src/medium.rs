@@ -1,0 +1,118 @@
+//! Checks that the medium still holds what the running store serves from its caches.
+//!
+//! sled has no read that bypasses its cache, and an open file outlives its deletion. So the check
+//! rehearses a start: it finds the files by their paths, and opens a copy of sled's. The key file
+//! is never copied, so a copy that a crash leaves behind does not undo an erasure.
+
+use quorate_crypto::PublicKey;
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, PoisonError, RwLock},
+};
+
+use crate::{
+    Space, StoreError,
+    commit::Live,
+    disk::{Disk, open_existing, unreadable},
+    engine::Engine,
+    format::Format,
+    keyring::Keyring,
+    manifest::{Manifest, Slots},
+    open::verify_manifest,
+    read::{Reading, census},
+    seal::Owner,
+};
+
+/// The parts of a store that a rehearsal needs.
+pub(crate) struct Rehearsal<'a> {
+    pub(crate) sled: &'a Path,
+    pub(crate) live: &'a RwLock<Live>,
+    pub(crate) owner: &'a Owner,
+    pub(crate) identity: PublicKey,
+    pub(crate) space: Space,
+}
+
+impl Rehearsal<'_> {
+    /// Verifies every record on the medium against the manifest in memory.
+    pub(crate) fn run(&self) -> Result<(), StoreError> {
+        let scratch = self.sled.with_file_name(SCRATCH);
+        let attempt = || {
+            let _ = fs::remove_dir_all(&scratch);
+            self.verify(&scratch)
+        };
+        // sled may rearrange its file during the copy. Real damage shows in a second copy too.
+        let result = attempt().or_else(|_| attempt());
+        let _ = fs::remove_dir_all(&scratch);
+        result
+    }
+
+    fn verify(&self, scratch: &Path) -> Result<(), StoreError> {
+        let dir = self.sled.parent().unwrap_or(self.sled);
+        // The slow read happens before the lock. The copy then comes from the page cache.
+        let mut size = 0;
+        for path in [Format::path(dir), Keyring::path(dir), Slots::path(dir), self.sled.join("db")]
+        {
+            size += reload(&path)?;
+        }
+        for path in self.sled_files()?.iter().filter(|path| !path.ends_with("db")) {
+            size += reload(path)?;
+        }
+        // The copy must not take the room that the store needs to go on.
+        let needed = self.space.soft.saturating_add(size);
+        if self.space.free < needed {
+            return Err(StoreError::Full { free: self.space.free, hard: needed });
+        }
+        Format::read(dir)?.belongs_to(dir, self.owner, &self.identity)?;
+
+        // Commits wait meanwhile, so that all files show the same manifest.
+        let live = self.live.read().unwrap_or_else(PoisonError::into_inner);
+        let keyring = live.keyring.reopen(dir)?;
+        let slots = Slots::open(dir)?;
+        let expected = slots.newest(self.owner, &self.identity)?;
+        if expected != live.manifest {
+            return Err(StoreError::corrupt(Slots::path(dir), "it lacks the newest manifest"));
+        }
+        self.copy_sled(scratch)?;
+        drop(live);
+
+        // The copy has a `Disk` of its own, so that its failure does not stop the store.
+        let engine = Engine::open(Arc::new(Disk::new(None)), scratch)?;
+        let mut census = census(&engine, expected.count)?;
+        verify_manifest(&engine, &mut census, &slots, &expected, |bytes| {
+            Manifest::verify(bytes, self.owner, &self.identity)
+        })?;
+        census.check_keys(&Reading { engine: &engine, owner: self.owner, keyring: &keyring })
+    }
+
+    fn copy_sled(&self, scratch: &Path) -> Result<(), StoreError> {
+        fs::create_dir(scratch).map_err(|e| unreadable(scratch, "make", &e))?;
+        for path in self.sled_files()? {
+            let target = scratch.join(path.file_name().unwrap_or_default());
+            fs::copy(&path, target).map_err(|e| unreadable(&path, "copy", &e))?;
+        }
+        Ok(())
+    }
+
+    /// Lists sled's files. Its folder of blobs is empty, because records are split to avoid them.
+    fn sled_files(&self) -> Result<Vec<PathBuf>, StoreError> {
+        let listed: io::Result<Vec<PathBuf>> =
+            fs::read_dir(self.sled).and_then(|list| list.map(|entry| Ok(entry?.path())).collect());
+        let paths = listed.map_err(|e| unreadable(self.sled, "list", &e))?;
+        Ok(paths.into_iter().filter(|path| path.is_file()).collect())
+    }
+}
+
+/// Reads a file from the medium into the page cache, and returns its length.
+fn reload(path: &Path) -> Result<u64, StoreError> {
+    let mut file: File = open_existing(path)?.file;
+    // A file system that ignores the advice, such as tmpfs, has no medium behind its cache.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+    io::copy(&mut file, &mut io::sink())
+        .map_err(|error| StoreError::corrupt(path, format!("it cannot be read: {error}")))
+}
+
+/// The folder of the copy, inside the store.
+const SCRATCH: &str = "rehearsal";

@@ -1,0 +1,96 @@
+//! Custody statements, and the pinned bytes of canaries and share proofs.
+
+use crate::{fixtures::*, snapshots::pinned_format};
+use quorate_crypto::schnorr::KnowledgeProof;
+use quorate_types::{
+    canary::{CanaryReport, TimeStamp},
+    custody::{KeyView, challenge, digest},
+    share_proof::{Presence, ShareId, ShareQuery, ShareReport},
+    *,
+};
+
+const NONCE: [u8; 32] = [9; 32];
+
+fn attest<T: Format>(node: u8, question: &[u8], body: T) -> Attested<T> {
+    Attested::sign(index(node.into()), question, body, cluster().fingerprint(), &key(node))
+}
+
+fn declared() -> Canary {
+    let cluster = cluster();
+    let name = "ada".parse().unwrap();
+    let mut canary =
+        Canary::new(&Appointment::new(&genesis(), &node(1), name, public(70), None, NOW));
+    [101, 102].into_iter().for_each(|n| canary.approve(cluster.fingerprint(), &key(n)));
+    let stamps = (1..=3).map(|node| attest(node, &[], TimeStamp(NOW))).collect();
+    canary.declared(&cluster, stamps, Millis::DAY, &key(70))
+}
+
+fn report(node: u8) -> Attested<CanaryReport> {
+    let report = CanaryReport::new(attest(node, &[], TimeStamp(NOW)), vec![declared().hash()]);
+    attest(node, &challenge(&public(50), &NONCE), report)
+}
+
+/// A key with an access order, which three nodes have confirmed to client 50.
+fn confirmed() -> KeyCustody {
+    let cluster = cluster();
+    let birth = record(&cluster).verify(&cluster).unwrap();
+    let grants = sign_order(&order(&cluster, Action::SetAccess(access())), &[101, 102]);
+    let grants = VerifiedOrder::verify(&cluster, &grants).unwrap();
+    let digest = digest(&cluster, [birth.public()].into_iter(), vec![grants.hash()]);
+    let question = challenge(&public(50), &NONCE);
+    let views =
+        (1..=3).map(|n| attest(n, &question, KeyView::new(NOW.plus(n.into()), digest, vec![])));
+    let canaries = Canaries::merge(&cluster, &question, (1..=3).map(report), [declared()]);
+    let versions = vec![(birth.clone(), birth.epoch().clone())];
+    let mut custody = KeyCustody::new(cluster, versions, vec![grants], canaries).unwrap();
+    custody.confirm(&public(50), NONCE, views.collect());
+    custody
+}
+
+#[test]
+fn issuer_cannot_omit_or_borrow_evidence() {
+    let issue = |issuer, change: fn(&mut KeyCustody)| {
+        let mut custody = confirmed();
+        change(&mut custody);
+        CustodyStatement::sign(&custody, &["a\x1b[2J".into()], &[], &key(issuer))
+            .verify(cluster().fingerprint())
+    };
+    let honest = issue(50, |_| {}).unwrap();
+    assert_eq!((honest.at, honest.uses[0].as_str()), (NOW.plus(1), "a\u{fffd}[2J"));
+    assert_eq!(honest.custody.canaries.state(index(1), NOW), CanaryState::Valid);
+    for dishonest in [
+        issue(51, |_| {}),
+        issue(50, |custody| custody.orders.clear()),
+        issue(50, |custody| custody.views[2] = custody.views[0].clone()),
+    ] {
+        assert!(matches!(dishonest, Err(CustodyError::Unconfirmed)));
+    }
+}
+
+#[test]
+fn custody_formats_are_pinned() {
+    let custody = confirmed();
+    pinned_format("appointment", &declared().appointment().unwrap());
+    pinned_format("canary", &declared());
+    pinned_format("canary-withdrawn", &declared().withdrawn(cluster().fingerprint(), &key(70)));
+    pinned_format("canary-report", &report(1));
+    pinned_format("refusal-detail-canary", &refusal_detail(Why::Canary(CanaryState::Lapsed)));
+    pinned_format("key-view", &custody.views[0]);
+    let statement = CustodyStatement::sign(&custody, &["use".into()], &["order".into()], &key(50));
+    pinned_format("custody-statement", &statement);
+
+    let share = ShareId::from(custody.epoch().public());
+    pinned_format(
+        "share-query-prove",
+        &ShareQuery::Prove { nonce: NONCE, shares: vec![share.clone()] },
+    );
+    pinned_format(
+        "share-query-list",
+        &ShareQuery::List { nonce: NONCE, only: None, after: Some(share) },
+    );
+    let shares = vec![Presence::Held, Presence::Missing, Presence::Deleted];
+    let proofs = [[1; 64], [2; 64]].map(KnowledgeProof);
+    pinned_format("share-report-proved", &attest(1, b"?", ShareReport::Proved { shares, proofs }));
+    let listed = ShareReport::Listed { records: vec![record(&cluster())], has_more: true };
+    pinned_format("share-report-listed", &attest(1, b"?", listed));
+}

@@ -1,0 +1,155 @@
+//! Proofs of shares, canaries, legal processes and custody statements, through the real programs.
+
+use quorate_tests::{Cluster, binary, json, ok, reserved_address, stderr};
+use serde_json::Value;
+use std::{
+    fs,
+    io::{Read, Write},
+    net::{SocketAddr, TcpStream},
+    os::unix::fs::FileExt,
+    path::Path,
+    process::{Command, Output},
+    time::{Duration, Instant},
+};
+
+fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+    cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"")
+}
+
+fn operator(cluster: &Cluster, line: &str) -> Output {
+    run(cluster, "operator-1", line)
+}
+
+#[track_caller]
+fn assert_has(text: &str, expected: &str) {
+    assert!(text.contains(expected), "{expected:?} is not in: {text}");
+}
+
+#[test]
+fn damaged_disks_are_found_while_nodes_serve() {
+    let mut cluster = Cluster::of(4).threshold(2).start();
+    cluster.key("demo");
+    ok(&operator(&cluster, "key create release --purpose sign"));
+    let sound = ok(&operator(&cluster, "share status --prove --check"));
+    assert_has(&sound, "2 key versions: 2 proven by all");
+    assert_has(&stderr(&run(&cluster, "client", "share status --prove")), "to operators");
+
+    fs::remove_file(cluster.home("node-1/store/keys")).expect("the key file exists");
+    let records = fs::File::options().write(true).open(cluster.home("node-2/store/sled/db"));
+    records.and_then(|file| file.write_all_at(&[0xff; 65_536], 0)).expect("it can be written");
+    // Nothing else shows the damage.
+    ok(&operator(&cluster, "share status --check"));
+    let found = operator(&cluster, "share status demo --prove --check");
+    assert_eq!(found.status.code(), Some(6));
+    let line = "demo version 1: 2 proven, 2 needed; node-1 disk-damaged, node-2 disk-damaged";
+    assert_has(&String::from_utf8_lossy(&found.stdout), line);
+
+    cluster.stop_coordinator_hard();
+    let address = reserved_address();
+    let config = cluster.home("coordinator/coordinator.toml");
+    let settings = fs::read_to_string(&config).expect("the home has a configuration");
+    fs::write(config, format!("metrics = \"{address}\"\n{settings}")).expect("it can be written");
+    // The second process audits nothing, so it must have kept the result.
+    for seconds in ["1", "0"] {
+        let mut program = Command::new(binary("quorate-coordinator"));
+        program.env("QUORATE_PROVE_SHARES_EVERY", seconds);
+        cluster.start_coordinator_as(program);
+        wait_for_metric(address, "quorate_coordinator_shares_lost{node=\"1\"} 2");
+        wait_for_metric(address, "quorate_coordinator_shares_proven{node=\"3\"} 2");
+        cluster.stop_coordinator_hard();
+    }
+}
+
+fn wait_for_metric(address: SocketAddr, sample: &str) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let mut text = String::new();
+    while !text.contains(sample) {
+        assert!(Instant::now() < deadline, "{sample} is not in: {text}");
+        std::thread::sleep(Duration::from_millis(50));
+        text.clear();
+        let _ = TcpStream::connect(address).and_then(|mut stream| {
+            stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+            stream.read_to_string(&mut text)
+        });
+    }
+}
+
+#[test]
+fn canaries_and_legal_processes_reach_the_auditor() {
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    cluster.key("demo");
+    let ciphertext = cluster.encrypt("demo", b"secret");
+    ok(&operator(&cluster, "key require demo --canaries"));
+    let legal =
+        ["decrypt", "--legal-authority", "<b>Zürich", "--legal-reference", "7", "--legal-gagged"];
+    let refused = cluster.client(&legal, &ciphertext);
+    assert_eq!(refused.status.code(), Some(3), "{}", stderr(&refused));
+    assert_has(&stderr(&refused), "canary has no administrator");
+    (1..=3).for_each(|node| appoint_and_sign(&cluster, node));
+    assert_eq!(ok(&cluster.client(&legal, &ciphertext)), "secret");
+    statement_verifies_only_unchanged(&cluster);
+
+    // Node 1 misses the withdrawal and goes on answering, as a seized node would.
+    cluster.kill(1);
+    assert_has(&ok(&run(&cluster, "admin-1", "canary withdraw 1 --yes")), "stored by 2 of 3");
+    cluster.stop_coordinator_hard();
+    cluster.start_node(1);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !cluster.is_serving(1) {
+        assert!(Instant::now() < deadline, "node 1 stays in quarantine");
+        assert_has(&ok(&operator(&cluster, "--direct cluster status")), "node-1 was withdrawn");
+    }
+    let decrypt = |cluster: &Cluster| cluster.client(&["--direct", "decrypt"], &ciphertext);
+    assert_eq!(ok(&decrypt(&cluster)), "secret");
+    cluster.kill(3);
+    assert_has(&stderr(&decrypt(&cluster)), "was left out: the key demands canaries");
+    ok(&operator(&cluster, "--direct key require demo --no-canaries"));
+    assert_eq!(ok(&decrypt(&cluster)), "secret");
+}
+
+fn appoint_and_sign(cluster: &Cluster, node: u16) {
+    let name = format!("admin-{node}");
+    let mut keygen = Command::new(binary("quorate"));
+    keygen.args(["client", "keygen", "--name", &name, "--dir"]).arg(cluster.home(&name));
+    keygen.arg("--roster").arg(cluster.home("client/roster.json"));
+    let printed = ok(&keygen.output().expect("the program runs"));
+    let key = printed.lines().next().expect("the first line is NAME=KEY");
+    ok(&operator(cluster, &format!("canary appoint node-{node} {key}")));
+    let sign = format!("canary sign {node} --yes");
+    assert_has(&stderr(&operator(cluster, &sign)), "have not appointed this identity");
+    assert_has(&ok(&run(cluster, &name, &sign)), "valid, ends");
+}
+
+fn statement_verifies_only_unchanged(cluster: &Cluster) {
+    let file = cluster.home("demo.html");
+    let path = file.to_str().expect("the path is text");
+    let live =
+        json(&cluster.client(&["--output=json", "who-owns", "demo", "--statement", path], b""));
+    let process = &live["legal_processes"][0];
+    assert_eq!([&process["granted"], &process["refused"]], [&Value::from(1); 2], "{live}");
+    assert_eq!(process["may_be_told"], false);
+    assert_eq!(live["holders"][0]["canary"]["state"], "valid");
+    assert_eq!(live["providers"]["coalitions"], 3);
+
+    let fingerprint = live["fingerprint"].as_str().expect("a fingerprint");
+    let offline = json(&verify(&file, fingerprint));
+    for field in ["key", "threshold", "coalitions", "holders", "access", "decided_by", "exports"] {
+        assert_eq!(offline[field], live[field], "{field}");
+    }
+    assert_eq!(verify(&file, &"0".repeat(64)).status.code(), Some(5));
+    let page = fs::read_to_string(&file).expect("the page was written");
+    assert!(page.is_ascii() && !page.contains("<b>"));
+    for (from, to, code) in
+        [("2 of 3", "3 of 3", 5), ("</html>", "</html>Safe", 5), ("\n", "\r\n", 0)]
+    {
+        fs::write(&file, page.replace(from, to)).expect("it can be written");
+        assert_eq!(verify(&file, fingerprint).status.code(), Some(code), "{to}");
+    }
+}
+
+/// Verifies a statement as an auditor does, without a home.
+fn verify(file: &Path, fingerprint: &str) -> Output {
+    let mut command = Command::new(binary("quorate"));
+    command.args(["--output=json", "who-owns", "--fingerprint", fingerprint, "--verify"]).arg(file);
+    command.env_remove("QUORATE_HOME").output().expect("the program runs")
+}
