@@ -70,6 +70,19 @@ groups:
         annotations:
           summary: An identity has two histories
           description: "An old disk image was put back, or a node was copied. `quorate cluster status` names it; replace its identity."
+      - alert: QuorateLogFalsified
+        expr: quorate_node_peer_log_alarm{kind!="withheld"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: A node has forked or rewound its log
+          description: "`quorate audit verify` names it and has the evidence; replace the node."
+      - alert: QuorateLogNotCosigned
+        expr: quorate_node_peer_log_alarm{kind="withheld"} == 1 or quorate_coordinator_outside_witness_failures > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A witness does not see a log
+          description: "`quorate audit verify` says whether the node, the coordinators or an outside witness is the cause."
       - alert: QuorateDiskFillsUp
         expr: quorate_node_disk_free_bytes < 4 * quorate_node_disk_floor_bytes or predict_linear(quorate_node_disk_free_bytes[1d], 14 * 86400) < quorate_node_disk_floor_bytes
         for: 30m

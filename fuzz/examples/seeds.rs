@@ -17,6 +17,10 @@ fn main() -> io::Result<()> {
     formats.push(age_plugin_quorate::fuzz::SEED.into());
     let recipient = "../crates/age-plugin-quorate/tests/snapshots/certified-recipient.hex";
     formats.push(bytes(&fs::read_to_string(here.join(recipient))?)?.split_off(1));
+    let cosigning = fs::read_to_string(here.join("../crates/quorate-witness/src/snapshots.hex"))?;
+    for (_kind, digits) in cosigning.lines().filter_map(|line| line.split_once(' ')) {
+        formats.push(bytes(digits)?);
+    }
     for entry in fs::read_dir(here.join("fuzz_targets"))? {
         let target = entry?.path();
         let target = target.file_stem().ok_or(io::ErrorKind::InvalidData)?;

@@ -38,6 +38,11 @@ const TABLE: &[Row] = &[
         may: &[],
         never: &["quorate-types", "tokio", "tonic", "sled"],
     },
+    Row {
+        crate_name: "quorate-witness",
+        may: &["quorate-audit", "quorate-types", "quorate-crypto"],
+        never: IMPURE,
+    },
     // Knows the machine, and nothing of keys.
     Row { crate_name: "quorate-host", may: &[], never: &["quorate-*", "tokio", "tonic", "sled"] },
     Row {
@@ -58,12 +63,19 @@ const TABLE: &[Row] = &[
     },
     Row {
         crate_name: "quorate-quorum",
-        may: &["quorate-rpc", "quorate-types", "quorate-crypto"],
+        may: &[
+            "quorate-witness",
+            "quorate-audit",
+            "quorate-rpc",
+            "quorate-types",
+            "quorate-crypto",
+        ],
         never: &["quorate-store"],
     },
     Row {
         crate_name: "quorate-node",
         may: &[
+            "quorate-witness",
             "quorate-rpc",
             "quorate-store",
             "quorate-host",
@@ -78,6 +90,7 @@ const TABLE: &[Row] = &[
     Row {
         crate_name: "quorate-coordinator",
         may: &[
+            "quorate-witness",
             "quorate-quorum",
             "quorate-rpc",
             "quorate-host",
@@ -91,6 +104,7 @@ const TABLE: &[Row] = &[
     Row {
         crate_name: "quorate-client",
         may: &[
+            "quorate-witness",
             "quorate-quorum",
             "quorate-rpc",
             "quorate-host",

@@ -10,9 +10,9 @@ use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, bounded, present_pass,
     v1::{
         self, audit_client::AuditClient, ceremony_client::CeremonyClient,
-        chains_client::ChainsClient, keys_client::KeysClient, log_client::LogClient,
-        node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
-        tls_client::TlsClient,
+        chains_client::ChainsClient, cosigning_client::CosigningClient, keys_client::KeysClient,
+        log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
+        readers_client::ReadersClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};
@@ -115,6 +115,7 @@ fn defined(services: &[&str]) -> BTreeSet<String> {
 
 async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut keys = bounded!(KeysClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut witnesses = WitnessesClient::new(channel.clone());
     let name = key.to_owned();
     Ok(match call {
         "Keys.GetRoster" => {
@@ -142,6 +143,11 @@ async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, 
             let status = keys.status(v1::StatusRequest {}).await?.into_inner();
             !status.nodes.is_empty()
         }
+        "Witnesses.Offer" => witnesses.offer(v1::OfferRequest::default()).await.map(|_| true)?,
+        "Witnesses.Testify" => {
+            witnesses.testify(v1::TestifyRequest::default()).await.map(|_| true)?
+        }
+        "Witnesses.Sweep" => witnesses.sweep(v1::SweepRequest::default()).await.map(|_| true)?,
         "Tls.GetRoot" => {
             let mut tls = bounded!(TlsClient::new(channel), MAX_CEREMONY_BYTES);
             !tls.get_root(v1::GetTlsRootRequest {}).await?.into_inner().certificate.is_empty()
@@ -154,6 +160,7 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
     let mut node = bounded!(NodeClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut ceremony = bounded!(CeremonyClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut chains = bounded!(ChainsClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut cosigning = CosigningClient::new(channel.clone());
     let (name, nothing) = (key.to_owned(), v1::StepRequest::default());
     Ok(match call {
         "Node.Evaluate" => node.evaluate(v1::NodeEvaluateRequest::default()).await.map(|_| true)?,
@@ -180,6 +187,20 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
         "Readers.Readable" => {
             let mut readers = bounded!(ReadersClient::new(channel), MAX_CEREMONY_BYTES);
             readers.readable(v1::ReadableRequest::default()).await.map(|_| true)?
+        }
+        "Cosigning.Offer" => cosigning.offer(v1::OfferRequest::default()).await.map(|_| true)?,
+        "Cosigning.Cosign" => cosigning.cosign(v1::CosignRequest::default()).await.map(|_| true)?,
+        "Cosigning.Release" => {
+            cosigning.release(v1::ReleaseRequest::default()).await.map(|_| true)?
+        }
+        "Cosigning.Testify" => {
+            cosigning.testify(v1::TestifyRequest::default()).await.map(|_| true)?
+        }
+        "Cosigning.Waiting" => {
+            // The node keeps the call of an admitted caller open.
+            let call = cosigning.waiting(v1::WaitingRequest {});
+            let ended = tokio::time::timeout(std::time::Duration::from_secs(1), call).await;
+            ended.ok().transpose().map(|_| true)?
         }
         "Ceremony.Survey" => ceremony.survey(nothing).await.map(|_| true)?,
         "Ceremony.Prepare" => ceremony.prepare(nothing).await.map(|_| true)?,
@@ -305,11 +326,13 @@ async fn each_caller_sees_what_the_tables_say() {
     let known = Home::open(cluster.home("client")).unwrap();
     let roster = known.cluster().roster();
     let (coordinator, node) = (&roster.coordinators[0], &roster.nodes[0]);
-    let at_coordinator =
-        (table(&page, "## At a coordinator"), &["Keys", "Tls", "Orders", "Audit", "Log"][..]);
+    let at_coordinator = (
+        table(&page, "## At a coordinator"),
+        &["Keys", "Tls", "Witnesses", "Orders", "Audit", "Log"][..],
+    );
     let at_node = (
         table(&page, "## At a node"),
-        &["Node", "Readers", "Chains", "Ceremony", "Orders", "Audit", "Log"][..],
+        &["Node", "Readers", "Chains", "Cosigning", "Ceremony", "Orders", "Audit", "Log"][..],
     );
     for (rows, services) in [&at_coordinator, &at_node] {
         let named: BTreeSet<String> = rows.iter().map(|(call, _)| call.clone()).collect();

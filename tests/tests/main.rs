@@ -45,4 +45,5 @@ mod sign;
 mod unborn;
 mod upgrade;
 mod versions;
+mod witnesses;
 mod wrap;

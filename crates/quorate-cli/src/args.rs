@@ -5,6 +5,7 @@
 mod access;
 mod audit;
 mod audit_archive;
+mod audit_verify;
 mod bench;
 mod cluster;
 mod crypt;
@@ -30,6 +31,7 @@ use std::path::PathBuf;
 pub use access::{Group, Issue, KeyGrant, KeyUngrant};
 pub use audit::{AuditExport, AuditFilter, AuditQuery, AuditReconcile, AuditWatch, EventFormat};
 pub use audit_archive::AuditArchive;
+pub use audit_verify::AuditVerify;
 pub use bench::{Bench, Workload};
 pub use cluster::{Cluster, ClusterApply, ClusterInit, Losing, NodeFile, RosterOut};
 pub use crypt::{Crypt, DataKey, Encrypt, Reencrypt};
@@ -253,6 +255,13 @@ pub enum Audit {
     Export(AuditExport),
     /// Follow the logs, and hand each use to a program or a webhook
     Watch(AuditWatch),
+    /// Verify all logs and cosignatures since the last verification
+    ///
+    /// Exits with code 5 if a node has falsified its log, and with 6 if something could not be
+    /// verified. With --direct, no coordinator takes part.
+    Verify(AuditVerify),
+    /// Show how far each log is cosigned, and the keys for outside witnesses
+    Witnesses,
     /// Show the newest entries of one node's log
     Tail {
         /// The node's name or index

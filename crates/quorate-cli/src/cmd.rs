@@ -3,6 +3,7 @@
 pub mod access;
 pub mod audit;
 pub(crate) mod audit_archive;
+pub mod audit_verify;
 pub mod bundle;
 pub(crate) mod canary;
 mod cards;
@@ -42,6 +43,7 @@ mod threshold;
 mod unborn;
 pub mod verify;
 pub(crate) mod who_owns;
+pub mod witnesses;
 
 // The paths that release 0.1.0 had.
 #[doc(hidden)]

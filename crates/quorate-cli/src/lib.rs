@@ -84,6 +84,8 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Audit(Audit::Export(args)) => return cmd::audit::export(global, args).await,
         Command::Audit(Audit::Watch(args)) => return cmd::audit::watch(global, args).await,
         Command::Audit(Audit::Reconcile(args)) => cmd::audit::reconcile(global, args).await?,
+        Command::Audit(Audit::Verify(args)) => cmd::audit_verify::verify(global, args).await?,
+        Command::Audit(Audit::Witnesses) => cmd::witnesses::show(global).await?,
         Command::Audit(Audit::Tail { index, count }) => {
             cmd::audit::tail(global, *index, *count).await?
         }

@@ -53,11 +53,16 @@ pub(crate) fn node_index(number: u32) -> Option<NodeIndex> {
     NodeIndex::new(u16::try_from(number).ok()?).ok()
 }
 
-/// Takes the details about the grant out of the nodes' answers, and then their log receipts.
+/// Takes the details about the grant out of the nodes' answers, and then their receipts and releases.
 fn details<'a>(answers: impl Iterator<Item = &'a mut v1::NodeAnswer>) -> Details {
-    let (mut details, receipts): (Details, Details) =
-        answers.map(|a| ((a.node, take(&mut a.why)), (a.node, take(&mut a.log_receipt)))).unzip();
-    details.extend(receipts);
+    let mut details = Details::new();
+    let mut proofs = Details::new();
+    for answer in answers {
+        details.push((answer.node, take(&mut answer.why)));
+        proofs.push((answer.node, take(&mut answer.log_receipt)));
+        proofs.push((answer.node, take(&mut answer.release)));
+    }
+    details.extend(proofs);
     details.retain(|(_, bytes)| !bytes.is_empty());
     details
 }

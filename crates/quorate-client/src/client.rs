@@ -1,9 +1,19 @@
 //! The client, the state that its clones share, and the look-up of keys.
 
 use crate::{
-    builder::ClientBuilder, custody::CanaryDemands, error::Error, home::Home, journal::Journal,
-    key::Key, operation::sign::NoncePool, pins::Pins, queue::Queue, report::GrantEnds,
-    request::AnswerOpener, routes::Routes, statements::Statements,
+    builder::ClientBuilder,
+    custody::CanaryDemands,
+    error::Error,
+    home::Home,
+    journal::Journal,
+    key::Key,
+    operation::sign::NoncePool,
+    pins::Pins,
+    queue::Queue,
+    report::GrantEnds,
+    request::{AnswerOpener, release::KnownDemands},
+    routes::Routes,
+    statements::Statements,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis};
@@ -29,6 +39,7 @@ pub(crate) struct Inner {
     pub(crate) roster_asked: AtomicBool,
     pub(crate) keys: Mutex<HashMap<(KeyName, KeyVersion), Key>>,
     pub(crate) pins: Pins,
+    pub(crate) demands: KnownDemands,
     /// Held while a received roster, record or order is compared with the known one and stored, so
     /// that an older one never replaces a newer one. No network call happens under this lock.
     pub(crate) trust: Mutex<()>,

@@ -174,6 +174,8 @@ impl Inner {
         // From here on the pinned order counts, which differs if both have the same revision.
         for (name, order) in &mut orders {
             *order = self.pin_state(&party, name, order.clone())?;
+            // Another process may have written this pin, so the cache is dropped in any case.
+            self.demands.forget(name);
         }
         // Withholding the order is a rollback too: the key would appear in its initial state.
         if !orders.contains_key(name)

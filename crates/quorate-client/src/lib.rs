@@ -60,6 +60,7 @@ mod tls_root;
 #[doc(hidden)] // tests replace the network through it
 pub mod transport;
 mod trust;
+pub mod witnesses;
 
 pub use access::{GrantStatus, KeyAccess};
 pub use api::{

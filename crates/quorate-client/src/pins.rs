@@ -11,6 +11,7 @@ use quorate_types::{
     armor::{self, Title},
     order::MAX_VERSIONS,
 };
+use quorate_witness::{AuditedLog, NodeLog};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -183,6 +184,22 @@ impl Pins {
         Ok(())
     }
 
+    /// Returns the state of a log after its last verification.
+    pub(crate) fn audited(&self, log: &NodeLog) -> Result<AuditedLog, PinError> {
+        let file = log_file(log);
+        let state: AuditedLog = self.read(&file)?.unwrap_or_default();
+        // A damaged checkpoint would look like a fork by an honest node.
+        if !state.is_valid(log) {
+            let error = CodecError::invalid("a verified log", "is signed by its node");
+            return Err(PinError::Format { path: file.into(), error });
+        }
+        Ok(state)
+    }
+
+    pub(crate) fn put_audited(&self, log: &NodeLog, state: &AuditedLog) -> Result<(), PinError> {
+        self.write(&log_file(log), state).map(drop)
+    }
+
     fn get_state(&self, file: &str) -> Result<Option<StatePin>, PinError> {
         let known = self.lock().states.get(file).cloned();
         if known.is_some() { Ok(known) } else { self.read(file) }
@@ -244,6 +261,10 @@ fn newest_in(dir: &Path, prefix: &str) -> Option<KeyVersion> {
 
 /// The size of a folder's entries, in bytes, above which trying every version is faster than listing.
 const LARGE_FOLDER: u64 = 256 * 1024;
+
+fn log_file(log: &NodeLog) -> String {
+    format!("{}-{}@log", log.node, log.identity)
+}
 
 /// Returns the version in the name of a pin file that begins with `prefix`.
 fn pinned_version(entry: &std::fs::DirEntry, prefix: &str) -> Option<KeyVersion> {

@@ -10,6 +10,7 @@ mod blame;
 mod collect;
 mod journaling;
 mod quorum;
+pub(crate) mod release;
 
 pub(crate) use answers::AnswerOpener;
 pub(crate) use collect::{Collection, Exact};

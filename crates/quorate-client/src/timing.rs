@@ -79,6 +79,9 @@ pub(crate) const CEREMONY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The limit for collecting the shares of an export, which waits for more nodes than a quorum.
 pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The time for a coordinator's sweep of log checkpoints, whose steps each wait for silent nodes.
+pub(crate) const SWEEP_TIMEOUT: Duration = Duration::from_secs(40);
+
 /// The limit for exchanging roster chains with all nodes at once. A lost node costs this long.
 pub(crate) const ROSTER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 

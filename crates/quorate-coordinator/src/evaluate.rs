@@ -130,7 +130,7 @@ impl State {
         let failures = (outcome.failures.into_iter())
             .map(|(node, fault)| (u32::from(node.get()), fault))
             .filter(|(node, _)| !deciders.contains(node))
-            .map(|(node, fault)| NodeFailure { node, reason: fault.kind.as_str().to_owned() })
+            .map(|(node, fault)| NodeFailure { node, reason: fault.reason().to_owned() })
             .collect();
         EvaluateResponse { answers, failures }
     }

@@ -14,6 +14,7 @@ mod chains;
 mod clocks;
 mod conduct;
 pub mod config;
+mod cosigning;
 mod custody;
 mod direct;
 mod evaluate;

@@ -48,6 +48,7 @@ pub struct Metrics {
     shares: [Family<ByNode, Gauge>; 3],
     shares_proven_at: Gauge,
     canaries: [Family<ByNode, Gauge>; 3],
+    outside_failures: Gauge,
     ceremonies: Family<ByOutcome, Counter>,
     strangers: Counter,
     overdue: Gauge,
@@ -74,6 +75,7 @@ impl Default for Metrics {
                 table.add("canary_expiring", "1 in the last quarter of the canary's life"),
                 table.add("canary_appointment", "Number of the administrator's appointment"),
             ],
+            outside_failures: table.add("outside_witness_failures", "Missing outside cosignatures"),
             ceremonies: table.add("ceremonies", "Ceremonies by outcome"),
             strangers: table.add("strangers", "Refused calls of unknown callers"),
             overdue: table.add("schedules_overdue", "Overdue refreshes and rotations"),
@@ -161,6 +163,11 @@ impl Metrics {
     /// Sets the number of overdue schedules.
     pub(crate) fn overdue(&self, count: usize) {
         self.overdue.set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+
+    /// Replaces one outside witness's part in the number of logs that were not cosigned.
+    pub(crate) fn outside_failures(&self, before: usize, now: usize) {
+        self.outside_failures.inc_by(now as i64 - before as i64);
     }
 
     /// Sets the gauges of one node.

@@ -3,6 +3,7 @@
 use crate::{
     audit::AuditService,
     config::{Config, ConfigError},
+    cosigning::{self, WitnessesService},
     custody::{CustodyService, watch_canaries},
     founding,
     keys::KeysService,
@@ -32,6 +33,7 @@ use quorate_rpc::{
         shares_server::SharesServer,
         tls_server::TlsServer,
         uses_server::UsesServer,
+        witnesses_server::WitnessesServer,
     },
 };
 use quorate_types::{Cluster, CodecError, NodeIndex, RosterChain, RosterError, keyfile};
@@ -155,6 +157,7 @@ impl Coordinator {
     pub async fn start_with(config: Config) -> Result<Self, StartError> {
         let identity = read_key(&config.tls_key)?;
         let given = read_roster(&config.roster)?;
+        let witnesses = cosigning::read_witnesses(&config.tls_key)?;
         let cluster = saved_roster::newer(given.clone(), &config.tls_key);
         // A coordinator that a newer roster has removed still starts; the nodes then refuse it.
         let entry = (cluster.roster().coordinators.iter().chain(&given.roster().coordinators))
@@ -204,6 +207,7 @@ impl Coordinator {
         tokio::spawn(stop.clone().run_until_cancelled_owned(watch_canaries(Arc::clone(&state))));
         tokio::spawn(watch(Arc::clone(&state), stop.clone()));
         tokio::spawn(visit_all(Arc::clone(&state), stop.clone()));
+        cosigning::spawn_tasks(&state, witnesses, &stop);
         tokio::spawn(schedule::run(Arc::clone(&state), stop.clone()));
         tracing::info!(
             coordinator = %state.name,
@@ -265,6 +269,9 @@ pub(crate) async fn serve(
     let uses = UsesServer::new(UsesService(Arc::clone(state)));
     let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
     let status = Class::status();
+    // An auditor asks about all nodes at once.
+    let audits = Class::new("witnesses", 256, timing::ORDER_QUEUE_WAIT, timing::SWEEP_CALL_TIMEOUT);
+    let witnesses = WitnessesServer::new(WitnessesService(Arc::clone(state)));
     let (builder, reporter) = port.described(&status);
     let custody = CustodyService(Arc::clone(state));
     let canaries = CustodyServer::new(custody.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
@@ -285,6 +292,7 @@ pub(crate) async fn serve(
         .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
         .add_service(&requests, canaries)
         .add_service(&proofs, bounded!(SharesServer::new(custody), MAX_REQUEST_BYTES))
+        .add_service(&audits, bounded!(witnesses, MAX_REQUEST_BYTES))
         .add_service(
             &orders,
             bounded!(OrdersServer::new(OrdersService(Arc::clone(state))), MAX_REQUEST_BYTES),

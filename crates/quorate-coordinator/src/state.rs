@@ -2,9 +2,9 @@
 //! again, and none of it is a share or a client's key.
 
 use crate::{
-    gather::Inventory, imports::Imports, keys::Bookmarks, lock::lock, metrics::Metrics,
-    postman::Postman, records::Records, reservations::Reservations, saved_roster::SavedRoster,
-    schedule::Schedules,
+    cosigning::Carrier, gather::Inventory, imports::Imports, keys::Bookmarks, lock::lock,
+    metrics::Metrics, postman::Postman, records::Records, reservations::Reservations,
+    saved_roster::SavedRoster, schedule::Schedules,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_quorum::{Peer, Pool, PoolError};
@@ -35,6 +35,8 @@ pub struct State {
     /// Channels to nodes that have left the roster. They still get newer rosters and epochs, so
     /// that they erase their shares.
     pub former: Arc<Pool>,
+    /// The connections and hints for carrying log checkpoints.
+    pub(crate) carrier: Carrier,
     /// The cache of verified key records.
     pub records: Records,
     /// The standing orders and their next attempts.
@@ -103,6 +105,7 @@ impl State {
             cluster: RwLock::new(Arc::new(cluster)),
             pool,
             former,
+            carrier: Carrier::new(Pool::new(identity, DialOptions::default())?),
             records: Records::default(),
             postman: Postman::new(move |node| {
                 current.channel(node).or_else(|| departed.channel(node))
@@ -147,6 +150,7 @@ impl State {
     /// index, the most recent one is kept.
     pub(crate) fn dial(&self, cluster: &Cluster) -> Result<(), PoolError> {
         self.pool.set_peers(cluster.roster().nodes.iter().map(peer))?;
+        self.carrier.pool.set_peers(cluster.roster().nodes.iter().map(peer))?;
         self.former.set_peers(cluster.departed().into_iter().rev().map(peer))?;
         self.postman.forget();
         Ok(())

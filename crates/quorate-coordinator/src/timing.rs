@@ -5,6 +5,27 @@
 
 use std::time::Duration;
 
+// Cosigning
+
+/// The pause between sweeps, for each node of the roster.
+pub(crate) const SWEEP_PAUSE_PER_NODE: Duration = Duration::from_secs(1);
+/// The pause between sweeps while no log grows, a third of the time after which one is overdue.
+pub(crate) const IDLE_SWEEP_INTERVAL: Duration = Duration::from_secs(300);
+/// The time for one step of a sweep, in which a witness checks all offers and flushes once.
+pub(crate) const SWEEP_STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for an operator's sweep, which may wait for another and be repeated.
+pub(crate) const SWEEP_CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time for collecting cosignatures, half of what a node lets an answer wait.
+pub(crate) const RELEASE_STEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause between failed releases, so that absent witnesses cause no busy loop.
+pub(crate) const RELEASE_RETRY: Duration = Duration::from_millis(50);
+/// The limit for the open call to a node, which responds after five seconds at the latest.
+pub(crate) const WAITING_TIMEOUT: Duration = Duration::from_secs(8);
+/// The pause before that call is opened again. A restarted node's first answer waits this long.
+pub(crate) const WAITING_RETRY: Duration = Duration::from_millis(500);
+/// The pause before a node of an older release is asked again.
+pub(crate) const OLDER_NODE_RETRY: Duration = Duration::from_secs(5);
+
 // Calls of clients and operators
 
 /// The longest duration of a client's call. It leaves time to replace several nodes that hang.

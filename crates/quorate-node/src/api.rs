@@ -4,6 +4,7 @@
 //! dropped at any await, but that thread finishes even if the caller disconnects.
 
 mod chains;
+mod cosigning;
 mod custody;
 mod evaluate;
 mod log;

@@ -6,6 +6,7 @@ use crate::{
     chains::Promised,
     clients::Clients,
     clock::{self, Clock, Now},
+    cosigning::Cosigner,
     enrol::Place,
     evaluator::Evaluator,
     groups::Groups,
@@ -21,6 +22,7 @@ use crate::{
     permits::Permits,
     quarantine::{self, Quarantine, QuarantineStatus},
     records,
+    release::Releases,
     replay::{ReplayCache, ReplayLimits},
     sessions::Sessions,
     share_proofs::DiskChecks,
@@ -66,6 +68,8 @@ pub(crate) struct Core {
     pub(crate) life: Life,
     pub(crate) quarantine: Quarantine,
     pub(crate) inquiries: Inquiries,
+    pub(crate) cosigner: Cosigner,
+    pub(crate) releases: Releases,
     pub(crate) clients: Clients,
     pub(crate) groups: Groups,
     pub(crate) canaries: CanaryCache,
@@ -122,6 +126,8 @@ impl Core {
             life,
             quarantine,
             inquiries: Inquiries::default(),
+            cosigner: Cosigner::default(),
+            releases: Releases::default(),
             sessions: Sessions::new(fingerprint, place.me.index, identity.clone()),
             identity,
             me: place.me,
@@ -308,6 +314,7 @@ impl Core {
 
     pub(crate) fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
+        self.releases.close();
     }
 
     /// Whether a write has failed, after which the node refuses all work.

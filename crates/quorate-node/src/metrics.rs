@@ -1,8 +1,9 @@
-//! The node's metrics. All labels are constants, so no caller can create a new series.
+//! The node's metrics. Labels are constants or node indices, so no caller can create a series.
 
 use crate::{
     canaries,
     core::Core,
+    cosigning,
     quarantine::{self, QuarantineStatus},
     records,
 };
@@ -44,6 +45,7 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
         quarantine_reasons(&quarantine::status(core)),
     );
     table.register("alarms", "Restored disk images and cloned processes found", alarms.clone());
+    table.register("peer_log_alarm", "1 if a peer's log has this problem", log_alarms(core));
     for (name, help, value) in [
         (
             "keys",
@@ -91,6 +93,21 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
         table.register(name, help, gauge);
     }
     table
+}
+
+fn log_alarms(core: &Core) -> Family<PeerLabels, Gauge> {
+    let alarms = Family::<PeerLabels, Gauge>::default();
+    // Other calls report an unreadable store.
+    let Ok(testimony) = cosigning::testify(core, [0; 32], false) else { return alarms };
+    for seen in &testimony.observations {
+        let withheld = testimony.overdue.contains(&seen.node).then_some("withheld");
+        let current = seen.evidence.as_ref().map(|evidence| evidence.word()).or(withheld);
+        for kind in ["forked", "rewound", "withheld"] {
+            let labels = PeerLabels { peer: seen.node.get(), kind };
+            alarms.get_or_create(&labels).set(i64::from(current == Some(kind)));
+        }
+    }
+    alarms
 }
 
 fn quarantine_reasons(status: &QuarantineStatus) -> Family<ReasonLabel, Gauge> {
@@ -156,6 +173,12 @@ struct CallLabels {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OperationLabel {
     operation: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct PeerLabels {
+    peer: u16,
+    kind: &'static str,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]

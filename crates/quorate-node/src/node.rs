@@ -21,7 +21,7 @@ use crate::{
     log_tree, metrics, old_log, outlook,
     records::RecordError,
     rosters, startup, sync,
-    timing::{QUEUE_TIMEOUT, REQUEST_TIMEOUT, SEARCH_TIMEOUT, STORE_RELEASE_POLL},
+    timing::{CARRIER_POLL, QUEUE_TIMEOUT, REQUEST_TIMEOUT, SEARCH_TIMEOUT, STORE_RELEASE_POLL},
     usage,
 };
 use quorate_rpc::{
@@ -30,9 +30,9 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        custody_server::CustodyServer, log_server::LogServer, lookups_server::LookupsServer,
-        node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
-        shares_server::SharesServer, uses_server::UsesServer,
+        cosigning_server::CosigningServer, custody_server::CustodyServer, log_server::LogServer,
+        lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
+        readers_server::ReadersServer, shares_server::SharesServer, uses_server::UsesServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};
@@ -257,6 +257,8 @@ async fn serve(
     // Any client can search the log, and must not crowd out uses of keys or ceremonies.
     let searches = Class::new("uses", 8, REQUEST_TIMEOUT, SEARCH_TIMEOUT);
     let ceremony = Class::ceremony();
+    // Answers wait for these calls, so the two must not compete for room.
+    let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
     let status = Class::status();
     let api = Api::new(Arc::clone(&core), config.requests_in_flight);
     let (builder, reporter) = Server::builder(&core.identity)?.limits(limits).described(&status);
@@ -269,6 +271,7 @@ async fn serve(
         .add_service(&status, log)
         .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_pipeline(&requests, api.clone())
+        .add_service(&cosigning, bounded!(CosigningServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
@@ -287,7 +290,7 @@ async fn serve(
     let address = server.local_addr();
     let server = Arc::new(RwLock::new(Some(server)));
     if let Some(listener) = metrics_listener {
-        let classes = vec![requests, ceremony, status];
+        let classes = vec![requests, cosigning, ceremony, status];
         let observed =
             Observed { core: Arc::downgrade(&core), server: Arc::clone(&server), classes };
         tokio::spawn(http::serve(listener, Arc::new(observed), stop.clone()));

@@ -17,6 +17,7 @@ use crate::{
     evaluator::Items,
     groups::Vouched,
     keys::{ReadyKey, Share, ShareKind},
+    release::Hold,
     sessions::Subject,
     signing::{self, Signing},
 };
@@ -55,6 +56,8 @@ pub(crate) struct Answered {
     pub(crate) ends: Vec<u8>,
     /// A canonical `LogReceipt` if the request was granted, or empty.
     pub(crate) receipt: Vec<u8>,
+    /// The cosignatures without which the reply must not leave.
+    pub(crate) hold: Option<Hold>,
 }
 
 /// A node's answer or refusal, encoded for the wire.

@@ -5,6 +5,7 @@ mod batches;
 mod canaries;
 mod ceremonies;
 mod chains;
+mod cosigning;
 mod derive;
 mod durability;
 pub(crate) mod eavesdropper;

@@ -27,6 +27,16 @@ pub(crate) const ANSWER_KEY_MARGIN_MS: u64 = 60 * 60 * 1000;
 /// The notice before a grant expires, long enough for several operators to sign a new one.
 pub(crate) const GRANT_WARNING_MS: u64 = 30 * Millis::DAY;
 
+// Cosigning
+
+/// The time without a fresh checkpoint after which a peer's log counts as withheld. An idle
+/// coordinator sweeps at least twice in it.
+pub(crate) const LOG_OVERDUE: Duration = Duration::from_secs(15 * 60);
+/// The longest time for which a carrier's call stays open. Its response reports the log's growth.
+pub(crate) const CARRIER_POLL: Duration = Duration::from_secs(5);
+/// The time for which only the usual carrier learns of a waiting answer, about one release.
+pub(crate) const CARRIER_HEAD_START: Duration = Duration::from_millis(250);
+
 // Inquiries and deletions
 
 /// The pause between searches for due deletions. Each also advances the open inquiry, so it is well

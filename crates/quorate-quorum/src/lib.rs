@@ -7,6 +7,7 @@
 //! * [`Pool::ask_all`] asks all nodes and waits for them.
 //! * [`Pool::carry_inquiry`] carries a node's inquiry to its peers.
 //! * [`share_audit`] has all nodes prove that they hold their shares.
+//! * [`OutsideWitness`] asks a witness outside the cluster to cosign a log.
 //! * [`Failover`] finds one of several equivalent servers that answers.
 
 mod budget;
@@ -14,6 +15,7 @@ mod custody;
 mod failover;
 mod health;
 mod inquiry;
+mod outside;
 mod pool;
 pub mod share_audit;
 mod timing;
@@ -22,4 +24,5 @@ pub use budget::Budget;
 pub use custody::merge_canaries;
 pub use failover::Failover;
 pub use health::Health;
+pub use outside::{OutsideError, OutsideWitness};
 pub use pool::{Outcome, Peer, Pool, PoolError};

@@ -5,6 +5,8 @@ use std::time::Duration;
 /// The pause before a missing share is asked for again. A ceremony's step reaches a slow member
 /// within it.
 pub(crate) const SHARE_RECHECK_PAUSE: Duration = Duration::from_millis(500);
+/// The time for one request to an outside witness, which may be far away and must flush.
+pub(crate) const OUTSIDE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The latency assumed before the first measurement: that of a node on the next continent.
 pub(crate) const ASSUMED_LATENCY: Duration = Duration::from_millis(50);

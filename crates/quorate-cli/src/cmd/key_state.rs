@@ -140,6 +140,9 @@ pub async fn require(global: &Global, args: &KeyRequire) -> Result<Report, Failu
         super::canary::warn_of_missing(key.operator.client(), &args.name).await;
     }
     demands.canaries = args.canaries || (demands.canaries && !args.no_canaries);
+    if args.canaries || args.cosignatures.is_some_and(|wanted| wanted > 0) {
+        super::witnesses::refuse_older_nodes(&key.operator).await?;
+    }
     state.set_demands(demands);
     key.order(state, &args.order).await
 }

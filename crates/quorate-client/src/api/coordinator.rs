@@ -33,7 +33,7 @@ const PAGE: u32 = 500;
 pub struct CoordinatorTransport {
     party: String,
     /// A channel for each key that may answer at the address; only one if the roster names it.
-    failover: Failover,
+    pub(crate) failover: Failover,
     statements: Arc<Statements>,
 }
 

@@ -363,7 +363,7 @@ fn reason(fault: &Fault) -> &'static str {
         FaultKind::Unavailable if fault.message.starts_with("in quarantine") => {
             FaultKind::Quarantined.as_str()
         }
-        kind => kind.as_str(),
+        _ => fault.reason(),
     }
 }
 

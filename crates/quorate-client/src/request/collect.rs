@@ -8,6 +8,7 @@ use crate::{
         AnswerCheck, Call, Failed, Partials, Quorum, Signed,
         answers::{Discarded, Expected, OUTDATED, Response},
         blame::Suspicion,
+        release::UNRELEASED,
     },
     transport::{Details, Replies, Reply, ReplyOutcome},
 };
@@ -155,7 +156,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             // Details come first, because they decide how a `Busy` refusal is treated.
             self.note(&details);
             self.call.screen_canaries(&details).await?;
-            let has_progressed = self.absorb_and_journal(&replies, &details).await?;
+            let has_progressed = self.absorb_and_journal(replies, &details).await?;
             if self.answers.len() >= t {
                 return Ok(self.quorum(t));
             }
@@ -185,7 +186,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         let (replies, details) = response.map_err(|fault| Error::party(&self.call.party, fault))?;
         self.note(&details);
         self.call.screen_canaries(&details).await?;
-        self.absorb_and_journal(&replies, &details).await?;
+        self.absorb_and_journal(replies, &details).await?;
         if set.iter().all(|i| self.answers.contains_key(i)) {
             // A coordinator may add answers of nodes outside the set.
             let partials = self.answers.into_iter().filter(|(i, _)| set.contains(i)).collect();
@@ -259,10 +260,15 @@ impl<'c, 'a> Collection<'c, 'a> {
     /// Records a round's replies like [`Self::absorb`], and its answers in the journal.
     async fn absorb_and_journal(
         &mut self,
-        replies: &Replies,
+        mut replies: Replies,
         details: &Details,
     ) -> Result<bool, Failed> {
-        let absorbed = self.absorb(replies);
+        let dropped = self.call.drop_unreleased(self.signed.hash, &mut replies, details).await?;
+        let mut has_dropped = false;
+        for node in dropped.into_iter().filter_map(node_index) {
+            has_dropped |= self.discarded.insert(node, UNRELEASED).is_none();
+        }
+        let absorbed = self.absorb(&replies).map(|has_progressed| has_progressed || has_dropped);
         let opened = std::mem::take(&mut self.opened);
         self.call.journal_answers(&self.signed, opened, details).await?;
         absorbed

@@ -37,11 +37,23 @@ impl Api {
         request: NodeEvaluateRequest,
         deadline: Deadline,
     ) -> Result<NodeAnswer, Fault> {
-        let deadline = deadline.instant().into_std();
         let NodeEvaluateRequest { head, signature, items, statements, divisor } = request;
-        let incoming = Incoming { peer, head, signature, items, statements, divisor, deadline };
+        let incoming = Incoming {
+            peer,
+            head,
+            signature,
+            items,
+            statements,
+            divisor,
+            deadline: deadline.instant().into_std(),
+        };
         let permit = self.room_for_use(EVALUATE).await?;
-        let Answered { reply, ends, receipt, .. } = self.workers.answer(incoming, permit).await?;
+        let Answered { reply, ends, receipt, hold, .. } =
+            self.workers.answer(incoming, permit).await?;
+        let release = match hold {
+            Some(hold) => hold.release(&self.core, deadline).await?,
+            None => Vec::new(),
+        };
         // Beside a sealed answer, `why` carries the warning that the grant expires soon.
         let (outcome, also, why) = match reply {
             Reply::Sealed(bytes, also) => (Outcome::Sealed(bytes), also, ends),
@@ -49,13 +61,6 @@ impl Api {
             Reply::Unmet(_, bytes, why) => (Outcome::Refusal(bytes), Vec::new(), why),
         };
         let node = u32::from(self.core.index().get());
-        Ok(NodeAnswer {
-            node,
-            outcome: Some(outcome),
-            also,
-            why,
-            log_receipt: receipt,
-            ..Default::default()
-        })
+        Ok(NodeAnswer { node, outcome: Some(outcome), also, why, log_receipt: receipt, release })
     }
 }

@@ -84,6 +84,10 @@ tags! {
     /// `order hash` → 1, if that export is closed.
     CLOSED_EXPORT = b'j',
 
+    // Cosigning
+    /// `node index u16 ‖ identity` → the `Observation` of that peer's log.
+    OBSERVED_LOG = 24,
+
     // Quarantine
     /// `boots u64` → boot id ‖ manifest sequence u64 ‖ audit log length u64.
     START = b'b',

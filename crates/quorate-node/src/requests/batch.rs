@@ -10,6 +10,7 @@ use crate::{
     decide::{self, Denial, Examined},
     legal, log_receipts,
     proofs::Proofs,
+    release::Hold,
 };
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::Decision;
@@ -98,10 +99,18 @@ fn grant(core: &Core, request: &Authentic, logged: &Logged) -> Result<Answered, 
         logged.granted.notice(core).map(|why| detail(core, request, why)).unwrap_or_default();
     let receipt = log_receipts::sign(core, request.hash, logged.index);
     let reply = evaluate(core, request, logged)?;
-    Ok(Answered { operation: request.head.operation, reply, ends, receipt })
+    let operation = request.head.operation;
+    let hold = Hold::new(core, logged.granted.key.demands(), operation, logged.index);
+    Ok(Answered { operation, reply, ends, receipt, hold })
 }
 
 fn deny(core: &Core, request: &Authentic, denial: &Denial) -> Answered {
     let reply = refuse(core, request, denial);
-    Answered { operation: request.head.operation, reply, ends: Vec::new(), receipt: Vec::new() }
+    Answered {
+        operation: request.head.operation,
+        reply,
+        ends: Vec::new(),
+        receipt: Vec::new(),
+        hold: None,
+    }
 }

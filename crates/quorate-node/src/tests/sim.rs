@@ -8,6 +8,7 @@
 //! A failure prints its seed. `QUORATE_SEED=n` runs that one alone, byte for byte the same.
 
 mod cluster;
+mod cosigning;
 mod disk;
 mod door;
 mod end;

@@ -11,6 +11,7 @@ mod identity;
 mod lifetime;
 mod open;
 mod pipeline;
+mod web;
 
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_rpc::{

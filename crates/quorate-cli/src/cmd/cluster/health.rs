@@ -1,7 +1,7 @@
 //! Collects the cluster's health for `cluster status` and `cluster check`.
 
 use crate::{
-    cmd::schedules,
+    cmd::{schedules, witnesses},
     failure::{Failure, code},
     findings::{Finding, Known, Severity, attention, findings},
     render,
@@ -19,6 +19,8 @@ pub(super) struct Health {
     pub(super) canaries: Canaries,
     silent: Vec<PartyName>,
     ended: Vec<String>,
+    /// The findings of witnesses about logs.
+    logs: Vec<Finding>,
     /// The look-ups that failed, any of which may hide a finding.
     pub(super) unchecked: Vec<String>,
     /// Notes on facts that were left out by design.
@@ -33,7 +35,8 @@ impl Health {
     ) -> Self {
         let no_filter = KeyFilter::default();
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (canaries, silent, listed, ended) = tokio::join!(
+        let (alarms, canaries, silent, listed, ended) = tokio::join!(
+            operator.log_alarms(),
             operator.client().canaries(),
             operator.silent_coordinators(),
             operator.listed_keys_where(&no_filter, "", MAX_KEYS),
@@ -59,7 +62,11 @@ impl Health {
             }
             ended => ended.map_err(|e| note("for ended schedules", e)).unwrap_or_default(),
         };
-        Self { cluster: operator.cluster(), nodes, keys, canaries, silent, ended, unchecked, gaps }
+        let cluster = operator.cluster();
+        // Only operators may ask the witnesses.
+        let logs =
+            alarms.map(|all| witnesses::findings(cluster.roster(), &all)).unwrap_or_default();
+        Self { cluster, logs, nodes, keys, canaries, silent, ended, unchecked, gaps }
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
@@ -72,6 +79,7 @@ impl Health {
             now: now(),
         });
         found.extend(render::canaries::findings(&self.canaries, self.cluster.roster(), now()));
+        found.extend(self.logs.iter().cloned());
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         found
     }

@@ -2,6 +2,7 @@
 
 use super::{
     Broken,
+    cosigning::Carrier,
     disk::{Cut, Disk},
     door::{Door, Seen},
     ledger::{Ledger, digest},
@@ -106,6 +107,7 @@ pub(crate) struct Sim {
     pub(crate) ledger: Ledger,
     pub(crate) met: Met,
     seen: Arc<Seen>,
+    carrier: Carrier,
     liar: Option<usize>,
     running: BTreeMap<u64, Running>,
     uses: BTreeMap<u64, Use>,
@@ -153,6 +155,7 @@ impl Sim {
             stories,
             ledger: Ledger::default(),
             met: Met::default(),
+            carrier: Carrier::new(seed),
             seen,
             liar,
             running: BTreeMap::new(),
@@ -170,6 +173,8 @@ impl Sim {
             self.calm = self.calm.saturating_sub(1);
             self.correct_the_clock();
             self.event()?;
+            self.carrier.meddle(&self.nodes)?;
+            (0..3).for_each(|at| self.fell(at));
             self.check()?;
         }
         self.ahead = self.ahead.min(1);
@@ -177,6 +182,7 @@ impl Sim {
         self.running.clear();
         self.under_way.clear();
         self.end()?;
+        self.carrier.finish(&self.nodes)?;
         Ok(self.said)
     }
 

@@ -1,0 +1,105 @@
+//! Log before release: an answer counts only with the cosignatures that its key demands.
+//!
+//! The client knows a demand from the key's pinned state. It fetches the state only when answers
+//! disagree with it, so a key without demands costs no call.
+
+use crate::{
+    api::node_index,
+    error::Error,
+    request::Call,
+    transport::{Details, Replies, Reply, ReplyOutcome},
+};
+use quorate_crypto::MAX_COMMITTEE;
+use quorate_types::{Demands, Format, Hash, KeyName, Operation};
+use quorate_witness::{NodeLog, Release};
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+/// The demands in the pinned states of keys, cached so that a request reads no file.
+#[derive(Default)]
+pub(crate) struct KnownDemands(Mutex<HashMap<KeyName, Demands>>);
+
+impl KnownDemands {
+    /// Drops a key's demands after a newer state was pinned.
+    pub(crate) fn forget(&self, name: &KeyName) {
+        self.lock().remove(name);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<KeyName, Demands>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Call<'_> {
+    /// Removes the answers that lack the demanded cosignatures. Returns
+    /// their nodes, which are not blamed, since a coordinator can remove a proof.
+    pub(crate) async fn drop_unreleased(
+        &self,
+        request: Hash,
+        replies: &mut Replies,
+        details: &Details,
+    ) -> Result<Vec<u32>, Error> {
+        let mut needed = self.demanded_cosignatures()?;
+        let has_proofs = details.iter().any(|(_, bytes)| is_release(bytes));
+        if self.operation == Operation::SignCommit || (needed == 0 && !has_proofs) {
+            return Ok(Vec::new());
+        }
+        replies.answers.truncate(MAX_COMMITTEE);
+        let counts: Vec<(u32, usize)> = (replies.answers.iter())
+            .filter(|reply| matches!(reply.outcome, ReplyOutcome::Sealed(_)))
+            .map(|reply| (reply.node, self.witnesses(reply, &request, details).unwrap_or(0)))
+            .collect();
+        if needed == 0 || counts.iter().any(|(_, count)| *count < needed) {
+            // Operators may have changed the demand, or replaced a witness. If the cluster shows
+            // neither, the pinned state decides.
+            let refresh = async {
+                let _ = self.client.refresh_roster().await;
+                self.client.key_state(self.key.name()).await
+            };
+            let _ = tokio::time::timeout(self.deadline.remaining() / 2, Box::pin(refresh)).await;
+            needed = self.demanded_cosignatures()?;
+        }
+        let short: Vec<u32> = (replies.answers.iter())
+            .filter(|reply| {
+                counts.iter().any(|(node, count)| *node == reply.node && *count < needed)
+            })
+            // A newer roster may know more of the witnesses.
+            .filter(|reply| self.witnesses(reply, &request, details).unwrap_or(0) < needed)
+            .map(|reply| reply.node)
+            .collect();
+        replies.answers.retain(|reply| !short.contains(&reply.node));
+        Ok(short)
+    }
+
+    fn demanded_cosignatures(&self) -> Result<usize, Error> {
+        let name = self.key.name();
+        let mut known = self.client.demands.lock();
+        let demands = match known.get(name) {
+            Some(demands) => *demands,
+            None => {
+                let order = self.client.pinned_state(name)?;
+                let demands = order.and_then(|order| Some(order.key_state()?.demands()));
+                *known.entry(name.clone()).or_insert(demands.unwrap_or_default())
+            }
+        };
+        Ok(demands.cosignatures_among(self.client.cluster().roster().nodes.len()))
+    }
+
+    /// Returns the number of valid cosignatures that accompany a reply.
+    fn witnesses(&self, reply: &Reply, request: &Hash, details: &Details) -> Option<usize> {
+        let (_, bytes) =
+            details.iter().find(|(node, bytes)| *node == reply.node && is_release(bytes))?;
+        let cluster = self.client.cluster();
+        let log = NodeLog::find(&cluster, node_index(reply.node)?)?;
+        Some(Release::from_bytes(bytes).ok()?.witnesses(&cluster, &log, request))
+    }
+}
+
+fn is_release(detail: &[u8]) -> bool {
+    detail.starts_with(Release::KIND.as_bytes())
+}
+
+/// The description of a dropped answer in error texts.
+pub(crate) const UNRELEASED: &str = "lacks the cosignatures that the key demands";

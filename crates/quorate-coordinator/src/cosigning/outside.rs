@@ -1,0 +1,57 @@
+//! Submits the nodes' checkpoints to witnesses outside the cluster.
+
+use crate::{lock::lock, server::StartError, state::State, timing};
+use quorate_quorum::{OutsideError, OutsideWitness};
+use quorate_rpc::Deadline;
+use quorate_witness::NodeLog;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::ErrorKind,
+    path::Path,
+    sync::Arc,
+};
+
+/// Reads the optional list of witnesses beside the coordinator's key.
+pub(crate) fn read_witnesses(tls_key: &Path) -> Result<Vec<OutsideWitness>, StartError> {
+    let path = tls_key.with_file_name(OutsideWitness::FILE);
+    match OutsideWitness::read_list(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        list => list.map_err(|error| StartError::Read { path, error }),
+    }
+}
+
+/// Shows a witness every log that has changed, until the future is dropped. The cosignatures are
+/// not kept: auditors ask the witness itself.
+pub(crate) async fn submit_to(state: Arc<State>, witness: OutsideWitness) {
+    let state = &*state;
+    let mut cosigned = BTreeMap::new();
+    let mut failed_before = BTreeSet::new();
+    loop {
+        let mut failed = BTreeSet::new();
+        for log in NodeLog::all(&state.cluster()) {
+            let size = cosigned.get(&log.identity).copied().unwrap_or(0);
+            if lock(&state.carrier.sizes).get(&log.node) == Some(&size) {
+                continue;
+            }
+            let fetch = |size| async move {
+                let deadline = Deadline::after(timing::SWEEP_STEP_TIMEOUT);
+                // A carrier needs no fresh nonce, since it hears the node itself.
+                state.offer(&log, [0; 32], vec![size], deadline).await.ok()
+            };
+            match witness.cosign(&log, size, fetch).await {
+                Ok((head, _)) => drop(cosigned.insert(log.identity, head.tree.size)),
+                // An absent node has its own metric.
+                Err(OutsideError::NoOffer) => {}
+                Err(error) => {
+                    failed.insert(log.node);
+                    if !failed_before.contains(&log.node) {
+                        tracing::warn!(witness = witness.name(), node = %log.node, %error, "not cosigned");
+                    }
+                }
+            }
+        }
+        state.metrics.outside_failures(failed_before.len(), failed.len());
+        failed_before = failed;
+        tokio::time::sleep(witness.interval()).await;
+    }
+}

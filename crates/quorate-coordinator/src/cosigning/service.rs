@@ -1,0 +1,69 @@
+//! The `Witnesses` service, through which operators reach the nodes' checkpoints and testimonies.
+
+use crate::{state::State, timing};
+use quorate_rpc::{
+    Deadline, Fault, Peer,
+    v1::{
+        OfferRequest, OfferResponse, SweepRequest, SweepResponse, TestifyRequest, TestifyResponse,
+        witnesses_server::Witnesses,
+    },
+};
+use quorate_types::{Format, NodeIndex, roster::MAX_NODES};
+use quorate_witness::Evidence;
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+/// The coordinator's `Witnesses` service.
+pub(crate) struct WitnessesService(pub(crate) Arc<State>);
+
+#[tonic::async_trait]
+impl Witnesses for WitnessesService {
+    async fn offer(
+        &self,
+        request: Request<OfferRequest>,
+    ) -> Result<Response<OfferResponse>, Status> {
+        let request = self.admit(request)?;
+        let response = self.0.cosigning(node(request.get_ref().node)?)?.offer(request).await;
+        Ok(Response::new(response.map_err(Fault::from)?.into_inner()))
+    }
+
+    async fn testify(
+        &self,
+        request: Request<TestifyRequest>,
+    ) -> Result<Response<TestifyResponse>, Status> {
+        let request = self.admit(request)?;
+        let response = self.0.cosigning(node(request.get_ref().node)?)?.testify(request).await;
+        Ok(Response::new(response.map_err(Fault::from)?.into_inner()))
+    }
+
+    async fn sweep(
+        &self,
+        request: Request<SweepRequest>,
+    ) -> Result<Response<SweepResponse>, Status> {
+        let evidence = self.admit(request)?.into_inner().evidence;
+        self.0.keep_evidence(
+            evidence.iter().take(MAX_NODES).filter_map(|e| Evidence::from_bytes(e).ok()),
+        );
+        // Another carrier may have advanced some witnesses in the middle of the first sweep.
+        if !self.0.sweep().await {
+            self.0.sweep().await;
+        }
+        Ok(Response::new(SweepResponse {}))
+    }
+}
+
+impl WitnessesService {
+    /// Checks the caller, whom the node cannot see, and returns the request for the next hop.
+    fn admit<T>(&self, request: Request<T>) -> Result<Request<T>, Fault> {
+        let peer = Peer::from_request(&request);
+        if !peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key)) {
+            return Err(Fault::denied("witnesses are shown to operators"));
+        }
+        let deadline = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
+        deadline.request(request.into_inner())
+    }
+}
+
+fn node(index: u32) -> Result<NodeIndex, Fault> {
+    NodeIndex::new(quorate_rpc::index("node", index)?).map_err(|e| Fault::invalid(e.to_string()))
+}

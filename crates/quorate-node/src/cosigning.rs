@@ -1,0 +1,174 @@
+//! Offers this node's log to witnesses, and cosigns the logs of its peers.
+//!
+//! Nothing here writes to the audit log, so cosigning causes no further cosigning. A node in
+//! quarantine takes part too: its log is the one that auditors most need to see.
+
+mod challenge;
+
+use crate::{
+    core::Core,
+    log_tree,
+    records::{self, tag, tagged},
+    sync::lock,
+    timing::LOG_OVERDUE,
+};
+use challenge::Challenges;
+use quorate_rpc::Fault;
+use quorate_store::{Batch, Tree};
+use quorate_types::{Format, NodeIndex};
+use quorate_witness::{
+    Cosignature, Evidence, Link, NodeLog, Nonce, Observation, Offer, Testimony, joint_nonce,
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard},
+    time::Duration,
+};
+
+/// The node's memory as a witness.
+#[derive(Default)]
+pub(crate) struct Cosigner {
+    /// Checkpoints and evidence in this map are durable. The lock is held from a comparison until
+    /// its write, so two carriers cannot get two branches of a fork cosigned.
+    peers: Mutex<Peers>,
+    challenges: Challenges,
+}
+
+type Peers = BTreeMap<NodeIndex, Peer>;
+
+#[derive(Clone)]
+struct Peer {
+    log: NodeLog,
+    observation: Observation,
+    /// The monotonic time of the newest challenge that the peer has answered.
+    heard: Option<Duration>,
+    /// The monotonic time from which this process has expected checkpoints of the peer.
+    since: Duration,
+}
+
+/// Offers the newest checkpoint of the node's own log, with links from those `sizes` that it has.
+pub(crate) fn offer(core: &Core, nonce: Nonce, sizes: &[u64]) -> Result<Offer, Fault> {
+    let tree = log_tree::head(core)?;
+    let mut offer = Offer::sign(&own_log(core), tree, nonce, &core.identity);
+    for &size in sizes {
+        if (1..tree.size).contains(&size) && offer.link(size).is_none() {
+            let proof = log_tree::consistency(core, size, tree.size)?;
+            offer.links.push(Link { tree: log_tree::head_at(core, size)?, proof });
+        }
+    }
+    Ok(offer)
+}
+
+pub(crate) fn own_log(core: &Core) -> NodeLog {
+    NodeLog::new(core.fingerprint(), &core.me)
+}
+
+/// Returns a challenge. An offer that depends on it was made after this call.
+pub(crate) fn challenge(core: &Core) -> Nonce {
+    core.cosigner.challenges.issue(core.now())
+}
+
+/// Takes offers and evidence under one flush. Returns the observations of the offered logs, or of
+/// all logs if none was offered.
+///
+/// Whatever does not verify is ignored, since the carrier may have changed it or may know another
+/// roster.
+pub(crate) fn cosign(
+    core: &Core,
+    offers: &[Offer],
+    challenges: &[Nonce],
+    evidence: &[Evidence],
+) -> Result<Vec<Observation>, Fault> {
+    let asked = challenges.iter().find_map(|c| core.cosigner.challenges.issued_at(c));
+    let fresh = joint_nonce(challenges);
+    let mut peers = peers(core)?;
+    // Changes go to copies, so that a failed write leaves no cosignature in memory.
+    let mut changed = Peers::new();
+    for evidence in evidence {
+        let Some(peer) = peers.get(&evidence.node()) else { continue };
+        if peer.observation.evidence.is_none() && evidence.convicts(&peer.log) {
+            let peer = changed.entry(evidence.node()).or_insert_with(|| peer.clone());
+            peer.observation.evidence = Some(evidence.clone());
+        }
+    }
+    for offer in offers {
+        let Some(peer) = peers.get(&offer.node).filter(|p| offer.is_signed(&p.log)) else {
+            continue;
+        };
+        let peer = changed.entry(offer.node).or_insert_with(|| peer.clone());
+        let text = peer.log.text(offer.head.tree);
+        let sign = || Cosignature::sign(&text, core.index(), &core.identity, core.now().wall);
+        if peer.observation.take(offer, sign)
+            && let Some(asked) = asked.filter(|_| offer.nonce == fresh)
+            // A replayed exchange must not move the times back.
+            && peer.heard <= Some(asked.steady)
+        {
+            peer.heard = Some(asked.steady);
+            peer.observation.confirm(asked.wall);
+        }
+    }
+    persist(core, &peers, &changed)?;
+    peers.append(&mut changed);
+    let is_wanted = |p: &&Peer| offers.is_empty() || offers.iter().any(|o| o.node == p.log.node);
+    Ok(peers.values().filter(is_wanted).map(|peer| peer.observation.clone()).collect())
+}
+
+/// Writes new checkpoints and new evidence. Marks alone wait for the next write, so an idle cluster
+/// does not touch its disks.
+fn persist(core: &Core, before: &Peers, changed: &Peers) -> Result<(), Fault> {
+    let mut batch = None;
+    for (node, Peer { log, observation, .. }) in changed {
+        let before = &before[node].observation;
+        if let (None, Some(evidence)) = (&before.evidence, &observation.evidence) {
+            tracing::error!(%node, "alarm: the node {evidence}");
+        } else if before.cosigned == observation.cosigned {
+            continue;
+        }
+        let pending = batch.unwrap_or_else(Batch::new);
+        batch = Some(pending.put(Tree::Orders, place(log), observation.to_bytes()));
+    }
+    // A crash before this write loses nothing, because no cosignature has left yet.
+    batch.map_or(Ok(()), |batch| core.store.commit(batch).map_err(|e| core.store_fault(&e)))
+}
+
+/// Returns the node's account of the logs of the newest roster.
+pub(crate) fn testify(core: &Core, nonce: Nonce, alarms_only: bool) -> Result<Testimony, Fault> {
+    let peers = peers(core)?;
+    let now = core.now().steady;
+    let is_overdue = |peer: &&Peer| {
+        // A peer that has never made an offer may run an older release.
+        peer.observation.cosigned.is_some()
+            && peer.observation.evidence.is_none()
+            && now.saturating_sub(peer.heard.unwrap_or(peer.since)) > LOG_OVERDUE
+    };
+    let overdue = peers.values().filter(is_overdue).map(|peer| peer.log.node).collect();
+    let observations = (peers.values().map(|peer| &peer.observation))
+        .filter(|observation| !alarms_only || observation.evidence.is_some());
+    Ok(Testimony { nonce, alarms_only, observations: observations.cloned().collect(), overdue })
+}
+
+/// Locks the memory, and adjusts it to the newest roster.
+fn peers(core: &Core) -> Result<MutexGuard<'_, Peers>, Fault> {
+    let mut peers = lock(&core.cosigner.peers);
+    let cluster = core.cluster();
+    peers.retain(|node, peer| cluster.names(*node, &peer.log.identity));
+    for log in NodeLog::all(&cluster) {
+        if log.node == core.index() || peers.contains_key(&log.node) {
+            continue;
+        }
+        let stored = records::get(&*core.store, Tree::Orders, &place(&log), "observed log");
+        let stored = stored.map_err(|e| e.fault(core))?;
+        let observation = stored.unwrap_or_else(|| Observation::new(log.node));
+        peers.insert(log.node, Peer { log, observation, heard: None, since: core.now().steady });
+    }
+    Ok(peers)
+}
+
+/// Returns the record's key. It contains the identity, so a replacement neither inherits nor erases
+/// the evidence against its predecessor.
+fn place(log: &NodeLog) -> Vec<u8> {
+    tagged(
+        tag::OBSERVED_LOG,
+        &[&log.node.get().to_be_bytes()[..], log.identity.as_bytes()].concat(),
+    )
+}

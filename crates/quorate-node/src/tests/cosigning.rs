@@ -1,0 +1,48 @@
+//! A node as the witness of its peers' logs.
+
+use super::fixture::World;
+use crate::{core::Core, cosigning, timing::LOG_OVERDUE};
+use quorate_witness::{Nonce, Observation, Offer, joint_nonce};
+use std::sync::atomic::Ordering;
+
+fn fresh_offer(log: &Core, witness: &Core) -> ([Offer; 1], [Nonce; 1]) {
+    let challenges = [cosigning::challenge(witness)];
+    ([cosigning::offer(log, joint_nonce(&challenges), &[]).unwrap()], challenges)
+}
+
+fn show(witness: &Core, (offers, challenges): &([Offer; 1], [Nonce; 1])) -> Option<Observation> {
+    cosigning::cosign(witness, offers, challenges, &[]).ok()?.pop()
+}
+
+#[test]
+fn replayed_offers_do_not_hide_a_withheld_log() {
+    let world = World::empty();
+    let (log, witness) = (&world.nodes[0].core, &world.nodes[1].core);
+    let overdue = || cosigning::testify(witness, [0; 32], true).unwrap().overdue;
+    let old = fresh_offer(log, witness);
+    let marks = show(witness, &old).unwrap().marks;
+    assert_eq!((overdue().len(), marks.len()), (0, 1));
+
+    world.clock.pass(LOG_OVERDUE.as_secs() * 1000 + 1);
+    let with_new_challenge = (old.0.clone(), [cosigning::challenge(witness)]);
+    let with_foreign_challenge = fresh_offer(log, &world.nodes[2].core);
+    for stale in [old, with_new_challenge, with_foreign_challenge] {
+        assert_eq!(show(witness, &stale).unwrap().marks, marks);
+        assert_eq!(overdue(), [log.index()]);
+    }
+    let metrics = crate::metrics::text(witness, &quorate_rpc::Stats::default(), &[]);
+    assert!(metrics.contains(r#"peer_log_alarm{peer="1",kind="withheld"} 1"#), "{metrics}");
+    show(witness, &fresh_offer(log, witness));
+    assert!(overdue().is_empty());
+}
+
+#[test]
+fn only_a_new_cosignature_needs_a_write() {
+    let world = World::empty();
+    let (log, witness) = (&world.nodes[0].core, &world.nodes[1]);
+    for (is_full, is_cosigned) in [(true, false), (true, false), (false, true), (true, true)] {
+        witness.store.refuse_commit.store(is_full, Ordering::SeqCst);
+        let seen = show(&witness.core, &fresh_offer(log, &witness.core));
+        assert_eq!(seen.is_some_and(|seen| seen.cosigned.is_some()), is_cosigned);
+    }
+}
