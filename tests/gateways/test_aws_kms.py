@@ -153,7 +153,9 @@ def test_client_through_the_life_of_a_key(
     def use() -> None:
         assert tool.decrypt(tool.encrypt(SECRET)) == SECRET
 
-    restart_under_load(gateway, use, workers=2)
+    # The CLI has the HTTP client of boto3, and takes a second to start.
+    if make_tool is not with_cli:
+        restart_under_load(gateway, use, workers=2)
 
 
 def test_all_forms_of_a_key_id(kms: Any, other_key: str) -> None:
