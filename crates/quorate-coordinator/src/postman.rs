@@ -1,6 +1,9 @@
 //! Carries orders and ceremony steps to nodes: up to 64 keys in one RPC, so that one flush at
 //! the node serves all ceremonies that are at the same step.
 
+mod traffic;
+
+use self::traffic::{Traffic, UnderWay};
 use crate::{lock::lock, timing};
 use prost::Message;
 use quorate_ceremony::StepKind;
@@ -14,14 +17,11 @@ use quorate_rpc::{
 use quorate_types::NodeIndex;
 use std::{
     collections::HashMap,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex},
 };
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, timeout_at},
+    time::{Instant, timeout},
 };
 use tonic::{Code, Request, Response, Status};
 
@@ -29,30 +29,27 @@ use tonic::{Code, Request, Response, Status};
 pub const MAX_ITEMS: usize = 64;
 /// The most bytes of items in one RPC; one item alone may be larger.
 const MAX_BYTES: usize = MAX_CEREMONY_BYTES / 2;
-/// The number of concurrent ceremonies from which a message waits for others. The ceremonies then
-/// advance together and share one RPC and one flush at each node.
-const BATCHING_THRESHOLD: usize = 8;
 /// The most items that wait for one node and step. Further ones are refused as an overload.
 const QUEUE: usize = 4096;
 
-/// The kind of the items in a queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// The kind of the items in a queue, in the sequence in which a reshare needs them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Errand {
+    /// Questions that change nothing.
+    Lookup(Lookup),
     /// Orders for the node to apply.
     Order,
     /// The messages of a step.
     Step(StepKind),
-    /// Questions that change nothing.
-    Lookup(Lookup),
 }
 
 /// A question that precedes each ceremony.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Lookup {
-    /// The records of a key version.
-    Records,
     /// The heads of a key's chains.
     Heads,
+    /// The records of a key version.
+    Records,
 }
 
 /// A node's answer to one item.
@@ -78,24 +75,13 @@ struct Letter {
     answer: oneshot::Sender<StepAnswer>,
 }
 
-/// Counts a ceremony as under way.
-pub(crate) struct UnderWay(Arc<AtomicUsize>);
-
-impl Drop for UnderWay {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 type Queues = HashMap<(NodeIndex, Errand), mpsc::Sender<Letter>>;
 
 /// Batches messages to nodes, with a queue and a worker for each node and kind of message.
 #[derive(Clone)]
 pub struct Postman {
     queues: Arc<Mutex<Queues>>,
-    /// The number of ceremonies under way.
-    ceremonies: Arc<AtomicUsize>,
-    busy_until: Arc<Mutex<Option<Instant>>>,
+    traffic: Traffic,
     dial: Arc<dyn Fn(NodeIndex) -> Option<Channel> + Send + Sync>,
 }
 
@@ -108,18 +94,12 @@ impl std::fmt::Debug for Postman {
 impl Postman {
     /// Creates a postman that finds the nodes' channels with `dial`.
     pub fn new(dial: impl Fn(NodeIndex) -> Option<Channel> + Send + Sync + 'static) -> Self {
-        Self {
-            queues: Arc::default(),
-            ceremonies: Arc::default(),
-            busy_until: Arc::default(),
-            dial: Arc::new(dial),
-        }
+        Self { queues: Arc::default(), traffic: Traffic::default(), dial: Arc::new(dial) }
     }
 
     /// Counts a ceremony as under way until the returned guard is dropped.
     pub(crate) fn ceremony(&self) -> UnderWay {
-        self.ceremonies.fetch_add(1, Ordering::Relaxed);
-        UnderWay(Arc::clone(&self.ceremonies))
+        self.traffic.ceremony()
     }
 
     /// Sends one step's message to a node and returns the answer.
@@ -152,13 +132,7 @@ impl Postman {
 
     /// Whether so many ceremonies run that their messages travel in batches.
     pub(crate) fn is_busy(&self) -> bool {
-        // A run over many keys moves in waves, and no ceremony runs while a wave looks up its keys.
-        let mut busy_until = lock(&self.busy_until);
-        let now = Instant::now();
-        if self.ceremonies.load(Ordering::Relaxed) >= BATCHING_THRESHOLD {
-            *busy_until = Some(now + timing::BUSY_INTERVAL);
-        }
-        busy_until.is_some_and(|until| now < until)
+        self.traffic.is_busy()
     }
 
     /// Asks a question as part of a batch. Returns `None` if the caller should make its own call: few
@@ -190,6 +164,7 @@ impl Postman {
         item: Vec<u8>,
         deadline: Deadline,
     ) -> StepAnswer {
+        let _under_way = self.traffic.message(errand);
         let (answer, answered) = oneshot::channel();
         let Some(queue) = self.queue(node, errand) else {
             return StepAnswer::Unreachable(Fault::unavailable("the node is not in the roster"));
@@ -220,7 +195,7 @@ impl Postman {
         }
         let channel = (self.dial)(node)?;
         let (queue, letters) = mpsc::channel(QUEUE);
-        tokio::spawn(deliver(channel, errand, letters, Arc::clone(&self.ceremonies)));
+        tokio::spawn(deliver(channel, errand, letters, self.traffic.clone()));
         queues.insert((node, errand), queue.clone());
         Some(queue)
     }
@@ -232,7 +207,7 @@ async fn deliver(
     channel: Channel,
     errand: Errand,
     mut letters: mpsc::Receiver<Letter>,
-    ceremonies: Arc<AtomicUsize>,
+    traffic: Traffic,
 ) {
     // The item that did not fit into the previous batch.
     let mut held: Option<Letter> = None;
@@ -246,17 +221,10 @@ async fn deliver(
         };
         let mut bytes = first.item.len();
         let mut batch = vec![first];
-        let under_way = ceremonies.load(Ordering::Relaxed);
-        let until = Instant::now() + timing::BATCH_LINGER;
+        let begun = Instant::now();
         while batch.len() < MAX_ITEMS {
-            let next = match letters.try_recv() {
-                Ok(next) => next,
-                // Waiting pays only if many ceremonies run and some have not sent their item yet.
-                Err(_) if under_way < BATCHING_THRESHOLD || batch.len() >= under_way => break,
-                Err(_) => match timeout_at(until, letters.recv()).await {
-                    Ok(Some(next)) => next,
-                    Ok(None) | Err(_) => break,
-                },
+            let Some(next) = next_letter(&mut letters, errand, &traffic, begun).await else {
+                break;
             };
             if bytes + next.item.len() > MAX_BYTES {
                 held = Some(next);
@@ -271,6 +239,30 @@ async fn deliver(
             deliver_one(channel.clone(), errand, batch).await;
         }
     }
+}
+
+/// Returns another item for the batch that was `begun` then, or `None` once the batch should leave.
+async fn next_letter(
+    letters: &mut mpsc::Receiver<Letter>,
+    errand: Errand,
+    traffic: &Traffic,
+    begun: Instant,
+) -> Option<Letter> {
+    let patience = match errand {
+        // A client's request may be waiting for the answer.
+        Errand::Lookup(_) => timing::BATCH_LINGER,
+        Errand::Order | Errand::Step(_) => timing::STRAGGLER_WAIT,
+    };
+    while traffic.is_busy() && begun.elapsed() < patience {
+        // Ask before the pause, in which a straggler that has its answers sends its next item.
+        let has_stragglers = traffic.has_stragglers(errand);
+        match timeout(timing::BATCH_LINGER, letters.recv()).await {
+            Ok(letter) => return letter,
+            Err(_) if has_stragglers => {}
+            Err(_) => break,
+        }
+    }
+    letters.try_recv().ok()
 }
 
 async fn deliver_one(channel: Channel, errand: Errand, batch: Vec<Letter>) {

@@ -91,7 +91,9 @@ pub(crate) const CONDUCTOR_TICK: Duration = Duration::from_millis(100);
 /// The greatest age of a cached record from which a reshare starts. An older record could name a
 /// committee that has been replaced.
 pub(crate) const MAX_RECORD_AGE: Duration = Duration::from_secs(10);
-/// The longest wait for more messages to fill a batch: a small part of the duration of a step.
+/// The longest wait of a batch for ceremonies at earlier steps, well below a conductor's patience.
+pub(crate) const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
+/// The wait for the next message of a batch: a small part of the duration of a step.
 pub(crate) const BATCH_LINGER: Duration = Duration::from_millis(8);
 /// The time for which a coordinator counts as busy after many ceremonies ran at once, and the
 /// interval of each one's progress messages meanwhile. It exceeds the duration of most ceremonies.
