@@ -1,8 +1,10 @@
 //! Tests of a coordinator's services against three mock nodes, one of which hangs or lies.
 
+mod estate;
 pub(crate) mod fixtures;
 mod lists;
 pub(crate) mod mock;
+mod scale;
 
 use crate::{keys::KeysService, orders::OrdersService, timing};
 use fixtures::*;

@@ -92,6 +92,11 @@ pub(crate) fn genesis(cluster: &Cluster, version: u32) -> VerifiedOrder {
 
 /// Returns the record of a genesis, signed by all nodes. A coordinator never decodes its points.
 pub(crate) fn record(order: &VerifiedOrder) -> KeyRecord {
+    record_by(order, |index| key(index.try_into().unwrap()))
+}
+
+/// Returns the same for members with these identities.
+pub(super) fn record_by(order: &VerifiedOrder, identity: fn(u16) -> IdentityKey) -> KeyRecord {
     let create = order.create_key().unwrap();
     let public = EpochPublic {
         fingerprint: order.order().fingerprint,
@@ -104,10 +109,15 @@ pub(crate) fn record(order: &VerifiedOrder) -> KeyRecord {
         context: Hash([0xc0; 32]),
         order: order.hash(),
         committee: create.committee.clone(),
-        commitments: vec![[1; 32], [2; 32]],
+        commitments: (1..)
+            .map(|byte| [byte; 32])
+            .take(create.committee.threshold().as_usize())
+            .collect(),
     };
-    let receipts = (1..=3).map(|i| public.sign_receipt(node(i), &key(i))).collect();
-    let actives = (1..=3).map(|i| public.sign_active(node(i), &key(i))).collect();
+    let receipts =
+        create.committee.indices().map(|i| public.sign_receipt(i, &identity(i.get()))).collect();
+    let actives =
+        create.committee.indices().map(|i| public.sign_active(i, &identity(i.get()))).collect();
     KeyRecord {
         order: order.signed().clone(),
         certificate: Certificate { public, receipts },

@@ -1,5 +1,6 @@
 //! Nodes on loopback with canned answers about one key, `payroll`.
 
+use super::estate::Estate;
 use super::fixtures::{COORDINATOR, cluster, genesis, key, node, record};
 use crate::{state::State, timing};
 use quorate_rpc::{
@@ -11,6 +12,7 @@ use quorate_types::{
     SignedPeerReport, VerifiedOrder,
 };
 use std::{future::pending, sync::Arc};
+use tokio::net::TcpListener;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone, Copy)]
@@ -26,6 +28,8 @@ pub(crate) enum Behaviour {
     Denies,
     /// Holds no order, and fails whenever it is brought one.
     DropsOrders,
+    /// Is one of many nodes with many keys.
+    Among(&'static Estate),
 }
 
 /// Starts three nodes and returns a coordinator's state for them. Nodes 2 and 3 are honest.
@@ -40,20 +44,39 @@ pub(super) fn start_with_keys(first: Behaviour, names: &[String]) -> Arc<State> 
     for (index, listener) in (1..).zip(listeners) {
         let behaviour = if index == 1 { first } else { Behaviour::Honest };
         let mock = Mock { index, behaviour, cluster: cluster.clone(), names: names.to_vec() };
-        let class = Class::ceremony();
-        Server::builder(&key(index))
-            .unwrap()
-            .add_service(&class, node_server::NodeServer::new(mock.clone()))
-            .add_service(&class, keys_server::KeysServer::new(mock.clone()))
-            .add_service(&class, orders_server::OrdersServer::new(mock.clone()))
-            .add_service(&class, chains_server::ChainsServer::new(mock.clone()))
-            .add_service(&class, readers_server::ReadersServer::new(mock.clone()))
-            .add_service(&class, ceremony_server::CeremonyServer::new(mock))
-            .serve(listener, pending())
-            .unwrap();
+        serve(mock, listener);
     }
     let name = "coordinator".parse().unwrap();
     Arc::new(State::new(cluster, &key(COORDINATOR), name, timing::DEFAULT_STEP_TIMEOUT).unwrap())
+}
+
+/// Starts a node of an estate.
+pub(super) fn start_among(estate: &'static Estate, index: u8, listener: TcpListener) {
+    let cluster = estate.cluster.clone();
+    serve(
+        Mock { index, behaviour: Behaviour::Among(estate), cluster, names: Vec::new() },
+        listener,
+    );
+}
+
+fn serve(mock: Mock, listener: TcpListener) {
+    let class = Class::ceremony();
+    let server = match mock.behaviour {
+        Behaviour::Among(_) => Server::builder(&Estate::identity(mock.index.into()))
+            .unwrap()
+            .add_service(&class, lookups_server::LookupsServer::new(mock.clone())),
+        // The others lack that service, like nodes of an earlier release.
+        _ => Server::builder(&key(mock.index)).unwrap(),
+    };
+    server
+        .add_service(&class, node_server::NodeServer::new(mock.clone()))
+        .add_service(&class, keys_server::KeysServer::new(mock.clone()))
+        .add_service(&class, orders_server::OrdersServer::new(mock.clone()))
+        .add_service(&class, chains_server::ChainsServer::new(mock.clone()))
+        .add_service(&class, readers_server::ReadersServer::new(mock.clone()))
+        .add_service(&class, ceremony_server::CeremonyServer::new(mock))
+        .serve(listener, pending())
+        .unwrap();
 }
 
 #[derive(Clone)]
@@ -65,6 +88,13 @@ struct Mock {
 }
 
 impl Mock {
+    fn estate(&self) -> Option<&Estate> {
+        match self.behaviour {
+            Behaviour::Among(estate) => Some(estate),
+            _ => None,
+        }
+    }
+
     fn genesis(&self) -> VerifiedOrder {
         genesis(&self.cluster, if matches!(self.behaviour, Behaviour::Lies) { 2 } else { 1 })
     }
@@ -127,11 +157,15 @@ macro_rules! service {
 
 service! {
     node_server::Node;
-    get_key(GetKeyRequest) -> GetKeyResponse = |mock, _| {
+    get_key(GetKeyRequest) -> GetKeyResponse = |mock, request| {
+        if let Some(estate) = mock.estate() {
+            return estate.record(mock.index, &request.name);
+        }
         GetKeyResponse { record: record(&mock.genesis()).to_bytes(), ..Default::default() }
     };
     list_keys(ListKeysRequest) -> ListKeysResponse = |mock, request| match mock.behaviour {
         Behaviour::Lists(list) => list(&request),
+        Behaviour::Among(estate) => estate.keys(mock.index, &request),
         _ => page(mock.names.iter().cloned(), &request),
     };
     report(ReportRequest) -> ReportResponse = |mock, _| {
@@ -144,7 +178,10 @@ service! {
         let checkpoint = mock.signed_checkpoint();
         CheckpointResponse { checkpoint, told, quarantined: true, ..Default::default() }
     };
-    evaluate(NodeEvaluateRequest) -> NodeAnswer;
+    evaluate(NodeEvaluateRequest) -> NodeAnswer = |mock, _| {
+        let outcome = mock.estate().map(|_| node_answer::Outcome::Sealed(Vec::new()));
+        NodeAnswer { node: mock.index.into(), outcome, ..Default::default() }
+    };
     key_state(KeyStateRequest) -> KeyStateResponse;
     status(NodeStatusRequest) -> NodeHealth;
     witness(WitnessRequest) -> WitnessResponse;
@@ -152,7 +189,10 @@ service! {
 
 service! {
     orders_server::Orders;
-    list(ListOrdersRequest) -> ListOrdersResponse = |mock, _| {
+    list(ListOrdersRequest) -> ListOrdersResponse = |mock, request| {
+        if let Some(estate) = mock.estate() {
+            return estate.orders(mock.index, &request);
+        }
         ListOrdersResponse { orders: mock.orders(), next: 0 }
     };
     get_roster(RosterRequest) -> RosterResponse = |_, _| {
@@ -179,6 +219,17 @@ service! {
             Ok(Response::new(tokio_stream::empty()))
         }
     }
+}
+
+service! {
+    lookups_server::Lookups;
+    records(StepRequest) -> StepResponse = |mock, request| {
+        mock.estate().unwrap().records(mock.index, &request)
+    };
+    order_digests(OrderDigestsRequest) -> OrderDigestsResponse = |mock, _| {
+        mock.estate().unwrap().digests(mock.index)
+    };
+    chain_heads(StepRequest) -> StepResponse;
 }
 
 service! {
