@@ -5,7 +5,7 @@
 
 use crate::{
     error::Error,
-    timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY},
+    timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY, OVERLOAD_TRUST},
 };
 use quorate_rpc::{Fault, MAX_STREAMS};
 use std::{
@@ -39,6 +39,7 @@ struct State {
     /// The moving average of a turn's duration.
     duration: Duration,
     samples: u32,
+    served_at: Option<Instant>,
     /// The end of a pause that a coordinator has asked for, and the limit for calls until then.
     pause: Option<(Instant, usize)>,
 }
@@ -63,6 +64,11 @@ impl Queue {
         };
         place.turn = Some((permit.ok_or_else(|| self.lock().full())?, Instant::now()));
         Ok(place)
+    }
+
+    /// Returns whether a quorum has served a call of this client a short time ago.
+    pub(crate) fn was_served_lately(&self) -> bool {
+        self.lock().served_at.is_some_and(|at| at.elapsed() < OVERLOAD_TRUST)
     }
 
     fn join(&self, patience: Duration) -> Result<Place<'_>, Error> {
@@ -90,6 +96,10 @@ impl Queue {
 }
 
 impl Place<'_> {
+    pub(crate) fn note_success(&self) {
+        self.queue.lock().served_at = Some(Instant::now());
+    }
+
     /// Records that the coordinators have refused this call for overload. During the pause a new
     /// call may only replace a finished one, so further refusals cost the cluster nothing.
     pub(crate) fn note_overload(&self, pause: Duration) {

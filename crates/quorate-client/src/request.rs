@@ -88,7 +88,9 @@ impl Client {
         let place = self.0.queue.enter(self.0.timeout * routes).await?;
         // Boxed, so that a waiting call takes little memory.
         let result = Box::pin(self.work_now(key, work)).await;
-        if let Err(Failed::Error(error)) = &result
+        if result.is_ok() {
+            place.note_success();
+        } else if let Err(Failed::Error(error)) = &result
             && let Some(pause) = error.overload_pause()
         {
             place.note_overload(pause);
@@ -100,6 +102,12 @@ impl Client {
     pub(crate) async fn work_now<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
         let known = self.cluster();
         match self.work_through_any(key, work).await {
+            // A search would delay the refusal, and add connections to the overload.
+            Err(Failed::Error(error))
+                if error.overload_pause().is_some() && self.0.queue.was_served_lately() =>
+            {
+                Err(error.into())
+            }
             // Operators may have replaced every coordinator since this process started.
             Err(Failed::Error(Error::Party { .. })) if self.0.find_coordinators(&known).await => {
                 self.work_through_any(key, work).await

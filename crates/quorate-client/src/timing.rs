@@ -59,6 +59,10 @@ pub(crate) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least time between two searches, so that an outage does not double the clients' calls.
 pub(crate) const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The time after a served call in which an overload is believed, and starts no search. A removed
+/// coordinator that feigns overload delays the search by no more than this.
+pub(crate) const OVERLOAD_TRUST: Duration = Duration::from_secs(60);
+
 // The issuers' statements.
 
 /// The limit for the `renew` command, which may have to reach an issuer over the network.

@@ -18,6 +18,7 @@ use prost::Message;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use stream::Stream;
 use tokio::{
+    runtime::Handle,
     sync::Semaphore,
     time::{Instant, timeout_at},
 };
@@ -29,6 +30,8 @@ pub struct Pipeline(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     channel: Channel,
+    /// The runtime that drives the channel. That of a caller may end while others use the stream.
+    runtime: Option<Handle>,
     window: Semaphore,
     state: Mutex<State>,
 }
@@ -46,7 +49,13 @@ impl Pipeline {
     /// Wraps a channel. A stream opens once calls follow one another.
     #[must_use]
     pub fn new(channel: Channel) -> Self {
-        Self(Arc::new(Shared { channel, window: Semaphore::new(WINDOW), state: Mutex::default() }))
+        let runtime = Handle::try_current().ok();
+        Self(Arc::new(Shared {
+            channel,
+            runtime,
+            window: Semaphore::new(WINDOW),
+            state: Mutex::default(),
+        }))
     }
 
     /// Returns the channel, for all other calls.
@@ -114,6 +123,7 @@ impl Pipeline {
 
     /// Opens a stream in the background if this is the second answer within a short time.
     fn open_if_busy(&self) {
+        let Some(runtime) = &self.0.runtime else { return };
         let now = Instant::now();
         let is_recent = |at: Option<Instant>| at.is_some_and(|at| now < at + timing::PIPELINE_USE);
         let mut state = lock(&self.0.state);
@@ -125,7 +135,7 @@ impl Pipeline {
         }
         state.tried_at = Some(now);
         let shared = Arc::clone(&self.0);
-        tokio::spawn(async move {
+        runtime.spawn(async move {
             match Stream::open(shared.channel.clone()).await {
                 Ok(stream) => {
                     let mut state = lock(&shared.state);
