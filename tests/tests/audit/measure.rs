@@ -41,7 +41,9 @@ async fn measure(days: u64) {
         let leaves = leaves(&home, epoch, day, day == days / 2);
         // Each log lacks some of the day's first uses, so their pages end at different points.
         for (store, lacking) in stores.iter().zip([0, 0, 10, 30, 70]) {
-            store.audit_append_many(leaves[lacking..].to_vec()).unwrap();
+            for frame in leaves[lacking..].chunks(1000) {
+                store.audit_append_many(frame.to_vec()).unwrap();
+            }
         }
     }
     drop(stores);
