@@ -189,6 +189,10 @@ fn committee_orders(core: &Core, key: &KeyName, until: Option<Millis>) -> Read<V
             }
         }
     }
+    // A wrong clock can date a use before the order that created its key.
+    if orders.is_empty() && until.is_some() {
+        return committee_orders(core, key, None);
+    }
     Ok(orders)
 }
 
