@@ -10,15 +10,17 @@ use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, bounded, present_pass,
     v1::{
         self, audit_client::AuditClient, ceremony_client::CeremonyClient,
-        chains_client::ChainsClient, cosigning_client::CosigningClient, keys_client::KeysClient,
-        log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
-        readers_client::ReadersClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
+        chains_client::ChainsClient, cosigning_client::CosigningClient,
+        custody_client::CustodyClient, keys_client::KeysClient, log_client::LogClient,
+        node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
+        shares_client::SharesClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};
 use quorate_types::{
     CoordinatorEntry, EncryptionContext, Endpoint, Fingerprint, Format, Hash, KeyVersion, Millis,
     Operation, Pass, RefusalReason, RequestHead, RequestId, SignedRefusal, keyfile,
+    share_proof::ShareQuery,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -215,6 +217,8 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
 
 async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut orders = bounded!(OrdersClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut custody = CustodyClient::new(channel.clone());
+    let mut shares = SharesClient::new(channel.clone());
     let mut log = bounded!(LogClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut audit = bounded!(AuditClient::new(channel), MAX_CEREMONY_BYTES);
     Ok(match call {
@@ -235,6 +239,18 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
         }
         "Orders.PutRoster" => {
             orders.put_roster(v1::PutRosterRequest::default()).await.map(|_| true)?
+        }
+        "Custody.Canaries" => {
+            let request = v1::CanariesRequest { nonce: vec![0; 32], deliver: Vec::new() };
+            custody.canaries(request).await.map(|_| true)?
+        }
+        "Custody.Attest" => {
+            let request = v1::AttestRequest { key: key.into(), challenge: vec![0; 32] };
+            custody.attest(request).await.map(|_| true)?
+        }
+        "Shares.Ask" => {
+            let query = ShareQuery::List { nonce: [0; 32], only: None, after: None }.to_bytes();
+            shares.ask(v1::SharesRequest { node: 1, query }).await.map(|_| true)?
         }
         "Log.State" => {
             log.state(v1::LogStateRequest { node: 1, nonce: vec![0; 32] }).await.map(|_| true)?
@@ -328,11 +344,22 @@ async fn each_caller_sees_what_the_tables_say() {
     let (coordinator, node) = (&roster.coordinators[0], &roster.nodes[0]);
     let at_coordinator = (
         table(&page, "## At a coordinator"),
-        &["Keys", "Tls", "Witnesses", "Orders", "Audit", "Log"][..],
+        &["Keys", "Tls", "Witnesses", "Orders", "Audit", "Log", "Custody", "Shares"][..],
     );
     let at_node = (
         table(&page, "## At a node"),
-        &["Node", "Readers", "Chains", "Cosigning", "Ceremony", "Orders", "Audit", "Log"][..],
+        &[
+            "Node",
+            "Readers",
+            "Chains",
+            "Cosigning",
+            "Ceremony",
+            "Orders",
+            "Audit",
+            "Log",
+            "Custody",
+            "Shares",
+        ][..],
     );
     for (rows, services) in [&at_coordinator, &at_node] {
         let named: BTreeSet<String> = rows.iter().map(|(call, _)| call.clone()).collect();
