@@ -21,6 +21,11 @@ use crate::{
 /// Bytes that sled may keep in memory.
 const CACHE: u64 = 32 << 20;
 
+/// The bytes after which a scan reads its current record again. sled evicts pages only after 64
+/// accesses to one of 256 shards, and its iterator accesses each page once. Without further accesses a
+/// scan would hold up to 16,384 pages beyond [`CACHE`], which are hundreds of MiB.
+const BYTES_PER_ACCESS: usize = 2048;
+
 /// A sled tree and its file.
 pub(crate) struct Engine {
     /// `None` only while being dropped.
@@ -116,7 +121,16 @@ impl Engine {
         start: std::ops::Bound<Vec<u8>>,
     ) -> impl Iterator<Item = Result<(sled::IVec, sled::IVec), StoreError>> {
         let range = (start, std::ops::Bound::<Vec<u8>>::Unbounded);
-        self.db().range::<Vec<u8>, _>(range).map(|r| r.map_err(|e| failed(&self.dir, &e)))
+        let mut bytes = 0;
+        self.db().range::<Vec<u8>, _>(range).map(move |entry| {
+            let (key, value) = entry.map_err(|e| failed(&self.dir, &e))?;
+            bytes += value.len();
+            if bytes >= BYTES_PER_ACCESS {
+                bytes = 0;
+                self.get(&key)?;
+            }
+            Ok((key, value))
+        })
     }
 
     fn db(&self) -> &sled::Db {
