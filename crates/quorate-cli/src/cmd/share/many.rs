@@ -19,6 +19,7 @@ use quorate_client::{CarriedOut, Moved, Operator, Progress};
 use quorate_types::{Cluster, KeyName, Millis, NodeIndex, VerifiedOrder};
 use serde_json::json;
 use std::{collections::BTreeSet, sync::Arc};
+use tokio::sync::Semaphore;
 
 /// Applies a change to every key that it affects. A failed key is reported and does not stop the
 /// others.
@@ -56,6 +57,7 @@ pub(super) async fn move_keys_paced(
     let work = Arc::new(Work {
         operator,
         pacer: pace.map(Pacer::new),
+        head_lookups: Semaphore::new(HEAD_LOOKUPS),
         how: Options {
             change,
             allow_absent: how.allow_absent,
@@ -85,6 +87,9 @@ pub(super) async fn move_keys_paced(
     tally.report(&work.operator.cluster(), &advice, repaired)
 }
 
+/// The most concurrent look-ups of chain heads. A node admits 32 calls about orders and ceremonies.
+const HEAD_LOOKUPS: usize = 24;
+
 /// Maximum number of messages, commands or failures to list.
 const SHOWN: usize = 10;
 
@@ -94,6 +99,7 @@ const FEW_LIARS: &str =
 struct Work {
     operator: Operator,
     pacer: Option<Pacer>,
+    head_lookups: Semaphore,
     how: Options,
 }
 
@@ -197,7 +203,10 @@ impl Work {
     async fn move_versions(&self, name: &str) -> Result<KeyOutcome, Failure> {
         let how = &self.how;
         let name = KeyName::new(name).map_err(Failure::usage)?;
-        let heads = self.operator.heads(Some(&name)).await?;
+        let heads = {
+            let _turn = self.head_lookups.acquire().await;
+            self.operator.heads(Some(&name)).await?
+        };
         let Some(mut chain) = Chain::from_heads(&heads)? else {
             return Ok(KeyOutcome::default());
         };
