@@ -40,6 +40,7 @@ mod rollback;
 mod roster;
 mod rotation;
 mod running;
+mod scale;
 mod schedules;
 mod sign;
 mod unborn;

@@ -95,3 +95,38 @@ fn reshare_of_another_public_key_is_refused() {
     assert_eq!(crate::orders::heads(core, KEY).unwrap(), before);
     crate::orders::submit(core, &refresh.to_bytes()).unwrap();
 }
+
+#[test]
+fn cached_threshold_follows_every_step() {
+    let (world, birth, mut order) = born();
+    let core = &world.nodes[0].core;
+    let mut newest = None;
+    for threshold in [3, 2] {
+        let mut next = Order::from_bytes(&world.refresh_order(&birth, &order).0.body).unwrap();
+        let Action::Reshare(to) = &mut next.action else { panic!("it moves shares") };
+        to.committee =
+            quorate_types::Committee::new(to.committee.members().to_vec(), threshold).unwrap();
+        to.acknowledge_fragile = true;
+        order = world.signed(next, &[101, 103]);
+        newest = Some(world.move_shares(&order, descent(&birth, newest.as_ref()), |_| {
+            let stored = crate::records::greatest_threshold(&*core.store).unwrap();
+            assert_eq!(core.greatest_threshold(), stored);
+        }));
+        assert_eq!(core.greatest_threshold().unwrap().get(), threshold);
+    }
+}
+
+#[test]
+fn buckets_list_the_orders_of_their_digests() {
+    use quorate_types::{order::order_hash, order_buckets};
+    let (world, _, order) = born();
+    let core = &world.nodes[0].core;
+    let hash = order_hash(core.fingerprint(), &order.0.body);
+    let request = quorate_rpc::v1::ListOrdersRequest {
+        buckets: vec![order_buckets::bucket(&hash)],
+        ..Default::default()
+    };
+    assert_eq!(crate::orders::list_filtered(core, &request).unwrap(), (vec![order.to_bytes()], 0));
+    let expected = order_buckets::digests(world.nodes[0].logged_orders());
+    assert_eq!(crate::orders::digests(core).unwrap().digests, expected.concat());
+}

@@ -1,0 +1,114 @@
+//! Keys that live on five of many nodes.
+#![allow(clippy::unwrap_used)] // a test
+
+mod seed;
+
+use quorate_tests::{Cluster, json, ok, stderr};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+fn ask(cluster: &Cluster, args: &[&str]) -> Value {
+    json(&cluster.operator(&[&["--output", "json"], args].concat()))
+}
+
+fn wait_for(what: &str, happened: impl Fn() -> bool) {
+    let begun = Instant::now();
+    while !happened() {
+        assert!(begun.elapsed() < Duration::from_secs(180), "{what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+fn committee(cluster: &Cluster, key: &str) -> Vec<u16> {
+    let listed = ask(cluster, &["key", "list", "--prefix", key]);
+    assert_eq!(listed[0]["state"], "active", "{listed}");
+    serde_json::from_value(listed[0]["committee"].clone()).unwrap()
+}
+
+#[test]
+fn placed_key_lives_on_five_of_eight() {
+    let mut cluster = Cluster::of(8).start();
+    cluster.kill(8);
+    let created = cluster.operator(&["key", "create", "--place", "demo", "--quick-deletion"]);
+    assert!(ok(&created).contains("3 of 5") && stderr(&created).contains("left out"));
+    let members = committee(&cluster, "demo");
+    assert!(members.len() == 5 && !members.contains(&8), "{members:?}");
+    let ciphertext = cluster.encrypt("demo", b"secret");
+    assert_eq!(ask(&cluster, &["share", "refresh", "--all", "--pace", "5"])["moved"], 1);
+
+    // The key needs no outsider, not even to end a member's quarantine.
+    let outsiders: Vec<u16> = (1..=8).filter(|node| !members.contains(node)).collect();
+    outsiders[..2].iter().chain(&members[..3]).for_each(|node| cluster.kill(*node));
+    cluster.start_node(members[0]);
+    cluster.wait_until_serving();
+    assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
+    let refused = stderr(&cluster.operator(&["key", "create", "other", "--place=3"]));
+    assert!(refused.contains("needs two thirds"), "{refused}");
+
+    outsiders.iter().chain(&members[1..3]).for_each(|node| cluster.start_node(*node));
+    cluster.wait_until_serving();
+    let status = ok(&cluster.operator(&["cluster", "status"]));
+    assert!(status.contains("8 serve; key demo: 2 more may be lost"), "{status}");
+    ok(&cluster.operator(&["share", "status", "demo", "--check"]));
+    ok(&cluster.operator(&["share", "status", "--check"]));
+    ok(&cluster.operator(&["key", "rotate", "demo"]));
+    assert_eq!(committee(&cluster, "demo"), members);
+
+    ok(&cluster.operator(&["key", "schedule-deletion", "demo", "--after", "2s", "--yes"]));
+    wait_for("the key is destroyed", || ask(&cluster, &["key", "list"])[0]["state"] == "destroyed");
+    assert!(!cluster.decrypt(&ciphertext).status.success());
+}
+
+/// `cargo build --release && cargo test --release -p quorate-tests many_keys -- --ignored --nocapture`
+///
+/// `QUORATE_KEYS` and `QUORATE_NODES` set the size. The keys are seeded, not created by ceremonies.
+#[test]
+#[ignore = "measures; run in release on an idle machine"]
+fn many_keys_start_list_and_refresh() {
+    let keys: u64 = std::env::var("QUORATE_KEYS").map_or(100_000, |keys| keys.parse().unwrap());
+    let nodes: u16 = std::env::var("QUORATE_NODES").map_or(15, |nodes| nodes.parse().unwrap());
+    let mut cluster = Cluster::of(nodes).start();
+    cluster.stop_coordinator();
+    (1..=nodes).for_each(|node| assert!(cluster.stop(node).success()));
+    timed("seeding", || seed::seed(&cluster.home(""), keys, nodes.into()));
+    for node in 1..=nodes {
+        // The first start also replays sled's log of the seeding.
+        cluster.start_node(node);
+        timed("first start", || wait_for("a node starts", || cluster.is_healthy(node)));
+        cluster.kill(node);
+        cluster.start_node(node);
+        timed("next start", || wait_for("a node starts", || cluster.is_healthy(node)));
+    }
+    cluster.start_coordinator();
+    timed("quarantine", || {
+        wait_for("all serve", || (1..=nodes).all(|node| cluster.is_serving(node)))
+    });
+    print_memory(&cluster);
+
+    let listed = timed("key list", || ask(&cluster, &["key", "list"]));
+    let active = listed.as_array().unwrap().iter().filter(|key| key["state"] == "active");
+    assert_eq!(active.count() as u64, keys);
+    timed("key create", || ok(&cluster.operator(&["key", "create", "new", "--place"])));
+    let ciphertext = cluster.encrypt("k0000000", b"secret");
+    let refreshed =
+        timed("refresh", || ask(&cluster, &["share", "refresh", "--all", "--pace", "100"]));
+    assert_eq!(refreshed["moved"], keys + 1);
+    assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
+    print_memory(&cluster);
+}
+
+fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
+    let begun = Instant::now();
+    let result = work();
+    println!("{what}: {:.1?}", begun.elapsed());
+    result
+}
+
+fn print_memory(cluster: &Cluster) {
+    let status =
+        std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(1).as_raw_nonzero()))
+            .unwrap();
+    let sizes =
+        status.lines().filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM"));
+    sizes.for_each(|line| println!("node 1: {line}"));
+}
