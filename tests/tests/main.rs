@@ -12,6 +12,7 @@ mod callers;
 mod cluster;
 mod compat;
 mod compose;
+mod console;
 mod custody;
 mod demo;
 mod deployment;

@@ -8,6 +8,7 @@ mod audit_archive;
 mod audit_verify;
 mod bench;
 mod cluster;
+mod console;
 mod crypt;
 mod custody;
 mod derive;
@@ -34,6 +35,7 @@ pub use audit_archive::AuditArchive;
 pub use audit_verify::AuditVerify;
 pub use bench::{Bench, Workload};
 pub use cluster::{Cluster, ClusterApply, ClusterInit, Losing, NodeFile, RosterOut};
+pub use console::Console;
 pub use crypt::{Crypt, DataKey, Encrypt, Reencrypt};
 pub use custody::{Canary, ShareInspect, WhoOwns};
 pub use derive::{Derive, Encoding};
@@ -175,6 +177,11 @@ pub enum Command {
     /// Read the audit logs of nodes
     #[command(subcommand)]
     Audit(Audit),
+    /// Serve a read-only web page about the cluster, on loopback
+    ///
+    /// The page shows nodes, keys, uses and evidence as this home's identity may read them. This
+    /// program checks the signatures, and the page marks what is only reported.
+    Console(Console),
     /// Rehearse the seizure or the loss of nodes, without harm to the cluster
     #[command(subcommand)]
     Drill(Drill),

@@ -61,7 +61,8 @@ pub async fn run(global: &Global, args: &Dev) -> Result<(), Failure> {
     let ready = format!(
         "{doors}\n\n{}; the key `{KEY}` is ready. Try, elsewhere:\n  \
          echo hello | quorate --home {dir}/client encrypt --key {KEY} > hello.qrt\n  \
-         quorate --home {dir}/client decrypt < hello.qrt\n\
+         quorate --home {dir}/client decrypt < hello.qrt\n  \
+         quorate --home {dir}/operator-1 console\n\
          Ctrl-C stops the cluster; its state stays in {dir}.",
         count(nodes, "node and its coordinators run", "nodes and their coordinators run")
     );

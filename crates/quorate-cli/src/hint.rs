@@ -51,7 +51,7 @@ pub(crate) struct VersionHint<'a> {
     pub(crate) threshold: u32,
     pub(crate) committee: &'a [u32],
     serving: &'a [u32],
-    unsettled: &'a [u32],
+    pub(crate) unsettled: &'a [u32],
 }
 
 impl VersionHint<'_> {

@@ -15,6 +15,7 @@ pub mod armored;
 pub mod bench;
 pub mod cmd;
 pub mod compose;
+mod console;
 pub mod demo;
 pub mod destination;
 pub mod dev;
@@ -55,6 +56,7 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         // Commands that stream their output return early; the others produce a report.
         Command::Demo(args) => return demo::run(args).await,
         Command::Dev(args) => return dev::run(global, args).await,
+        Command::Console(args) => return console::run(global, args).await,
         Command::Encrypt(args) => return cmd::crypt::encrypt(global, args).await,
         Command::Decrypt(args) => return cmd::crypt::decrypt(global, args).await,
         Command::Reencrypt(args) => return cmd::crypt::reencrypt(global, args).await,

@@ -51,6 +51,31 @@ pub(crate) const DEMO_LIAR_TIMEOUT: Duration = Duration::from_secs(5);
 /// the wait for a node that is switched off.
 pub(crate) const DEMO_FORGERY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Interval of the console's look-ups for what people watch change: health, keys, uses and moves.
+pub(crate) const CONSOLE_BRISK: Duration = Duration::from_secs(2);
+
+/// Interval of its look-ups for checkpoints, canaries and coordinators, which change more slowly.
+pub(crate) const CONSOLE_SLOW: Duration = Duration::from_secs(5);
+
+/// Interval at which it searches the logs again for earlier uses that had no verdict at its start.
+pub(crate) const CONSOLE_REVIEW: Duration = Duration::from_secs(15);
+
+/// The console rests this many times as long as a look-up took, so a long list occupies the cluster
+/// for a tenth of the time.
+pub(crate) const CONSOLE_REST_FACTOR: u32 = 9;
+
+/// Limit on that rest, so that one slow answer does not freeze a part of the page.
+pub(crate) const CONSOLE_LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// Age beyond two pauses at which the console calls data stale. A call times out after as long.
+pub(crate) const CONSOLE_STALE_AFTER: Duration = Duration::from_secs(10);
+
+/// Limit for a browser to send its next request, so that idle connections free their places.
+pub(crate) const CONSOLE_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Wait after a failed accept. Without descriptors, accepting again at once would spin.
+pub(crate) const CONSOLE_ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
 /// Time that `bench` runs before it measures, so that connections and sessions are established.
 pub(crate) const BENCH_WARM_UP: Duration = Duration::from_secs(1);
 

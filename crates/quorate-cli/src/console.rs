@@ -1,0 +1,48 @@
+//! `quorate console`: a read-only web page on loopback, served with the user's own identity.
+//!
+//! `sources` polls the cluster through the SDK, which verifies what is signed, and keeps each
+//! result in a `feed`. `server` answers from those feeds, so a slow cluster never delays the page.
+//! The page itself is in `console/page/` and is embedded as written.
+
+mod evidence;
+mod feed;
+mod guard;
+mod key;
+mod keys;
+mod moves;
+mod orders;
+mod server;
+mod sources;
+mod state;
+mod uses;
+
+use crate::{
+    args::{Console, Global},
+    failure::Failure,
+    output::Report,
+    session,
+};
+use serde_json::json;
+use std::{net::Ipv4Addr, sync::Arc};
+use tokio::net::TcpListener;
+
+/// Serves the console until Ctrl-C.
+pub(crate) async fn run(global: &Global, args: &Console) -> Result<(), Failure> {
+    let sources = Arc::new(sources::Sources::new(session::operator(global)?));
+    let unusable = |error| Failure::io(format_args!("listening on port {}", args.port), &error);
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(unusable)?;
+    let guard = guard::Guard::new();
+    let url = guard.url(listener.local_addr().map_err(unusable)?);
+    let text = format!(
+        "Open the console in a browser on this machine:\n  {url}\n\
+         The address contains a secret and works until Ctrl-C. The page can change nothing."
+    );
+    let ready = Report::new(text, json!({ "url": url }));
+    ready.print(global.output).map_err(|e| Failure::io("stdout", &e))?;
+    // The server has a task of its own, because the sources verify long lists without yielding.
+    tokio::spawn(server::serve(listener, guard, Arc::clone(&sources)));
+    tokio::select! {
+        () = sources.poll() => Ok(()),
+        signal = tokio::signal::ctrl_c() => signal.map_err(|e| Failure::io("waiting for Ctrl-C", &e)),
+    }
+}

@@ -1,0 +1,81 @@
+//! The page of one key, fetched on request. Unlike the list, all of it comes from signed records.
+
+use super::{sources::Sources, uses};
+use crate::{
+    render::{self, key_state::state_json},
+    time::now,
+};
+use quorate_client::{Error, audit::UseFilter, custody::KeyCustody};
+use quorate_types::{
+    Cluster, Exposure, Grantee, KeyGrant, KeyName, Member, PartyName, VerifiedEpoch, VerifiedKey,
+};
+use serde_json::{Value, json};
+
+pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Error> {
+    let client = sources.operator.client();
+    let mut filter = UseFilter::default();
+    filter.key = Some(name.clone());
+    let (custody, state, last) = tokio::join!(
+        client.custody(name.as_str()),
+        client.key_state(name.as_str()),
+        client.last_uses(&filter, LAST_USES),
+    );
+    let (custody, state) = (custody?, state?);
+    let cluster = client.cluster();
+    let public = custody.epoch().public();
+    let exposure = Exposure::new(cluster.roster(), &public.committee);
+    // Nodes of an earlier release cannot search their logs, and the rest is still worth showing.
+    let last = match last {
+        Ok(last) => json!({
+            "recent": uses::list_json(&last.uses, sources.orders.value().as_deref()),
+            "unread": uses::unread_json(&last.unread),
+        }),
+        Err(error) => json!({ "error": error.to_string() }),
+    };
+    let holders = public.committee.members().iter().map(|member| holder(&cluster, member));
+    Ok(json!({
+        "at": now().0, "name": public.key.as_str(), "purpose": public.purpose.as_str(),
+        "suite": public.suite.as_str(), "threshold": public.committee.threshold().get(),
+        "holders": holders.collect::<Vec<_>>(),
+        "coalitions": exposure.coalition_sentence(), "losses": exposure.loss_sentence(),
+        "state": state_json(&state.state), "destroyed": state.is_destroyed(),
+        "exported": custody.orders.iter().any(|order| order.export().is_some()),
+        "confirmed": custody.confirmed_at().is_some(),
+        "grants": custody.access().grants.iter().map(|g| grant(g, &custody)).collect::<Vec<_>>(),
+        "decided_by": custody.decided_by().iter().map(PartyName::as_str).collect::<Vec<_>>(),
+        "versions": custody.versions.iter().rev().map(version).collect::<Vec<_>>(),
+        "uses": last,
+    }))
+}
+
+/// Finds the holder by identity, since a replacement inherits the index but not the share.
+fn holder(cluster: &Cluster, member: &Member) -> Value {
+    let entry = cluster.entry_of(&member.identity);
+    let mut holder = entry.map_or_else(|| json!({}), super::state::node);
+    holder["departed"] = json!(!cluster.names(member.index, &member.identity));
+    holder
+}
+
+fn grant(grant: &KeyGrant, custody: &KeyCustody) -> Value {
+    let (kind, name) = match &grant.to {
+        Grantee::Client { name, client } if custody.is_revoked(client) => {
+            ("revoked client", name.as_str())
+        }
+        Grantee::Client { name, .. } => ("client", name.as_str()),
+        Grantee::Group(name) => ("group", name.as_str()),
+    };
+    json!({ "kind": kind, "name": name, "terms": render::access::terms(grant, now()) })
+}
+
+fn version((key, epoch): &(VerifiedKey, VerifiedEpoch)) -> Value {
+    let public = epoch.public();
+    json!({
+        "version": public.version.get(), "epoch": public.epoch.number,
+        "threshold": public.committee.threshold().get(), "nodes": public.committee.size(),
+        "ordered": key.order().order().issued_at.0, "public_key": hex::encode(public.public_key()),
+        "imported": key.order().import().is_some(), "exportable": key.create().rights.exportable,
+    })
+}
+
+/// The uses on a key's page.
+const LAST_USES: usize = 20;

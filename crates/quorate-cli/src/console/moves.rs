@@ -1,0 +1,86 @@
+//! The progress of ordered moves of shares. The orders are verified; the progress is reported.
+
+use super::{keys, sources::Sources};
+use crate::{hint::Hint, time::now};
+use futures_util::future::join_all;
+use quorate_ceremony::SurveyAnswer;
+use quorate_client::{Error, ListedKey, Operator};
+use quorate_types::{Action, Format, Millis, NodeIndex, Order, Reshare};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+
+/// Lists the unfinished moves, and those that were ordered in the last day.
+pub(super) async fn fetch(sources: &Sources) -> Result<Value, Error> {
+    tokio::join!(sources.orders.ready(), sources.keys.ready());
+    let orders = sources.orders.value().unwrap_or_default();
+    let keys = sources.keys.value().unwrap_or_default();
+    let mut moves: Vec<_> =
+        orders.reshares.values().filter_map(|order| Move::new(order, &keys)).collect();
+    moves.retain(|m| !m.is_done() || m.order.issued_at.plus(Millis::DAY) > now());
+    moves.sort_by_key(|m| (m.is_done(), Reverse(m.order.issued_at)));
+    let rows = join_all(moves.iter().take(SHOWN).map(|m| m.json(&sources.operator))).await;
+    let done = moves.iter().filter(|m| m.is_done()).count();
+    Ok(json!({ "total": moves.len(), "done": done, "rows": rows }))
+}
+
+struct Move<'a> {
+    order: &'a Order,
+    reshare: &'a Reshare,
+    /// The number of the epoch in force.
+    epoch: u64,
+    /// The nodes that hold shares of other epochs.
+    unsettled: &'a [u32],
+}
+
+impl<'a> Move<'a> {
+    fn new(order: &'a Order, keys: &'a [ListedKey]) -> Option<Self> {
+        let Action::Reshare(reshare) = &order.action else { return None };
+        let versions = keys::find(keys, &reshare.name)?.versions();
+        let hint = versions.iter().find(|hint| hint.version == reshare.version.get())?;
+        Some(Self { order, reshare, epoch: hint.epoch, unsettled: hint.unsettled })
+    }
+
+    fn is_in_force(&self) -> bool {
+        self.epoch >= self.reshare.first_number
+    }
+
+    fn is_done(&self) -> bool {
+        self.is_in_force() && self.unsettled.is_empty()
+    }
+
+    async fn json(&self, operator: &Operator) -> Value {
+        let Reshare { name, version, committee, .. } = self.reshare;
+        // A failed survey leaves the steps unknown, and the move still belongs in the list.
+        let survey = if self.is_done() { None } else { operator.survey(name, *version).await.ok() };
+        let member = |node: NodeIndex| {
+            let answer = survey.iter().flatten().find(|(index, _)| *index == node);
+            let answer =
+                answer.and_then(|(_, bytes)| SurveyAnswer::from_bytes(bytes.as_ref().ok()?).ok());
+            json!({ "node": node.get(), "steps": answer.map(|answer| self.steps(&answer)) })
+        };
+        json!({
+            "key": name.as_str(), "version": version.get(), "ordered": self.order.issued_at.0,
+            "threshold": committee.threshold().get(), "epoch": self.epoch,
+            "scheduled": self.reshare.repeat.is_some(), "in_force": self.is_in_force(),
+            "done": self.is_done(), "unsettled": self.unsettled,
+            "members": committee.indices().map(member).collect::<Vec<_>>(),
+        })
+    }
+
+    /// Counts a node's finished steps: prepare, deal, receive, activate, retire.
+    fn steps(&self, answer: &SurveyAnswer) -> u8 {
+        let first = self.reshare.first_number;
+        let in_force = answer.in_force().map_or(0, |record| record.certificate.public.epoch.number);
+        match answer.live.last().filter(|live| live.number >= first && live.number > in_force) {
+            Some(live) if live.active => 4,
+            Some(live) if live.epoch.is_some() => 3,
+            Some(live) if live.dealt => 2,
+            Some(_) => 1,
+            None if in_force >= first => 5,
+            None => 0,
+        }
+    }
+}
+
+/// The moves with a row of their own. Each unfinished one costs a call to every node.
+const SHOWN: usize = 12;

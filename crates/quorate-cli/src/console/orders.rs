@@ -1,0 +1,84 @@
+//! What the console takes from the operators' verified orders: names, moves and schedules.
+
+use quorate_client::{Error, Operator, PublicKey};
+use quorate_types::{
+    Action, KeyName, KeyVersion, Millis, Order, PartyName, Terms, VerifiedOrder, fork::fallen,
+};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct Orders {
+    clients: BTreeMap<PublicKey, PartyName>,
+    /// The newest order that moves each key version.
+    pub(super) reshares: BTreeMap<(KeyName, KeyVersion), Order>,
+    /// The newest order of each chain that can hold a schedule, by key and kind of schedule.
+    heads: BTreeMap<(KeyName, &'static str), Order>,
+}
+
+/// A standing order.
+pub(super) struct Schedule<'a> {
+    pub(super) key: &'a KeyName,
+    pub(super) kind: &'static str,
+    pub(super) until: Millis,
+    /// The roster under which it was given. The next one ends it.
+    pub(super) roster_version: u32,
+}
+
+impl Orders {
+    pub(super) async fn fetch(operator: &Operator) -> Result<Self, Error> {
+        let mut verified = operator.orders().await?;
+        let fallen = fallen(&verified);
+        verified.retain(|order| !fallen.contains(&order.hash()));
+        // Epoch numbers grow along a chain, whereas the list's sequence is a coordinator's word.
+        verified.sort_by_key(|order| Terms::stated(&order.order().action).map(|t| t.first_number));
+        let mut orders = Self::default();
+        verified.iter().map(VerifiedOrder::order).for_each(|order| orders.add(order));
+        Ok(orders)
+    }
+
+    fn add(&mut self, order: &Order) {
+        match &order.action {
+            Action::AddClient { name, client } => {
+                self.clients.insert(*client, name.clone());
+            }
+            Action::SetGroup(group) => {
+                for member in &group.members {
+                    self.clients.entry(member.client).or_insert_with(|| member.name.clone());
+                }
+            }
+            Action::Reshare(reshare) => {
+                self.reshares.insert((reshare.name.clone(), reshare.version), order.clone());
+                self.heads.insert((reshare.name.clone(), REFRESH), order.clone());
+            }
+            Action::RotateKey(rotate) => {
+                self.heads.insert((rotate.name().clone(), ROTATION), order.clone());
+            }
+            // A new version is a newer order in the key's chain, which ends a schedule of refreshes.
+            action => {
+                if let Some(create) = action.create_key() {
+                    self.heads.remove(&(create.name.clone(), REFRESH));
+                }
+            }
+        }
+    }
+
+    pub(super) fn client_name(&self, client: &PublicKey) -> Option<&str> {
+        self.clients.get(client).map(PartyName::as_str)
+    }
+
+    pub(super) fn schedules(&self) -> impl Iterator<Item = Schedule<'_>> {
+        self.heads.iter().filter_map(|((key, kind), order)| {
+            let until = match &order.action {
+                Action::Reshare(reshare) => reshare.repeat?.until,
+                Action::RotateKey(rotate) if rotate.times > 0 => {
+                    rotate.due(rotate.last_in_time()?)?
+                }
+                _ => return None,
+            };
+            Some(Schedule { key, kind, until, roster_version: order.roster_version })
+        })
+    }
+}
+
+const REFRESH: &str = "refresh";
+const ROTATION: &str = "rotation";

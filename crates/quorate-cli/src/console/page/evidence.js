@@ -1,0 +1,176 @@
+// The views of uses, log checkpoints and canaries, and the alarms that follow from them.
+
+import { h } from "./dom.js";
+import {
+  card, count, empty, hash, heading, keyLink, nodeName, note, number, pairs, status, table, time, utc, verified,
+} from "./parts.js";
+
+/** The alarms that stand above every view, each as [view, text]. */
+export function alarms({ roster, feeds }) {
+  const found = [];
+  const { below = [], unread = [], kept } = feeds.uses.data ?? {};
+  if (below.length > 0) {
+    const uses = `${below.length === kept ? "At least " : ""}${count(below.length, "use")}`;
+    found.push(["uses", `${uses} logged by fewer nodes than the key's threshold.`]);
+  }
+  for (const log of unread.filter((log) => log.fault)) {
+    found.push(["uses", `The log of ${nodeName(roster, log.node)} does not verify.`]);
+  }
+  for (const log of feeds.logs?.data?.filter((log) => log.alarm) ?? []) {
+    found.push(["evidence", `${nodeName(roster, log.node)} ${log.alarm}.`]);
+  }
+  const fallen = feeds.canaries.data?.filter((canary) => canaryTone(canary) === "bad") ?? [];
+  for (const canary of fallen) {
+    found.push(["evidence", `The canary of ${nodeName(roster, canary.node)} is ${canary.state}.`]);
+  }
+  for (const [name, feed] of Object.entries(feeds)) {
+    if (feed.state === "invalid") found.push(["overview", `Verification of the ${name} failed.`]);
+  }
+  return found;
+}
+
+/** Gaps in the evidence, in the form of the cluster's findings. */
+export function warnings({ roster, feeds }) {
+  const warning = (entries, problem, mend) => {
+    const names = entries?.map((entry) => nodeName(roster, entry.node)).join(", ");
+    return names ? [{ severity: "warning", text: `${problem} ${names}`, mend }] : [];
+  };
+  const overdue = feeds.logs?.data?.filter((log) => log.overdue_at.length > 0);
+  return [
+    ...warning(feeds.uses.data?.unread, "uses cannot be read from", "quorate audit query"),
+    ...warning(overdue, "witnesses lack a fresh checkpoint of", "quorate audit verify"),
+  ];
+}
+
+export function uses(state) {
+  const feed = state.feeds.uses;
+  const { recent, below = [], undecided = [], unread = [], behind } = feed.data ?? {};
+  return [
+    heading("Uses", "A node logs each request before it answers. New uses appear here as they are logged."),
+    below.length > 0 && card(
+      { id: "below", title: "Below the threshold", trust: verified(), feeds: [feed] },
+      empty("Either the request failed half-way, or other nodes answered it without logging. Ask the client."),
+      usesTable(state, "below", below),
+    ),
+    undecided.length > 0 && card(
+      { id: "undecided", title: "Undecided", trust: verified(), feeds: [feed] },
+      empty("Too few nodes show these uses, but a log that could complete them is unread."),
+      usesTable(state, "undecided", undecided),
+    ),
+    card(
+      { id: "recent", title: "Newest uses", trust: verified(), feeds: [feed] },
+      behind && h("p.notice.warn", "The console is still catching up with the logs."),
+      unreadLogs(state.roster, unread),
+      recent && usesTable(state, "recent", recent),
+    ),
+  ];
+}
+
+export function unreadLogs(roster, unread) {
+  return unread.map(({ node, reason, fault }) =>
+    h(`p.notice.${fault ? "bad" : "warn"}`, `The log of ${nodeName(roster, node)} is unread: ${reason}`),
+  );
+}
+
+export function usesTable(state, id, uses) {
+  if (uses.length === 0) return empty("No use is logged.");
+  const row = (use) => ({
+    id: `${id}-${use.id}`,
+    tone: use.coverage === "below_threshold" && "alarm",
+    cells: [
+      [keyLink(use.key), note(use.operation, use.items > 1 && ` × ${use.items}`, `, version ${use.version}`)],
+      [time(use.at), note(h("time", utc(use.at)))],
+      use.client && [use.client === state.identity ? "you" : use.client_name, note(hash(use.client))],
+      details(use),
+      [coverage(use), note(use.granted.map((node) => nodeName(state.roster, node)).join(", "))],
+    ],
+  });
+  return h("div.uses", { id: `${id}-table` }, table(["Key", "When", "Client", "Context", "Logged"], uses.map(row)));
+}
+
+function details(use) {
+  const claims = pairs(Object.entries(use.claims ?? {}));
+  return [
+    use.legal && h("div", status("warn", "Legal process")),
+    pairs(Object.entries(use.context ?? {})),
+    claims.length > 0 && note("The client claims ", claims),
+  ];
+}
+
+function coverage({ coverage, granted, refusals, threshold }) {
+  const nodes = count(granted.length, "node");
+  switch (coverage) {
+    case "quorum":
+      return status("good", `At ${nodes}`);
+    case "below_threshold":
+      return status("bad", `Below threshold: at ${granted.length} of the ${threshold} needed`);
+    case "in_flight":
+      return status("plain", `At ${nodes} so far`);
+    case "not_needed":
+      return status("plain", granted.length > 0 ? "Prepares a signature" : `Refused: ${refusals.join("; ")}`);
+    default:
+      return status("warn", `At ${nodes}, undecided`);
+  }
+}
+
+export function evidence({ roster, feeds }) {
+  const { logs, canaries } = feeds;
+  const rows = logs?.data?.map((log) => logRow(roster, log));
+  return [
+    heading("Evidence", "Nodes cosign one another's logs, and administrators sign that nothing compels them."),
+    card(
+      { id: "logs", title: "Log checkpoints and witnesses", trust: logs && verified(), feeds: [logs] },
+      !logs && empty("Only operators can read whole logs and their cosignatures."),
+      rows && table(["Log", "Checkpoint", "Cosigned", "State"], rows),
+    ),
+    card(
+      { id: "canaries", title: "Canaries", trust: verified(), feeds: [canaries] },
+      canaries.data && canariesTable(roster, canaries.data),
+    ),
+  ];
+}
+
+function logRow(roster, log) {
+  const witness = ({ witness, size, at }) =>
+    h("span.pair", { title: utc(at) }, h("bdi", nodeName(roster, witness)), ` ${number(size)}`);
+  const newest = Math.max(...log.cosigned.map(({ at }) => at));
+  return {
+    tone: log.alarm && "alarm",
+    cells: [
+      h("strong", nodeName(roster, log.node)),
+      log.root ? [`${number(log.size)} entries`, note(hash(log.root))] : "unknown",
+      log.cosigned.length > 0 ? [log.cosigned.map(witness), note("Newest ", time(newest))] : "nobody",
+      logState(roster, log),
+    ],
+  };
+}
+
+function logState(roster, { alarm, error, overdue_at: overdue, cosigned }) {
+  if (alarm) return [status("bad", "Alarm"), note(alarm)];
+  if (error) return [status("warn", "No checkpoint"), note(error)];
+  if (overdue.length > 0) {
+    return [status("warn", "Overdue"), note("at ", overdue.map((node) => nodeName(roster, node)).join(", "))];
+  }
+  return cosigned.length > 0 ? status("good", "Witnessed") : status("warn", "Not witnessed yet");
+}
+
+function canaryTone({ state, holds }) {
+  if (holds) return state === "valid" ? "good" : "warn";
+  // These three mean that nothing is known, not that a statement has ended.
+  return ["unappointed", "unsigned", "unconfirmed"].includes(state) ? "warn" : "bad";
+}
+
+function canariesTable(roster, canaries) {
+  if (canaries.length === 0) return empty("No node has an administrator who signs a canary.");
+  const row = (canary) => ({
+    tone: canaryTone(canary) === "bad" && "alarm",
+    cells: [
+      h("strong", nodeName(roster, canary.node)),
+      canary.administrator,
+      canary.signed && time(canary.signed),
+      canary.expires && time(canary.expires),
+      [status(canaryTone(canary), canary.state), !canary.holds && note(canary.text)],
+    ],
+  });
+  return table(["Node", "Administrator", "Signed", "Expires", "State"], canaries.map(row));
+}

@@ -1,0 +1,156 @@
+// The list of keys, which the program searches and pages, and the view of one key.
+
+import { h } from "./dom.js";
+import { unreadLogs, usesTable } from "./evidence.js";
+import {
+  card, count, empty, heading, isCurrent, keyLink, lag, note, number, pairs, place, reported, status, table, time,
+  utc, verified,
+} from "./parts.js";
+
+export function keys(_state, feed, parameters) {
+  const query = parameters.get("q") ?? "";
+  const list = feed.data;
+  const title = list && (query ? `${number(list.found)} of ` : "") + count(list.total, "key");
+  const content = () => {
+    if (list.found === 0) return empty(query ? "No key matches." : "This identity sees no key.");
+    const columns = ["Key", "Purpose", "Version", "Nodes", "Tags", "State"];
+    return [table(columns, list.rows.map(keyRow)), list.pages > 1 && pager(list, query)];
+  };
+  return [
+    heading("Keys", "Open a key to see its holders, grants and uses, verified."),
+    h("input", {
+      id: "search",
+      type: "search",
+      value: query,
+      placeholder: "Name, alias, tag, purpose or state",
+      autocomplete: "off",
+      spellcheck: "false",
+      "aria-label": "Search keys",
+      "aria-keyshortcuts": "/",
+    }),
+    card({ id: "list", title: title ?? "Keys", trust: reported(), feeds: [feed] }, list && content()),
+  ];
+}
+
+function keyRow(key) {
+  const marks = ["imported", "exported"].filter((mark) => key[mark]).join(", ");
+  return {
+    cells: [
+      [keyLink(key.name), key.aliases.length > 0 && note("also ", key.aliases.join(", "))],
+      key.purpose,
+      key.version,
+      `${key.threshold} of ${key.nodes}`,
+      pairs(key.tags),
+      [keyState(key), marks && note(marks)],
+    ],
+  };
+}
+
+function keyState({ state, spare, closed }) {
+  if (state !== "active") return status(state === "destroyed" ? "plain" : "warn", state.replace("-", " "));
+  if (spare < 0) return status("bad", "out of reach");
+  if (spare === 0) return status("warn", "no node to spare");
+  return closed ? status("warn", "nobody may use it") : status("good", "active");
+}
+
+function pager({ page, pages }, q) {
+  const link = (id, text, page) =>
+    h("a", { id, href: page >= 0 && page < pages && `#keys?${new URLSearchParams({ q, page })}` }, text);
+  return h(
+    "nav.pager",
+    { id: "pager", "aria-label": "Pages" },
+    link("previous", "Previous", page - 1),
+    `Page ${number(page + 1)} of ${number(pages)}`,
+    link("next", "Next", page + 1),
+  );
+}
+
+export function key(state, feed, parameters) {
+  const key = feed.data;
+  if (!key) return [heading(parameters.get("name")), lag(feed)];
+  const section = (id, title, ...content) => card({ id, title, trust: verified() }, content);
+  const { recent, unread, error } = key.uses;
+  return [
+    heading(key.name, h("bdi", { id: "description" }, key.state.description)),
+    !isCurrent(feed) && lag(feed),
+    cautions(key).map((text) => h("p.notice.warn", text)),
+    h(
+      "div.columns",
+      { id: "custody" },
+      section("holders", "Who owns it", holders(key, state.roster)),
+      h("div.stack", section("about", "About", about(key)), section("access", "Who may use it", access(key))),
+    ),
+    section("versions", "Versions", versions(key)),
+    section(
+      "last",
+      "Last uses",
+      error ? lag({ state: "failed", error }) : [unreadLogs(state.roster, unread), usesTable(state, "last", recent)],
+    ),
+  ];
+}
+
+function cautions({ state, confirmed, destroyed, exported, versions }) {
+  const outside = "Whoever has that copy can use the key alone, and no node logs it.";
+  return [
+    !confirmed && "Too few nodes confirm that these records are the newest. A later change may be missing.",
+    destroyed && "This key is destroyed.",
+    !destroyed && state.deletion && ["This key is deleted for good ", time(state.deletion), "."],
+    state.disabled === "all" && "This key is disabled.",
+    versions.some((version) => version.imported) && `This key was imported. ${outside}`,
+    exported && `This key was exported. ${outside}`,
+  ].filter(Boolean);
+}
+
+function holders(key, roster) {
+  const item = (node) =>
+    h(
+      "li",
+      h("div", h("strong", node.name), " ", node.departed && status("warn", "has left the roster")),
+      h("div.end", node.provider, ", ", place(node)),
+    );
+  const sentences = [
+    `Any ${key.threshold} of these ${count(key.holders.length, "node")} use it together.`,
+    key.coalitions,
+    key.losses,
+    `An order by ${roster.quorum} of ${count(roster.operators, "operator")} can move its shares.`,
+  ];
+  return [h("p.prose", sentences.join(" ")), h("ul.list", key.holders.map(item))];
+}
+
+function about({ purpose, suite, state }) {
+  const { cosignatures, canaries } = state.demands;
+  const demands = [cosignatures > 0 && count(cosignatures, "cosignature"), canaries && "valid canaries"];
+  const facts = [
+    ["Purpose", `${purpose} (${suite})`],
+    ["Aliases", state.aliases.join(", ")],
+    ["Tags", pairs(Object.entries(state.tags))],
+    ["Demands", demands.filter(Boolean).join(" and ")],
+  ];
+  const stated = facts.filter(([, value]) => value.length > 0);
+  return h("dl", stated.map(([name, value]) => [h("dt", name), h("dd", value)]));
+}
+
+function access({ grants, decided_by: deciders }) {
+  const item = ({ kind, name, terms }) => h("li", h("div", `${kind} `, h("strong", name), note(terms)));
+  return [
+    h("ul.list", grants.map(item)),
+    empty(`${grants.length === 0 ? "Nobody. " : ""}Decided by ${deciders.join(", ")}.`),
+  ];
+}
+
+function versions({ versions, state: { disabled } }) {
+  const row = (version) => {
+    const isDisabled = disabled === "all" || disabled.includes(version.version);
+    const marks = [isDisabled && "disabled", version.imported && "imported", version.exportable && "exportable"];
+    return {
+      cells: [
+        [h("strong", `Version ${version.version}`), note(marks.filter(Boolean).join(", "))],
+        h("time", utc(version.ordered)),
+        `${version.threshold} of ${version.nodes}`,
+        version.epoch,
+        h("code", version.public_key),
+      ],
+    };
+  };
+  return table(["Version", "Ordered", "Nodes", "Epoch", "Public key"], versions.map(row));
+}

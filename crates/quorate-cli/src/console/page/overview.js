@@ -1,0 +1,143 @@
+// The first view: a verdict, the nodes, findings, what ends soon, moves and the latest uses.
+
+import { h } from "./dom.js";
+import { alarms, usesTable, warnings } from "./evidence.js";
+import { map } from "./map.js";
+import {
+  card, count, empty, heading, isCurrent, keyLink, nodeName, note, number, place, reported, status, time,
+  verified,
+} from "./parts.js";
+
+export function overview(state) {
+  const { roster, feeds } = state;
+  const nodes = roster.nodes.map((entry) => withHealth(entry, feeds.nodes));
+  const places = new Set(nodes.flatMap((node) => [node.location, node.home]));
+  const findings = [...warnings(state), ...state.findings];
+  const uses = feeds.uses.data;
+  return [
+    heading(
+      verdict(state, nodes, findings),
+      `Cluster ${roster.name}: ${count(nodes.length, "node")} in ${count(places.size, "jurisdiction")}`,
+      feeds.keys.data !== null && [", ", h("a", { href: "#keys" }, count(feeds.keys.data, "key"))],
+      feeds.keys.data !== null && state.role === "client" && " granted to you",
+      `. Changes need ${roster.quorum} of ${count(roster.operators, "operator")}.`,
+    ),
+    card(
+      {
+        id: "nodes",
+        title: "Nodes",
+        trust: [verified("Roster verified"), reported("Health reported")],
+        feeds: [feeds.nodes],
+      },
+      h("div.atlas", map(nodes), h("ul.list", { tabindex: nodes.length > 6 && 0 }, nodes.map(nodeItem))),
+    ),
+    h("div.columns", findingsCard(feeds, findings), endingsCard(state), feeds.moves && movesCard(state)),
+    card(
+      { id: "latest", title: "Latest uses", trust: verified(), feeds: [feeds.uses] },
+      uses && usesTable(state, "latest", uses.recent.slice(0, 5)),
+    ),
+  ];
+}
+
+function withHealth(entry, feed) {
+  const health = feed.data?.find((node) => node.node === entry.node) ?? { state: "unknown" };
+  let tone = "warn";
+  if (health.state === "serving" && !health.detail) tone = "good";
+  if (health.state === "unreachable") tone = "bad";
+  // An old report of health must not look like health.
+  if (!isCurrent(feed)) tone = "plain";
+  return { ...health, ...entry, tone };
+}
+
+/** Never reassures on missing data. */
+function verdict(state, nodes, findings) {
+  const feed = state.feeds.nodes;
+  if (alarms(state).length > 0 || findings.some(({ severity }) => severity === "critical")) {
+    return "The cluster needs attention";
+  }
+  if (feed.state === "loading") return "Asking the cluster …";
+  if (!isCurrent(feed)) return "The cluster's present state is unknown";
+  const serving = nodes.filter((node) => node.state === "serving").length;
+  return serving === nodes.length ? "All nodes serve" : `Nodes serving: ${serving} of ${nodes.length}`;
+}
+
+function nodeItem(node) {
+  const latency = node.latency_micros > 0 && `${(node.latency_micros / 1000).toFixed(1)} ms`;
+  const figures = node.version && [count(node.keys, "key"), latency].filter(Boolean).join(" · ");
+  const state = node.tone === "plain" && node.state !== "unknown" ? `was ${node.state}` : node.state;
+  return h(
+    "li",
+    h("div", h("strong", node.name), note(node.provider, ", ", place(node)), node.detail && note(node.detail)),
+    h("div.end", { title: node.version && `Quorate ${node.version}` }, status(node.tone, state), note(figures)),
+  );
+}
+
+const SEVERITY_TONES = { critical: "bad", warning: "warn", notice: "plain" };
+
+function findingsCard(feeds, findings) {
+  const item = ({ severity, text, mend }) =>
+    h("li", h("div", status(SEVERITY_TONES[severity], severity), " · ", text, note(mend)));
+  const sources = [feeds.nodes, feeds.keys, feeds.uses, feeds.canaries, feeds.logs].filter(Boolean);
+  return card(
+    { id: "findings", title: "Findings", trust: reported(), feeds: sources },
+    h("ul.list", findings.map(item)),
+    findings.length === 0 && sources.every(isCurrent) && empty("Nothing needs attention."),
+  );
+}
+
+const ENDINGS = {
+  deletion: (key) => [keyLink(key), " is deleted for good"],
+  grant: (key) => ["A grant of ", keyLink(key), " ends"],
+  refresh: (key) => ["Scheduled refreshes of ", keyLink(key), " end"],
+  rotation: (key) => ["Scheduled rotations of ", keyLink(key), " end"],
+  canary: (node) => [h("a", { href: "#evidence" }, `The canary of ${node}`), " expires"],
+};
+
+function endingsCard({ endings: { rows, total }, feeds }) {
+  const item = ({ at, kind, subject }) => h("li", h("div", ENDINGS[kind](subject)), h("div.end", time(at)));
+  const sources = [feeds.keys, feeds.canaries, feeds.orders].filter(Boolean);
+  return card(
+    { id: "endings", title: "Ends soon", trust: reported(), feeds: sources },
+    h("ul.list", rows.map(item)),
+    total === 0 && sources.every(isCurrent) && empty("Nothing ends in the next 30 days."),
+    total > rows.length && empty(`And ${number(total - rows.length)} later ones.`),
+  );
+}
+
+function movesCard({ roster, feeds }) {
+  const content = ({ done, total, rows }) => {
+    if (total === 0) return empty("No move is under way, and none was ordered in the last day.");
+    const summary = `${number(done)} of ${count(total, "move")} finished`;
+    const overall = h("li", h("div", summary, progress(done, total, summary)));
+    return h("ul.list", overall, rows.map((move) => moveItem(roster, move)));
+  };
+  return card(
+    { id: "moves", title: "Moves of shares", trust: reported(), feeds: [feeds.orders, feeds.keys, feeds.moves] },
+    feeds.moves.data && content(feeds.moves.data),
+  );
+}
+
+const STEPS = ["prepare", "deal", "receive", "activate", "retire"];
+const progress = (value, max, label) => h("progress", { value, max, "aria-label": label });
+
+function moveItem(roster, move) {
+  const names = (nodes) => nodes.map((node) => nodeName(roster, node)).join(", ");
+  const steps = move.members.map((member) => member.steps ?? 0);
+  const least = Math.min(...steps);
+  const slowest = move.members.filter((_, at) => steps[at] === least).map((member) => member.node);
+  const waits = least < STEPS.length
+    ? `Waits for ${names(slowest)} to ${STEPS[least]}`
+    : move.unsettled.length > 0 && `Old shares remain at ${names(move.unsettled)}`;
+  const sum = steps.reduce((sum, step) => sum + step);
+  const terms = `Version ${move.version}, ${move.scheduled ? "scheduled" : "ordered"} `;
+  return h(
+    "li",
+    h(
+      "div",
+      keyLink(move.key),
+      note(terms, time(move.ordered)),
+      !move.done && [progress(sum, STEPS.length * steps.length, `Steps of ${move.key}`), note(waits)],
+    ),
+    h("div.end", move.done ? status("good", "finished") : status("warn", "unfinished")),
+  );
+}

@@ -1,0 +1,117 @@
+//! Polls the cluster. Each subject has its own pace, so one slow look-up delays no other.
+
+use super::{
+    evidence,
+    feed::Feed,
+    moves,
+    orders::Orders,
+    uses::{Follower, Window},
+};
+use crate::timing::{CONSOLE_BRISK, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW};
+use quorate_client::{Error, ListedKey, NodeStatus, Operator, custody::Canaries};
+use quorate_types::PartyName;
+use serde_json::Value;
+use std::time::{Duration, Instant};
+use tokio::{sync::watch, time::sleep};
+
+/// Everything that the console knows.
+pub(super) struct Sources {
+    pub(super) operator: Operator,
+    /// Whether the identity was an operator's at the start. Nodes show a client no more anyway.
+    pub(super) is_operator: bool,
+    pub(super) nodes: Feed<Vec<NodeStatus>>,
+    pub(super) silent_coordinators: Feed<Vec<PartyName>>,
+    pub(super) keys: Feed<Vec<ListedKey>>,
+    pub(super) uses: Feed<Window>,
+    pub(super) canaries: Feed<Canaries>,
+    pub(super) orders: Feed<Orders>,
+    pub(super) moves: Feed<Value>,
+    pub(super) logs: Feed<Value>,
+    viewed: watch::Sender<()>,
+}
+
+impl Sources {
+    pub(super) fn new(operator: Operator) -> Self {
+        Self {
+            is_operator: operator.cluster().roster().is_operator(&operator.identity().public()),
+            operator,
+            nodes: Feed::new(),
+            silent_coordinators: Feed::new(),
+            keys: Feed::new(),
+            uses: Feed::new(),
+            canaries: Feed::new(),
+            orders: Feed::new(),
+            moves: Feed::new(),
+            logs: Feed::new(),
+            viewed: watch::Sender::new(()),
+        }
+    }
+
+    /// Keeps the look-ups going for one more round.
+    pub(super) fn note_viewer(&self) {
+        self.viewed.send_replace(());
+    }
+
+    /// Fills the feeds, and never returns.
+    pub(super) async fn poll(&self) {
+        let operator = &self.operator;
+        tokio::join!(
+            self.repeat(&self.nodes, CONSOLE_BRISK, || self.fetch_nodes()),
+            self.repeat(&self.silent_coordinators, CONSOLE_SLOW, || operator.silent_coordinators()),
+            self.repeat(&self.keys, CONSOLE_BRISK, || operator.listed_keys()),
+            self.repeat(&self.canaries, CONSOLE_SLOW, || operator.client().canaries()),
+            self.follow_uses(),
+            self.poll_as_operator(),
+        );
+    }
+
+    async fn poll_as_operator(&self) {
+        if !self.is_operator {
+            return;
+        }
+        tokio::join!(
+            self.repeat(&self.orders, CONSOLE_BRISK, || Orders::fetch(&self.operator)),
+            self.repeat(&self.moves, CONSOLE_BRISK, || moves::fetch(self)),
+            self.repeat(&self.logs, CONSOLE_SLOW, || evidence::logs(&self.operator)),
+        );
+    }
+
+    async fn fetch_nodes(&self) -> Result<Vec<NodeStatus>, Error> {
+        let status = self.operator.status().await?;
+        if status.roster_version > self.operator.cluster().roster().version {
+            self.operator.client().refresh_roster().await?;
+        }
+        Ok(status.nodes)
+    }
+
+    async fn repeat<T, F>(&self, feed: &Feed<T>, interval: Duration, fetch: impl Fn() -> F)
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let mut viewed = self.viewed.subscribe();
+        loop {
+            let begun = Instant::now();
+            let result = Box::pin(fetch()).await;
+            // Long lists are fetched less often. The timeout of an outage says nothing about cost.
+            let cost = if result.is_ok() { begun.elapsed() } else { Duration::ZERO };
+            let pause = (cost * CONSOLE_REST_FACTOR).clamp(interval, CONSOLE_LONGEST_PAUSE);
+            feed.put(result, pause);
+            sleep(pause).await;
+            // A forgotten console must not keep the cluster listing its keys.
+            let _ = viewed.changed().await;
+        }
+    }
+
+    /// Follows the logs even without a viewer, who must find the night's alarms in the morning.
+    async fn follow_uses(&self) {
+        let mut follower = Follower::default();
+        loop {
+            let result = Box::pin(follower.advance(self.operator.client())).await;
+            let is_behind = result.as_ref().is_ok_and(|window| window.is_behind);
+            self.uses.put(result, CONSOLE_BRISK);
+            if !is_behind {
+                sleep(CONSOLE_BRISK).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The document from which the page draws everything but keys. It is built from memory alone.
+
+use super::{evidence, keys, orders::Schedule, sources::Sources};
+use crate::{
+    findings::{Finding, Known, findings},
+    time::now,
+    timing::notice_horizon,
+};
+use quorate_client::{ListedKey, NodeStatus};
+use quorate_types::{NodeEntry, Roster};
+use serde_json::{Value, json};
+
+pub(super) fn json(sources: &Sources) -> Value {
+    let cluster = sources.operator.cluster();
+    let roster = cluster.roster();
+    let keys = sources.keys.value().unwrap_or_default();
+    let orders = sources.orders.value().unwrap_or_default();
+    let (running, ended): (Vec<_>, Vec<_>) = (orders.schedules())
+        .filter(|schedule| schedule.until > now() && keys::find(&keys, schedule.key).is_some())
+        .partition(|schedule| schedule.roster_version == roster.version);
+    let found = findings(Known {
+        nodes: &sources.nodes.value().unwrap_or_default(),
+        keys: &keys,
+        silent: &sources.silent_coordinators.value().unwrap_or_default(),
+        ended: &ended.iter().map(|schedule| schedule.key.to_string()).collect::<Vec<_>>(),
+        now: now(),
+        ..Known::from_roster(roster)
+    });
+    let mut feeds = json!({
+        "nodes": sources.nodes.json(|nodes| nodes.iter().map(health).collect()),
+        "keys": sources.keys.json(|keys| json!(keys.iter().filter(|k| !k.is_destroyed()).count())),
+        "uses": sources.uses.json(|window| window.json(Some(&orders))),
+        "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
+    });
+    if sources.is_operator {
+        feeds["orders"] = sources.orders.json(|_| json!({}));
+        feeds["moves"] = sources.moves.json(Value::clone);
+        feeds["logs"] = sources.logs.json(Value::clone);
+    }
+    json!({
+        "role": if sources.is_operator { "operator" } else { "client" },
+        "identity": sources.operator.identity().public().to_string(),
+        "roster": {
+            "name": roster.cluster.as_str(), "fingerprint": cluster.fingerprint().to_string(),
+            "version": roster.version, "quorum": roster.quorum, "operators": roster.operators.len(),
+            "nodes": roster.nodes.iter().map(node).collect::<Vec<_>>(),
+        },
+        "feeds": feeds,
+        "findings": found.iter().map(Finding::json).collect::<Vec<_>>(),
+        "endings": endings(sources, roster, &keys, &running),
+    })
+}
+
+pub(super) fn node(node: &NodeEntry) -> Value {
+    json!({
+        "node": node.index.get(), "name": node.name.as_str(), "provider": node.provider.as_str(),
+        "location": node.location.country().as_str(), "home": node.home.country().as_str(),
+    })
+}
+
+/// Omits the name and the place, which a coordinator reports too: only the roster's count.
+fn health(node: &NodeStatus) -> Value {
+    json!({
+        "node": node.node, "state": if node.reachable { &node.state } else { "unreachable" },
+        "keys": node.keys, "latency_micros": node.latency_micros, "version": node.version,
+        "detail": node.detail,
+    })
+}
+
+/// Lists what ends within the period of notice, the earliest first.
+fn endings(
+    sources: &Sources,
+    roster: &Roster,
+    keys: &[ListedKey],
+    schedules: &[Schedule<'_>],
+) -> Value {
+    let mut ends: Vec<(u64, &str, &str)> = Vec::new();
+    for key in keys.iter().filter(|key| !key.is_destroyed()) {
+        ends.extend(key.deletion.map(|at| (at, "deletion", key.name.as_str())));
+        ends.extend(key.grants_end.map(|at| (at, "grant", key.name.as_str())));
+    }
+    ends.extend(schedules.iter().map(|s| (s.until.0, s.kind, s.key.as_str())));
+    let canaries = sources.canaries.value();
+    ends.extend(roster.nodes.iter().filter_map(|node| {
+        let at = canaries.as_ref()?.get(node.index)?.expires_at().filter(|at| *at > now())?;
+        Some((at.0, "canary", node.name.as_str()))
+    }));
+    let horizon = notice_horizon(now());
+    // A deletion cannot be undone, so it shows however far away it is.
+    ends.retain(|(at, kind, _)| *at < horizon.0 || *kind == "deletion");
+    ends.sort_unstable();
+    let rows = ends.iter().take(SHOWN_ENDINGS);
+    let rows =
+        rows.map(|(at, kind, subject)| json!({ "at": at, "kind": kind, "subject": subject }));
+    json!({ "total": ends.len(), "rows": rows.collect::<Vec<_>>() })
+}
+
+/// The endings with a row of their own.
+const SHOWN_ENDINGS: usize = 12;

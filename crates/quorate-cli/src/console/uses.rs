@@ -1,0 +1,153 @@
+//! Follows the nodes' logs, and keeps the newest uses and those below their threshold.
+
+use super::orders::Orders;
+use crate::timing::CONSOLE_REVIEW;
+use quorate_client::{
+    Client, Error,
+    audit::{Coverage, Unread, Use, UseFilter, Uses},
+};
+use quorate_types::{Decision, Hash, Millis};
+use serde_json::{Value, json};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
+
+#[derive(Default)]
+pub(super) struct Follower {
+    stream: Option<Uses>,
+    window: Window,
+    /// The times of uses from before the start that have no verdict yet. The stream lacks them.
+    open: BTreeMap<Hash, Millis>,
+    reviewed: Option<Instant>,
+}
+
+/// The uses that the page shows, newest first.
+#[derive(Clone, Default)]
+pub(super) struct Window {
+    recent: Vec<Use>,
+    /// Kept apart, so that ordinary traffic cannot push an alarm out of sight.
+    below: Vec<Use>,
+    /// Kept apart too: a node that hides a use may also withhold its log.
+    undecided: Vec<Use>,
+    unread: Vec<Unread>,
+    /// Whether the logs have entries that are not read yet.
+    pub(super) is_behind: bool,
+}
+
+impl Follower {
+    /// Reads what was logged since the last call.
+    pub(super) async fn advance(&mut self, client: &Client) -> Result<Window, Error> {
+        let stream = match &mut self.stream {
+            Some(stream) => stream,
+            None => {
+                let all = UseFilter::default();
+                // The cursor comes first, so that no use falls between the past and the stream.
+                let cursor = client.use_cursor().await?;
+                let past = client.last_uses(&all, PAST).await?.uses;
+                self.open = past.iter().filter(|u| is_open(u)).map(|u| (u.id, u.at)).collect();
+                self.window.add(past);
+                self.stream.insert(client.follow_uses(&all, &cursor).await?)
+            }
+        };
+        self.window.is_behind = true;
+        for _ in 0..BATCHES {
+            let Some(batch) = stream.next_batch().await? else {
+                self.window.is_behind = false;
+                break;
+            };
+            self.window.add(batch);
+        }
+        self.window.unread = stream.unread();
+        if self.reviewed.is_none_or(|at| at.elapsed() > CONSOLE_REVIEW) {
+            self.review(client).await?;
+        }
+        Ok(self.window.clone())
+    }
+
+    /// Asks again about the open uses.
+    async fn review(&mut self, client: &Client) -> Result<(), Error> {
+        self.reviewed = Some(Instant::now());
+        let Some(last) = self.open.values().max() else { return Ok(()) };
+        let mut filter = UseFilter::default();
+        filter.since = self.open.values().min().copied();
+        filter.until = Some(last.plus(1));
+        let mut found = client.last_uses(&filter, PAST).await?.uses;
+        found.retain(|used| self.open.contains_key(&used.id));
+        for decided in found.iter().filter(|used| !is_open(used)) {
+            self.open.remove(&decided.id);
+        }
+        self.window.add(found);
+        Ok(())
+    }
+}
+
+fn is_open(used: &Use) -> bool {
+    matches!(used.coverage, Coverage::InFlight | Coverage::Undecided)
+}
+
+impl Window {
+    fn add(&mut self, mut batch: Vec<Use>) {
+        // A use comes again when a late log completes it, and its last form counts.
+        let mut ids = BTreeSet::new();
+        batch.reverse();
+        batch.retain(|used| ids.insert(used.id));
+        let with = |coverage| batch.iter().filter(|u| u.coverage == coverage).cloned().collect();
+        let (below, undecided) = (with(Coverage::BelowThreshold), with(Coverage::Undecided));
+        let lists = [&mut self.below, &mut self.undecided, &mut self.recent];
+        for (list, new) in lists.into_iter().zip([below, undecided, batch]) {
+            list.retain(|used| !ids.contains(&used.id));
+            list.extend(new);
+            list.sort_by_key(|used| Reverse(used.at));
+            list.truncate(KEPT);
+        }
+    }
+
+    pub(super) fn json(&self, orders: Option<&Orders>) -> Value {
+        json!({
+            "recent": list_json(&self.recent, orders), "below": list_json(&self.below, orders),
+            "undecided": list_json(&self.undecided, orders),
+            "kept": KEPT, "unread": unread_json(&self.unread), "behind": self.is_behind,
+        })
+    }
+}
+
+pub(super) fn list_json(uses: &[Use], orders: Option<&Orders>) -> Value {
+    uses.iter().map(|used| use_json(used, orders)).collect()
+}
+
+fn use_json(used: &Use, orders: Option<&Orders>) -> Value {
+    let mut granted = BTreeSet::new();
+    let mut refusals = BTreeSet::new();
+    for entry in &used.entries {
+        match &entry.decision {
+            Decision::Granted(_) => granted.insert(entry.node.get()),
+            Decision::Refused(reason) => refusals.insert(reason.to_string()),
+        };
+    }
+    let request = used.request.as_ref();
+    json!({
+        "id": used.id.to_string(), "at": used.at.0, "key": used.key.as_str(),
+        "version": used.version.get(), "operation": used.operation(),
+        "client": used.client().map(|client| client.to_string()),
+        "client_name": used.client().and_then(|client| orders?.client_name(&client)),
+        "items": request.map(|request| request.head.item_count),
+        "context": request.map(|request| request.head.context.pairs()),
+        "claims": request.map(|request| request.claims.pairs()),
+        "legal": !used.legal().is_empty(), "granted": granted, "refusals": refusals,
+        "threshold": used.threshold, "coverage": used.coverage.as_str(),
+    })
+}
+
+pub(super) fn unread_json(unread: &[Unread]) -> Value {
+    let log = |log: &Unread| json!({ "node": log.node.index.get(), "reason": log.reason, "fault": log.is_proven_fault });
+    unread.iter().map(log).collect()
+}
+
+/// The uses in each list of the page. `quorate audit query` has all.
+const KEPT: usize = 100;
+/// The uses from before the start that are searched for alarms, the most that the SDK returns.
+const PAST: usize = 1000;
+/// The batches that are read before the page gets an update.
+const BATCHES: usize = 16;
