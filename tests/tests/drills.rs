@@ -32,6 +32,7 @@ fn drills_find_the_threshold_and_disturb_nothing() {
         assert_eq!(events(&cluster, node, "request") + events(&cluster, node, "split"), 0);
     }
     losses_are_tried_without_the_lost(&cluster);
+    lost_nodes_cannot_cosign(&cluster);
     old_image_adds_nothing(&mut cluster);
     predicted_move_succeeds(&mut cluster);
 }
@@ -106,6 +107,13 @@ fn losses_are_tried_without_the_lost(cluster: &Cluster) {
     let counted = ok(&cluster.operator(&["drill", "lose", "DE"]));
     assert!(counted.contains("by a request: 0; by the nodes' reports alone: 4"), "{counted}");
     assert_eq!(events(cluster, 5, "request"), logged, "no use below the threshold is logged");
+}
+
+fn lost_nodes_cannot_cosign(cluster: &Cluster) {
+    ok(&cluster.operator(&["key", "require", "wrap", "--cosignatures", "3"]));
+    assert_eq!(json(&lose(cluster, &["DE", "--key", "wrap"]))["proven"], 1);
+    let key = &json(&lose(cluster, &["DE", "CH", "--key", "wrap"]))["keys"][0];
+    assert_eq!([&key["works"], &key["movable"]], [false, true]);
 }
 
 fn old_image_adds_nothing(cluster: &mut Cluster) {

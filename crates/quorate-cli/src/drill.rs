@@ -4,6 +4,7 @@
 //! nodes (`subset`). A seizure also copies nodes (`copies`) and interpolates their shares (`haul`).
 
 mod copies;
+mod demands;
 mod haul;
 mod lose;
 mod seize;

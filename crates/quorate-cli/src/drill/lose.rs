@@ -1,6 +1,6 @@
 //! `quorate drill lose`: the keys that survive the loss of jurisdictions, providers or nodes.
 
-use super::{short_table, subset::Subset, trial::Trial};
+use super::{demands, short_table, subset::Subset, trial::Trial};
 use crate::{
     args::{DrillLose, DrillScope, Global},
     failure::Failure,
@@ -28,7 +28,11 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
     for text in &args.lost {
         lost.extend(select(roster, text)?);
     }
-    let left: Vec<_> = roster.nodes.iter().map(|n| n.index).filter(|n| !lost.contains(n)).collect();
+    let status = operator.status().await?.nodes;
+    let is_up =
+        |node: &NodeIndex| status.iter().any(|n| n.node == u32::from(node.get()) && n.reachable);
+    let left = roster.nodes.iter().map(|node| node.index).filter(|node| !lost.contains(node));
+    let left: Vec<_> = left.filter(is_up).collect();
     let mut keys = operator.keys().await?;
     keys.retain(|key| scope.includes(&key.name) && key.state == "active" && !key.is_destroyed());
     if let Some(name) = scope.missing(|name| keys.iter().any(|key| key.name == name)) {
@@ -38,10 +42,20 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
     for key in &keys {
         outlooks.extend(key.versions().iter().map(|version| Outlook::new(key, version, &left)));
     }
-    outlooks.sort_by_key(Outlook::spare);
+    for outlook in &mut outlooks {
+        let Outlook { key, threshold, holders, .. } = &*outlook;
+        let obstacle = if outlook.spare() < 0 {
+            Some("too few nodes to ask")
+        } else {
+            demands::unmet(operator.client(), key, *threshold, holders, &left).await?
+        };
+        outlook.trial = obstacle.map_or(Trial::OVER_LIMIT, Trial::Hopeless);
+    }
+    outlooks.sort_by_key(|outlook| (outlook.works(), outlook.spare()));
     let survivor = client_of(global, &operator, &left)?;
     let mut progress = Progress::new();
-    for outlook in outlooks.iter_mut().take(scope.tries) {
+    // A hopeless request would stand at fewer than `t` nodes, which is the alarm for a hidden use.
+    for outlook in outlooks.iter_mut().filter(|outlook| outlook.works()).take(scope.tries) {
         progress.show(&format!("trying {} …", outlook.name()));
         let trial = outlook.try_out(operator.client(), &survivor, &context).await;
         outlook.trial = trial.unwrap_or_else(Trial::from);
@@ -136,10 +150,6 @@ impl<'a> Outlook<'a> {
         survivor: &Client,
         context: &EncryptionContext,
     ) -> Result<Trial, Error> {
-        // Such a request would stand at fewer than `t` nodes, which is the alarm for a hidden use.
-        if self.spare() < 0 {
-            return Ok(Trial::Skipped("too few nodes to ask"));
-        }
         let version = KeyVersion::new(self.version);
         let version = version.ok_or_else(|| Error::Invalid("the list has a version 0".into()))?;
         let key = reader.key_version(&self.key.name, version).await?;
@@ -159,7 +169,7 @@ impl<'a> Outlook<'a> {
     fn works(&self) -> bool {
         match self.trial {
             Trial::Worked(_) => true,
-            Trial::NoQuorum { .. } | Trial::Failed(_) => false,
+            Trial::NoQuorum { .. } | Trial::Failed(_) | Trial::Hopeless(_) => false,
             Trial::Refused(_) | Trial::Skipped(_) => self.spare() >= 0,
         }
     }

@@ -16,6 +16,8 @@ pub(super) enum Trial {
     Failed(String),
     /// No request was sent, for this reason.
     Skipped(&'static str),
+    /// No request was sent, because it could not succeed for this reason.
+    Hopeless(&'static str),
 }
 
 impl Trial {
@@ -43,7 +45,7 @@ impl Trial {
             }
             Self::Refused(reason) => format!("refused: {reason}"),
             Self::Failed(error) => format!("failed: {}", error.replace(char::is_control, " ")),
-            Self::Skipped(reason) => format!("not tried: {reason}"),
+            Self::Skipped(reason) | Self::Hopeless(reason) => format!("not tried: {reason}"),
         }
     }
 
@@ -53,7 +55,7 @@ impl Trial {
             Self::NoQuorum { .. } => ("no-quorum", None),
             Self::Refused(_) => ("refused", None),
             Self::Failed(_) => ("failed", None),
-            Self::Skipped(_) => ("not-tried", None),
+            Self::Skipped(_) | Self::Hopeless(_) => ("not-tried", None),
         };
         json!({ "outcome": outcome, "nodes": nodes, "text": self.text() })
     }
