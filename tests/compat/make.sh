@@ -114,6 +114,20 @@ create burnt --quick-deletion
 operator key schedule-deletion burnt --after 1s --yes
 operator key create later --grant-days 3660 --order-out made/later.order --order-days 30
 
+# Grants, groups and issuers, which 0.1.0 does not have.
+if [ "$2" != 0.1.0 ]; then
+  operator key create team --client laptop
+  operator key create claimed --client laptop
+  operator group add staff client
+  operator key grant team --group staff --context app=crm --per-minute 600
+  operator key grant claimed --client client --claim team=billing
+  operator group issuer web "$(keygen issuer)" --longest 3d
+  operator key grant team --group web
+  q issuer client issue --group web --client "$(keygen machine)" --into c/machine --for 3d >>log
+  for key in team claimed; do encrypt $key $key; done
+  q machine decrypt --context app=crm <made/team.qrt | cmp - made/plain.txt
+fi
+
 # Two orders that follow the same one, and operators' word which of them stays.
 for name in stays falls; do operator client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name; done
 operator order submit stays.order
@@ -126,7 +140,7 @@ destroyed
 # One node is away from here on, and is behind when its store is opened again.
 stop node-4
 operator key disable closed
-operator client revoke gone
+if [ "$2" = 0.1.0 ]; then operator client revoke gone; else operator client revoke gone --yes; fi
 operator share refresh files --allow-absent 1
 encrypt files files-v2-moved
 

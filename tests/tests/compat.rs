@@ -11,6 +11,8 @@ use std::{
 };
 
 const RELEASE: &str = "0.1.0";
+/// The first release with grants, groups and issuers, named by its commit.
+const WITH_GRANTS: &str = "9aaa669";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -223,6 +225,19 @@ fn stored_things_open_after_400_days() {
         std::thread::sleep(Duration::from_millis(200));
     }
     opens(&cluster, "clockwork");
+    keys_live_on(&cluster);
+}
+
+#[test]
+fn stored_grants_groups_and_issuers_hold() {
+    let cluster = Cluster::of(4).open_pack(WITH_GRANTS, DAY);
+    all_is_there(&cluster);
+    opens(&cluster, "team");
+    is_refused(&cluster, "claimed", "team");
+    let args = [&["decrypt"][..], &CONTEXT].concat();
+    let issued = cluster.quorate("machine", &args, &made(&cluster, "team.qrt"));
+    assert!(ok(issued) == made(&cluster, "plain.txt"));
+    close_export(&cluster, "spare");
     keys_live_on(&cluster);
 }
 
