@@ -14,7 +14,7 @@ use std::{
 };
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
-    time::{Instant, timeout},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 /// The most calls that run at once, as many as one connection carries.
@@ -60,7 +60,7 @@ impl Queue {
         let mut place = self.join(patience)?;
         let permit = match self.turns.try_acquire() {
             Ok(permit) => Some(permit),
-            Err(_) => timeout(patience, self.turns.acquire()).await.ok().and_then(Result::ok),
+            Err(_) => self.wait(Instant::now() + patience).await,
         };
         place.turn = Some((permit.ok_or_else(|| self.lock().full())?, Instant::now()));
         Ok(place)
@@ -69,6 +69,16 @@ impl Queue {
     /// Returns whether a quorum has served a call of this client a short time ago.
     pub(crate) fn was_served_lately(&self) -> bool {
         self.lock().served_at.is_some_and(|at| at.elapsed() < OVERLOAD_TRUST)
+    }
+
+    async fn wait(&self, limit: Instant) -> Option<SemaphorePermit<'_>> {
+        let permit = timeout_at(limit, self.turns.acquire()).await.ok()?.ok()?;
+        // A refusal frees its turn at once, so a short overload would otherwise fail the whole queue.
+        let pause = self.lock().pause;
+        if let Some((until, _)) = pause.filter(|(until, _)| *until > Instant::now()) {
+            sleep_until(until.min(limit)).await;
+        }
+        Some(permit)
     }
 
     fn join(&self, patience: Duration) -> Result<Place<'_>, Error> {
@@ -180,6 +190,23 @@ mod tests {
         let refused = burst(&queue, MAX_RUNNING + 2, 60_000).await;
         assert_eq!(refused.iter().map(|(_, took)| took.as_secs()).collect::<Vec<_>>(), [0, 10]);
         assert_eq!(queue.lock().calls, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_calls_outlast_a_short_overload() {
+        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let recovery = Instant::now() + Duration::from_millis(200);
+        let call = |queue: Arc<Queue>| async move {
+            let place = queue.enter(PATIENCE).await.unwrap();
+            sleep(Duration::from_millis(1)).await;
+            let is_refused = Instant::now() < recovery;
+            if is_refused {
+                place.note_overload(Duration::from_millis(250));
+            }
+            usize::from(is_refused)
+        };
+        let calls: JoinSet<_> = (0..2000).map(|_| call(Arc::clone(&queue))).collect();
+        assert_eq!(calls.join_all().await.into_iter().sum::<usize>(), MAX_RUNNING);
     }
 
     #[tokio::test(start_paused = true)]
