@@ -79,7 +79,9 @@ pub(crate) fn cosign(
     challenges: &[Nonce],
     evidence: &[Evidence],
 ) -> Result<Vec<Observation>, Fault> {
-    let asked = challenges.iter().find_map(|c| core.cosigner.challenges.issued_at(c));
+    // The newest counts, since a peer can pass off an old challenge of this node as its own.
+    let own = challenges.iter().filter_map(|c| core.cosigner.challenges.issued_at(c));
+    let asked = own.max_by_key(|at| at.steady);
     let fresh = joint_nonce(challenges);
     let mut peers = peers(core)?;
     // Changes go to copies, so that a failed write leaves no cosignature in memory.

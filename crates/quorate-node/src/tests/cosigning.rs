@@ -37,6 +37,18 @@ fn replayed_offers_do_not_hide_a_withheld_log() {
 }
 
 #[test]
+fn an_echoed_challenge_makes_no_log_overdue() {
+    let world = World::empty();
+    let (log, witness) = (&world.nodes[0].core, &world.nodes[1].core);
+    let echoed = cosigning::challenge(witness);
+    world.clock.pass(LOG_OVERDUE.as_secs() * 1000 + 1);
+    let challenges = [echoed, cosigning::challenge(witness), echoed];
+    let offer = cosigning::offer(log, joint_nonce(&challenges), &[]).unwrap();
+    assert!(cosigning::cosign(witness, &[offer], &challenges, &[]).unwrap()[0].cosigned.is_some());
+    assert!(cosigning::testify(witness, [0; 32], true).unwrap().overdue.is_empty());
+}
+
+#[test]
 fn only_a_new_cosignature_needs_a_write() {
     let world = World::empty();
     let (log, witness) = (&world.nodes[0].core, &world.nodes[1]);
