@@ -10,10 +10,13 @@ use crate::{
 use quorate_client::file;
 use quorate_rpc::web::WebTarget;
 use std::{
-    ffi::OsString,
+    ffi::{OsStr, OsString},
     fs::File,
     io::{self, ErrorKind, Write},
-    os::{fd::AsFd, unix::fs::FileExt},
+    os::{
+        fd::AsFd,
+        unix::fs::{FileExt, MetadataExt},
+    },
     path::{Path, PathBuf},
     process::{Command, Stdio},
     thread,
@@ -46,11 +49,11 @@ impl Sink {
         let Some((program, arguments)) = args.program.split_first() else {
             return Self::stream(None);
         };
-        let folders = std::env::var_os("PATH").unwrap_or_default();
-        if !Path::new(program).is_file()
-            && !std::env::split_paths(&folders).any(|dir| dir.join(program).is_file())
-        {
-            return Err(Failure::usage(format!("there is no program {}", program.display())));
+        if !is_runnable(program) {
+            return Err(Failure::usage(format!(
+                "there is no program {}; name an executable file in PATH, or a path such as ./alert",
+                program.display()
+            )));
         }
         Ok(Self::Program(program.clone(), arguments.to_vec()))
     }
@@ -130,6 +133,17 @@ fn append(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Looks for a program as `execvp` does: a name without a slash counts only in `PATH`.
+fn is_runnable(program: &OsStr) -> bool {
+    let is_executable =
+        |path: &Path| path.metadata().is_ok_and(|m| m.is_file() && m.mode() & 0o111 != 0);
+    if program.as_encoded_bytes().contains(&b'/') {
+        return is_executable(Path::new(program));
+    }
+    let folders = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    std::env::split_paths(&folders).any(|dir| is_executable(&dir.join(program)))
+}
+
 /// Runs a program with this input, and kills it if it takes too long.
 async fn run(command: &mut Command, input: String) -> io::Result<()> {
     let mut child = command.stdin(Stdio::piped()).spawn()?;
@@ -169,4 +183,18 @@ fn headers(text: &str) -> Result<Vec<(&str, &str)>, Failure> {
         .ok_or_else(|| {
             Failure::usage("each line of --header-file must have the form `Name: value`")
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_cannot_run_is_refused() {
+        let names = ["sh", "/bin/sh", "Cargo.toml", "./Cargo.toml", "./src"];
+        assert_eq!(
+            names.map(|name| is_runnable(OsStr::new(name))),
+            [true, true, false, false, false]
+        );
+    }
 }
