@@ -70,6 +70,10 @@ fn edited_dropped_reordered_and_rewound_logs_are_named() {
     let images = forgers.map(|node| {
         cluster.stop(node);
         let image = snapshot(&cluster, node);
+        // Alarms and missed orders lengthen a restored log. These keep a rewound one too short.
+        let now = forger::now();
+        let starts = (0..50).map(|n| AuditEntry { at: now.plus(n), event: Event::Started });
+        append(&cluster, node, &starts.collect::<Vec<_>>());
         cluster.start_node(node);
         image
     });

@@ -231,7 +231,6 @@ impl Transport for NodesTransport {
         })
     }
 
-    /// Merges the lists of all nodes, since each knows only its own keys.
     fn uses(
         &self,
         node: NodeIndex,
@@ -250,6 +249,7 @@ impl Transport for NodesTransport {
         })
     }
 
+    /// Merges the lists of all nodes, since each knows only its own keys.
     fn keys_page(
         &self,
         after: String,
