@@ -38,9 +38,12 @@ def size(cluster: Cluster, node: int) -> int:
 
 def grow(cluster: Cluster, key: str, entries: int) -> None:
     """Adds at least so many entries to the logs of nodes 1 and 2."""
-    goal = size(cluster, 1) + entries
+    goals = {node: size(cluster, node) + entries for node in (1, 2)}
     with cluster.nodes_stopped(3):
-        eventually(lambda: use(cluster, key) or size(cluster, 1) >= goal)
+        for node, goal in goals.items():
+            # Each step has its own deadline, so the test demands no speed.
+            while (reached := size(cluster, node)) < goal:
+                eventually(lambda n=node, old=reached: use(cluster, key) or size(cluster, n) > old)
 
 
 @pytest.fixture(scope="module")
@@ -97,6 +100,9 @@ def test_go_verifies_our_growing_archive(cluster: Cluster, key: str, tmp_path: P
     assert not Path(before[0]["folder"], "tile/entries/000.p").exists()
     with cluster.coordinator_stopped():
         assert len(archive(cluster, tmp_path, "--verify")) == 3
+    # A copy of a growing archive can have a checkpoint whose partial tiles are gone.
+    shutil.copy(tmp_path / before[0]["name"], Path(before[0]["folder"], "checkpoint"))
+    assert archive(cluster, tmp_path, "1", "--verify")[0]["size"] == before[0]["size"]
     assert b"shown to operators" in attempt(cluster.home, tmp_path).stderr
 
 
@@ -111,13 +117,18 @@ def test_entries_leave_nodes_only_once_archived(cluster: Cluster, key: str, tmp_
             settings = f"{destination}\nbudget_mib = 1\ninterval_seconds = 1\n"
             (cluster.path / f"node-{node}/archive.toml").write_text(settings)
     grow(cluster, key, 3000)
+    for node in places:
+        segments = cluster.path / f"node-{node}/store/audit"
+        while sum(path.stat().st_size for path in segments.iterdir()) <= 1 << 20:
+            assert (segments / f"audit-{0:020}").exists()
+            grow(cluster, key, 500)
 
     for node, place in places.items():
         server = cluster.nodes[node]
         oldest = cluster.path / f"node-{node}/store/audit/audit-{0:020}"
         eventually(lambda server=server: "was not archived" in server.log())
         assert oldest.exists()
-        place.mkdir(parents=True)
+        place.mkdir(parents=True, exist_ok=True)
         eventually(lambda server=server: "removed archived entries" in server.log())
         assert not oldest.exists()
         with cluster.nodes_stopped(node):

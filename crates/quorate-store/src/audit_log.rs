@@ -6,7 +6,7 @@ mod hashes;
 mod recover;
 mod search;
 
-use quorate_audit::{Chain, Frame, MAX_BATCH_BYTES, MAX_BATCH_LEAVES, check_batch};
+use quorate_audit::{Chain, Frame, MAX_BATCH_BYTES, MAX_BATCH_LEAVES, TreeHash, check_batch};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -23,8 +23,9 @@ use crate::{
     engine::Changes,
     group::GroupCommit,
     log_tree::{LogRecords, LogTree, archived_record},
+    room::Room,
     seal::Owner,
-    segment::Segment,
+    segment::{Segment, open_after},
 };
 use derived::Derived;
 use recover::recover;
@@ -33,6 +34,7 @@ use search::NewestRows;
 /// The audit log. One leader at a time appends, and reads see only durable entries.
 pub(crate) struct AuditLog {
     disk: Arc<Disk>,
+    room: Room,
     dir: PathBuf,
     owner: Owner,
     group: GroupCommit<Vec<Vec<u8>>>,
@@ -52,6 +54,8 @@ pub(crate) struct AuditLog {
     /// A folder with the tiles of archived entries.
     archive: OnceLock<PathBuf>,
     newest_rows: Mutex<NewestRows>,
+    /// The leaf hashes that were last computed from a closed segment.
+    rebuilt: Mutex<Vec<TreeHash>>,
 }
 
 struct Durable {
@@ -83,15 +87,17 @@ impl AuditLog {
     /// headers and lengths.
     pub(crate) fn open(
         disk: Arc<Disk>,
+        room: Room,
         dir: &Path,
         owner: Owner,
         remembered: &Chain,
         records: &LogRecords,
         segment_len: u64,
     ) -> Result<Self, StoreError> {
-        let (durable, recorded) = recover(&disk, dir, &owner, remembered, records)?;
+        let (durable, recorded) = recover(&disk, &room, dir, &owner, remembered, records)?;
         Ok(Self {
             disk,
+            room,
             dir: dir.to_owned(),
             owner,
             group: GroupCommit::new(durable.chain.length()),
@@ -104,6 +110,7 @@ impl AuditLog {
             budget: u64::MAX.into(),
             archive: OnceLock::new(),
             newest_rows: Mutex::default(),
+            rebuilt: Mutex::default(),
         })
     }
 
@@ -164,6 +171,26 @@ impl AuditLog {
                 Err(error)
             }
         }
+    }
+
+    /// Checks that a start would find every segment by its path, with its header and length.
+    pub(crate) fn check_files(&self) -> Result<(), StoreError> {
+        let first = self.hold_files();
+        let durable = self.durable();
+        let closed = durable.closed.clone();
+        let (before, end) = (durable.newest.before.clone(), durable.newest.frames.end);
+        drop(durable);
+        for closed in closed.iter().filter(|closed| closed.entries().start >= *first) {
+            closed.check_file(&self.dir, &self.owner)?;
+        }
+        // Appends to the newest segment still succeed after its file was deleted.
+        let path = Segment::path(&self.dir, before.length());
+        let (_, bytes) = open_after(&path, &self.owner, &before)?;
+        if bytes < end {
+            let problem = format!("it has {bytes} bytes, and {end} were written");
+            return Err(StoreError::corrupt(path, problem));
+        }
+        Ok(())
     }
 
     /// The length and head of the durable log.
@@ -251,7 +278,8 @@ impl AuditLog {
             // before it comes with a later commit: until then a start reads it whole.
             let next = Segment::create(&self.disk, &self.dir, &self.owner, &durable.chain)?;
             let full = std::mem::replace(&mut durable.newest, next);
-            durable.closed.push(close(&self.dir, full, &durable.chain, &mut durable.tree));
+            let closed = close(&self.room, &self.dir, full, &durable.chain, &mut durable.tree);
+            durable.closed.push(closed);
         }
         // A crash before the sync leaves a torn frame that was never acknowledged. A crash after it
         // leaves entries whose answers were never sent. In both cases every answer has its entry.
@@ -275,10 +303,10 @@ impl Durable {
 }
 
 /// Closes a full segment, and moves its leaf hashes from memory to a file.
-fn close(dir: &Path, full: Segment, after: &Chain, tree: &mut LogTree) -> Arc<Closed> {
+fn close(room: &Room, dir: &Path, full: Segment, after: &Chain, tree: &mut LogTree) -> Arc<Closed> {
     let hashes = tree.close();
     if !hashes.is_empty() {
-        Derived::hashes(dir, full.before.length()).save(hashes.as_flattened());
+        Derived::hashes(dir, full.before.length()).save(room, hashes.as_flattened());
     }
     Arc::new(Closed::from_segment(full, after.clone(), tree.open_tile().to_vec()))
 }

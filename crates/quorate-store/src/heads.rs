@@ -12,8 +12,12 @@ impl Heads {
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) {
-        let before = std::mem::take(self);
-        before.iter().filter(|kept| *kept != key).for_each(|kept| self.insert(kept));
+        let mut bytes: Vec<u8> = Vec::with_capacity(self.0.len());
+        for kept in self.iter().filter(|kept| *kept != key) {
+            bytes.extend_from_slice(&(kept.len() as u32).to_be_bytes());
+            bytes.extend_from_slice(kept);
+        }
+        self.0 = bytes.into();
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {

@@ -115,4 +115,4 @@ fn reload(path: &Path) -> Result<u64, StoreError> {
 }
 
 /// The folder of the copy, inside the store.
-const SCRATCH: &str = "rehearsal";
+pub(crate) const SCRATCH: &str = "rehearsal";

@@ -23,6 +23,7 @@ use crate::{
     kek::{Kek, Stretch},
     keyring::Keyring,
     manifest::{Claims, Manifest, Slots},
+    medium,
     merkle::Index,
     read::{Census, Reading, census},
     record::MANIFEST_KEY,
@@ -117,6 +118,8 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     format.belongs_to(dir, &owner, &public)?;
     // The steps below change files, which would damage the store of a running process.
     let lock = lock(dir)?;
+    // A crash during a check of the medium leaves a copy, which only takes room.
+    let _ = fs::remove_dir_all(dir.join(medium::SCRATCH));
     let room = Room::new(dir, opening.limits);
     // sled writes while it opens, so a full disk needs the reserve now.
     room.give_back_if_full();
@@ -141,6 +144,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     census.check_keys(&Reading { engine: &engine, owner: &owner, keyring: &keyring })?;
     let audit = AuditLog::open(
         Arc::clone(&disk),
+        Room::new(dir, opening.limits),
         &audit_dir(dir),
         owner,
         &manifest.audit,

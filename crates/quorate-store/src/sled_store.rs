@@ -275,6 +275,7 @@ impl Store for SledStore {
 
     fn verify_medium(&self) -> Result<(), StoreError> {
         self.disk.alive()?;
+        self.audit.check_files()?;
         let rehearsal = Rehearsal {
             sled: self.engine.dir(),
             live: &self.live,

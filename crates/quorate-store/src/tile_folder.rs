@@ -108,8 +108,10 @@ impl TileFolder {
                     (hashes[..tile.width.into()].to_vec(), "the tiles below it".to_owned())
                 }
             };
-            if self.require(&tile.path())? != hashes.as_flattened() {
-                return Err(self.invalid(&tile.path(), format!("it does not match {source}")));
+            let (stored, bytes) = self.require(&tile, Tile::path)?;
+            let is_whole = bytes.len() == usize::from(stored.width) * size_of::<TreeHash>();
+            if !is_whole || !bytes.starts_with(hashes.as_flattened()) {
+                return Err(self.invalid(&stored.path(), format!("it does not match {source}")));
             }
             roots[level].push(tree_root(&hashes));
         }
@@ -120,11 +122,13 @@ impl TileFolder {
     }
 
     fn hash_bundle(&self, tile: &Tile) -> Result<Vec<TreeHash>, ArchiveError> {
-        let name = tile.entries_path();
-        let bundle = self.require(&name)?;
-        match split_bundle(&bundle).filter(|entries| entries.len() == usize::from(tile.width)) {
-            Some(entries) => Ok(entries.into_iter().map(leaf_hash).collect()),
-            None => Err(self.invalid(&name, format!("it must have {} whole entries", tile.width))),
+        let (stored, bundle) = self.require(tile, Tile::entries_path)?;
+        let (name, width) = (stored.entries_path(), usize::from(stored.width));
+        match split_bundle(&bundle).filter(|entries| entries.len() == width) {
+            Some(entries) => {
+                Ok(entries.into_iter().take(tile.width.into()).map(leaf_hash).collect())
+            }
+            None => Err(self.invalid(&name, format!("it must have {width} whole entries"))),
         }
     }
 
@@ -195,7 +199,9 @@ impl TileFolder {
         let temporary = self.dir.join(".incomplete");
         let replace = || {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            let mut file = File::create(&temporary)?;
+            // Others may write to the archive. A link of this name could lead into the node's store.
+            let _ = fs::remove_file(&temporary);
+            let mut file = File::create_new(&temporary)?;
             file.write_all(bytes)?;
             // Without this sync, a power cut could leave the name on an empty file.
             file.sync_data()?;
@@ -204,8 +210,19 @@ impl TileFolder {
         replace().map_err(failed(&path))
     }
 
-    fn require(&self, name: &str) -> Result<Vec<u8>, ArchiveError> {
-        self.read(name)?.ok_or_else(|| self.invalid(name, MISSING))
+    /// Reads a tile's file, or else that of the full tile: the archive may have grown since its
+    /// checkpoint was read or copied.
+    fn require(
+        &self,
+        tile: &Tile,
+        path: fn(&Tile) -> String,
+    ) -> Result<(Tile, Vec<u8>), ArchiveError> {
+        for stored in [*tile, Tile { width: TILE_WIDTH as u16, ..*tile }] {
+            if let Some(bytes) = self.read(&path(&stored))? {
+                return Ok((stored, bytes));
+            }
+        }
+        Err(self.invalid(&path(tile), MISSING))
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {

@@ -10,6 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use crate::room::Room;
+
 /// A derived file. It begins with a kind and a version.
 pub(super) struct Derived {
     pub(super) path: PathBuf,
@@ -42,8 +44,13 @@ impl Derived {
         (header == self.header).then_some(bytes)
     }
 
-    /// Writes the file if the disk allows it.
-    pub(super) fn save(&self, body: &[u8]) {
+    /// Writes the file if the disk has room to spare.
+    pub(super) fn save(&self, room: &Room, body: &[u8]) {
+        // An upgrade indexes a whole log at once, which must not stop ceremonies or requests.
+        let space = room.space();
+        if space.free.saturating_sub(body.len() as u64) < space.soft.saturating_add(space.hard) {
+            return;
+        }
         if let Err(error) = self.write(body) {
             tracing::warn!(path = %self.path.display(), %error, "an index file was not written");
         }

@@ -3,7 +3,7 @@
 use quorate_audit::{
     ProofError, TILE_WIDTH, Tile, TreeHash, children, leaf_hash, node_hash, tree_root,
 };
-use std::{fs::File, io::Read, ops::Range};
+use std::{fs::File, io::Read, ops::Range, sync::PoisonError};
 
 use super::{AuditLog, derived::Derived};
 use crate::{LogError, StoreError, closed::Closed, log_query::check_within};
@@ -46,8 +46,13 @@ impl AuditLog {
             let hashes = self.archived_tile(tile).and_then(|bytes| checked(&bytes));
             return hashes.ok_or(LogError::Archived { first });
         }
-        let rebuilt = self.hash_segment(&closed)?;
-        file.save(rebuilt.as_flattened());
+        // Without room for the file, each tile would otherwise cost a read of its whole segment.
+        let mut rebuilt = self.rebuilt.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(hashes) = rebuilt.as_flattened().get(at..).and_then(checked) {
+            return Ok(hashes);
+        }
+        *rebuilt = self.hash_segment(&closed)?;
+        file.save(&self.room, rebuilt.as_flattened());
         let hashes = rebuilt.as_flattened().get(at..).and_then(checked);
         Ok(hashes.ok_or_else(|| self.changed(start, leaves.start))?)
     }

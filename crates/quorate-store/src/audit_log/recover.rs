@@ -13,6 +13,7 @@ use crate::{
     closed::Closed,
     disk::{Disk, open_existing, unreadable},
     log_tree::{LogRecords, LogTree},
+    room::Room,
     seal::Owner,
     segment::{Segment, Tail, first_index},
 };
@@ -20,6 +21,7 @@ use crate::{
 /// Returns the log, and the number of leading segments that have closing records.
 pub(super) fn recover(
     disk: &Disk,
+    room: &Room,
     dir: &Path,
     owner: &Owner,
     remembered: &Chain,
@@ -49,7 +51,7 @@ pub(super) fn recover(
         tracing::info!(files, "reading the audit log from entry {} on", chain.length());
     }
     for (number, path) in paths.iter().enumerate().skip(skipped) {
-        closed.extend(newest.take().map(|full| close(dir, full, &chain, &mut tree)));
+        closed.extend(newest.take().map(|full| close(room, dir, full, &chain, &mut tree)));
         let check = |chain: &Chain, leaves: &[Vec<u8>]| {
             tree.append(leaves);
             check_head(path, chain, remembered, &mut head_seen)

@@ -92,7 +92,7 @@ impl AuditLog {
         let mut bytes = head.to_vec();
         rows.iter().for_each(|row| row.write(&mut bytes));
         bytes.extend(check(&bytes));
-        file.save(&bytes);
+        file.save(&self.room, &bytes);
         Ok(rows)
     }
 

@@ -147,6 +147,55 @@ fn damaged_index_files_change_no_answer() {
 }
 
 #[test]
+fn index_never_takes_the_last_room() {
+    let (_home, dir, store) = filled();
+    drop(store);
+    let index = dir.join("audit-index");
+    fs::remove_dir_all(&index).unwrap();
+    let mut cramped = opening();
+    cramped.limits.hard_bytes = u64::MAX / 4;
+    assert_whole(&SledStore::open(&dir, cramped).unwrap());
+    assert!(!index.exists());
+}
+
+#[test]
+fn medium_check_finds_lost_and_cut_segments() {
+    let (home, dir, store) = filled();
+    store.audit_remove_before(300).unwrap();
+    let aside = home.path().join("aside");
+    for first in [300, 1400] {
+        store.audit.check_files().unwrap();
+        let path = dir.join(format!("audit/audit-{first:020}"));
+        fs::rename(&path, &aside).unwrap();
+        assert_eq!(store.verify_medium().unwrap_err().exit_code(), 65);
+        fs::write(&path, &fs::read(&aside).unwrap()[..500]).unwrap();
+        assert_eq!(store.verify_medium().unwrap_err().exit_code(), 65);
+        fs::rename(&aside, &path).unwrap();
+    }
+}
+
+#[test]
+fn start_removes_an_abandoned_rehearsal() {
+    let home = home();
+    let dir = home.path().join("store");
+    fs::create_dir(dir.join("rehearsal")).unwrap();
+    drop(open(&dir));
+    assert!(!dir.join("rehearsal").exists());
+}
+
+#[test]
+fn archive_never_writes_through_a_leftover_link() {
+    let archive = folder();
+    let other = archive.path().join("other");
+    fs::write(&other, "kept").unwrap();
+    std::os::unix::fs::symlink(&other, archive.path().join(".incomplete")).unwrap();
+    let tile = Tile { level: 0, index: 0, width: 1 };
+    TileFolder::lock(archive.path()).unwrap().put_hashes(&tile, &[[7; 32]]).unwrap();
+    assert_eq!(fs::read(other).unwrap(), b"kept");
+    assert_eq!(fs::read(archive.path().join(tile.path())).unwrap(), [7; 32]);
+}
+
+#[test]
 fn search_reports_a_damaged_entry() {
     let (_home, dir, store) = filled();
     assert_whole(&store);
