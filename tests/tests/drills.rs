@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_tests::{Cluster, binary, json, ok, stderr};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::{
@@ -32,6 +32,7 @@ fn drills_find_the_threshold_and_disturb_nothing() {
         assert_eq!(events(&cluster, node, "request") + events(&cluster, node, "split"), 0);
     }
     losses_are_tried_without_the_lost(&cluster);
+    only_real_uses_reach_the_journal(&cluster);
     lost_nodes_cannot_cosign(&cluster);
     old_image_adds_nothing(&mut cluster);
     predicted_move_succeeds(&mut cluster);
@@ -107,6 +108,19 @@ fn losses_are_tried_without_the_lost(cluster: &Cluster) {
     let counted = ok(&cluster.operator(&["drill", "lose", "DE"]));
     assert!(counted.contains("by a request: 0; by the nodes' reports alone: 4"), "{counted}");
     assert_eq!(events(cluster, 5, "request"), logged, "no use below the threshold is logged");
+}
+
+fn only_real_uses_reach_the_journal(cluster: &Cluster) {
+    let journal = cluster.home("journal");
+    fs::create_dir(&journal).unwrap();
+    let mut command = Command::new(binary("quorate"));
+    command.env("QUORATE_JOURNAL", &journal).arg("--home").arg(cluster.home("client"));
+    command.args(["drill", "seize", "1", "2", "3", "--key", "derive", "--scratch"]);
+    let report = ok(&command.arg(cluster.home("scratch")).output().unwrap());
+    assert!(report.contains("worked with nodes"), "{report}");
+    assert!(children(&journal).is_empty(), "the copies' receipts would accuse the originals");
+    ok(&cluster.client(&["--journal", text(&journal), "drill", "lose", "DE"], b""));
+    assert!(!children(&journal).is_empty(), "the uses would look like a stolen identity's");
 }
 
 fn lost_nodes_cannot_cosign(cluster: &Cluster) {

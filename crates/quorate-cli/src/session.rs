@@ -82,10 +82,15 @@ fn client_builder(global: &Global, home: &Home) -> Result<ClientBuilder, Failure
     if let Some(endpoint) = coordinator(global, home)? {
         builder = builder.coordinator(endpoint);
     }
+    Ok(with_journal(if global.direct { builder.direct() } else { builder }))
+}
+
+/// Applies `--journal`, if it was given.
+pub(crate) fn with_journal(mut builder: ClientBuilder) -> ClientBuilder {
     if let Some(dir) = &*JOURNAL.lock().unwrap_or_else(PoisonError::into_inner) {
         builder = builder.journal(dir);
     }
-    Ok(if global.direct { builder.direct() } else { builder })
+    builder
 }
 
 /// Opens the home as an operator; with `--direct`, through a coordinator in this process.

@@ -43,6 +43,11 @@ impl Copies {
         Ok(())
     }
 
+    /// The directory that is removed with the copies.
+    pub(super) fn dir(&self) -> &Path {
+        self.scratch.path()
+    }
+
     /// The newest roster chain among the copies.
     pub(super) fn cluster(&self) -> Result<Arc<Cluster>, Failure> {
         let clusters = self.nodes.iter().map(SeizedNode::cluster);

@@ -105,7 +105,7 @@ fn client_of(global: &Global, operator: &Operator, nodes: &[NodeIndex]) -> Resul
             builder = builder.transport(Subset::new(Arc::new(coordinator), nodes));
         }
     }
-    Ok(builder.cluster(cluster).build()?)
+    Ok(session::with_journal(builder).cluster(cluster).build()?)
 }
 
 /// A key version after the loss.

@@ -48,7 +48,8 @@ async fn seize(
     }
     let identity = identity.unwrap_or_else(|| copies.nodes[0].identity().clone());
     let transport = Arc::new(copies.transport(&identity)?);
-    let adversary = Adversary { cluster, identity, transport, context };
+    let journal = copies.dir().to_owned();
+    let adversary = Adversary { cluster, identity, transport, context, journal };
     let mut results = Vec::new();
     for haul in unseal(copies, &args.scope)? {
         progress.show(&format!("trying {} …", haul.public.key));
@@ -94,6 +95,8 @@ struct Adversary {
     identity: IdentityKey,
     transport: Arc<dyn Transport>,
     context: EncryptionContext,
+    /// Overrides `QUORATE_JOURNAL`. There a copy's receipt would prove that its original hid a use.
+    journal: PathBuf,
 }
 
 /// The attempts on one epoch of a key version.
@@ -139,7 +142,8 @@ impl Adversary {
     async fn ask(&self, haul: &Haul, subset: Arc<Subset>) -> Result<Trial, Failure> {
         // No home: its pins and journal must not remember what the copies sign.
         let client = Client::builder().identity(self.identity.clone()).transport(subset);
-        let client = client.cluster(Cluster::clone(&self.cluster)).build()?;
+        let client =
+            client.journal(&self.journal).cluster(Cluster::clone(&self.cluster)).build()?;
         Ok(match client.key_version(haul.public.key.as_str(), haul.public.version).await {
             Ok(key) => Trial::run(&client, &key, &self.context).await,
             Err(error) => error.into(),
