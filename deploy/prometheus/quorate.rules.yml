@@ -43,7 +43,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A node's canary does not hold
-          description: "The administrator of node {{ $labels.node }} may be compelled. See `quorate canary list`."
+          description: "The administrator of node {{ $labels.node }} may be compelled or has not signed yet, or most nodes are unreachable. `quorate canary list` says which."
       - alert: QuorateCanaryExpiring
         expr: quorate_coordinator_canary_expiring == 1
         for: 15m

@@ -88,6 +88,7 @@ fn canaries_and_legal_processes_reach_the_auditor() {
     (1..=3).for_each(|node| appoint_and_sign(&cluster, node));
     assert_eq!(ok(&cluster.client(&legal, &ciphertext)), "secret");
     statement_verifies_only_unchanged(&cluster);
+    narrow_grant_reports_its_gap(&cluster);
 
     // Node 1 misses the withdrawal and goes on answering, as a seized node would.
     cluster.kill(1);
@@ -105,15 +106,36 @@ fn canaries_and_legal_processes_reach_the_auditor() {
     assert_has(&stderr(&decrypt(&cluster)), "was left out: the key demands canaries");
     ok(&operator(&cluster, "--direct key require demo --no-canaries"));
     assert_eq!(ok(&decrypt(&cluster)), "secret");
+
+    // The holders are shown without a quorum and offline, with a warning.
+    for node in [2, 1] {
+        cluster.kill(node);
+        let report = ok(&run(&cluster, "client", "--direct who-owns demo"));
+        assert_has(&report, "2 of 3 nodes use it together");
+        assert_has(&report, "are unknown");
+    }
+}
+
+fn narrow_grant_reports_its_gap(cluster: &Cluster) {
+    let gap = "operators see all";
+    assert!(!ok(&run(cluster, "client", "who-owns demo")).contains(gap));
+    ok(&operator(cluster, &format!("client add {}", keygen(cluster, "tenant"))));
+    ok(&operator(cluster, "key grant demo --client tenant --context tenant=a"));
+    assert_has(&ok(&run(cluster, "tenant", "who-owns demo")), gap);
+}
+
+/// Creates a home with a new identity, and returns its `NAME=KEY`.
+fn keygen(cluster: &Cluster, name: &str) -> String {
+    let mut keygen = Command::new(binary("quorate"));
+    keygen.args(["client", "keygen", "--name", name, "--dir"]).arg(cluster.home(name));
+    keygen.arg("--roster").arg(cluster.home("client/roster.json"));
+    let printed = ok(&keygen.output().expect("the program runs"));
+    printed.lines().next().expect("the first line is NAME=KEY").to_owned()
 }
 
 fn appoint_and_sign(cluster: &Cluster, node: u16) {
     let name = format!("admin-{node}");
-    let mut keygen = Command::new(binary("quorate"));
-    keygen.args(["client", "keygen", "--name", &name, "--dir"]).arg(cluster.home(&name));
-    keygen.arg("--roster").arg(cluster.home("client/roster.json"));
-    let printed = ok(&keygen.output().expect("the program runs"));
-    let key = printed.lines().next().expect("the first line is NAME=KEY");
+    let key = keygen(cluster, &name);
     ok(&operator(cluster, &format!("canary appoint node-{node} {key}")));
     let sign = format!("canary sign {node} --yes");
     assert_has(&stderr(&operator(cluster, &sign)), "have not appointed this identity");

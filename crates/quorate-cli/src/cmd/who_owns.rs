@@ -30,7 +30,7 @@ pub(crate) async fn run(global: &Global, args: &WhoOwns) -> Result<Report, Failu
     let mut report = owners(&client, name).await?;
     let custody = match custody {
         // The holders of a pinned key can be shown offline, and to a client without a grant.
-        Err(error @ Error::Party { .. }) if args.statement.is_none() => {
+        Err(error) if args.statement.is_none() && !matches!(error, Error::Verification { .. }) => {
             report.text += &format!("\nGrants, canaries and uses are unknown: {error}");
             report.json["unknown"] = json!(error.to_string());
             return Ok(report);
@@ -42,6 +42,10 @@ pub(crate) async fn run(global: &Global, args: &WhoOwns) -> Result<Report, Failu
     shown.push(Section::list("Last uses", history.uses.lines.clone()));
     shown.push(Section::list("Legal processes", history.legal.lines.clone()));
     report.text += &sections::text(&shown);
+    if custody.confirmed_at().is_none() {
+        report.text +=
+            "\nNewer orders and revoked clients are unknown: too few of its nodes confirm this.";
+    }
     json::extend(&mut report.json, &custody, now());
     history.extend(&mut report.json);
     if let Some(file) = &args.statement {

@@ -1,12 +1,12 @@
 //! A key's last uses and legal processes, from the nodes' logs.
 
 use super::sections::party;
-use crate::{output::count, render, timing::HISTORY_TIMEOUT};
+use crate::{output::count, render, time::now, timing::HISTORY_TIMEOUT};
 use quorate_client::{
     Client,
     audit::{Coverage, Outcome, Use, UseFilter},
 };
-use quorate_types::{KeyCustody, LegalProcess};
+use quorate_types::{Grantee, KeyCustody, LegalProcess};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -33,10 +33,17 @@ impl History {
         all.key = Some(custody.name().clone());
         let mut legal = all.clone();
         legal.legal = true;
-        let (uses, legal) = tokio::join!(
+        let (mut uses, mut legal) = tokio::join!(
             search(client, &all, count, |uses| uses.iter().map(|u| describe(custody, u)).collect()),
             search(client, &legal, MAX_LEGAL, |uses| processes(custody, uses)),
         );
+        // Nodes filter silently, so "none found" alone would be a false assurance.
+        if !reads_all(client, custody) {
+            for listing in [&mut uses, &mut legal] {
+                listing.lines.push(NARROWED.into());
+                listing.gaps.push(NARROWED.into());
+            }
+        }
         Self { uses, legal }
     }
 
@@ -45,6 +52,20 @@ impl History {
         json["legal_processes"] = self.legal.json.clone();
         json["gaps"] = json!({ "last_uses": self.uses.gaps, "legal_processes": self.legal.gaps });
     }
+}
+
+/// Whether nodes certainly show this client every use. Its groups are not known here.
+fn reads_all(client: &Client, custody: &KeyCustody) -> bool {
+    let own = client.identity();
+    let access = custody.access();
+    let is_unconditional = access.grants.iter().any(|grant| {
+        matches!(&grant.to, Grantee::Client { client, .. } if *client == own)
+            && grant.until.is_none_or(|until| until > now())
+            && grant.operations.is_empty()
+            && grant.required.is_empty()
+            && grant.claims.is_empty()
+    });
+    is_unconditional || custody.cluster.roster().is_operator(&own)
 }
 
 async fn search(
@@ -135,5 +156,7 @@ fn processes(custody: &KeyCustody, uses: &[Use]) -> Rows {
     rows.collect()
 }
 
+const NARROWED: &str =
+    "only requests that this client's grants permit are shown; operators see all";
 /// The most requests under a legal process that are read.
 const MAX_LEGAL: usize = 1000;

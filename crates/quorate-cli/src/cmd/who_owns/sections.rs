@@ -1,7 +1,7 @@
 //! The content of a key's custody, as the terminal and the page both show it.
 //!
 //! A page verifies only if it is rendered again to the same bytes. So this wording is part of the
-//! statement's format, and a test verifies a stored page.
+//! statement's format, and so is that of the `render` and `Exposure` functions that it calls.
 
 use crate::render::{self, canaries};
 use quorate_crypto::PublicKey;
