@@ -108,6 +108,8 @@ def test_any_one_recipient_opens_the_file(cluster: Cluster, key: AgeKey, tmp_pat
 def test_identity_is_useless_without_a_home(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:
     file = key.encrypt("age")
     assert key.decrypt("age", file, QUORATE_HOME="relative") == MESSAGE
+    with pytest.raises(RuntimeError, match="must be an absolute path"):
+        key.decrypt("age", file, QUORATE_JOURNAL="relative")
     key.identity.write_bytes(cluster.operator("key", "show", key.name, "--age-identity"))
     with pytest.raises(RuntimeError, match="set QUORATE_HOME"):
         key.decrypt("age", file)

@@ -50,6 +50,16 @@ def test_xks_answers_no_replay(cluster: Cluster, launch: Launcher) -> None:
             assert repeat in post(retry, *request, **headers)
 
 
+def test_xks_retry_may_take_another_proxy(cluster: Cluster, launch: Launcher) -> None:
+    operation = f"keys/{cluster.create_key('wrap')}/encrypt"
+    data = json.dumps(body(plaintext=b64(b"secret"))).encode()
+    aws = start_aws(launch, "xks", "--allow-plaintext", "--repeat-window-ms=600000")
+    headers = aws.headers(operation, data)
+    for proxy in ("127.0.0.1", "127.0.0.2"):
+        with connect(aws.port, proxy) as connection:
+            assert "authenticationTag" in post(connection, f"{aws.path}/{operation}", data, **headers)
+
+
 def test_equal_kms_calls_pass_only_briefly(launch: Launcher) -> None:
     aws = start_aws(launch, "aws-kms")
     data = b'{"NumberOfBytes": 16}'

@@ -101,6 +101,8 @@ def test_secrets_are_bound_to_path_and_key(cluster: Cluster, launch: Launcher) -
     file = launch.path / "team+db.qrt"
     stored = cluster.client("decrypt", "--context=quorate.kv=team/db", stdin=file.read_bytes())
     assert json.loads(stored) == engine.read_secret("team/db", "kv")["data"] == {"password": "hunter2"}
+    with pytest.raises(hvac.exceptions.InvalidRequest, match="no namespaces"):
+        hvac.Client(transit.url, TOKEN, namespace="other").secrets.kv.v1.read_secret("team/db", "kv")
 
     shutil.copy(file, launch.path / "moved.qrt")
     assert transit.request("GET", "/kv/moved").status_code == 400

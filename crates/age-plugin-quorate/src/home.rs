@@ -1,7 +1,7 @@
 //! The client that an identity points to.
 
 use crate::{Error, Identity, connection::Connection};
-use quorate_client::{Claims, Client, Home, STATE_VARIABLE, Zeroizing, file};
+use quorate_client::{Claims, Client, Home, JOURNAL_VARIABLE, STATE_VARIABLE, Zeroizing, file};
 use std::{
     env,
     path::{Path, PathBuf},
@@ -28,8 +28,9 @@ pub(crate) fn client(home: &Home, age: Option<&mut Connection<'_>>) -> Result<Cl
 
 /// Returns the home of an identity's cluster.
 pub(crate) fn find_home(identity: &Identity) -> Result<Home, Error> {
-    // The SDK reads this variable itself, and would accept a relative path.
+    // The SDK reads these variables itself, and would accept a relative path.
     variable(STATE_VARIABLE)?;
+    variable(JOURNAL_VARIABLE)?;
     // The variable comes first, so that one identity file works on machines with other paths.
     let result =
         variable("QUORATE_HOME").and_then(|dir| open(identity, &dir.ok_or(Error::NoHome)?));

@@ -22,7 +22,7 @@ pub(crate) const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 // Requests
 
-/// The time for a whole body, or for the first message of a gRPC stream.
+/// The time for a whole body that is no stream.
 pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A stream that makes no progress for this long gives its place back.
 pub(crate) const STREAM_STALL: Duration = Duration::from_secs(300);

@@ -179,6 +179,10 @@ impl Transit {
             }
             Protected::Kv(operation, path) => {
                 let Some(secrets) = &self.secrets else { return Ok(unknown_path()) };
+                // Clients that rely on namespaces would overwrite one another's secrets.
+                if head.headers.get("x-vault-namespace").is_some_and(|name| !name.is_empty()) {
+                    return Err(unsupported("the key/value engine has no namespaces"));
+                }
                 let claims = [caller.claim(), ("transit.operation", route.label())];
                 secrets.perform(operation, path, &body.0, &self.door.client(peer, claims)?).await
             }

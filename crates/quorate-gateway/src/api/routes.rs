@@ -110,8 +110,11 @@ async fn grpc_stream(direction: Direction, request: GrpcInput) -> GrpcOutput {
     let caller = caller(&request);
     let meter = meter(request.extensions());
     let mut messages = request.into_inner();
-    // Until the job has one of the places for streams, the limits of an ordinary request apply.
-    let StreamRequest { key, data, context } = messages.message().await?.unwrap_or_default();
+    // A client may send the key with its first data, and that may take long. The memory of this
+    // message still counts, since the job has none of the places for streams yet.
+    meter.lift_deadline();
+    let first = timeout(STREAM_STALL, messages.message()).await.map_err(|_| stalled())?;
+    let StreamRequest { key, data, context } = first?.unwrap_or_default();
     meter.begin_stream();
     let rest = messages.map(|message| match message {
         Ok(message) if message.key.is_empty() && message.context.is_empty() => Ok(message.data),

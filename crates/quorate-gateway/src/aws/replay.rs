@@ -3,7 +3,7 @@
 //! SigV4 has no nonce, and its time counts seconds. So equal calls of one second, and a quick retry,
 //! honestly have one signature. A signature may therefore arrive again for a few seconds after its
 //! first use, and never later. If the request has a signed id of its own, only its first sender may
-//! repeat it.
+//! repeat it, as far as the gateway can tell senders apart.
 //!
 //! The memory is that of one process: neither a restart nor a second gateway shares it.
 
@@ -74,9 +74,11 @@ impl Replays {
         now: Instant,
     ) -> Result<(), Failure> {
         self.expire(clock);
-        // The port is left out, since a retry comes on a new connection.
-        let sender = (arrival.only_sender)
-            .map(|peer| (peer.address.map(|address| address.ip()), peer.uid, &peer.tls_name));
+        // A retry comes from a new port, and through a load balancer also from another address.
+        let sender = arrival.only_sender.map(|peer| {
+            let address = peer.address.filter(|_| !peer.may_be_relayed);
+            (address.map(|address| address.ip()), peer.uid, &peer.tls_name)
+        });
         let sender = self.hasher.hash_one(sender);
         let id = (arrival.signed_at, self.hasher.hash_one(arrival.signature));
         let ledger = self.ledgers.entry(arrival.credential.to_owned()).or_default();

@@ -85,6 +85,8 @@ pub(crate) struct Peer {
     pub(crate) address: Option<SocketAddr>,
     /// The address whose limits the connection counts against, unless many callers share it.
     pub(super) limited_address: Option<IpAddr>,
+    /// Whether a load balancer may stand in between, which gives one caller several addresses.
+    pub(crate) may_be_relayed: bool,
     /// The user at the other end of a Unix socket.
     pub(crate) uid: Option<u32>,
     /// The name in the verified client certificate.
@@ -216,6 +218,7 @@ impl Listener {
                 // Responses are small, and would otherwise wait for a delayed acknowledgement.
                 stream.set_nodelay(true)?;
                 peer.address = Some(address);
+                peer.may_be_relayed = self.tls.is_some() || self.limits.is_behind_proxy;
                 peer.limited_address = Some(address.ip()).filter(|ip| self.limits.apply_to(*ip));
                 Box::new(stream)
             }

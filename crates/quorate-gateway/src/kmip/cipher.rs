@@ -72,6 +72,9 @@ impl<'a> Cipher<'a> {
 
     /// Returns the fields of the response. `has_tag_field` is false before KMIP 1.4.
     pub(super) fn encrypt(&self, key: &[u8], has_tag_field: bool) -> Result<Vec<Item>> {
+        if self.data.len() + self.associated_data.len() > MAX_DATA {
+            return Err(Error::invalid(format!("Encrypt takes at most {MAX_DATA} bytes")));
+        }
         let random: [u8; BLOCK] = rand::random();
         let iv = self.iv.unwrap_or(&random[..self.mode.iv_len()]);
         let mut sealed = (self.seal(key, iv)).map_err(|_| {
@@ -208,6 +211,8 @@ fn wrapping_key(key: &[u8]) -> AesResult<AesKek> {
     AesKek::new(if key.len() == 16 { &key_wrap::AES_128 } else { &key_wrap::AES_256 }, key)
 }
 
+/// Bytes of data and additional data. The Decrypt, with padding, IV and tag, must fit a request.
+const MAX_DATA: usize = super::MAX_REQUEST - 4096;
 /// Bytes of a block of AES, and of GCM's tag.
 const BLOCK: usize = 16;
 // Block Cipher Mode.
@@ -217,3 +222,18 @@ const KEY_WRAP_PADDING: u32 = 0x0c;
 // Padding Method.
 const NO_PADDING: u32 = 1;
 const PKCS5: u32 = 3;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encrypt_leaves_room_for_the_decrypt() {
+        let data = vec![0; MAX_DATA];
+        let most =
+            Cipher { mode: Mode::Gcm, data: &data, iv: None, associated_data: b"", tag: None };
+        assert!(most.encrypt(&[7; 32], true).is_ok());
+        let more = Cipher { associated_data: b"a", ..most };
+        assert!(more.encrypt(&[7; 32], true).is_err());
+    }
+}

@@ -22,11 +22,17 @@ pub(crate) struct Meter(Arc<Mutex<Account>>);
 struct Account {
     lease: Lease,
     is_stream: bool,
+    has_deadline: bool,
 }
 
 impl Meter {
     pub(super) fn new(lease: Lease) -> Self {
-        Self(Arc::new(Mutex::new(Account { lease, is_stream: false })))
+        Self(Arc::new(Mutex::new(Account { lease, is_stream: false, has_deadline: true })))
+    }
+
+    /// Lifts the time limit from the request's body. The caller must apply one of its own.
+    pub(crate) fn lift_deadline(&self) {
+        self.account().has_deadline = false;
     }
 
     /// Lifts the limits from the rest of both bodies. The caller must apply limits of its own.
@@ -82,7 +88,10 @@ impl HttpBody for RequestBody {
         let polled = Pin::new(body).poll_frame(context);
         let mut account = meter.account();
         if !account.is_stream {
-            if polled.is_pending() && deadline.as_mut().poll(context).is_ready() {
+            if account.has_deadline
+                && polled.is_pending()
+                && deadline.as_mut().poll(context).is_ready()
+            {
                 return Poll::Ready(Some(Err(late().into())));
             }
             if let Poll::Ready(Some(Ok(frame))) = &polled {
@@ -168,6 +177,17 @@ mod tests {
         let meter = Meter::new(Quota::new(OVERHEAD, 0).lease(None));
         let failure = read_body(meter.request(silent, 0, Duration::ZERO), 1).await.unwrap_err();
         assert_eq!(failure.message, late().message);
+    }
+
+    #[tokio::test]
+    async fn late_body_passes_a_lifted_deadline() {
+        let slow = Body::from_stream(futures_util::stream::once(async {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            std::io::Result::Ok("x")
+        }));
+        let meter = Meter::new(Quota::new(OVERHEAD + 1, 0).lease(None));
+        meter.lift_deadline();
+        assert_eq!(**read_body(meter.request(slow, 0, Duration::ZERO), 1).await.unwrap(), *b"x");
     }
 
     #[tokio::test]
