@@ -13,7 +13,7 @@ use crate::{
     timing::LOG_OVERDUE,
 };
 use challenge::Challenges;
-use quorate_rpc::Fault;
+use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Tree};
 use quorate_types::{Format, NodeIndex};
 use quorate_witness::{
@@ -52,8 +52,14 @@ pub(crate) fn offer(core: &Core, nonce: Nonce, sizes: &[u64]) -> Result<Offer, F
     let mut offer = Offer::sign(&own_log(core), tree, nonce, &core.identity);
     for &size in sizes {
         if (1..tree.size).contains(&size) && offer.link(size).is_none() {
-            let proof = log_tree::consistency(core, size, tree.size)?;
-            offer.links.push(Link { tree: log_tree::head_at(core, size)?, proof });
+            let link = log_tree::consistency(core, size, tree.size)
+                .and_then(|proof| Ok(Link { tree: log_tree::head_at(core, size)?, proof }));
+            match link {
+                // One witness may be so far behind that its hashes are archived. The others still
+                // get their links.
+                Err(fault) if fault.kind == FaultKind::NotFound => {}
+                link => offer.links.push(link?),
+            }
         }
     }
     Ok(offer)
