@@ -200,7 +200,7 @@ fn run(args: RunArgs) -> CommandResult {
             _ = int.recv() => return Ok(()),
         }
         let coordinator = Coordinator::start_with(settings).await.map_err(refused)?;
-coordinator.prove_shares_every(Duration::from_secs(args.prove_shares_every));
+        coordinator.prove_shares_every(Duration::from_secs(args.prove_shares_every));
         tokio::select! {
             _ = term.recv() => {}
             _ = int.recv() => {}

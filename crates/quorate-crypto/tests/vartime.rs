@@ -23,6 +23,7 @@ const ALLOWED: &[(&str, &str, usize, &str)] = &[
         "verifier: received proof and point, over either group",
     ),
     ("group/element.rs", "vartime_schnorr", 1, "its definition"),
+    ("possession.rs", "vartime_combination", 2, "verifier: received proof and public shares"),
     ("schnorr.rs", "vartime_schnorr", 1, "verifier: received proof and point"),
     ("sharing.rs", "vartime_multiscalar_mul", 1, "Lagrange coefficients of public indices"),
     ("sharing/commitments.rs", "vartime_multiscalar_mul", 1, "public weights of commitments"),
