@@ -7,7 +7,11 @@ use crate::{
     output::tell,
     run,
 };
-use std::{ffi::OsStr, io::ErrorKind, process::ExitCode};
+use std::{
+    ffi::OsStr,
+    io::{ErrorKind, IsTerminal},
+    process::ExitCode,
+};
 
 /// Runs the command line of this process, and prints a failure.
 #[must_use]
@@ -76,6 +80,7 @@ fn start_log(verbose: u8) {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
+        .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         // The subscriber reports a failed write with `eprintln!`, which panics on a closed stderr.
         .log_internal_errors(false)
         .init();
