@@ -175,3 +175,13 @@ fn verify(file: &Path, fingerprint: &str) -> Output {
     command.args(["--output=json", "who-owns", "--fingerprint", fingerprint, "--verify"]).arg(file);
     command.env_remove("QUORATE_HOME").output().expect("the program runs")
 }
+
+/// Auditors keep statements for years. A page with other wording needs a new version of the format.
+#[test]
+fn stored_custody_statement_still_verifies() {
+    let fingerprint = "286ea66674860977fb1ed0f9d3fe55c7ee7f9d1e00e322deffa3141a3bf3658e";
+    ok(&verify(
+        &quorate_tests::repository().join("tests/compat/custody-statement.html"),
+        fingerprint,
+    ));
+}
