@@ -50,7 +50,8 @@ pub(crate) async fn run(global: &Global, args: &WhoOwns) -> Result<Report, Failu
     history.extend(&mut report.json);
     if let Some(file) = &args.statement {
         write_statement(&client, &custody, &history, file)?;
-        eprintln!("wrote {}; to check it: quorate who-owns --verify FILE", file.display());
+        let file = file.display();
+        eprintln!("wrote {file}; to check it: quorate who-owns --verify FILE --fingerprint HEX");
     }
     Ok(report)
 }
