@@ -88,6 +88,8 @@ fn demanded_canary_follows_the_clock() {
     let first = declare(&world, &appointed, ADA);
     publish(&world, &first);
     world.restart(0, LIMITS);
+    // Just after a start, a clock that is set back makes the replay cache refuse everything.
+    world.clock.pass(DAY);
     // A wrong clock in either direction leaves no trace once it is set right.
     for (time, state) in [
         (START - DAY, Postdated),
