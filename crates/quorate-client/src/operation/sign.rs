@@ -44,10 +44,12 @@ pub const MAX_SIGN_MESSAGE: usize = MAX_MESSAGE;
 
 /// The limit for sets of signers in one call. Each new set omits a node or has new nonces.
 const MAX_SETS: usize = 70;
-/// The limit for nonce requests for one set. 1,024 messages need four.
+/// The limit for nonce requests for one set. Other calls may take the pairs that arrive.
 const MAX_DRAWS: usize = 16;
 /// Bytes of items in one request, below the 1 MiB that a request may have.
 const MAX_BYTES: usize = 900 * 1024;
+/// The most messages of one request. A busy node needs longer for 1,024 than its time limit allows.
+const MAX_MESSAGES: usize = 256;
 
 impl Client {
     /// Signs a message of at most [`MAX_SIGN_MESSAGE`] bytes under the newest version of a key.
@@ -71,7 +73,7 @@ impl Client {
         signatures.pop().ok_or_else(|| Error::internal("the message has no signature"))
     }
 
-    /// Signs many messages, in order, all or none. One request carries up to 1,024.
+    /// Signs many messages, in order, all or none. One request carries up to 256.
     ///
     /// # Errors
     /// The same as for [`Client::sign`].
@@ -391,5 +393,5 @@ fn max_messages(key: &Key, longest: usize) -> usize {
     // 64 bytes cover an item's format tag, epoch and length fields.
     let item = 64 + signers * SignerCommitments::LEN + longest;
     // `chunks` panics for a size of zero.
-    max_items(key).min(MAX_BYTES / item).max(1)
+    max_items(key).min(MAX_MESSAGES).min(MAX_BYTES / item).max(1)
 }
