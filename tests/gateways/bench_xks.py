@@ -36,32 +36,32 @@ class Load:
         self.aws = aws
         encrypted = eventually(lambda: aws.encrypt(KEY, PLAINTEXT))
         integrity = {"ciphertextDataIntegrityValueAlgorithm": "SHA_256"}
-        self.bodies = {"encrypt": body(plaintext=b64(PLAINTEXT), **integrity), "decrypt": body(**encrypted)}
+        self.fields = {"encrypt": {"plaintext": b64(PLAINTEXT), **integrity}, "decrypt": encrypted}
         self.idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
 
     async def at_rate(self, rate: float, seconds: float) -> dict[str, list[float]]:
         """Alternates between encryptions and decryptions."""
-        requests = [self._sign("encrypt"), self._sign("decrypt")]
+        requests = [self._sign(name) for name in ["encrypt", "decrypt"] * int(rate * seconds / 2)]
         start = time.monotonic()
         calls = []
-        for number in range(int(rate * seconds)):
+        for number, request in enumerate(requests):
             due = start + number / rate
             await asyncio.sleep(due - time.monotonic())
-            calls.append(asyncio.create_task(self._call(requests[number % 2], due)))
+            calls.append(asyncio.create_task(self._call(request, due)))
         latencies = await asyncio.gather(*calls)
         return {"encrypt": latencies[0::2], "decrypt": latencies[1::2]}
 
     async def in_sequence(self, seconds: float) -> list[float]:
-        request = self._sign("encrypt")
         end = time.monotonic() + seconds
         latencies = []
-        while (now := time.monotonic()) < end:
-            latencies.append(await self._call(request, now))
+        while time.monotonic() < end:
+            latencies.append(await self._call(self._sign("encrypt"), time.monotonic()))
         return latencies
 
     def _sign(self, name: str) -> bytes:
         operation = f"keys/{KEY}/{name}"
-        data = json.dumps(self.bodies[name]).encode()
+        # Each body has a new request id, since the proxy refuses replays.
+        data = json.dumps(body(**self.fields[name])).encode()
         headers = {"Host": f"127.0.0.1:{self.aws.port}", "Content-Length": str(len(data))}
         headers |= self.aws.headers(operation, data)
         lines = "".join(f"{header}: {value}\r\n" for header, value in headers.items())

@@ -198,11 +198,12 @@ fn a_split_view_is_named(cluster: &mut Cluster, relay: &Relay) {
 fn measure_verifying_a_million_entries() {
     let mut cluster = Cluster::of(3).threshold(2).start();
     cluster.stop(1);
-    // Nothing is cached by entry, so copies cost as much as distinct uses.
-    let entry = forger::use_signed_by(&cluster, "client").to_bytes();
+    // Verified signatures are cached, so an entry repeats only long after it has left the cache.
+    let uses = forger::uses_signed_by(&cluster, "client", 250_000);
+    let entries: Vec<_> = uses.iter().map(Format::to_bytes).collect();
     let store = forger::open(&cluster, 1);
-    for _ in 0..1000 {
-        quorate_store::Store::audit_append_many(&store, vec![entry.clone(); 1000]).unwrap();
+    for frame in entries.chunks(1000).cycle().take(1000) {
+        quorate_store::Store::audit_append_many(&store, frame.to_vec()).unwrap();
     }
     store.close().unwrap();
     start(&mut cluster, 1);

@@ -73,6 +73,11 @@ pub(super) fn restore(cluster: &Cluster, node: u16, image: &Image) {
 
 /// Returns the entry of a use in the client's name, signed with the key of the home `signer`.
 pub(super) fn use_signed_by(cluster: &Cluster, signer: &str) -> AuditEntry {
+    uses_signed_by(cluster, signer, 1).remove(0)
+}
+
+/// Returns `count` such uses, each with another signature.
+pub(super) fn uses_signed_by(cluster: &Cluster, signer: &str, count: u64) -> Vec<AuditEntry> {
     let head = RequestHead {
         id: RequestId(Default::default()),
         issued_at: now(),
@@ -86,11 +91,17 @@ pub(super) fn use_signed_by(cluster: &Cluster, signer: &str) -> AuditEntry {
         prove: false,
         item_count: 1,
         items_root: Hash::default(),
-    }
-    .to_bytes();
+    };
     let fingerprint = *rosters(cluster).fingerprint();
-    let signature =
-        identity(cluster, signer).sign(Label::SIG_REQUEST, fingerprint.as_bytes(), &head);
-    let decision = Decision::Granted(EpochName { number: 1, bundle: Hash::default() });
-    AuditEntry { at: now(), event: Event::Request { head, signature, decision } }
+    let signer = identity(cluster, signer);
+    (0..count)
+        .map(|number| {
+            let mut head = head.clone();
+            head.id.0[..8].copy_from_slice(&number.to_be_bytes());
+            let head = head.to_bytes();
+            let signature = signer.sign(Label::SIG_REQUEST, fingerprint.as_bytes(), &head);
+            let decision = Decision::Granted(EpochName { number: 1, bundle: Hash::default() });
+            AuditEntry { at: now(), event: Event::Request { head, signature, decision } }
+        })
+        .collect()
 }
