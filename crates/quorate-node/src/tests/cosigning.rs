@@ -1,9 +1,16 @@
 //! A node as the witness of its peers' logs.
 
 use super::fixture::World;
-use crate::{core::Core, cosigning, timing::LOG_OVERDUE};
-use quorate_witness::{Nonce, Observation, Offer, joint_nonce};
-use std::sync::atomic::Ordering;
+use crate::{
+    core::Core,
+    cosigning,
+    release::{self, Hold},
+    timing::LOG_OVERDUE,
+};
+use quorate_rpc::{Deadline, Fault};
+use quorate_types::{Demands, Operation};
+use quorate_witness::{CosignedHead, Nonce, Observation, Offer, joint_nonce};
+use std::{sync::atomic::Ordering, time::Duration};
 
 fn fresh_offer(log: &Core, witness: &Core) -> ([Offer; 1], [Nonce; 1]) {
     let challenges = [cosigning::challenge(witness)];
@@ -56,5 +63,25 @@ fn only_a_new_cosignature_needs_a_write() {
         witness.store.refuse_commit.store(is_full, Ordering::SeqCst);
         let seen = show(&witness.core, &fresh_offer(log, &witness.core));
         assert_eq!(seen.is_some_and(|seen| seen.cosigned.is_some()), is_cosigned);
+    }
+}
+
+#[tokio::test]
+async fn carrier_cannot_release_an_answer_early() {
+    let world = World::with_key();
+    let (log, witness) = (&world.nodes[0].core, &world.nodes[1].core);
+    let (head, cosignature) = show(witness, &fresh_offer(log, witness)).unwrap().cosigned.unwrap();
+    let cosigned = CosignedHead::new(head, vec![cosignature]);
+    let last = cosigned.head.tree.size - 1;
+    for (needed, index, is_released) in [(1, last, true), (2, last, false), (1, last + 1, false)] {
+        let mut demands = Demands::default();
+        demands.cosignatures = needed;
+        let hold = Hold::new(log, demands, Operation::Decrypt, index).unwrap();
+        let waiting = hold.release(log, Deadline::after(Duration::from_millis(100)));
+        let delivery = async { release::deliver(log, witness.identity.public(), &cosigned) };
+        let (answer, delivered) = tokio::join!(biased; waiting, delivery);
+        delivered.unwrap();
+        let expected = (!is_released).then(|| Fault::not_cosigned().message);
+        assert_eq!(answer.err().map(|fault| fault.message), expected, "{needed} at {index}");
     }
 }
