@@ -122,7 +122,7 @@ impl VerifiedDealing {
         let key = self.receiver_key(index, ceremony_secret).map_err(ComplainError::Receiver)?;
         // K = p_j·E
         let shared = self.ephemeral().point() * ceremony_secret.expose();
-        // Revealing the key of a valid value would give a share's part away.
+        // A complaint lets anyone open the value, and a valid one is part of the new share.
         if self.open_with(index, key, &shared).is_ok() {
             return Err(ComplainError::GoodValue);
         }
@@ -175,5 +175,6 @@ pub fn judge(dealing: &VerifiedDealing, complaint: &Complaint) -> Verdict {
 /// receiver.
 fn context(dealing: &VerifiedDealing, receiver: ShareIndex) -> [u8; 64] {
     let index = receiver.get().to_be_bytes();
+    // With the dealing's hash in it, a proof cannot be replayed against another dealing.
     hash(Label::DEALING_COMPLAINT, &[dealing.hash(), dealing.statement(), &index])
 }

@@ -92,7 +92,7 @@ pub fn deal(
         schnorr::prove(params.group(), Label::DEALING_POK, &[&statement], &constant, rng)
             .map_err(|_| DealError::Seal)?;
 
-    // The proof of knowledge binds the statement; the values bind statement and receiver.
+    // Seal one value to each receiver. All values use the same ephemeral secret e.
     let ephemeral_secret = ephemeral_secret(polynomial, &statement, rng);
     // E = e·B
     let ephemeral = EncodedPoint::new(ephemeral_secret.public()).map_err(|_| DealError::Seal)?;
@@ -170,6 +170,7 @@ fn ephemeral_secret(
     rng: &mut impl CryptoRng,
 ) -> SecretScalar {
     let fresh = SecretBytes::<32>::random(rng);
+    // e = H(dealing/ephemeral-secret, fresh, f_d, statement)
     SecretScalar::new(hash_to_scalar(
         Label::DEALING_EPHEMERAL_SECRET,
         &[fresh.expose(), &polynomial.to_bytes(), statement],

@@ -184,6 +184,7 @@ pub fn verify_encoded(
     // A = s·B + c·P; Ā = s·M + c·Z
     let a = RistrettoPoint::vartime_double_scalar_mul_basepoint(c, public.point(), s);
     let a_bar = RistrettoPoint::vartime_multiscalar_mul([s, c], [m, z]);
+    // The proof omits A and Ā. Only the prover's own values hash back to c.
     if challenge(&seed, &m, &z, &a, &a_bar) == *c { Ok(()) } else { Err(DleqError::Mismatch) }
 }
 

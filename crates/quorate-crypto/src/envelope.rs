@@ -177,6 +177,7 @@ fn open(
     ikm: &SecretBytes<32>,
     context: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, EnvelopeError> {
+    // The callers pass the length of a suffix of `envelope`, so this cannot underflow.
     let body = &envelope[envelope.len() - body..];
     let (nonce, committed) = body.split_first_chunk::<NONCE_LEN>().ok_or(EnvelopeError::Format)?;
     let (commitment, sealed) = committed.split_first_chunk::<32>().ok_or(EnvelopeError::Format)?;
@@ -198,6 +199,7 @@ fn keys(method: u8, ikm: &SecretBytes<32>, nonce: &[u8]) -> (XChaCha20Poly1305, 
     // The nonce is part of the hash, so a raw key can seal any number of secrets.
     let wide = Zeroizing::new(hash(Label::ENVELOPE, &[&[method], ikm.expose(), nonce]));
     let key: Zeroizing<[u8; 32]> = Zeroizing::new(std::array::from_fn(|i| wide[i]));
+    // The halves of the hash are independent, so the public one reveals nothing about the key.
     (XChaCha20Poly1305::new((&*key).into()), std::array::from_fn(|i| wide[32 + i]))
 }
 

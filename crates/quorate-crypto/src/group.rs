@@ -119,6 +119,7 @@ impl EncodedPoint {
     /// # Errors
     /// [`DecodeError::Point`], [`DecodeError::Identity`].
     pub fn decode(bytes: &PointBytes) -> Result<Self, DecodeError> {
+        // Only canonical encodings decode, so the input already is the point's encoding.
         Ok(Self { point: decode_point(bytes)?, bytes: *bytes })
     }
 

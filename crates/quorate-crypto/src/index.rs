@@ -71,6 +71,7 @@ impl Threshold {
     /// [`IndexError::Threshold`] unless `2 <= t <= n`.
     pub fn new(t: u16, n: usize) -> Result<Self, IndexError> {
         match NonZeroU16::new(t) {
+            // With t = 1 the polynomial is constant, and every share would be the key.
             Some(value) if t >= 2 && usize::from(t) <= n => Ok(Self(value)),
             _ => Err(IndexError::Threshold { t, n }),
         }

@@ -35,10 +35,12 @@ pub fn prove(
     // The exact capacity keeps a growing buffer from leaving copies behind.
     let mut secrets = Zeroizing::new(Vec::with_capacity(32 * shares.len()));
     shares.iter().for_each(|share| secrets.extend_from_slice(&share.to_bytes()[..]));
+    // r = H(possession/nonce, fresh, x_1…x_m, statement)
     let fresh = SecretBytes::<32>::random(rng);
     let parts: [&[u8]; 3] = [fresh.expose(), &secrets, &statement];
     let r = SecretScalar::new(hash_to_scalar(Label::POSSESSION_NONCE, &parts));
 
+    // R = r·B; c = H(statement, R)
     let c = challenge(&statement, &group.mul_base(&r).encode());
     // s = r + Σ c^j·x_j
     let s = powers(c).zip(shares).fold(*r.expose(), |sum, (power, x)| sum + power * x.expose());
@@ -64,6 +66,7 @@ pub fn verify(
     // R = s·B − Σ c^j·Y_j
     let weights: Vec<Scalar> = once(s).chain(powers(c).take(publics.len()).map(|p| -p)).collect();
     let r = vartime_combination(group, &weights, publics).ok_or(SchnorrError)?;
+    // c depends on every Y_j, so a prover cannot choose one key to cancel the others.
     let holds = challenge(&statement(group, context, publics), &r) == c;
     holds.then_some(()).ok_or(SchnorrError)
 }
@@ -72,6 +75,7 @@ pub fn verify(
 fn vartime_combination(group: Group, weights: &[Scalar], points: &[Element]) -> Option<PointBytes> {
     match group {
         Group::Ristretto255 => {
+            // A point of the other group becomes `None`, which makes the whole sum `None`.
             let points = points.iter().map(|point| point.ristretto().copied());
             let points = once(Some(crate::group::B)).chain(points);
             Some(RistrettoPoint::optional_multiscalar_mul(weights, points)?.compress().0)

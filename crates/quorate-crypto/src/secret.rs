@@ -56,6 +56,7 @@ impl SecretScalar {
     /// pruned as RFC 8032 demands.
     #[must_use]
     pub fn from_pruned(bytes: &[u8; 32]) -> Option<Self> {
+        // The three lowest bits and bit 255 must be clear, and bit 254 set.
         let pruned = bytes[0] & 0b111 == 0 && bytes[31] & 0b1100_0000 == 0b0100_0000;
         pruned.then(|| Self(Scalar::from_bytes_mod_order(*bytes)))
     }

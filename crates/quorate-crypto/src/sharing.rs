@@ -64,6 +64,7 @@ pub fn lagrange_at_zero(indices: &[ShareIndex]) -> Result<Vec<Scalar>, CombineEr
     let mut inverse: Vec<Scalar> =
         (0..x.len()).map(|i| except(&x, i).map(|x_j| x_j - x[i]).product()).collect();
     Scalar::invert_batch_alloc(&mut inverse);
+    // λ_i = Π_{j≠i} x_j · (Π_{j≠i} (x_j − x_i))⁻¹
     Ok(inverse.iter().enumerate().map(|(i, inv)| except(&x, i).product::<Scalar>() * inv).collect())
 }
 
@@ -121,6 +122,7 @@ pub fn reconstruct(
     }
     // All shares are valid, so any t of them give the secret.
     let secret = feldman::combine(&shares[..t]).ok_or(CombineError::Mismatch)?;
+    // x·B = C_0. The shares are verified, so only a faulty interpolation fails this.
     if commitments.group().mul_base(&secret) == commitments.constant() {
         Ok(secret)
     } else {

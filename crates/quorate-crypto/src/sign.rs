@@ -73,6 +73,7 @@ impl PublicKey {
     ) -> Result<(), SignatureError> {
         let input = signed_input(label, fingerprint, bytes);
         let hash = self.memo_key(signature, &input);
+        // The hash covers label and cluster too, so a hit is never from another purpose.
         if VERIFIED.get(&hash).is_some() {
             return Ok(());
         }

@@ -120,6 +120,7 @@ impl Opener {
     /// It serves the diagnosis after a refusal and returns no plaintext.
     #[must_use]
     pub fn would_open(&self, sealed: &[u8], last: bool) -> bool {
+        // A refusal ends the stream, but keeps the number of the refused chunk.
         let State::Ended { number, .. } = self.0.state else { return false };
         if sealed.len() < TAG_LEN || sealed.len() > CHUNK_LEN + TAG_LEN {
             return false;

@@ -64,6 +64,7 @@ pub type Nonce = [u8; NONCE_LEN];
 /// that repeats itself does not give two plaintexts the same one-time key.
 pub fn draw_nonce(plaintext: &[u8], other_data: &[u8], rng: &mut impl CryptoRng) -> Nonce {
     let fresh = SecretBytes::<32>::random(rng);
+    // The nonce is public. The fresh bytes keep it from confirming a guess at the plaintext.
     let wide = Zeroizing::new(hash(Label::WRAP_NONCE, &[fresh.expose(), plaintext, other_data]));
     std::array::from_fn(|i| wide[i])
 }

@@ -92,11 +92,12 @@ impl Dealing {
         // Decoding refuses the identity, under which anyone could open the sealed values.
         let ephemeral = EncodedPoint::decode(&self.ephemeral).map_err(DealingFault::Ephemeral)?;
         let receivers = params.receivers();
-        // A missing receiver would get no share; an additional one would get one too many.
+        // A missing receiver would get no share, and an additional one is outside the committee.
         if !self.values.iter().map(|v| v.index).eq(receivers.iter().map(|(index, _)| index)) {
             return Err(DealingFault::Receivers);
         }
 
+        // The statement is rebuilt from our parameters, so proofs from another ceremony fail.
         let statement = statement(params, &commitments);
         let constant = commitments.constant();
         // The dealer knows c_d. So it cannot choose its commitments to cancel those of others.

@@ -81,6 +81,7 @@ impl PublicShares {
         set: &SigningSet,
         shares: &[(ShareIndex, [u8; SHARE_LEN])],
     ) -> Result<[u8; SIGNATURE_LEN], AggregateError> {
+        // The map merges two shares of one signer, which the comparison of lengths then detects.
         let by_signer: BTreeMap<ShareIndex, &[u8; SHARE_LEN]> =
             shares.iter().map(|(i, share)| (*i, share)).collect();
         // The binding factors are for exactly this set, so each of its signers has to answer.
@@ -119,6 +120,7 @@ impl PublicShares {
             .filter(|(id, i)| !self.is_valid_share(set, *id, by_signer[i]))
             .map(|(_, i)| i)
             .collect();
+        // Valid shares always add up to a valid signature, so no node is to blame here.
         if cheaters.is_empty() {
             return Err(AggregateError::Invalid);
         }
@@ -160,7 +162,7 @@ impl PublicShares {
         let point = compute_group_commitment(package, &factors).ok()?.to_element();
         let r = Ed25519Group::serialize(&point).ok()?;
         let signature = Signature::from_components(r, z.to_bytes());
-        // Verifiers differ in what they tolerate. A signature that passes here passes at all.
+        // Verifiers differ in what they tolerate, but all accept a strictly valid signature.
         self.key.verify_strict(set.message(), &signature).ok()?;
         Some(signature.to_bytes())
     }

@@ -49,6 +49,7 @@ pub(super) fn hedged<'a>(
 ) -> Hashed<impl FnMut(u64) -> SecretBytes<64> + 'a> {
     Hashed::new(move |count| {
         let fresh = SecretBytes::<32>::random(rng);
+        // The counter keeps the two nonces of a pair apart even if `fresh` repeats.
         let parts: [&[u8]; 3] = [fresh.expose(), unique, &count.to_be_bytes()];
         SecretBytes::new(hash(Label::FROST_NONCE, &parts))
     })

@@ -276,6 +276,7 @@ where
     weights.iter().zip(points).try_fold(P::default(), |sum, (weight, point)| {
         let (factor, point) = match small(weight) {
             Some(factor) => (factor, *point),
+            // A negative weight is a scalar just below ℓ, and w·P = (−w)·(−P).
             None => (small(&-weight)?, -*point),
         };
         Some(sum + vartime_mul_small(point, factor))

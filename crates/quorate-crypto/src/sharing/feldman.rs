@@ -63,6 +63,7 @@ impl Wiped {
     pub(super) fn evaluate(&self, index: ShareIndex) -> SecretScalar {
         let mut value = self.0.evaluate(&identifier(index), self.0.len());
         let out = SecretScalar::new(value.0);
+        // The field type of vsss-rs is not wiped on drop, and still holds the share.
         value.0.zeroize();
         out
     }

@@ -48,6 +48,7 @@ impl Polynomial {
         if is_zero(constant.expose()) {
             return Err(PolynomialError::ZeroConstant);
         }
+        // a_1 … a_{t−1} are uniform, so fewer than t shares do not determine a_0.
         let random: Vec<SecretScalar> = (1..t.get()).map(|_| random_nonzero(rng)).collect();
         let coefficients: Vec<&Scalar> =
             std::iter::once(constant).chain(&random).map(SecretScalar::expose).collect();

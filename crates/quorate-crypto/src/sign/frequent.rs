@@ -18,6 +18,7 @@ pub(super) fn is_valid(key: &VerifyingKey, input: &[u8], signature: &Signature) 
     if let Some(signer) = SIGNERS.get(key.as_bytes()) {
         return signer.is_valid(input, signature);
     }
+    // Only valid signatures count towards a table, so forgeries cannot make us build one.
     if key.verify_strict(input, signature).is_err() {
         return false;
     }
@@ -38,6 +39,7 @@ struct Signer {
 
 impl Signer {
     fn new(key: &VerifyingKey) -> Self {
+        // Digits of 7 bits need 37 rows of 64 points.
         Self { key: key.to_bytes(), negated: Multiples::new(-key.to_edwards(), 7) }
     }
 
@@ -48,6 +50,7 @@ impl Signer {
         // k = SHA-512(R ‖ A ‖ M)
         let hash = Sha512::new().chain_update(signature.r_bytes()).chain_update(self.key);
         let k = Scalar::from_bytes_mod_order_wide(&hash.chain_update(input).finalize().into());
+        // R = s·B − k·A
         let r = BASE.vartime_mul(&s) + self.negated.vartime_mul(&k);
         // Comparing the encodings also refuses an R that is not canonical.
         r.compress().as_bytes() == signature.r_bytes() && !r.is_small_order()
@@ -72,6 +75,7 @@ impl Multiples {
                 multiple
             };
             rows.push((0..1_usize << (width - 1)).map(next).collect());
+            // The row ends at 2^(width−1) times its base, so one doubling gives the next base.
             point = multiple + multiple;
         }
         Self { width, rows }
@@ -86,12 +90,14 @@ impl Multiples {
         // Fetching all terms before adding any lets their cache misses overlap.
         let mut terms = Vec::with_capacity(self.rows.len());
         for (bit, row) in (0..).step_by(self.width).zip(&self.rows) {
+            // A digit can straddle two bytes.
             let window = (byte(bit / 8) | byte(bit / 8 + 1) << 8) >> (bit % 8);
             let digit = window % radix + usize::from(carry);
             // A digit in the upper half becomes `digit − radix`, which halves the table.
             carry = digit > radix / 2;
             let magnitude = if carry { radix - digit } else { digit };
             if magnitude > 0 {
+                // A row begins at the multiple 1, since a zero digit adds nothing.
                 terms.push((carry, row[magnitude - 1]));
             }
         }

@@ -77,6 +77,7 @@ pub fn verify_together(
     if requests.len() > 1 && all_hold(&all, rng) {
         return requests.into_iter().map(|request| Ok(request.accept())).collect();
     }
+    // Check each request by itself, so that one client's bad item does not fail the others.
     requests.into_iter().map(|request| request.verify(rng)).collect()
 }
 
@@ -171,6 +172,7 @@ fn all_hold(statements: &[&Statement], rng: &mut impl CryptoRng) -> bool {
     for (i, s) in statements.iter().enumerate() {
         // Separate weights keep an error in one equation from cancelling one in the other.
         let (p, q) = weights(&seed, i as u64);
+        // Σ p_i·z_i and Σ q_i·z_i, the coefficients of B and B2
         on_b += p * s.z;
         on_b2 += q * s.z;
         // The sum is negated, so that the weights on W and W̄ have only 128 bits.

@@ -45,9 +45,12 @@ impl Divisor {
     pub fn for_committee(nodes: &[ShareIndex]) -> Self {
         let multiple = nodes.iter().try_fold(1, |multiple: u64, i| {
             let distances = nodes.iter().map(|j| u64::from(j.get().abs_diff(i.get())));
+            // In any quorum, the denominator of λ_i divides this product over the whole committee.
             let denominator = distances.filter(|d| *d != 0).try_fold(2, u64::checked_mul)?;
+            // lcm(a, b) = a·b / gcd(a, b)
             multiple.checked_mul(denominator / gcd(multiple, denominator))
         });
+        // Plain partials are always correct, only slower to combine.
         multiple.map_or(Self::ONE, Self::new)
     }
 
@@ -61,6 +64,7 @@ impl Divisor {
     #[must_use]
     pub fn divide(self, share: &SecretScalar) -> SecretScalar {
         let inverse = INVERSES.get(&self.get()).unwrap_or_else(|| {
+            // 0 < Δ < 2⁶⁴ < ℓ, and ℓ is prime, so the inverse exists.
             let inverse = Scalar::from(self.get()).invert();
             INVERSES.put(self.get(), inverse);
             inverse
@@ -93,6 +97,7 @@ pub(super) fn small_integer(scalar: &Scalar) -> Option<i128> {
         let (low, high) = scalar.as_bytes().split_first_chunk()?;
         high.iter().all(|byte| *byte == 0).then(|| i128::from(u64::from_le_bytes(*low)))
     };
+    // The integer −w is the scalar ℓ − w.
     magnitude(scalar).or_else(|| Some(-magnitude(&-scalar)?))
 }
 
@@ -100,6 +105,7 @@ pub(super) fn small_integer(scalar: &Scalar) -> Option<i128> {
 pub(super) fn vartime_small_sum(weights: &[i128], points: &[RistrettoPoint]) -> RistrettoPoint {
     let bits = weights.iter().map(|w| u128::BITS - w.unsigned_abs().leading_zeros()).max();
     let mut sum = RistrettoPoint::identity();
+    // All terms share one chain of doublings, from the highest bit down (Straus).
     for bit in (0..bits.unwrap_or(0)).rev() {
         sum += sum;
         for (weight, point) in weights.iter().zip(points) {

@@ -81,8 +81,10 @@ impl Combiner {
     #[must_use]
     pub fn divided(mut self, divisor: impl Fn(ShareIndex) -> Divisor) -> Self {
         for (node, weight) in self.nodes.iter().zip(&mut self.half_lambdas) {
+            // λ_i·U_i = (Δ_i·λ_i)·V_i, so the nodes need not use the same divisor.
             *weight *= Scalar::from(divisor(*node).get());
         }
+        // A single large weight gives `None`, and with it the general multiplication.
         self.small = self.half_lambdas.iter().map(small_integer).collect();
         self
     }
@@ -139,6 +141,7 @@ impl Combiner {
         // An item with a malformed partial is left out, and does not fail the others.
         let good = halves.iter().filter_map(|half| half.as_deref().ok());
         let shared = Zeroizing::new(RistrettoPoint::double_and_compress_batch(good));
+        // Put the encodings back at their items' positions, between the errors.
         let mut shared = shared.iter();
         halves
             .into_iter()
@@ -166,6 +169,7 @@ impl Combiner {
             points.push(point.map_err(|_| OpenError::Partial { index: *index })?);
         }
         let half = match &self.small {
+            // At most 64 doublings, where full scalars need about 252.
             Some(weights) => vartime_small_sum(weights, &points),
             None => RistrettoPoint::vartime_multiscalar_mul(&self.half_lambdas, points.iter()),
         };

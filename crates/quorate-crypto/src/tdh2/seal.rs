@@ -30,6 +30,7 @@ pub fn encapsulate(
     let payload_key = SecretBytes::<32>::random(rng);
     let seed = SecretBytes::<64>::random(rng);
     let nonce_seed = NonceSeed { binding, label, header, seed: &seed, payload_key: &payload_key };
+    // r hides the payload key; s is the nonce of the proof that U and Ū have the same logarithm.
     let r = nonce_seed.scalar(0);
     let s = nonce_seed.scalar(1);
     let ciphertext = seal(binding, label, header, &r, &s, &payload_key);
@@ -83,6 +84,7 @@ pub(super) fn seal(
     let mut commitment = [0; 32];
     commitment.copy_from_slice(&dem[32..]);
     let wrapped = wrap(&dem, header, payload_key);
+    // The challenge does not cover z, so zeros can stand in for it.
     let mut ciphertext = Ciphertext { u, u2, w, w2, z: [0; 32], commitment, wrapped };
     // z = s + e·r, with the challenge e over all other fields
     let e = binding.challenge(label, header, &ciphertext);

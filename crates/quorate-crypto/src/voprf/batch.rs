@@ -40,7 +40,7 @@ impl Batch {
             inputs.iter().map(|i| Blinding::new(i.as_ref(), rng)).collect::<Result<Vec<_>, _>>()?;
         let mut weights = Zeroizing::new(Vec::with_capacity(inputs.len()));
         if inputs.len() > 1 {
-            // A single input has the RFC's plain proof, which needs no help.
+            // A single input needs no check element, since its error has no other to cancel with.
             weights.extend(inputs.iter().map(|_| *SecretScalar::random(rng).expose()));
         }
         Self::from_blindings(blindings, weights)
@@ -102,6 +102,7 @@ impl Batch {
                 return Err(PartialFault::Check);
             }
         }
+        // The check element's partial is dropped: it belongs to no input.
         let points = items.iter().map(|p| *p.point()).collect();
         Ok(VerifiedPartials(Zeroizing::new(points)))
     }
@@ -121,6 +122,7 @@ impl Batch {
             // N_j = Σ λ_i·D_ij
             let points: Vec<_> =
                 nodes.iter().filter_map(|(index, p)| Some((*index, *p.0.get(j)?))).collect();
+            // N_j = x·r_j·H1(input_j), so removing the blind r_j leaves the same point each time.
             outputs.push(blinding.finalize(&combine_points(t, &points)?));
         }
         Ok(outputs)

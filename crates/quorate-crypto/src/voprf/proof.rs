@@ -51,6 +51,7 @@ pub fn prove(
     let fresh = SecretBytes::<32>::random(rng);
     let inputs: Vec<u8> = elements.iter().flat_map(|e| *e.bytes()).collect();
     let outputs = partials.concat();
+    // r = H(voprf/nonce, fresh, k, Y_i, C, D)
     let r = SecretScalar::new(hash_to_scalar(
         Label::VOPRF_NONCE,
         &[fresh.expose(), &share.to_bytes()[..], share_public.bytes(), &inputs, &outputs],
@@ -116,6 +117,7 @@ fn weights(
     let bm = share_public.bytes();
     // seed = Hash(I2OSP(len(Bm), 2) ‖ Bm ‖ I2OSP(len(seedDST), 2) ‖ seedDST)
     let seed = rfc::hash(&[&rfc::len(bm), bm, &rfc::len(rfc::SEED), rfc::SEED]);
+    // The RFC numbers the pairs in two bytes. `decode` has limited them to `MAX_BATCH`.
     (0..)
         .zip(elements.iter().zip(outputs))
         .map(|(i, (c, d))| weight(&seed, i, c.bytes(), d.bytes()))
