@@ -160,6 +160,7 @@ fn check(
         }
         Operation::SignCommit => Pending::Ready(Task::Draw(signing::nonce_order(items, key)?)),
         Operation::Sign => Pending::Ready(Task::Sign(signing::sign_items(core, items, key)?)),
+        Operation::SignDigest => return Err(RefusalReason::WrongPurpose.into()),
     };
     let covering = covering.into_iter().cloned().collect();
     Ok(Examined { key: Arc::clone(key), task, covering, vouched })

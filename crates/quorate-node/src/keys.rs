@@ -101,7 +101,8 @@ impl ReadyKey {
     /// Refuses signing if a newer version exists. Other operations continue, because a node can
     /// neither distinguish wrapping from unwrapping nor see the purpose of a derived secret.
     pub(crate) fn refuses_to(&self, operation: Operation) -> Option<RefusalReason> {
-        let signs = matches!(operation, Operation::Sign | Operation::SignCommit);
+        let signs =
+            matches!(operation, Operation::Sign | Operation::SignCommit | Operation::SignDigest);
         (self.older && signs).then_some(RefusalReason::OlderVersion)
     }
 

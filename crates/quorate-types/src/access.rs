@@ -187,7 +187,8 @@ pub struct KeyGrant {
     /// The time at which the grant expires, by each node's clock; `None` for a grant without an
     /// end.
     pub until: Option<Millis>,
-    /// The permitted operations, ascending. Empty for all that the key's purpose allows.
+    /// The permitted operations, ascending. Empty for all that the key's purpose allows, except
+    /// [`Operation::SignDigest`].
     pub operations: Vec<Operation>,
     /// The entries that the encryption context of each request must have, ascending.
     pub required: Vec<Required>,
@@ -250,8 +251,9 @@ impl KeyGrant {
             Operation::SignCommit => Operation::Sign,
             other => other,
         };
-        // An empty list of operations means no restriction.
-        if !self.operations.is_empty() && !self.operations.contains(&permission) {
+        // Nodes cannot see what a digest stands for, so operators must permit that by name.
+        let is_implied = self.operations.is_empty() && permission != Operation::SignDigest;
+        if !is_implied && !self.operations.contains(&permission) {
             return Err(NotCovered::Operation);
         }
         if let Some(claim) = self.claims.iter().find(|claim| !claim.is_in(claims)) {

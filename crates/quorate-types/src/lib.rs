@@ -15,7 +15,7 @@
 //!   [`fork`]; [`terms`] has the common parameters of a new epoch, and [`coalition`] the check of
 //!   its committee
 //! * **How shares are made and proved:** [`dealing`], [`context`], [`certificate`]
-//! * **How clients use keys:** [`request`], [`signing`], [`ciphertext`], [`answer`],
+//! * **How clients use keys:** [`request`], [`signing`], [`ecdsa`], [`ciphertext`], [`answer`],
 //!   [`refusal_detail`], [`pass`]
 //! * **What nodes record and report:** [`audit_entry`], [`checkpoint`], [`inquiry`]
 //! * **Building blocks:** [`codec`], [`ids`], [`place`], [`suite`], [`rights`], [`committee`],
@@ -120,6 +120,7 @@ pub mod context;
 pub mod custody;
 pub mod dealing;
 pub mod demands;
+pub mod ecdsa;
 pub mod export;
 pub mod exposure;
 pub mod fork;

@@ -103,10 +103,12 @@ named_codes! {
         Sign = 2, "sign";
         /// Partial evaluations of blinded elements.
         Derive = 3, "derive";
-        /// Commitments to fresh nonces, for later signatures.
+        /// Commitments to fresh nonces, or presignatures, for later signatures.
         SignCommit = 4, "sign-commit";
         /// Partial one-time keys for nonces. Nodes cannot distinguish wrapping from unwrapping.
         Wrap = 5, "wrap";
+        /// Shares of ECDSA signatures over digests, whose messages the nodes do not see.
+        SignDigest = 6, "sign-digest";
     }
 }
 
@@ -150,7 +152,7 @@ impl Purpose {
         matches!(
             (self, operation),
             (Self::Decrypt, Operation::Decrypt)
-                | (Self::Sign, Operation::Sign | Operation::SignCommit)
+                | (Self::Sign, Operation::Sign | Operation::SignCommit | Operation::SignDigest)
                 // These two share a suite but never a key. A client that may derive could have a
                 // wrap point evaluated blinded, and unwrap under any context.
                 | (Self::Derive, Operation::Derive)
@@ -174,7 +176,9 @@ impl Operation {
     #[must_use]
     pub const fn max_item(self) -> usize {
         match self {
-            Self::Decrypt | Self::Derive | Self::SignCommit | Self::Wrap => MAX_ITEM,
+            Self::Decrypt | Self::Derive | Self::SignCommit | Self::Wrap | Self::SignDigest => {
+                MAX_ITEM
+            }
             // Nodes receive and hash the whole message.
             Self::Sign => MAX_SIGN_ITEM,
         }
@@ -194,9 +198,8 @@ mod tests {
                 assert!(suite.allows(suite.purpose()));
             }
             for operation in Operation::ALL {
-                // Signing has two operations. Every other operation has the name of its purpose.
-                let named = operation.as_str().strip_suffix("-commit");
-                let named = named.unwrap_or(operation.as_str());
+                // Signing has three operations. Every other operation has the name of its purpose.
+                let named = operation.as_str().split('-').next().unwrap();
                 assert_eq!(purpose.allows(*operation), purpose.as_str() == named);
             }
         }

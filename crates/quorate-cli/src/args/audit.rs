@@ -16,7 +16,7 @@ pub struct AuditFilter {
     /// Only requests of this client
     #[arg(long, value_name = "NAME|PUBLIC_KEY")]
     pub client: Option<String>,
-    /// Only this operation: decrypt, derive, wrap, sign or sign-commit
+    /// Only this operation: decrypt, derive, wrap, sign, sign-commit or sign-digest
     #[arg(long)]
     pub operation: Option<Operation>,
     /// Only uses that a node granted, or that all refused

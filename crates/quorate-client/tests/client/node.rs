@@ -175,7 +175,7 @@ impl Node {
                 let point = |nonce: &Vec<u8>| scope.point(nonce[..].try_into().unwrap()).unwrap();
                 Items::Wrap(items.iter().map(point).collect())
             }
-            Operation::Sign | Operation::SignCommit => {
+            Operation::Sign | Operation::SignCommit | Operation::SignDigest => {
                 let (epoch, partials) = match self.sign(behaviour, key, head.operation, items) {
                     Ok(words) => words,
                     Err(reason) => return refuse(reason, None),
