@@ -40,6 +40,8 @@ macro_rules! labels {
 labels! {
     /// The second generator `B2` (hash to ristretto255).
     SECOND_GENERATOR = "group/second-generator.";
+    /// Hash that stands for a point of P-256 or secp256k1 in a field of 32 bytes.
+    CURVE_POINT = "curve/point.";
     /// TDH2: key that wraps the payload key, and key commitment.
     TDH2_DEM = "tdh2/dem.";
     /// TDH2: challenge of a ciphertext's proof.

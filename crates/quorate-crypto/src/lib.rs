@@ -10,6 +10,7 @@
 
 pub mod answer;
 pub mod complaint;
+pub mod curve;
 pub mod dealing;
 pub mod dleq;
 pub mod envelope;
