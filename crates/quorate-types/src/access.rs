@@ -42,6 +42,7 @@ pub enum Grantee {
 impl Grantee {
     /// Returns the identifying part. A client's name is only for people, and may change.
     fn id(&self) -> (Option<PublicKey>, Option<&GroupName>) {
+        // `None` sorts first, which puts groups before clients in a list of grants.
         match self {
             Self::Client { client, .. } => (Some(*client), None),
             Self::Group(name) => (None, Some(name)),
@@ -108,6 +109,7 @@ impl Required {
     #[must_use]
     pub fn is_in(&self, context: &EncryptionContext) -> bool {
         let value = context.pairs().get(&self.name);
+        // A missing entry fails even where any value would do.
         value.is_some_and(|value| self.value.as_ref().is_none_or(|required| required == value))
     }
 }

@@ -120,7 +120,7 @@ impl SealedAnswer {
     /// Returns the associated data of the seal: request, node and epoch.
     #[must_use]
     pub fn associated_data(request: &Hash, node: NodeIndex, epoch: &EpochName) -> Vec<u8> {
-        // Bound to its request and epoch, an answer cannot be presented as that to another request.
+        // These fields keep a relay from passing an answer off for another request or epoch.
         let mut w = Writer::new();
         request.write(&mut w);
         node.write(&mut w);

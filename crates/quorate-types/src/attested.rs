@@ -33,6 +33,7 @@ impl<T: Format> Attested<T> {
 
     /// Returns whether the roster's node has signed this as its answer to `question`.
     pub fn answers(&self, question: &[u8], fingerprint: &Fingerprint, roster: &Roster) -> bool {
+        // The key comes from the roster, so an answer cannot bring its own.
         let Some(node) = roster.node(self.node) else { return false };
         let message = message(self.node, question, &self.body);
         let cluster = fingerprint.as_bytes();
@@ -45,6 +46,7 @@ fn message(node: NodeIndex, question: &[u8], body: &impl Format) -> Vec<u8> {
     // The body begins with its kind, so one kind of answer never passes for another.
     w.raw(&body.to_bytes());
     node.write(&mut w);
+    // The answer omits the question. The verifier supplies its own copy, nonce included.
     w.bytes(question);
     w.finish()
 }

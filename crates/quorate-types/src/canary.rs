@@ -107,8 +107,10 @@ impl Canary {
         life: u64,
         administrator: &IdentityKey,
     ) -> Self {
+        // The declaration starts at its earliest stamp, so surplus older stamps would shorten it.
         stamps.sort_by_key(|stamp| std::cmp::Reverse(stamp.body.0));
         stamps.truncate(stamps_needed(cluster.roster()));
+        // `period` requires the stamps in ascending sequence of their nodes.
         stamps.sort_by_key(|stamp| stamp.node);
         let act = Act::Declare { roster_version: cluster.roster().version, stamps, life };
         self.with_act(act, cluster.fingerprint(), administrator)
@@ -128,6 +130,7 @@ impl Canary {
 
     fn message(&self, act: &Act) -> Vec<u8> {
         let mut w = Writer::new();
+        // An act binds its appointment, so an old withdrawal does not void a new appointment.
         w.raw(&self.appointment.body);
         w.bytes(DECLARATION.as_bytes());
         act.write(&mut w);
@@ -164,6 +167,7 @@ impl Canary {
     /// [`CanaryError`].
     pub fn verify(&self, cluster: &Cluster) -> Result<VerifiedCanary, CanaryError> {
         let appointment = self.appointment()?;
+        // The operators of the appointment's own roster count, even if they have left since.
         self.check_approval(cluster.fingerprint(), appointment.roster(cluster)?)?;
         let mut period = None;
         if let Some((act, signature)) = &self.act {
@@ -186,13 +190,16 @@ impl Act {
     ) -> Result<Option<(Millis, Millis)>, CanaryError> {
         let Self::Declare { roster_version, stamps, life } = self else { return Ok(None) };
         let roster = cluster.roster_at(*roster_version);
+        // Stamps of nodes that had left before the appointment must not count.
         let roster = roster.filter(|_| *roster_version >= appointment.roster_version);
         let (roster, _) = roster.ok_or(CanaryError::Roster)?;
         if !(1..=MAX_LIFE).contains(life) {
             return Err(CanaryError::Life);
         }
+        // Without this, one node could supply all the stamps.
         ascending(stamps, "time stamps", |stamp| stamp.node)?;
         let needed = stamps_needed(roster);
+        // A stamp needs no nonce: replaying an old one only makes the declaration lapse sooner.
         let are_valid =
             stamps.iter().all(|stamp| stamp.answers(&[], cluster.fingerprint(), roster));
         // The earliest stamp counts, so one honest node among them prevents postdating.
@@ -240,8 +247,10 @@ impl VerifiedCanary {
     #[must_use]
     pub fn state(&self, now: Millis) -> CanaryState {
         match self.period {
+            // Only a declaration has a period.
             None if self.is_withdrawn() => CanaryState::Withdrawn,
             None => CanaryState::Unsigned,
+            // Otherwise stamps from the future would stretch a declaration beyond `MAX_LIFE`.
             Some((start, _)) if start > now.plus(ORDER_CLOCK_SLACK) => CanaryState::Postdated,
             Some((_, end)) if end <= now => CanaryState::Lapsed,
             // A fixed warning time would cover the whole life of a weekly declaration.

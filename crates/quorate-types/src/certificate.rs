@@ -439,6 +439,7 @@ pub fn matches_order(public: &EpochPublic, order: &VerifiedOrder) -> Result<(), 
     if (public.suite, public.purpose) != (terms.suite, terms.purpose) {
         return not_as_ordered("suite or purpose");
     }
+    // Members are compared with their identities, under which the receipts are verified.
     if public.committee != *terms.committee {
         return not_as_ordered("committee or threshold");
     }

@@ -165,6 +165,7 @@ impl Checkpoint {
     /// The contradiction is certain. The reason is for people, and a wrong clock can distort it.
     #[must_use]
     pub fn split(&self, other: &Self) -> Split {
+        // Each process is known to have run from `started` until at least `at`.
         let overlap = self.started <= other.at && other.started <= self.at;
         if overlap { Split::TwoProcesses } else { Split::OldImage }
     }
@@ -305,6 +306,7 @@ impl Sighting {
         // often the lower one, and would be ignored.
         let proof = self.checkpoints().find(|held| {
             let held = &held.checkpoint;
+            // A known proof is replaced only by a stronger one, so one split is not reported anew.
             let improves =
                 known_split.is_none() || held.split(&next.checkpoint) == Split::TwoProcesses;
             held.contradicts(&next.checkpoint) && improves
@@ -318,8 +320,7 @@ impl Sighting {
         if known_split.is_some() || !next.checkpoint.is_after(&self.newest.checkpoint) {
             return Seen::Nothing;
         }
-        // Keep the last checkpoint of each earlier process: the current one may never have received
-        // it.
+        // Keep the previous process's last checkpoint: our report of it may have been lost.
         let before = std::mem::replace(&mut self.newest, next);
         if before.checkpoint.boot != self.newest.checkpoint.boot {
             self.other = Some(before);

@@ -111,6 +111,7 @@ impl ClusterBundle {
 #[must_use]
 pub fn founders_of(cluster: &Cluster) -> Vec<PublicKey> {
     let roster = cluster.genesis();
+    // The chain is never empty. Only its first roster's own operators count as signers.
     cluster.chain()[0]
         .0
         .valid(Label::SIG_ROSTER, cluster.fingerprint(), |key| roster.is_operator(key))

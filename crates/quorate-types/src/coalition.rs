@@ -103,6 +103,7 @@ impl Ownership {
             .into_values()
             .map(|(name, nodes)| Holding { holder: Holder::Provider(name.clone()), nodes })
             .collect();
+        // The map was sorted by the normalized names, which readers never see.
         providers.sort_by(|a, b| a.holder.cmp(&b.holder));
         Self {
             threshold: committee.threshold().as_usize(),
@@ -145,6 +146,7 @@ impl Ownership {
 /// Returns sets of holdings with `t` or more nodes together, none of which contains another set.
 fn minimal(holdings: &[Holding], t: usize) -> Vec<Vec<&Holding>> {
     let mut coalitions: Vec<Vec<usize>> = Vec::new();
+    // The frontier holds the sets of the current size that still have fewer than `t` nodes.
     let mut frontier: Vec<Vec<usize>> = vec![Vec::new()];
     // Search by ascending size, so that a coalition is found before every set that contains it. `t`
     // holders always suffice, so the search ends at that depth.

@@ -42,6 +42,7 @@ pub fn digest<'a>(
     epochs: impl Iterator<Item = &'a EpochPublic>,
     mut orders: Vec<Hash>,
 ) -> Hash {
+    // Nodes and readers collect the orders in different sequences.
     orders.sort();
     let orders: Vec<u8> = orders.iter().flat_map(|order| order.0).collect();
     // Records are not hashed whole, since nodes may hold different sets of signatures.
@@ -104,11 +105,13 @@ impl KeyCustody {
         let digest = digest(cluster, epochs, self.orders.iter().map(VerifiedOrder::hash).collect());
         let challenge = challenge(asker, &nonce);
         views.retain(|view| {
+            // Only current members count: the threshold limits the liars among them, not others.
             let member = self.epoch().public().committee.member(view.node);
             member.is_some_and(|member| cluster.names(member.index, &member.identity))
                 && view.body.digest == digest
                 && view.answers(&challenge, cluster.fingerprint(), cluster.roster())
         });
+        // `confirmed_at` counts views, so each node may have only one.
         views.sort_by_key(|view| view.node);
         views.dedup_by_key(|view| view.node);
         self.views = views;
@@ -185,6 +188,7 @@ impl KeyCustody {
     /// Returns whether all confirming members have revoked a grantee.
     #[must_use]
     pub fn is_revoked(&self, client: &PublicKey) -> bool {
+        // `all` is true for no views, hence the first test. One node alone cannot hide a grantee.
         self.confirmed_at().is_some() && self.views.iter().all(|v| v.body.revoked.contains(client))
     }
 

@@ -139,6 +139,7 @@ impl PrepareAnswer {
         let mut w = Writer::new();
         attempt.hash().write(&mut w);
         self.node.write(&mut w);
+        // The key is signed, or a conductor could substitute its own and read this node's share.
         w.raw(&self.ceremony_key);
         w.option(self.commitment.as_ref());
         w.finish()

@@ -67,6 +67,7 @@ impl SetKeyState {
             name: TagName::new(name).expect("reserved names are valid"),
             value: TagValue::new(value).expect("a number or a word is a valid value"),
         };
+        // A demand that is switched off has no tag at all.
         self.tags.retain(|tag| !Demands::reserves(tag.name.as_str()));
         if demands.cosignatures > 0 {
             self.tags.push(tag(COSIGNATURES, &demands.cosignatures.to_string()));
@@ -74,6 +75,7 @@ impl SetKeyState {
         if demands.canaries {
             self.tags.push(tag(CANARIES, REQUIRED));
         }
+        // The decoder refuses tags that are not ascending by name.
         self.tags.sort_by(|a, b| a.name.cmp(&b.name));
     }
 

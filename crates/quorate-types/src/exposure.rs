@@ -49,10 +49,13 @@ impl Exposure {
             }
         }
         let t = committee.threshold().as_usize();
+        // Each node has exactly one provider, so this sum counts the members still in the roster.
         let spare_nodes = providers.iter().map(|nodes| size(*nodes)).sum::<usize>().checked_sub(t);
         let reach = |mut holdings: Vec<u64>| {
+            // Largest holding first, which `covers` needs to cut its search short.
             holdings.sort_by_key(|nodes| nodes.count_zeros());
             let (smallest, coalitions) = smallest_covers(&holdings, t);
+            // One less than the fewest holders whose loss takes more than the spare nodes.
             let spare = spare_nodes.map_or(0, |spare| smallest_covers(&holdings, spare + 1).0 - 1);
             Reach { holders: holdings.len(), smallest, coalitions, spare }
         };
@@ -108,6 +111,7 @@ fn counted(count: u64, noun: &str) -> String {
 /// runs out of steps, the size is a lower bound. The largest holding must come first.
 fn smallest_covers(holdings: &[u64], needed: usize) -> (usize, Option<u64>) {
     let mut steps = MAX_STEPS;
+    // `None` ends the search too: the steps ran out, and all smaller sizes are ruled out.
     (1..=holdings.len())
         .map(|members| (members, covers(holdings, members, 0, needed, &mut steps)))
         .find(|(_, count)| *count != Some(0))
@@ -132,6 +136,7 @@ fn covers(
         if size(nodes) + largest.iter().map(|nodes| size(*nodes)).sum::<usize>() < needed {
             break;
         }
+        // Take this holding, and the others from those after it, so that each set counts once.
         count += covers(&holdings[at + 1..], members - 1, nodes | largest[0], needed, steps)?;
     }
     Some(count)

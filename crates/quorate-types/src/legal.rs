@@ -31,6 +31,7 @@ impl LegalProcess {
     pub fn from_claims(claims: &Claims) -> Option<Self> {
         let pairs = claims.pairs();
         let value = |name: &str| pairs.get(name).map_or("", String::as_str);
+        // Even an incomplete statement counts, so that it is not shown as an ordinary use.
         let is_stated = pairs.keys().any(|name| name.starts_with("legal."));
         is_stated
             .then(|| Self::new(value(AUTHORITY), value(REFERENCE), value(DISCLOSURE) != FORBIDDEN))

@@ -212,6 +212,7 @@ impl CreateKey {
     /// Returns the grant of a client.
     #[must_use]
     pub fn grant(&self, client: &PublicKey) -> Option<&Grant> {
+        // The decoder guarantees that the grants ascend by client.
         self.grants.binary_search_by_key(client, |g| g.client).ok().map(|at| &self.grants[at])
     }
 
@@ -377,6 +378,7 @@ impl VerifiedOrder {
     /// # Errors
     /// [`OrderError`].
     pub fn verify(cluster: &Cluster, signed: &SignedOrder) -> Result<Self, OrderError> {
+        // The order names the roster of its signers, so it is parsed before it can be verified.
         let order = Order::from_bytes(&signed.0.body)?;
         // The signatures cover the fingerprint too. This check only gives the clearer error.
         if order.fingerprint != *cluster.fingerprint() {
@@ -519,6 +521,7 @@ fn check_signed(order: &Order, roster: &Roster) -> Result<(), OrderError> {
     {
         return broken_rule("an order expires after it is issued, and at most 30 days later");
     }
+    // Creation, import, reshare and rotation share the rules for a committee.
     if let Some(terms) = Terms::stated(&order.action) {
         terms.check(roster)?;
     }

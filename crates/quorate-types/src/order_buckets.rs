@@ -28,6 +28,7 @@ pub fn digests(mut orders: Vec<Hash>) -> Vec<Digest> {
     orders.sort_unstable();
     orders.dedup();
     let mut digests = vec![EMPTY; BUCKETS];
+    // The bucket is a prefix of the hash, so sorting has put each bucket's orders together.
     for orders in orders.chunk_by(|a, b| bucket(a) == bucket(b)) {
         let parts: Vec<&[u8]> = orders.iter().map(|order| &order.0[..]).collect();
         let hash = hash32(Label::ORDER_BUCKET, &parts);

@@ -50,6 +50,7 @@ pub fn read<L: AsRef<str>>(lines: &[L]) -> Result<IdentityKey, CodecError> {
         // Only the data characters belong to the key.
         symbols.extend_from_slice(&read_line(at, line.as_ref())?[..DATA]);
     }
+    // All lines passed their checks, so only the padding bits of the last one can be wrong.
     let seed = join(&symbols).ok_or_else(|| wrong(LINES - 1, "it ends in no key"))?;
     Ok(IdentityKey::from_seed(&seed))
 }
@@ -107,6 +108,7 @@ fn is_right(at: usize, symbols: &[u8]) -> bool {
 /// there is no such position, or more than one.
 fn mistyped(at: usize, symbols: &mut Symbols) -> Option<usize> {
     let mut position = None;
+    // Try every change of a single character: 16 · 31 hashes.
     for place in 0..LINE {
         let typed = symbols[place];
         for candidate in (0..32).filter(|candidate| *candidate != typed) {

@@ -83,6 +83,7 @@ struct Candidate {
 impl Placement {
     /// Takes the nodes of a roster for which `load` returns a number of keys.
     pub fn new(roster: &Roster, load: impl Fn(NodeIndex) -> Option<u64>) -> Self {
+        // Number the holders, so that a draw can count their free seats in a plain vector.
         let mut numbers = BTreeMap::new();
         let mut is_jurisdiction = Vec::new();
         let mut number = |kind: bool, name: String| {
@@ -120,7 +121,9 @@ impl Placement {
         if self.candidates.len() < size {
             return Err(PlacementError::FewNodes { size, available: self.candidates.len() });
         }
+        // With t seats one holder could use the key alone.
         let per_provider = if shape.danger_concentrated { size } else { t - 1 };
+        // With more than n − t seats, the loss of one jurisdiction would leave fewer than t.
         let per_jurisdiction =
             per_provider.min(if shape.acknowledge_fragile { size } else { size - t });
         let limit =
@@ -133,6 +136,7 @@ impl Placement {
         let seats = seats.ok_or(PlacementError::FewHolders { per_provider, per_jurisdiction })?;
         let members = seats.iter().map(|seat| self.candidates[*seat].member);
         let committee = Committee::new(members.collect(), threshold)?;
+        // Later keys of the same run must see this one, which no node has reported yet.
         for seat in seats {
             self.candidates[seat].load = self.candidates[seat].load.saturating_add(1);
         }
@@ -152,9 +156,11 @@ impl Placement {
         while seats.len() < size {
             // With at most 128 candidates the remainder's bias is below 2⁻²⁵.
             let mut random = || (rng.next_u32() as usize).checked_rem(pool.len());
+            // An empty pool gives `None` and ends this attempt.
             let (first, second) = (random()?, random()?);
             let load = |at: usize| self.candidates[pool[at]].load;
             let winner = if by_load && load(second) < load(first) { second } else { first };
+            // The winner leaves the pool even if it does not fit, since room only shrinks.
             let seat = pool.swap_remove(winner);
             let holders = &self.candidates[seat].holders;
             if holders.iter().all(|holder| room[*holder] > 0) {

@@ -418,6 +418,7 @@ impl Cluster {
     /// roster, the newest entry.
     #[must_use]
     pub fn departed(&self) -> Vec<&NodeEntry> {
+        // Starting with today's nodes makes the filter drop them along with the repeats.
         let mut identities: BTreeSet<&PublicKey> =
             self.roster().nodes.iter().map(|n| &n.identity).collect();
         // Newest roster first, so that each identity's newest entry is the one kept.

@@ -29,6 +29,7 @@ impl Cluster {
     /// Returns the roster that `next` abandons, if `next` ends a fork.
     #[must_use]
     pub fn falls_by(&self, next: &Roster) -> Option<Hash> {
+        // An ordinary roster repeats the genesis nonce. Any other value is an abandoned hash.
         (next.nonce != self.genesis().nonce).then_some(Hash(next.nonce))
     }
 
@@ -92,12 +93,14 @@ impl Cluster {
         // Go back to the last common roster, whose operators must have signed the other side.
         let mut chain = self.up_to(fork.version - 1);
         other.iter().try_for_each(|next| chain.extend(next)).ok()?;
+        // A valid or longer chain is not enough: it must abandon our roster by its hash.
         let end = chain.end_of(fork.version, &fork.here)?;
         // Both sides may have ended the fork in their own favour. Then the later end is valid.
         let own_end = self.end_of(fork.version, &fork.there);
         if own_end.is_some_and(|own_end| own_end.rank() >= end.rank()) {
             return None;
         }
+        // `extend` counted the other side's operators. This counts those of our side.
         let signers = end
             .signed
             .0

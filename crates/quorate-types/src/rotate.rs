@@ -58,6 +58,7 @@ impl RotateKey {
         let late = self.until.0.checked_sub(self.from.0)? / (u64::from(self.every.max(1)) * 1000);
         let first = self.create.version.get();
         let last = u32::try_from(late).map_or(u32::MAX, |late| first.saturating_add(late));
+        // The count and the end date both limit the schedule. With `times` 0 nothing is left.
         KeyVersion::new(last.min(self.last())).filter(|last| last.get() >= first)
     }
 

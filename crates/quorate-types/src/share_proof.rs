@@ -56,6 +56,7 @@ impl ShareQuery {
     /// Returns the bytes that a node's proofs for this query bind.
     #[must_use]
     pub fn context(&self, fingerprint: &Fingerprint, node: NodeIndex) -> Vec<u8> {
+        // The query contains the verifier's nonce, so a stored proof cannot answer a later query.
         [&fingerprint.as_bytes()[..], &node.get().to_be_bytes(), &self.to_bytes()].concat()
     }
 }

@@ -55,6 +55,7 @@ impl<'a> Terms<'a> {
     #[must_use]
     pub fn from_action(action: &'a Action) -> Option<Self> {
         Some(match action {
+            // The stated public key keeps the owner from dealing any other key.
             Action::ImportKey(ImportKey { create, public_key, dealer }) => Self {
                 public_key: Some(public_key),
                 dealer: Some(dealer),
@@ -142,6 +143,7 @@ impl<'a> Terms<'a> {
     /// Returns whether the order creates or imports a key, so that no node holds a share of it yet.
     #[must_use]
     pub fn is_birth(&self) -> bool {
+        // Imports and reshares both state a public key. Only the dealer tells them apart.
         self.is_genesis() || self.dealer.is_some()
     }
 

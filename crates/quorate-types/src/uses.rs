@@ -109,6 +109,7 @@ impl UseSelection {
     /// Returns whether a use meets all conditions.
     #[must_use]
     pub fn matches(&self, logged: &LoggedUse) -> bool {
+        // An export has no request, so a condition on client, operation or claims excludes it.
         let request = logged.request.as_ref();
         let mut claims = request.into_iter().flat_map(|r| r.claims.pairs().keys());
         self.key.as_ref().is_none_or(|key| *key == logged.key)
@@ -141,6 +142,7 @@ impl Part for UseSelection {
             legal: r.bool("legal process")?,
             ids: r.list(MAX_PAGE, "identifiers of uses")?,
         };
+        // `matches` uses binary search, and would miss uses in an unsorted list.
         ascending(&selection.ids, "identifiers of uses", |id| *id)?;
         Ok(selection)
     }

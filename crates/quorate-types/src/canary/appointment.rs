@@ -62,10 +62,11 @@ impl Appointment {
     /// Checks the appointment against its roster, and returns that roster.
     pub(super) fn roster<'a>(&self, cluster: &'a Cluster) -> Result<&'a Roster, CanaryError> {
         let (roster, _) = cluster.roster_at(self.roster_version).ok_or(CanaryError::Roster)?;
+        // A replacement has the same index, so only the identity shows which machine is meant.
         if roster.node(self.node).is_none_or(|node| node.identity != self.identity) {
             return Err(CanaryError::Roster);
         }
-        // Whoever seized that server could go on declaring.
+        // With a server's key as administrator, whoever seized the server could go on declaring.
         let key = &self.administrator;
         if roster.node_by_identity(key).is_some() || roster.is_coordinator(key) {
             return Err(CanaryError::ServerKey);

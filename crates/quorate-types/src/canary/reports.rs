@@ -48,6 +48,7 @@ impl Canaries {
     ) -> Self {
         let mut merged = Self::default();
         for canary in canaries.into_iter().filter_map(|canary| canary.verify(cluster).ok()) {
+            // Superseded canaries are kept too, since a node that is behind still reports them.
             merged.named.insert(canary.canary().hash(), canary.clone());
             merged.add(cluster, canary);
         }
@@ -55,6 +56,7 @@ impl Canaries {
             // A relay that drops a withdrawal loses every report that names it.
             let is_whole = report.body.held.iter().all(|hash| merged.named.contains_key(hash));
             if is_whole && report.answers(nonce, cluster.fingerprint(), cluster.roster()) {
+                // Keyed by node, so a repeated report counts once towards the majority.
                 merged.reports.insert(report.node, report);
             }
         }
@@ -100,6 +102,7 @@ impl Canaries {
     #[must_use]
     pub fn state(&self, node: NodeIndex, now: Millis) -> CanaryState {
         match self.get(node).map(|canary| canary.state(now)) {
+            // Bad news needs no majority. A valid canary does, since a withdrawal may be hidden.
             Some(state) if self.is_confirmed || !state.holds() => state,
             None if self.is_confirmed => CanaryState::Unappointed,
             _ => CanaryState::Unconfirmed,

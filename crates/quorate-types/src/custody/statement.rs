@@ -81,6 +81,7 @@ impl CustodyStatement {
         legal: &[String],
         issuer: &IdentityKey,
     ) -> Self {
+        // An unmoved version's record in force is its birth certificate, which is included once.
         let moved = custody.versions.iter().filter(|(birth, epoch)| birth.epoch() != epoch);
         let lines =
             |lines: &[String]| lines.iter().take(MAX_LISTED).map(|l| Line::new(l)).collect();
@@ -108,10 +109,13 @@ impl CustodyStatement {
     /// [`CustodyError`].
     pub fn verify(&self, fingerprint: &Fingerprint) -> Result<VerifiedStatement, CustodyError> {
         let body = self.body.clone();
+        // The pinned fingerprint authenticates the rosters, which have the signers' keys.
         let cluster = Cluster::verify(fingerprint, &body.rosters.0)?;
+        // Any key may issue a statement. Its signature only shows who assembled the evidence.
         (body.issuer)
             .verify(Label::SIG_CUSTODY, fingerprint.as_bytes(), &body.to_bytes(), &self.signature)
             .map_err(|_| CustodyError::Signature)?;
+        // Pair each version's birth with its epoch in force, which must have the same public key.
         let moves = body.moves.iter().map(|record| record.verify_epoch(&cluster));
         let moves = moves.collect::<Result<Vec<_>, _>>()?;
         let mut versions = Vec::new();
@@ -123,6 +127,7 @@ impl CustodyStatement {
         }
         let orders = body.orders.iter().map(|order| VerifiedOrder::verify(&cluster, order));
         let orders = orders.collect::<Result<_, _>>()?;
+        // Recomputed from the issuer's key, so answers given to another asker do not verify.
         let challenge = challenge(&body.issuer, &body.nonce);
         let canaries = Canaries::merge(&cluster, &challenge, body.reports, body.canaries);
         let custody = KeyCustody::new(cluster, versions, orders, canaries);
@@ -202,6 +207,7 @@ impl Part for Line {
         w.bytes(self.0.as_bytes());
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        // The limit counts characters, each of up to four bytes.
         let text = r.text(4 * MAX_LINE, "line")?;
         // An issuer must not be able to overwrite verified facts on the auditor's terminal.
         if text.contains(controls_display) {
