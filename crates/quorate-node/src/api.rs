@@ -80,6 +80,7 @@ impl Api {
         operation: &'static str,
         work: impl FnOnce(&Core) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Status> {
+        // These calls do not queue: without a free permit the caller is refused at once.
         let permit = Arc::clone(&self.others).try_acquire_owned();
         let permit = permit.map_err(|_| self.overloaded(operation))?;
         self.finish(operation, permit, work).await
@@ -116,6 +117,7 @@ impl Api {
     }
 
     fn peer<T>(&self, request: &Request<T>) -> Result<PublicKey, Fault> {
+        // The key comes from the TLS handshake, never from the message.
         Peer::of(request)
             .map(|peer| peer.key)
             .ok_or_else(|| Fault::new(FaultKind::Unauthenticated, "the caller has proved no key"))
@@ -135,6 +137,7 @@ impl Api {
     /// Admits every caller that the cluster knows. [`readers`] limits what a client may read.
     fn reader<T>(&self, operation: &'static str, request: &Request<T>) -> Result<Reader, Fault> {
         let peer = self.peer(request)?;
+        // A client may be known only through an issuer's statement, which travels in the metadata.
         let statements = stated_memberships(request.metadata());
         Reader::new(&self.core, peer, &statements).ok_or_else(|| {
             self.core.metrics.count(operation, "denied");
@@ -324,6 +327,7 @@ impl Orders for Api {
         let request = request.into_inner();
         let page = self.run("list_orders", move |core| match reader {
             Reader::Party => orders::list_filtered(core, &request),
+            // A client's list is filtered by its grants, and ignores the request's own filters.
             _ => readers::list_orders(core, &reader, request.after, request.page_size),
         });
         let (orders, next) = page.await?;

@@ -130,15 +130,19 @@ impl Archiver {
     }
 
     fn round(&self, core: &Core, store: &SledStore, is_due: bool) -> Result<(), Stalled> {
+        // Between intervals, a round runs only if the log exceeds its budget.
         if !is_due && store.audit_excess()? == store.audit_first() {
             return Ok(());
         }
+        // `check_age` dates the store by its first entry, which this round may remove.
         log_tree::keep_first_entry(core)?;
         let mut folder = TileFolder::lock(&self.dir)?;
         let mut archived = self.archived(core, &folder)?;
+        // The goal is fixed here, so that the round ends even if the log keeps growing.
         let size = store.audit_head().0;
         loop {
             core.archive.entries.store(archived, Ordering::Relaxed);
+            // Trim after each step, so that a long backlog frees space before all of it is copied.
             self.trim(core, store, &mut folder, archived)?;
             if archived >= size {
                 return Ok(());
@@ -153,6 +157,7 @@ impl Archiver {
     fn archived(&self, core: &Core, folder: &TileFolder) -> Result<u64, Stalled> {
         let head = folder.head(&log_tree::key(core))?.unwrap_or_else(TreeHead::empty);
         let removed = core.store.audit_first();
+        // An unmounted volume looks like an empty archive, which the store can no longer refill.
         if full_tiles(head.size) < removed {
             return Err(Stalled::Lost { dir: self.dir.clone(), archived: head.size, removed });
         }
@@ -187,6 +192,7 @@ impl Archiver {
 
     /// Empties the command's working directory, and returns this log's folder in it.
     fn stage(&self, outgoing: &Path) -> Result<TileFolder, Stalled> {
+        // The command uploads all that it finds, so the files of the last upload must go.
         if outgoing.exists() {
             fs::remove_dir_all(outgoing)?;
         }
@@ -205,6 +211,7 @@ impl Archiver {
                 return Err(Stalled::Stopping);
             }
             let hashes = log_tree::roots(core, Ok(tile.subtrees()))?;
+            // Only the lowest level has entries. The higher ones hold the roots of subtrees.
             if tile.level == 0 {
                 let first = tile.index * TILE_WIDTH;
                 let entries = core.store.audit_read(first, tile.width.into())?;

@@ -52,6 +52,7 @@ pub(crate) fn demanded(core: &Core, key: &ReadyKey) -> Option<CanaryState> {
         Ok(held) => held
             .get(&core.index())
             .map_or(CanaryState::Unappointed, |own| own.state(core.now().wall)),
+        // Fail closed: a canary that cannot be read does not hold.
         Err(_) => CanaryState::Unconfirmed,
     })
 }
@@ -78,6 +79,7 @@ pub(crate) fn exchange(core: &Core, request: &CanariesRequest) -> Result<Canarie
         keep(core, &canary).map_err(|e| e.fault(core))?;
     }
     let held = held(core).map_err(|e| e.fault(core))?;
+    // The stamp is signed without the nonce, so it can be verified apart from this exchange.
     let stamp = core.attest(&[], TimeStamp(core.now().wall));
     let report = CanaryReport::new(stamp, held.values().map(|c| c.canary().hash()).collect());
     Ok(CanariesResponse {
@@ -92,6 +94,7 @@ fn keep(core: &Core, canary: &Canary) -> Read<()> {
     let Some(new) = verify(&cluster, canary) else { return Ok(()) };
     let node = new.appointment().node;
     let _turn = lock(&core.canaries.writing);
+    // Change a copy, so that requests see the new canary only once it is durable.
     let mut held = ByNode::clone(&*load(core, &cluster)?);
     let old = held.get(&node);
     // An appointment outlives its operators, but former operators can make no new one.
@@ -126,6 +129,7 @@ fn cached(core: &Core, cluster: &Cluster) -> Option<Arc<ByNode>> {
 
 /// Fills the cache if the roster has changed. The caller holds the lock for writing.
 fn load(core: &Core, cluster: &Cluster) -> Read<Arc<ByNode>> {
+    // Another thread may have filled the cache while the caller waited for the lock.
     if let Some(held) = cached(core, cluster) {
         return Ok(held);
     }

@@ -114,6 +114,7 @@ fn take_round(waiting: &mut VecDeque<Item>) -> Vec<Item> {
 /// Performs, persists and logs items of distinct keys.
 fn round(core: &Core, items: Vec<Item>) -> Result<Vec<Answered>, Fault> {
     let (items, mut results) = admitted(core, items)?;
+    // The steps only compute here. Their changes reach the store in `persist`.
     let steps = perform_all(core, items)?;
     // A repeated step logs its events again, but an order that it carries is applied only once. If
     // an earlier attempt failed to log such an order, log it now.
@@ -172,6 +173,7 @@ fn threshold(request: &Request, state: &VersionState) -> Option<Threshold> {
         return Some(record.certificate.public.committee.threshold());
     }
     let order = match request {
+        // At the first step the order may not be stored yet, so read it from the request.
         Request::Prepare(prepare) => Some(&prepare.order),
         _ => state.order.as_ref(),
     };
@@ -180,6 +182,7 @@ fn threshold(request: &Request, state: &VersionState) -> Option<Threshold> {
 }
 
 fn perform_all(core: &Core, items: Vec<Loaded>) -> Result<Vec<Performed>, Fault> {
+    // All items of a round see the same roster chain, even if a newer one arrives meanwhile.
     let cluster = core.cluster();
     let me = Me { cluster: &cluster, index: core.index(), identity: &core.identity };
     let mut rng = entropy::rng();
@@ -212,6 +215,7 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
             core.nonces.forget(&step.persist.key);
             match result {
                 Ok(()) => core.have_changed(*before, *after),
+                // It is unknown whether this step was committed, so the figures are counted anew.
                 Err(_) => core.forget_key(&step.persist.key),
             }
         }
@@ -238,6 +242,7 @@ fn commit(core: &Core, batch: Batch) -> Result<(), StoreError> {
     if batch.is_empty() {
         return Ok(());
     }
+    // The commit also removes the marks of earlier orders that are logged by now.
     core.store.commit(core.unlogged.sweep(Batch::new()).and(batch))
 }
 
@@ -245,6 +250,7 @@ fn result(step: Step) -> v1::StepResult {
     match step.send {
         Ok(bytes) => v1::StepResult { outcome: Some(v1::step_result::Outcome::Done(bytes)) },
         Err(fault) => {
+            // Another process has this node's identity, which its administrator must learn.
             if matches!(fault, StepFault::Impersonated(_)) {
                 tracing::error!(error = %fault, "a key is frozen here");
             }

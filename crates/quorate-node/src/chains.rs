@@ -56,6 +56,7 @@ impl Promised {
 /// Returns an applied order and its predecessors, newest first, as many as fit on a page.
 pub(crate) fn read(core: &Core, request: &ReadChainRequest) -> Result<ReadChainResponse, Fault> {
     let newest = Hash(array32("order", &request.order)?);
+    // An order that lost a fork is still stored, but must not spread to other nodes.
     if !forks::holds(core, &newest)? {
         let text = format!("order {newest} does not hold here");
         return Err(Fault::new(FaultKind::NotFound, text));
@@ -125,6 +126,7 @@ pub(crate) fn follow_verified(
         let missing = before.as_bytes().to_vec();
         return Ok(FollowChainResponse { missing, ..FollowChainResponse::default() });
     }
+    // The page joins the stored chain. It came newest first, and is applied oldest first.
     let missed: Vec<&VerifiedOrder> = missed.iter().rev().collect();
     let (fitting, refused) = fitting(core, &missed)?;
     // Apply the valid beginning even if a later order is refused, so that the node makes progress.
@@ -175,6 +177,7 @@ fn fitting<'a, 'b>(
     run: &'a [&'b VerifiedOrder],
 ) -> Result<(&'a [&'b VerifiedOrder], Option<Fault>), Fault> {
     let Some(first) = run.first() else { return Ok((run, None)) };
+    // Only the oldest order follows a stored one, so only it can be checked against the store.
     let fits = match forks::fell(core, &first.hash())? {
         Some(fault) => Err(fault),
         None => orders::fits(core, first),
@@ -185,6 +188,7 @@ fn fitting<'a, 'b>(
         Ok(true) => return Ok((&[], None)),
         Err(fault) => return Ok((&[], Some(fault))),
     }
+    // A key's chain and its rotation chain constrain each other, so the other head counts too.
     let beside = match first.order().chain().and_then(|chain| chain.beside()) {
         Some(chain) => records::head_order(&*core.store, &chain).map_err(|e| e.fault(core))?,
         None => None,

@@ -23,7 +23,9 @@ pub(crate) fn spread<T: Sync, R: Send>(
         return work(items);
     }
     let running = Arc::clone(&RUNNING);
+    // The count includes the static's own reference, which is no request.
     let threads = (*CORES / (Arc::strong_count(&running) - 1)).clamp(1, items.len() / MIN_PART);
+    // The calling thread computes the first part itself instead of only waiting.
     let (own, rest) = items.split_at(items.len().div_ceil(threads));
     let work = &work;
     thread::scope(|scope| {

@@ -51,6 +51,7 @@ pub(crate) fn offer(core: &Core, nonce: Nonce, sizes: &[u64]) -> Result<Offer, F
     let tree = log_tree::head(core)?;
     let mut offer = Offer::sign(&own_log(core), tree, nonce, &core.identity);
     for &size in sizes {
+        // The empty tree and the current one need no consistency proof.
         if (1..tree.size).contains(&size) && offer.link(size).is_none() {
             let link = log_tree::consistency(core, size, tree.size)
                 .and_then(|proof| Ok(Link { tree: log_tree::head_at(core, size)?, proof }));
@@ -88,10 +89,12 @@ pub(crate) fn cosign(
     // The newest counts, since a peer can pass off an old challenge of this node as its own.
     let own = challenges.iter().filter_map(|c| core.cosigner.challenges.issued_at(c));
     let asked = own.max_by_key(|at| at.steady);
+    // An offer under this nonce was signed after each of the challenges was issued.
     let fresh = joint_nonce(challenges);
     let mut peers = peers(core)?;
     // Changes go to copies, so that a failed write leaves no cosignature in memory.
     let mut changed = Peers::new();
+    // Evidence comes first, so that the offers below meet a peer that is already convicted.
     for evidence in evidence {
         let Some(peer) = peers.get(&evidence.node()) else { continue };
         if peer.observation.evidence.is_none() && evidence.convicts(&peer.log) {
@@ -159,6 +162,7 @@ pub(crate) fn testify(core: &Core, nonce: Nonce, alarms_only: bool) -> Result<Te
 fn peers(core: &Core) -> Result<MutexGuard<'_, Peers>, Fault> {
     let mut peers = lock(&core.cosigner.peers);
     let cluster = core.cluster();
+    // A replacement has the same index but a new log, so the identity must match too.
     peers.retain(|node, peer| cluster.names(*node, &peer.log.identity));
     for log in NodeLog::all(&cluster) {
         if log.node == core.index() || peers.contains_key(&log.node) {

@@ -102,6 +102,7 @@ fn check(
 ) -> Result<Examined, Denial> {
     let head = &request.head;
     let now = core.now();
+    // The grants are looked up first, since a grant or a group can make a client known.
     let (vouched, fault) = groups::vouched(core, head.client, statements);
     let grants = match &key {
         Some(key) => access::grants(core, key.access(), head, &vouched),
@@ -128,6 +129,7 @@ fn check(
         Seen::Worn => return Err(Denial::unlogged(RefusalReason::Replayed)),
         Seen::Full => return Err(Denial::unlogged(RefusalReason::Busy)),
     }
+    // Only a known client gets this far, so strangers cannot probe for the names of keys.
     let Some(key) = &key else { return Err(RefusalReason::UnknownKey.into()) };
     // Check the grant before purpose and state, so that other clients learn neither.
     let covering = access::covering(&grants, head, &request.claims, core)?;
@@ -176,6 +178,7 @@ pub(crate) fn conclude(
     let Examined { key, task, covering, vouched } = examined?;
     let task = match task {
         Pending::Ready(task) => task,
+        // The ticket is the only way to the ciphertexts, so none reaches the share unverified.
         Pending::Proofs(ticket) => Task::Partials(Items::Decrypt(proved.redeem(ticket)?)),
     };
     let covering: Vec<&KeyGrant> = covering.iter().collect();
@@ -226,6 +229,7 @@ fn wrap_points(
     let context = head.context.label();
     let name = head.key.as_str().as_bytes();
     let version = head.version.get();
+    // The point binds the context, so a grant for one context yields no key of another.
     let scope = Scope::new(fingerprint.as_bytes(), name, version, &context);
     let point = |(at, nonce): (usize, &Vec<u8>)| {
         let nonce = nonce[..].try_into().map_err(|_| bad_item(at))?;

@@ -53,6 +53,7 @@ pub(crate) fn sweep(core: &Core) -> Result<(), Fault> {
     if core.has_failed() {
         return Ok(());
     }
+    // This runs in quarantine too, since it also advances the inquiry about refused orders.
     let agreed = inquiry::agreed(core)?;
     // A removed node gets no more witnesses and has no use for its shares, so it does not wait.
     if !core.removed() && quarantine::status(core) != QuarantineStatus::Free {
@@ -70,6 +71,7 @@ fn destroy(core: &Core, name: &KeyName, due: Millis) -> Result<(), Fault> {
     let _held = core.locks.hold([Lock::Key(name.clone())].into());
     let store = &*core.store;
     let tombstone = match states::tombstone(store, name).map_err(failed)? {
+        // The key is gone already, and only its entry in the schedule is left.
         Some(tombstone) if tombstone.done => {
             return store.commit(due::delete(Batch::new(), due, name)).map_err(store_failed);
         }
@@ -108,6 +110,7 @@ fn destroy(core: &Core, name: &KeyName, due: Millis) -> Result<(), Fault> {
     let Destroyed { order, .. } = tombstone.destroyed;
     // A crash after this line only duplicates the entry.
     core.log(Event::Destroyed { key: name.clone(), order })?;
+    // `done` permits a receipt, so it is set only after the erasure and its audit entry.
     let finished = Tombstone { done: true, ..tombstone };
     let batch = records::delete_epochs(store, Batch::new(), name).map_err(failed)?;
     store.commit(states::put_tombstone(batch, &finished, due)).map_err(store_failed)?;

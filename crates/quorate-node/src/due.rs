@@ -86,6 +86,7 @@ pub(crate) fn put(
     arrival: Arrival,
 ) -> Read<Batch> {
     let name = &state.name;
+    // Without a time of its own in the store, a deletion is listed under the stated one.
     if let Some(at) = waiting(store, name)?.or(old.and_then(|old| old.deletion)) {
         // This also resets the days of asking, so a new deletion needs full agreement again.
         batch = forget(batch, at, name);
@@ -169,6 +170,7 @@ fn brought_forward(
     latest: Millis,
 ) -> Read<Option<Millis>> {
     let Some(state) = held(store, name)?.map(|held| held.state) else { return Ok(None) };
+    // A correction never moves a deletion before the time that operators have signed.
     let corrected = state.deletion.map_or(at, |stated| stated.max(latest));
     Ok((corrected < at && is_due(store, &state, at)?).then_some(corrected))
 }
@@ -237,6 +239,7 @@ pub(crate) fn ask_again(
     now: Millis,
 ) -> Read<(Batch, Asked)> {
     let next = match asked(store, name)? {
+        // One day at most is counted, however far the clock has moved.
         Some(asked) if now >= asked.last.plus(Millis::DAY) => {
             Asked { days: asked.days.saturating_add(1), last: now }
         }

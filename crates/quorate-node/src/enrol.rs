@@ -187,6 +187,7 @@ pub fn enrol(
 /// # Errors
 /// [`HomeError`], but not for a read-only home.
 pub fn keep_roster(config: &Config, given: &Path) -> Result<(), HomeError> {
+    // The administrator may have named the configured file itself.
     if std::path::absolute(given).is_ok_and(|given| given == config.roster) {
         return Ok(());
     }
@@ -199,6 +200,7 @@ pub fn keep_roster(config: &Config, given: &Path) -> Result<(), HomeError> {
 
 pub(crate) fn pin(home: &Path) -> Result<Option<Fingerprint>, EnrolError> {
     let path = home.join(PIN);
+    // Only a missing file means no pin. An unreadable one must not let any roster be trusted.
     if home::must_be_free(&path).is_ok() {
         return Ok(None);
     }

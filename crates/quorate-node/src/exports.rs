@@ -86,6 +86,7 @@ pub(crate) fn put(batch: Batch, export: &ExportKey, order: &Hash) -> Batch {
             place(tag::EXPORT, &export.name, export.version, order),
             vec![1],
         ),
+        // The mark and the removal share one commit, so no crash leaves the sealed share behind.
         ExportStep::Close { order } => batch
             .put(Tree::Orders, tagged(tag::CLOSED_EXPORT, order.as_bytes()), vec![1])
             .delete(Tree::Records, place(tag::SEALED_SHARE, &export.name, export.version, order)),
@@ -141,6 +142,7 @@ pub(crate) fn history(store: &dyn Store, name: &KeyName, v: KeyVersion) -> Read<
 /// Applies an export order if necessary, and returns the node's share sealed to its recipient. The
 /// export is durable and logged when this returns. Blocks.
 pub(crate) fn share(core: &Core, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
+    // Submitting again is harmless, and lets a node that missed the order still take part.
     let (_, hash) = orders::submit(core, bytes)?;
     let failed = |e: RecordError| e.fault(core);
     let order = orders::read(core, bytes)?;
@@ -216,6 +218,7 @@ fn seal(
         return Err(unmet("this node has no record of the key version"));
     };
     let birth = record.verify(&core.cluster()).map_err(|_| DAMAGED.fault(core))?;
+    // The right comes from the order that created the version, so no later one can add it.
     has_right(birth.create())?;
     let public = &in_force.certificate.public;
     let member = public.committee.member(core.index()).map(|m| m.identity);

@@ -149,6 +149,7 @@ pub(crate) fn guard(core: &Core, request: &Request, mut step: Step) -> Result<St
     {
         note(core, first, &second)?;
     }
+    // The step knows only the chain's head. Verdicts and open forks are checked here.
     let Some(fault) = refuses(core, &step).map_err(|e| e.fault(core))? else { return Ok(step) };
     if let Request::Retire(_) = request {
         // The certificate proves that the epoch exists, even if its order lost. Store the

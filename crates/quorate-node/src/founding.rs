@@ -28,6 +28,7 @@ pub fn name_founders(home: &Path, founders: &[PublicKey]) -> Result<(), HomeErro
 /// logs the reason and keeps waiting for a correct one.
 pub(crate) async fn wait_for_cluster(home: &Path, config: &mut Config) -> Result<(), EnrolError> {
     let named = home.join(cluster_bundle::FOUNDERS);
+    // A roster file takes precedence. Without founders, the start reports that it is missing.
     if config.roster.exists() || !named.exists() {
         return Ok(());
     }

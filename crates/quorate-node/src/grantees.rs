@@ -27,6 +27,7 @@ pub(crate) fn know(clients: &Clients, action: &Action) {
 pub(crate) fn know_all(core: &Weak<Core>) {
     let mut after = String::new();
     loop {
+        // Hold the core for one page only, so that a stopping node can close its store.
         let Some(core) = core.upgrade() else { return };
         match know_page(&*core.store, &core.clients, &after) {
             Ok(Some(last)) => after = last.to_string(),

@@ -88,6 +88,7 @@ pub(crate) fn vouched(
     for bytes in statements.iter().take(MAX_STATEMENTS) {
         match verify_statement(core, client, bytes) {
             Ok(vouched) => memberships.push(vouched),
+            // A bad statement refuses nothing by itself, since another grant may cover the request.
             Err(error) => fault = Some(error),
         }
     }
@@ -107,6 +108,7 @@ fn verify_statement(
     if core.clients.status(&statement.issuer) == Some(ClientStatus::Revoked) {
         return Err(MembershipError::Issuer);
     }
+    // The block releases the lock on the groups before the costly check of the signature.
     {
         let groups = sync::read(&core.groups.groups);
         let group = groups.get(&group).ok_or(MembershipError::Issuer)?;

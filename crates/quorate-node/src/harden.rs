@@ -11,6 +11,7 @@ use rustix::{
 /// # Errors
 /// The operating system's error if it refuses a setting.
 pub fn harden() -> Result<(), Errno> {
+    // The hard limit is 0 too, so that the process cannot raise the limit again.
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
     set_dumpable_behavior(DumpableBehavior::NotDumpable)
 }

@@ -76,6 +76,7 @@ pub(crate) fn write_new(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Home
         _ => HomeError::io("make", path)(error),
     })?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(HomeError::io("write", path))?;
+    // Syncing the file does not sync its directory entry, which a power cut could still lose.
     sync_dir(path)
 }
 

@@ -130,6 +130,7 @@ pub fn init(options: &InitOptions) -> Result<NodeCard, InitError> {
 }
 
 fn kek_of(options: &InitOptions) -> Result<Kek, InitError> {
+    // Resolve the paths as `Config::load` will, so that the start finds the same file.
     let source = match &options.kek {
         KekSource::File(path) => KekSource::File(options.home.join(path)),
         KekSource::PassphraseFile(path) => KekSource::PassphraseFile(options.home.join(path)),

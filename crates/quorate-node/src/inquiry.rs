@@ -103,6 +103,7 @@ impl Inquiries {
         let needed = needed(core, is_current);
         let mut agenda = lock(&self.0);
         let hash = order.hash();
+        // The order was just delivered and refused, so another delivery would not help now.
         agenda.wanted.remove(&hash);
         // Even a state that cannot be applied shows that operators have decided again. Only current
         // operators can block a deletion in this way.
@@ -255,6 +256,7 @@ pub(crate) fn agreed(core: &Core) -> Result<Vec<Due>, Fault> {
     let failed = |e: RecordError| e.fault(core);
     let now = core.now().steady;
     let mut agenda = lock(&core.inquiries.0);
+    // First, look now and then for deletions that a wrong clock has postponed.
     if now >= agenda.corrected + POSTPONED_SEARCH_INTERVAL {
         agenda.corrected = now;
         // Release the lock during the search, which reads many records.
@@ -265,6 +267,7 @@ pub(crate) fn agreed(core: &Core) -> Result<Vec<Due>, Fault> {
     }
     let mut is_clock_confirmed = false;
     let mut agreed = Vec::new();
+    // Then weigh the reports on the open inquiry. It is put back unless it is finished.
     if let Some(mut open) = agenda.open.take() {
         let is_over = open.reports.len() >= others(core) || now >= open.begun + INQUIRY_TIMEOUT;
         for waiting in std::mem::take(&mut open.waiting) {
@@ -289,6 +292,7 @@ pub(crate) fn agreed(core: &Core) -> Result<Vec<Due>, Fault> {
             agenda.ask_later(open.inquiry.missed, now);
         }
         let is_unsure = open.compares_clocks && !is_clock_confirmed;
+        // An unconfirmed clock is compared again in the next inquiry, without a new search.
         agenda.put_off |= is_unsure;
         if is_unsure || !open.waiting.is_empty() {
             agenda.rest = now + INQUIRY_RETRY;
@@ -396,6 +400,7 @@ fn ask(core: &Core, agenda: &mut Agenda) -> Result<Vec<Due>, RecordError> {
             }
         }
     }
+    // An objection lapses unless its order is delivered again, so it cannot block for ever.
     agenda.untaken.retain(|_, (_, until)| now.steady < *until);
     if now.steady >= agenda.again {
         let unsure = std::mem::take(&mut agenda.unsure);

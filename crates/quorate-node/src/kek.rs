@@ -206,6 +206,7 @@ pub fn open_identity(path: &Path, kek: &Kek) -> Result<IdentityKey, KekError> {
 
 /// Opens the identity in a file, and returns whether its node has joined.
 pub(crate) fn open(path: &Path, kek: &Kek) -> Result<(IdentityKey, Membership), KekError> {
+    // The file is sealed, so unlike the key-encryption key it needs no check of its mode.
     let text = home::read_text(path, MAX_IDENTITY)?;
     let sealed = armor::decode(Title::SEALED_IDENTITY, &text)
         .map_err(|error| KekError::Armor { path: path.to_owned(), error })?;
@@ -224,6 +225,7 @@ pub(crate) fn open(path: &Path, kek: &Kek) -> Result<(IdentityKey, Membership), 
             Err(_) => return Err(KekError::Envelope { path: path.to_owned(), error }),
         },
     };
+    // The key file's parser takes armored text. That copy of the secret is wiped too.
     let plain = Zeroizing::new(armor::encode(Title::IDENTITY, &secret));
     keyfile::read(&plain, None, &Cost::FLOOR)
         .map(|identity| (identity, membership))

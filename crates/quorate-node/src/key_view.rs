@@ -32,12 +32,14 @@ fn view(core: &Core, name: &KeyName) -> Read<KeyView> {
     let mut orders = Vec::new();
     for birth in records::births(store, name)? {
         let version = birth.certificate.public.version;
+        // Until the first reshare, the birth certificate describes the epoch in force.
         epochs.push(records::newest(store, name, version)?.unwrap_or(birth).certificate.public);
         let exports = exports::history(store, name, version)?;
         orders.extend(exports.iter().map(|order| order_hash(core.fingerprint(), &order.0.body)));
     }
     orders.extend(states::held(store, name)?.map(|order| order.hash));
     orders.extend(revisions::newest(store, &named(tag::ACCESS, name))?.map(|order| order.hash));
+    // A revocation changes none of the key's orders, so the view lists it separately.
     let mut revoked = grantees(core, name)?;
     revoked.retain(|client| core.clients.status(client) == Some(ClientStatus::Revoked));
     let digest = digest(&core.cluster(), epochs.iter(), orders);

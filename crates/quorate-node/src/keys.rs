@@ -170,6 +170,7 @@ impl KeyCache {
         let id = (name.clone(), version);
         let generation = {
             let mut entries = lock(&self.entries);
+            // The counter is a logical clock, by which `evict` finds the least recently used key.
             entries.uses += 1;
             let uses = entries.uses;
             if let Some((key, used)) = entries.keys.get_mut(&id) {
@@ -195,6 +196,7 @@ impl KeyCache {
     /// Forgets all versions of a key: a ceremony or an order has changed it.
     pub(crate) fn forget(&self, name: &KeyName) {
         let mut entries = lock(&self.entries);
+        // A load that is under way sees the new generation, and does not cache its result.
         entries.generation += 1;
         entries.keys.retain(|(n, _), _| n != name);
     }

@@ -23,6 +23,7 @@ pub(crate) fn log_anyway(core: &Core, request: &Authentic, denial: Denial) -> De
     if denial.logged || LegalProcess::from_claims(&request.claims).is_none() {
         return denial;
     }
+    // Hours come from the steady clock, so a jump of the wall clock renews no budget.
     let number = core.now().steady.as_secs() / 3600;
     let mut hour = lock(&core.legal.0);
     if hour.number != number {

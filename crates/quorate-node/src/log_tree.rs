@@ -94,6 +94,7 @@ pub(crate) async fn index(core: Weak<Core>, stop: CancellationToken) {
 /// Extracts what the store indexes. Another result for an old entry needs a new version of the
 /// store's row files.
 fn time_and_key(leaf: &[u8]) -> (u64, Option<String>) {
+    // An entry that does not parse is indexed without a key, so that it stops no search.
     let Ok(entry) = AuditEntry::from_bytes(leaf) else { return (0, None) };
     let key = match entry.event {
         Event::Request { head, .. } => {
@@ -115,6 +116,7 @@ pub(crate) fn archive_location(core: &Core) -> String {
 /// Returns the entry that dates the store, even if it has been archived.
 pub(crate) fn first_entry(core: &Core) -> Result<Option<Vec<u8>>, StoreError> {
     match core.store.audit_read(0, 1)?.pop() {
+        // After a removal the read begins at a later entry, so the index must be checked.
         Some((0, entry)) => Ok(Some(entry)),
         _ => Ok(core.store.get(Tree::Orders, &[tag::FIRST_ENTRY])?.map(|entry| entry.to_vec())),
     }

@@ -332,6 +332,7 @@ fn print_error(line: impl Display) {
 async fn serve(home: &Path, config: Config) -> ExitCode {
     // SIGHUP would end the process, but its sender expects only a reload or a new log file.
     let _ignored = signal(SignalKind::hangup());
+    // Install the handlers before the start, so that an early signal ends it cleanly.
     let terminate = signal(SignalKind::terminate());
     let interrupt = signal(SignalKind::interrupt());
     let (mut terminate, mut interrupt) = match (terminate, interrupt) {

@@ -156,8 +156,10 @@ impl Node {
         };
         // Fail now rather than under load, when connections would leave the store no descriptors.
         check_descriptors(&[&limits], OTHER_DESCRIPTORS)?;
+        // Read these settings before the wait below, so that a mistake in them shows at once.
         let archive = archive::Settings::load(home).map_err(EnrolError::Home)?;
         founding::wait_for_cluster(home, &mut config).await?;
+        // The store cancels this token after a failed write, which tells the program to exit.
         let failed = CancellationToken::new();
         let prepared = {
             let home = home.to_owned();
@@ -285,6 +287,7 @@ async fn serve(
         .add_service(&requests, bounded!(ReadersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(&status, bounded!(AuditServer::new(api), MAX_REQUEST_BYTES));
     let health = ServiceHealth::of_port(reporter, &builder);
+    // Set the health before the port serves, so that no probe takes a quarantine for serving.
     health.report(core.state() == "serving").await;
     let server = builder.serve(listener, stop.clone().cancelled_owned())?;
     let address = server.local_addr();
@@ -387,6 +390,7 @@ impl NodeHandle {
         // Report this first, so that load balancers stop sending requests before the port closes.
         self.health.report(false).await;
         self.stop.cancel();
+        // Take the handle out, so that the lock is not held while the server drains.
         let server = sync::write(&self.server).take();
         if let Some(server) = server {
             server.drain().await;

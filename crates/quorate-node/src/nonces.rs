@@ -93,6 +93,7 @@ impl Nonces {
         now: Now,
         rng: &mut impl CryptoRng,
     ) -> Result<Vec<(NonceHandle, NonceCommitments)>, Full> {
+        // Check first, so that a client at its limit cannot make the node draw pairs in vain.
         lock(&self.table).has_room(&self.limits, scope, count, now)?;
         // Draw without the lock, since each pair takes about 70 µs.
         let drawn: Vec<_> = (0..count).map(|_| commit(key, &self.unique(now), &mut *rng)).collect();
@@ -138,6 +139,7 @@ impl Nonces {
         handles: &[NonceHandle],
         now: Now,
     ) -> Vec<Option<NoncePair>> {
+        // Pairs leave the table under one lock, so two requests can never get the same pair.
         let mut table = lock(&self.table);
         table.expire(now);
         handles.iter().map(|handle| self.take_pair(&mut table, scope, handle)).collect()

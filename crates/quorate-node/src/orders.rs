@@ -62,6 +62,7 @@ pub(crate) fn submit_verified(
     order: &VerifiedOrder,
     by: By,
 ) -> Result<Applied, Fault> {
+    // The lock lasts from check to commit, so two orders cannot both follow one head.
     let _held = core.locks.hold(subjects(order).collect());
     if is_applied(core, order, by)? {
         return Ok(Applied::Before);
@@ -117,6 +118,7 @@ impl<'a> CommitGroup<'a> {
     fn apply(&mut self, core: &Core, results: &mut [Result<(), Fault>]) {
         let (places, orders): (Vec<usize>, Vec<_>) = self.0.drain(..).unzip();
         if let Err(fault) = apply(core, &orders) {
+            // The orders share one commit and one write to the log, so they share the failure.
             places.iter().for_each(|at| results[*at] = Err(fault.clone()));
         }
     }
@@ -150,6 +152,7 @@ pub(crate) fn still_counts(core: &Core, order: &VerifiedOrder) -> Result<(), Fau
 
 fn check(core: &Core, order: &VerifiedOrder, by: By) -> Result<bool, Fault> {
     let hash = order.hash();
+    // A verdict against an order counts even if the order arrives for the first time.
     if let Some(fault) = forks::fell(core, &hash)? {
         return Err(fault);
     }
@@ -205,6 +208,7 @@ fn subject(order: &VerifiedOrder) -> Subject {
         Some((Revised::Group(_), _)) => return Subject::Policy,
         None => {}
     }
+    // Resolutions and exports are in no chain, but must lock the chain that they depend on.
     let resolved = order.resolves().map(|fork| fork.chain.clone());
     let exported = order.export().map(|export| ChainId::Key(export.name.clone()));
     match order.order().chain().or(resolved).or(exported) {
@@ -236,6 +240,7 @@ fn in_sequence(core: &Core, chain: &ChainId, order: &VerifiedOrder) -> Result<()
     if let Some(first) = forks::follower(store, chain, &before).map_err(failed)? {
         return Err(forks::note(core, &first, order)?);
     }
+    // No fork was found, so this node has missed earlier orders of the chain.
     let text = match records::head(store, chain).map_err(failed)? {
         Some(head) => format!(
             "the newest order of this chain here is {head}; the order must name it, or bring the \

@@ -229,6 +229,7 @@ fn weigh(core: &Core, signed: SignedWitness) -> Result<(), Fault> {
         if known.is_some_and(|known| known == Split::TwoProcesses || known == found.split()) {
             return Ok(());
         }
+        // Memory comes first, so that uses stop even if the writes below fail.
         findings.proof = Some(found.clone());
     }
     tracing::error!(

@@ -177,6 +177,7 @@ pub(crate) fn list_orders(
             visible.push(order);
         }
     }
+    // The cursor is that of the unfiltered page, so an empty page need not be the last.
     Ok((visible, next))
 }
 
@@ -199,6 +200,7 @@ pub(crate) fn readable(core: &Core, request: &ReadableRequest) -> Result<Readabl
         return Ok(ReadableResponse::default());
     };
     if reader == Reader::Party {
+        // A party reads every key, so its answer needs no list.
         return Ok(ReadableResponse { reader: Kind::Party.into(), ..ReadableResponse::default() });
     }
     let mut own = Vec::new();

@@ -36,7 +36,7 @@ impl Hold {
         operation: Operation,
         index: u64,
     ) -> Option<Self> {
-        // Commitments to nonces do not depend on the share. The signature that follows waits.
+        // Commitments to nonces reveal nothing about the share. The signature that follows waits.
         (demands.cosignatures > 0 && operation != Operation::SignCommit).then(|| Self {
             index,
             cosignatures: demands.cosignatures_among(core.cluster().roster().nodes.len()),
@@ -81,7 +81,9 @@ pub(crate) fn deliver(
     if log_tree::head_at(core, tree.size)? != tree {
         return Err(Fault::invalid("the checkpoint is not one of this node's log"));
     }
+    // The carrier is not trusted, so the node verifies the cosignatures itself.
     let count = cosigned.count(&core.cluster(), &cosigning::own_log(core));
+    // A checkpoint covers all earlier entries, so one delivery can release many answers.
     let is_met = |w: &mut Waiter| w.hold.index < tree.size && w.hold.cosignatures <= count;
     let queue = &mut *lock(&core.releases.queue);
     for waiter in queue.waiters.extract_if(.., is_met) {
@@ -117,6 +119,7 @@ struct Waiter {
 impl Releases {
     fn enqueue(&self, hold: Hold) -> Result<oneshot::Receiver<CosignedHead>, Fault> {
         let mut queue = lock(&self.queue);
+        // Answers whose callers have given up must not count against the limit.
         queue.waiters.retain(|waiter| !waiter.sender.is_closed());
         if queue.waiters.len() >= MAX_WAITING {
             return Err(Fault::overloaded("too many answers wait for cosignatures", QUEUE_TIMEOUT));
@@ -157,6 +160,7 @@ impl Releases {
         // still step in soon, so the usual one cannot block a key.
         let is_usual = queue.carrier.is_none_or(|usual| usual == *carrier);
         let due = if is_usual { since } else { since + CARRIER_HEAD_START };
+        // Ask for the highest demand, so that one round can release all waiting answers.
         Some((due, queue.waiters.iter().map(|waiter| waiter.hold.cosignatures).max()?))
     }
 

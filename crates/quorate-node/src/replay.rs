@@ -72,6 +72,7 @@ impl ReplayCache {
             if entry.asked >= MAX_ASKED {
                 return Seen::Worn;
             }
+            // Differing requests count too, which bounds the audit entries that one id can cause.
             entry.asked += 1;
             return if entry.request == request { Seen::Same } else { Seen::Replayed };
         }
@@ -94,6 +95,7 @@ impl ReplayCache {
         let until = head.issued_at.plus(millis(life));
         let ids = self.clients.entry(head.client).or_default();
         let ends = &mut self.ends;
+        // A start can find one id in the log several times. It still gets only one expiry.
         let entry = ids.entry(head.id).or_insert_with(|| {
             ends.push(Reverse((now.steady + life, head.client, head.id)));
             Entry { request, issued_at: head.issued_at, until, asked: 0, counted: false }

@@ -285,6 +285,7 @@ fn answer_for_epoch(
     let proof = if request.head.prove {
         let public = &share.public;
         let node = core.index();
+        // The context names epoch, node and request, so a proof that binds it fits no other answer.
         let context = PartialContext { public, node, request: request.hash }.to_bytes();
         let mut rng = entropy::rng();
         let proof = match &share.kind {
@@ -310,6 +311,7 @@ fn seal(
 ) -> Result<Vec<u8>, Fault> {
     let head = &request.head;
     let subject = Subject { request: request.hash, epoch, divisor: request.divisor };
+    // The client has signed its reply key, so a relay cannot put its own in that place.
     core.sessions
         .seal(&head.client, &head.reply_key, subject, answer, core.now())
         .map_err(|e| Fault::invalid(format!("the answer cannot be sealed: {e}")))

@@ -26,6 +26,7 @@ pub(crate) fn load(core: &Core) -> Result<(), LoadError> {
             return take_file(core, &file).map_err(LoadError::Store);
         }
     }
+    // Store the rosters that only the file has, since stored orders may come to name them.
     keep(core, &core.cluster(), Batch::new()).map_err(|e| LoadError::Store(e.fault(core)))
 }
 
@@ -113,6 +114,7 @@ fn leave(core: &Core, next: Cluster, fork: &Fork) -> Result<Vec<SignedOrder>, Fa
     let remaining =
         OrderTables::read(&*core.store).and_then(|remaining| remaining.with_grantees(&*core.store));
     let remaining = remaining.map_err(failed)?;
+    // This mark lets `check_age` accept the winning side's orders, which this node has missed.
     let noted = records::put_follows_from(Batch::new(), next.roster().version);
     keep(core, &next, noted).map_err(failed)?;
     // Memory must now follow the store, so nothing below may fail.
@@ -166,6 +168,7 @@ fn keep(core: &Core, cluster: &Cluster, mut batch: Batch) -> Result<(), RecordEr
 pub(crate) fn after(core: &Core, version: u32) -> (u32, Vec<Vec<u8>>, Hash) {
     let cluster = core.cluster();
     let mut bytes = 0;
+    // Versions begin at 1, so the first `version` rosters are those that the caller has.
     let later = cluster.chain().iter().skip(version as usize).map(Format::to_bytes);
     let fit = later.enumerate().take_while(|(at, roster)| {
         bytes += roster.len();

@@ -61,6 +61,7 @@ impl Sessions {
         answer: &Answer,
         now: Now,
     ) -> Result<Vec<u8>, AnswerError> {
+        // Any `t` plain partials give the result, so this copy is wiped.
         let plaintext = Zeroizing::new(answer.to_bytes());
         // Bind node and subject, so that a relay cannot present the answer as another.
         let mut aad = SealedAnswer::associated_data(&request, self.node, &epoch);
@@ -120,6 +121,7 @@ impl Sessions {
     fn begin(&self, now: Millis) -> Today {
         let key = AnswerKey::generate(&mut entropy::rng());
         let from = Millis(now.0.saturating_sub(ANSWER_KEY_BACKDATING_MS));
+        // The identity signs the key once, so that sealing an answer needs no signature.
         let card =
             AnswerKeyCard::sign(&self.fingerprint, self.node, key.public(), from, &self.identity);
         Today { key, card, open: HashMap::new(), uses: 0 }

@@ -26,6 +26,7 @@ pub(crate) fn answer(core: &Core, question: &[u8]) -> Result<Vec<u8>, Fault> {
     let query = ShareQuery::from_bytes(question).map_err(|e| Fault::invalid(e.to_string()))?;
     let report = match &query {
         ShareQuery::List { only, after, .. } => list(core, only.as_ref(), after.as_ref()),
+        // Reads may come from the store's cache, so a proof alone says nothing about the disk.
         ShareQuery::Prove { nonce, .. } if !is_disk_intact(core, nonce)? => {
             Ok(ShareReport::Damaged)
         }
@@ -89,6 +90,7 @@ fn list(core: &Core, only: Option<&KeyName>, after: Option<&ShareId>) -> Read<Sh
         let birth =
             KeyRecord::from_bytes(&bytes).map_err(|_| RecordError::Damaged("key record"))?;
         let public = &birth.certificate.public;
+        // A destroyed key keeps its certificates, but has no shares to prove.
         if states::tombstone(store, &public.key)?.is_none() {
             let record = records::newest(store, &public.key, public.version)?.unwrap_or(birth);
             size += record.to_bytes().len();
@@ -111,7 +113,9 @@ fn prove(core: &Core, query: &ShareQuery, asked: &[ShareId]) -> Read<ShareReport
         shares.push(if stored.is_some() { Presence::Held } else { Presence::Missing });
         secrets.extend(stored);
     }
+    // The context binds the query and this node, so an old or borrowed proof does not verify.
     let context = query.context(core.fingerprint(), core.index());
+    // One proof covers all shares of a group.
     let proofs = GROUPS.map(|group| {
         let held: Vec<_> =
             secrets.iter().filter(|(g, _)| *g == group).map(|(_, share)| share).collect();

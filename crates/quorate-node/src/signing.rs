@@ -41,6 +41,7 @@ struct Ready<'a> {
 pub(crate) fn nonce_order(items: &[Vec<u8>], key: &ReadyKey) -> Result<NonceOrder, Denial> {
     let [item] = items else { return Err(bad_item(1)) };
     let order = NonceOrder::from_bytes(item).map_err(|_| bad_item(0))?;
+    // Refuse an epoch that is not served now, before the request is logged as granted.
     ready(key, &order.epoch)?;
     Ok(order)
 }
@@ -58,6 +59,7 @@ pub(crate) fn sign_items(
         let committee = &share.public.committee;
         let members = item.signers.iter().all(|s| committee.member(s.node).is_some());
         let enough = item.signers.len() >= committee.threshold().as_usize();
+        // RFC 9591 §5.2: a signer must find itself in the list of commitments.
         let signer = item.signers.iter().find(|signer| signer.node == core.index());
         let Some(signer) = signer.filter(|_| members && enough) else { return Err(bad_item(at)) };
         let set = SigningSet::new(&item.message, signers(core, &item.signers).ok_or(bad_item(at))?);
@@ -109,6 +111,7 @@ pub(crate) fn sign(
     let taken = core.nonces.take(&scope, &signing.handles, core.now());
     let Ready { key, .. } = ready(key, &signing.epoch)?;
     let gone = taken.iter().position(Option::is_none);
+    // The pairs that were present are dropped here, so a retry needs fresh nonces for all items.
     if let Some(at) = gone {
         let item = u16::try_from(at).ok();
         return Err(Denial { item, ..RefusalReason::NonceGone.into() });

@@ -25,6 +25,7 @@ use std::{
 pub(crate) fn load(core: &Core) -> Result<(), Fault> {
     let failed = |e: records::RecordError| e.fault(core);
     OrderTables::read(&*core.store).map_err(failed)?.install(core);
+    // A crash may have come between the commit of an order and its audit entry.
     unlogged::settle(core)?;
     usage::load(core)?;
     refill_replay(core)
@@ -178,6 +179,7 @@ fn bundled_orders(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 fn order_files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    // The directory is optional, so a missing one is no error.
     let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let mut paths: Vec<PathBuf> = entries
         .filter_map(|e| e.ok().map(|e| e.path()))

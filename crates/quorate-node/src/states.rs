@@ -77,6 +77,7 @@ pub(crate) fn refuses(
     }
     let Some(StateOrder { state, .. }) = held(store, name)? else { return Ok(None) };
     let disabled = state.disabled.has(version).then_some(RefusalReason::Disabled);
+    // A pending deletion covers all versions, and is the more urgent reason to report.
     Ok(state.deletion.map(|_| RefusalReason::PendingDeletion).or(disabled))
 }
 
@@ -109,11 +110,13 @@ pub(crate) fn is_applied(core: &Core, order: &VerifiedOrder) -> Result<bool, Fau
             None => Err(gone(name)),
         };
     }
+    // A state for an unused name would take effect on any key that later gets that name.
     if records::head(store, &ChainId::Key(name.clone())).map_err(failed)?.is_none() {
         let text = format!("no order has made key {name} here; bring that first");
         return Err(Fault::new(FaultKind::FailedPrecondition, text));
     }
     if let Some(held) = held(store, name).map_err(failed)? {
+        // Compare the content instead of the hash: operators may have signed the same state twice.
         if held.state == *state {
             return Ok(true);
         }
@@ -206,6 +209,7 @@ pub(crate) fn holds_back(
     if !matches!(request, Request::Survey(_)) && tombstone(store, name)?.is_some() {
         return Ok(Some((fault::DESTROYED, gone(name).message)));
     }
+    // The first step of a new key carries its order, which `named_freely` has not checked.
     if matches!(request, Request::Prepare(_))
         && state.head.is_none()
         && let Some(other) = alias(store, name)?

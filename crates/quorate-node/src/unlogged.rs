@@ -64,6 +64,7 @@ const SWEPT: usize = 64;
 
 /// Marks the orders among the events of a batch: they are logged once it is committed.
 pub(crate) fn mark(core: &Core, batch: Batch, events: &[Event]) -> Batch {
+    // The entry can only lie at or after this length, so a search for it begins there.
     let (length, _) = core.store.audit_head();
     orders_of(events).fold(batch, |batch, order| records::put_mark(batch, order, length))
 }
@@ -94,6 +95,7 @@ pub(crate) fn settle(core: &Core) -> Result<(), Fault> {
     let mut missing = Vec::new();
     for (order, length) in records::marks(&*core.store).map_err(failed)? {
         if !marks.logged.contains(&order) {
+            // Marks are removed lazily, so a marked order has usually been logged.
             if !is_logged(core, &order, length)? {
                 missing.push(Event::Order { order });
             }
@@ -105,6 +107,7 @@ pub(crate) fn settle(core: &Core) -> Result<(), Fault> {
     }
     core.log_all(missing)?;
     marks.logged.extend(marked);
+    // Only now is the doubt over. After an error above, the next call starts again.
     marks.unsure = false;
     Ok(())
 }

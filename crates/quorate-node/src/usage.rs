@@ -137,6 +137,7 @@ impl Usage {
             let unlimited = grants.iter().find(|grant| !grant.limits.any());
             return unlimited.copied().ok_or_else(|| Denial::unlogged(RefusalReason::Busy));
         }
+        // All grants of a client for one key share this counter, so their limits do not add up.
         let used = counts.used.entry(id.clone()).or_default();
         let mut refused = Denial::from(RefusalReason::NotGranted);
         for grant in grants {
@@ -182,6 +183,7 @@ pub(crate) fn take<'a>(
     }
     let id = (head.key.clone(), head.client);
     let grant = core.usage.take(id, covering, u32::from(head.item_count), core.now().wall)?;
+    // Mark the request only after it has passed, so that a refused one is checked again.
     core.replay(|cache| cache.set_counted(head));
     Ok(grant)
 }
@@ -189,6 +191,7 @@ pub(crate) fn take<'a>(
 /// Sets the mark when the first limit is ordered, so that a restart counts the log from here.
 pub(crate) fn begin(core: &Core, batch: Batch) -> Read<Batch> {
     match core.store.get(Tree::Orders, &[tag::USAGE_MARK])? {
+        // Moving an existing mark would skip uses whose counts are not stored yet.
         Some(_) => Ok(batch),
         None => Ok(covered(batch, core.store.audit_head().0)),
     }

@@ -30,6 +30,7 @@ pub(crate) fn read(
     request: &ReadUsesRequest,
 ) -> Result<ReadUsesResponse, Fault> {
     let query = authenticate(core, peer, request)?;
+    // The reader who signed decides what is visible, not the coordinator that relays.
     let mut sight = Sight::new(core, query.reader, &request.statements)?;
     let mut orders = Vec::new();
     if let Some(key) = &query.selection.key {
@@ -60,6 +61,7 @@ pub(crate) fn read(
         orders,
     }
     .to_bytes();
+    // The proof shows only that the entries exist. The signature holds the node to omissions too.
     let signature = core.identity.sign(Label::SIG_USE_PAGE, core.fingerprint().as_bytes(), &page);
     Ok(ReadUsesResponse { page, signature: signature.0.to_vec() })
 }
@@ -121,10 +123,12 @@ fn search(
     let limit = usize::from(query.limit).clamp(1, MAX_PAGE);
     let mut entries = Vec::new();
     for _ in 0..MAX_SEARCHES {
+        // Search on only while nothing is found, so that one search's byte limit bounds the page.
         if search.indices.is_empty() || !entries.is_empty() {
             break;
         }
         let mut found = log_tree::search(core, &search)?;
+        // Hits come in ascending order, and the limit must cut off the far end.
         if query.newest_first {
             found.entries.reverse();
         }
@@ -133,6 +137,7 @@ fn search(
                 entries.push(PageEntry { index, leaf });
             }
             if entries.len() == limit {
+                // The next page continues after this entry, not after all that was searched.
                 found.covered = index..index + 1;
                 break;
             }
@@ -143,6 +148,7 @@ fn search(
             search.indices.start = found.covered.end;
         }
     }
+    // The batch proof needs ascending indices, in either direction of the search.
     entries.sort_by_key(|entry| entry.index);
     Ok((entries, search.indices))
 }
@@ -168,6 +174,7 @@ fn archived_until(core: &Core, indices: &Range<u64>) -> Result<Option<Millis>, F
     }
     let oldest = core.store.audit_read(first, 1).map_err(|e| core.store_fault(&e))?;
     let oldest = oldest.first().and_then(|(_, leaf)| AuditEntry::from_bytes(leaf).ok());
+    // A client's clock may be ahead, so an archived use can state a later time than this entry.
     Ok(Some(oldest.map_or(core.now().wall, |entry| entry.at).plus(MAX_CLOCK_WINDOW)))
 }
 

@@ -88,6 +88,7 @@ pub(crate) fn list_keys(
             has_more = true;
             break;
         }
+        // The cursor also passes keys without a summary, or a page of those would never end.
         last = Some(name);
         let Some(key) = summary(core, name).map_err(failed)? else { continue };
         bytes += weight(&key);
@@ -135,9 +136,11 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
     let moved = records::newest(store, name, version)?;
     let epochs = records::epochs(store, name, version)?;
     let record = moved.as_ref().or(newest.as_ref()).map(|r| &r.certificate.public);
+    // Before the first ceremony has finished, only the order states a committee.
     let committee = record.map_or(terms.committee, |public| &public.committee);
     let epoch = record.map(|public| public.epoch).or_else(|| epochs.serves().next());
     let serves = epoch.is_some_and(|epoch| epochs.holds_active(epoch));
+    // Shares of a further epoch mean that a move has not finished or was abandoned.
     let others = epochs.live.iter().any(|l| l.epoch.is_some() && l.epoch != epoch);
     let refuses = states::refuses(store, name, version)?;
     let state = states::held(store, name)?.map(|held| held.state);
@@ -210,6 +213,7 @@ fn is_imported(birth: &KeyRecord) -> bool {
 pub(crate) fn health(core: &Core) -> NodeHealth {
     let me = &core.me;
     let state = core.state();
+    // The status must work with a failing store, so a read error only zeroes the count.
     let keys = records::count_serving(&*core.store).unwrap_or(0);
     let shareless = core.shareless(records::count_shareless);
     let behind = format!(
@@ -283,6 +287,7 @@ pub(crate) fn tail(core: &Core, count: u32) -> Result<TailResponse, Fault> {
     let mut start = entries.len();
     // If the entries do not fit, drop the oldest: the rest must lead up to `head`.
     for (at, (_, leaf)) in entries.iter().enumerate().rev() {
+        // Eight bytes cover the protobuf framing of an entry.
         bytes += leaf.len() + 8;
         if bytes > orders::PAGE_BYTES {
             break;

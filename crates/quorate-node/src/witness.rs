@@ -24,10 +24,12 @@ pub(crate) fn testify(core: &Core, checkpoint: &[u8]) -> Result<Vec<u8>, Fault> 
     let about = shown.checkpoint.node;
     let boot = shown.checkpoint.boot;
     let identity = peer(core, about)?;
+    // A forged checkpoint would let a carrier raise a false alarm against the peer.
     shown.verify(core.fingerprint(), &identity).map_err(|_| {
         Fault::invalid("the checkpoint is not signed by the node that the newest roster names")
     })?;
     let seen = take(core, shown, &identity)?;
+    // The boot id addresses the statement to one process, so no later start can reuse it.
     let witness = Witness { witness: core.index(), about, boot, seen };
     Ok(SignedWitness::sign(witness, core.fingerprint(), &core.identity).to_bytes())
 }

@@ -72,12 +72,14 @@ impl Workers {
 
     fn submit(self: &Arc<Self>, job: Job) {
         let workers = Arc::clone(self);
+        // A large request gets its own thread, which still needs a permit to compute.
         if size(&job.incoming) > MAX_SMALL {
             spawn_blocking(move || workers.run(vec![job]));
             return;
         }
         let mut queue = lock(&self.queue);
         queue.jobs.push_back(job);
+        // If all workers are busy, the first to finish takes this job into its next batch.
         if queue.workers < self.limit {
             queue.workers += 1;
             drop(queue);
@@ -130,6 +132,7 @@ impl Workers {
 /// Returns the number of items or nonce pairs that an unverified request asks for.
 fn size(incoming: &Incoming) -> usize {
     match &incoming.items[..] {
+        // A request for nonces is a single item, however many pairs it asks for.
         [item] => NonceOrder::from_bytes(item).map_or(1, |order| order.count.into()),
         items => items.len(),
     }

@@ -22,6 +22,7 @@ impl Cosigning for Api {
     ) -> Result<Response<OfferResponse>, Status> {
         self.conductor("offer", &request)?;
         let OfferRequest { nonce, sizes, .. } = request.into_inner();
+        // Each link costs a consistency proof, so their number is checked before any work.
         if sizes.len() > MAX_LINKS {
             return Err(Fault::invalid(format!("an offer has at most {MAX_LINKS} links")).into());
         }
@@ -56,6 +57,7 @@ impl Cosigning for Api {
         request: Request<WaitingRequest>,
     ) -> Result<Response<WaitingResponse>, Status> {
         self.conductor("waiting", &request)?;
+        // This long poll waits outside `run`, so it occupies neither a thread nor a permit.
         let wanted = self.core.releases.wanted(&self.peer(&request)?).await?;
         let size = self.run("waiting", |core| Ok(core.store.audit_head().0)).await?;
         let cosignatures = u32::try_from(wanted).unwrap_or(u32::MAX);

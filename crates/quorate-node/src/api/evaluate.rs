@@ -50,6 +50,7 @@ impl Api {
         let permit = self.room_for_use(EVALUATE).await?;
         let Answered { reply, ends, receipt, hold, .. } =
             self.workers.answer(incoming, permit).await?;
+        // The worker and the permit are free again, so waiting for cosignatures blocks neither.
         let release = match hold {
             Some(hold) => hold.release(&self.core, deadline).await?,
             None => Vec::new(),

@@ -61,6 +61,7 @@ fn state(core: &Core, request: &LogStateRequest) -> Result<LogStateResponse, Fau
     // Read before the head, so that it cannot lie beyond it.
     let first = core.store.audit_first();
     let head = log_tree::head(core)?;
+    // The reader's nonce proves that the state is current, which a checkpoint alone does not.
     let state = LogState {
         node: core.index(),
         nonce,
@@ -85,6 +86,7 @@ fn entries(core: &Core, request: &LogEntriesRequest) -> Result<LogEntriesRespons
     'page: for from in (request.from..end).step_by(READ_AT_ONCE) {
         let read = core.store.audit_read(from, READ_AT_ONCE.min((end - from) as usize));
         let read = read.map_err(|error| core.store_fault(&error))?;
+        // The store skips removed entries silently, but a page must begin where the reader asked.
         if let Some(&(first, _)) = read.first().filter(|(first, _)| *first != from) {
             return Err(log_tree::fault(core, &LogError::Archived { first }));
         }
@@ -141,6 +143,7 @@ fn search(core: &Core, request: &LogSearchRequest) -> Result<LogSearchResponse, 
     search.max_bytes = PAGE_BYTES;
     let found = log_tree::search(core, &search)?;
     let (hits, entries) = found.entries.into_iter().unzip();
+    // A Merkle proof cannot show that no hit was left out, so the node signs the list of hits.
     let statement = LogSearch {
         node: core.index(),
         root: Hash(head.root),

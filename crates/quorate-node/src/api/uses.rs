@@ -11,6 +11,7 @@ impl Uses for Api {
         &self,
         request: Request<ReadUsesRequest>,
     ) -> Result<Response<ReadUsesResponse>, Status> {
+        // The caller may be a relay. `uses::read` authorises the reader who signed the query.
         let peer = self.peer(&request)?;
         let request = request.into_inner();
         self.run("uses", move |core| uses::read(core, peer, &request)).await.map(Response::new)

@@ -47,7 +47,7 @@ impl Settings {
         let path = home.join("archive.toml");
         let read = || -> io::Result<Self> {
             let text = quorate_types::text::decode(&fs::read(&path)?)?;
-            // Absolute, since the command runs in another directory.
+            // The home must be absolute, since the upload command runs in another directory.
             let settings = Self::parse(&text, &path::absolute(Path::new(".").join(home))?);
             settings.map_err(|rule| io::Error::new(io::ErrorKind::InvalidData, rule))
         };

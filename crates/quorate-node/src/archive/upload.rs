@@ -34,6 +34,7 @@ pub(super) fn run(
     }
     // This fails only if the group has just ended.
     let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+    // Reap the child, or each hung upload would leave a zombie.
     child.wait()?;
     Err(failed(format!("it was ended after {} seconds", begun.elapsed().as_secs())))
 }

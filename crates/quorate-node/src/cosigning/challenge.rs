@@ -19,10 +19,12 @@ pub(super) struct Challenges {
 impl Challenges {
     /// Returns `wall time u64 ‖ monotonic time u64 ‖ tag`.
     pub(super) fn issue(&self, now: Now) -> Nonce {
+        // The secret ends with the process, as does the meaning of its monotonic times.
         let secret = self.secret.get_or_init(|| Zeroizing::new(entropy::rng().random()));
         let steady = u64::try_from(now.steady.as_millis()).unwrap_or(u64::MAX);
         let times = [now.wall.0.to_be_bytes(), steady.to_be_bytes()].concat();
         let mut challenge = hash32(Label::COSIGN_CHALLENGE, &[&secret[..], &times]);
+        // The times overwrite the first half of the hash, which leaves a tag of 128 bits.
         challenge[..times.len()].copy_from_slice(&times);
         challenge
     }
@@ -32,6 +34,7 @@ impl Challenges {
         let (words, _) = challenge.as_chunks();
         let wall = Millis(u64::from_be_bytes(words[0]));
         let at = Now { wall, steady: Duration::from_millis(u64::from_be_bytes(words[1])) };
+        // Compare in constant time, so that a carrier cannot guess the tag byte by byte.
         bool::from(self.issue(at).ct_eq(challenge)).then_some(at)
     }
 }

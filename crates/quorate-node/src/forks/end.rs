@@ -38,6 +38,7 @@ pub(crate) fn end(
 ) -> Result<End, RecordError> {
     let store = &*core.store;
     let mut batch = Batch::new();
+    // Record a verdict on each order, even an unknown one, which may still arrive.
     let stays = may_decide(core, order, &fork.stays)?;
     if stays {
         batch = kept::put_verdict(batch, &fork.stays, Verdict::Stays, &order.hash());
@@ -46,6 +47,7 @@ pub(crate) fn end(
     if falls {
         batch = kept::put_verdict(batch, &fork.falls, Verdict::Falls, &order.hash());
     }
+    // If the loser was applied here, every order that follows it falls with it.
     let branch = if falls { branch(core, &fork.chain, &fork.falls)? } else { Vec::new() };
 
     let named = [fork.stays, fork.falls];
@@ -65,6 +67,7 @@ pub(crate) fn end(
     }
     let forgotten = forgotten(core, &branch)?;
     batch = forgotten.iter().fold(batch, records::delete_client);
+    // `head` is the head after the cut, so the winner can take the loser's place.
     let joins = if stays { joining(core, fork, &head)? } else { None };
     Ok(End { batch, joins, forgotten })
 }
@@ -94,6 +97,7 @@ fn branch(core: &Core, chain: &ChainId, oldest: &Hash) -> Result<Vec<VerifiedOrd
     let store = &*core.store;
     let Some(known) = records::order(store, oldest)? else { return Ok(Vec::new()) };
     let before = records::parse_order(&known)?.predecessor;
+    // A stored order may have been cut before, so check that the chain still contains it.
     if follower(store, chain, &before)? != Some(*oldest) {
         return Ok(Vec::new());
     }
@@ -129,6 +133,7 @@ fn joining(
         },
     };
     let parsed = records::parse_order(&signed)?;
+    // The winner's own roster may have been discarded since, and then it no longer verifies.
     if !is_under(&core.cluster(), &parsed) {
         return Ok(None);
     }

@@ -171,6 +171,7 @@ fn restate(core: &Core, steps: &mut Steps<'_>, sorted: &Sorted) -> Read<()> {
             steps.add(|batch| states::free_aliases(&*core.store, batch, name))?;
         }
     }
+    // `restate_one` reads the aliases from the store, so it must find them free there.
     steps.commit()?;
     let arrival = Arrival::again(sorted.newest, core.now().wall);
     for subject in &subjects {
@@ -188,6 +189,7 @@ fn restate_one(
     arrival: Arrival,
 ) -> Read<Batch> {
     let store = &*core.store;
+    // The core still has the old roster chain, which verifies the orders that stay as well.
     let order = before.map(|signed| VerifiedOrder::verify(&core.cluster(), signed)).transpose();
     let order = order.map_err(|_| RecordError::Damaged("newest revision"))?;
     let set = order.as_ref().map(|order| (order, &order.order().action));

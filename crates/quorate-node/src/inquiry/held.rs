@@ -62,10 +62,12 @@ pub(crate) fn report(core: &Core, inquiry: &[u8]) -> Result<(Vec<u8>, Vec<Vec<u8
     }
     let mut holds = Vec::new();
     for order in inquiry.missed {
+        // An order that is stored but was cut from its chain does not count as held.
         if forks::holds(core, &order)? {
             holds.push(order);
         }
     }
+    // The nonce ties the report to this inquiry, and the time lets the peer check its clock.
     let report = PeerReport {
         from: core.index(),
         to: inquiry.node,

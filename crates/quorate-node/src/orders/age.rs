@@ -26,6 +26,7 @@ pub(crate) fn check_age(core: &Core, order: &VerifiedOrder, by: By) -> Result<()
     if late && vouched && holds_at_any_age(core, order)? || is_held_by_peers(core, order) {
         return Ok(());
     }
+    // No exception applies. Report a wrong time if there is one, and else the old roster.
     fresh.map_err(|e| order_fault(&e))?;
     let text = format!(
         "the order names roster version {}, the newest known here is {}; make a new order",

@@ -62,6 +62,7 @@ fn commit(core: &Core, orders: &[&VerifiedOrder]) -> Result<Vec<Event>, RecordEr
 
 /// Adds an order and its effects to a batch.
 fn put(core: &Core, batch: Batch, order: &VerifiedOrder) -> records::Read<Batch> {
+    // A failed commit leaves a gap in the numbers, which is harmless: they only sort orders.
     let sequence = core.order_sequence.fetch_add(1, Ordering::SeqCst) + 1;
     let batch = records::put_order(batch, order, sequence);
     Ok(match &order.order().action {
@@ -105,6 +106,7 @@ fn update_memory(core: &Core, order: &VerifiedOrder) {
         Action::RevokeClient { client } => core.clients.revoke(*client),
         Action::SetKeyState(state) => {
             core.keys.forget(&state.name);
+            // Nonces that were drawn under the old state must not outlive it.
             core.nonces.forget(&state.name);
         }
         Action::ResolveFork(fork) => {

@@ -19,6 +19,7 @@ pub(crate) fn load_state(store: &dyn Store, subject: &Subject) -> Read<VersionSt
     let number =
         if subject.number == 0 { epochs.highest_active().unwrap_or(0) } else { subject.number };
     let attempt = attempt(store, name, version, number)?;
+    // A reshare deals from this share, which belongs to an earlier attempt than the step's.
     let share_in_force = match epochs.in_force {
         Some(epoch) => share(store, name, version, epoch.number)?,
         None => None,
@@ -74,6 +75,7 @@ pub(crate) fn put_changes(
             }
             Change::Seal(number, kind, secret) => {
                 let key = attempt(*kind as u8, *number);
+                // Each attempt has its own sealing key, so it can be erased apart from the others.
                 batch.seal(Tree::Secrets, key, &epoch(*number)?, secret.clone())
             }
             Change::Drop(number, kind) => {
@@ -158,6 +160,7 @@ pub(super) fn attempt(
 /// Returns the stored share of exactly this epoch with its group, whether it is served or pending.
 pub(crate) fn stored_share(store: &dyn Store, id: &ShareId) -> Read<Option<(Group, SecretScalar)>> {
     let attempt = attempt(store, &id.key, id.version, id.epoch.number)?;
+    // Two epochs can have the same number, so compare the whole name with the receipt's.
     let receipt =
         attempt.as_ref().and_then(Attempt::receipt).filter(|r| r.public.epoch == id.epoch);
     let group = receipt.map(|receipt| receipt.public.suite.group());

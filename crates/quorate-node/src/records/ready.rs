@@ -88,6 +88,7 @@ fn served_share(
     let store = &*core.store;
     let attempt = attempt(store, name, version, epoch.number)?;
     let receipt = attempt.as_ref().and_then(Attempt::receipt);
+    // Shares are stored by number. The receipt shows that this one is of the named epoch.
     let public = receipt.map(|r| &r.public).filter(|p| p.epoch == *epoch);
     let public = public.ok_or(RecordError::Damaged("public values: they are missing"))?;
     let secret = share(store, name, version, epoch.number)?;

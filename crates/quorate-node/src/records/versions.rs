@@ -70,6 +70,7 @@ pub(crate) fn newest_version(store: &dyn Store, name: &KeyName) -> Read<Option<K
     while low < high {
         let probe = (low + step).min(high - 1);
         match version_after(store, name, probe)? {
+            // The step doubles after a hit. After a miss it is half of the remaining range.
             Some(version) => (low, step) = (version.get(), (2 * step).max(1)),
             None => (high, step) = (probe, (probe - low) / 2),
         }
@@ -132,6 +133,7 @@ pub(crate) fn greatest_threshold(store: &dyn Store) -> Read<Option<Threshold>> {
 
 /// Returns the current committee of the key version that a [`version_key`] with any tag names.
 fn current_committee(store: &dyn Store, key: &[u8]) -> Read<Option<Committee>> {
+    // The newest record takes precedence, since a reshare can change the committee.
     for tag in [tag::NEWEST, tag::BIRTH] {
         if let Some(record) =
             get::<KeyRecord>(store, Tree::Records, &tagged(tag, &key[1..]), "record")?

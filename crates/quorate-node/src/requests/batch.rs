@@ -27,9 +27,11 @@ struct Decided {
 /// Answers requests, in their order. Blocks, so it must not run on an async thread.
 pub(crate) fn answer_all(core: &Core, batch: &[&Incoming]) -> Vec<Result<Answered, Fault>> {
     let permit = core.permits.take();
+    // Check each request, but only collect the proofs of its ciphertexts.
     let mut proofs = Proofs::default();
     let examined: Vec<_> =
         batch.iter().map(|incoming| examine(core, incoming, &mut proofs)).collect();
+    // Verify all proofs at once, and then finish each decision.
     let mut proved = proofs.verify();
     let decided: Vec<_> = (examined.into_iter())
         .map(|examined| {
@@ -44,6 +46,7 @@ pub(crate) fn answer_all(core: &Core, batch: &[&Incoming]) -> Vec<Result<Answere
     let answer = |decided: Result<Decided, Fault>| {
         let Decided { request, verdict, entry } = decided?;
         let index = next_index.clone();
+        // Only logged decisions take an index. If the write has failed, they fail with it.
         if entry.is_some() {
             next_index = Ok(index.clone()? + 1);
         }
@@ -100,6 +103,7 @@ fn grant(core: &Core, request: &Authentic, logged: &Logged) -> Result<Answered, 
     let receipt = log_receipts::sign(core, request.hash, logged.index);
     let reply = evaluate(core, request, logged)?;
     let operation = request.head.operation;
+    // The answer is sealed already. `Api::use_key` keeps it back until the hold is met.
     let hold = Hold::new(core, logged.granted.key.demands(), operation, logged.index);
     Ok(Answered { operation, reply, ends, receipt, hold })
 }

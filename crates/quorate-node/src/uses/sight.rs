@@ -57,6 +57,7 @@ impl<'a> Sight<'a> {
         let now = self.now;
         Ok(self.grants(&logged.key)?.iter().any(|(version, grant)| {
             version.is_none_or(|version| version == logged.version)
+                // An export has no request, and concerns every owner of the version.
                 && request.is_none_or(|r| {
                     grant.covers(r.head.operation, &r.head.context, &r.claims, now).is_ok()
                 })
