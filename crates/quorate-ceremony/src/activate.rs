@@ -21,6 +21,7 @@ pub(crate) fn activate(
     // The order may have expired or been superseded: a certified epoch can still be finished.
     let order = VerifiedOrder::verify(me.cluster, &request.order)?;
     let certificate = &request.certificate;
+    // `q` receipts show that enough members have stored their shares of this very bundle.
     certificate.verify(&order)?;
     let public = &certificate.public;
     match public.committee.member(me.index) {
@@ -28,8 +29,10 @@ pub(crate) fn activate(
         Some(member) if member.identity == me.identity.public() => {}
         _ => return Err(Fault::NotMember),
     }
+    // A forged receipt would count this node as the holder of a share that it never stored.
     own_receipt(me, state, certificate)?;
 
+    // The input is verified. The history decides, by the rules that the model checks.
     let in_force = state.in_force().map(|record| &record.certificate.public);
     let receipt = state.attempt.as_ref().and_then(Attempt::receipt).map(|r| &r.public);
     let (persist, answer) = match state.standing.activation(public, in_force, receipt) {

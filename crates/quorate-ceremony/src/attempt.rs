@@ -83,6 +83,7 @@ impl Plan {
                     return Err(Fault::Parent);
                 }
             }
+            // A new key with a parent, or a reshare without one.
             _ => return Err(Fault::WrongAction),
         }
         Ok(Self { order, version, number, parent })
@@ -191,6 +192,7 @@ impl Plan {
             return node == NodeIndex::OWNER;
         }
         let Some(parent) = &self.parent else { return self.committee().member(node).is_some() };
+        // A replacement inherits its predecessor's index, but not its share.
         let old_identity = parent.public().committee.member(node).map(|m| &m.identity);
         old_identity.is_some() && old_identity == self.identity(node)
     }

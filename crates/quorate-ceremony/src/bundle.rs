@@ -106,6 +106,7 @@ impl Bundle {
         if plan.terms().public_key.is_some_and(|y| y != commitments.constant_bytes()) {
             return Err(BundleFault::PublicKey);
         }
+        // Each node computes the epoch itself, so its receipt covers no value taken on trust.
         let public =
             plan.public(list, bundle_hash(list.ctx(), signed), commitments.bytes().to_vec());
         Ok(Self { dealings, commitments, public })
@@ -163,6 +164,7 @@ pub fn verify_dealing(
         let share = commitments.at(dealer);
         return dealing.verify(&params, Some(&share)).map_err(|e| lie(e.into()));
     }
+    // Without a parent, an ordered public key means an import.
     if let Some(y) = plan.terms().public_key {
         let ordered = plan.group().decode(y).map_err(|_| BundleFault::Ordered)?;
         return dealing.verify(&params, Some(&ordered)).map_err(|e| lie(e.into()));
@@ -235,6 +237,7 @@ pub fn judge(
     receiver: NodeIndex,
     complaint: &SignedComplaint,
 ) -> Result<Verdict, JudgeFault> {
+    // The judge trusts nothing that the conductor has checked, and rebuilds the context.
     let list = PrepareList::verify(plan, request.answers.clone(), request.dealers())
         .map_err(|e| JudgeFault::Request(e.to_string()))?;
     let signed =

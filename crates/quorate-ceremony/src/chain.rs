@@ -83,6 +83,7 @@ pub fn follow(heads: Heads<'_>, order: &VerifiedOrder) -> Result<Follow, ChainFa
         sequence(heads, order)?;
         Ok(Follow::Next)
     } else if predecessor == head.order().predecessor {
+        // The order is a sibling of the head. Only operators can decide between the two.
         Err(ChainFault::Forked { first: head.hash(), second: order.hash() })
     } else if head.order().predecessor == order.hash() {
         Err(ChainFault::Superseded { head: head.hash() })
@@ -161,6 +162,7 @@ fn sequence(heads: Heads<'_>, order: &VerifiedOrder) -> Result<(), ChainFault> {
     }
     // Orders that make no epoch have no versions or numbers to continue.
     let Some(terms) = order.terms() else { return Ok(()) };
+    // If no order precedes this one, it has to create the key.
     let Some(before) = heads.head.and_then(VerifiedOrder::terms) else {
         return match (terms.is_birth(), terms.version.get()) {
             (true, 1) => Ok(()),
@@ -187,6 +189,7 @@ fn sequence(heads: Heads<'_>, order: &VerifiedOrder) -> Result<(), ChainFault> {
     if terms.is_birth() && new > old {
         same_kind((terms.suite, terms.purpose), &before)?;
     }
+    // A reshare creates no version, so it must repeat the newest one for the next order.
     if !terms.is_birth() && !(old..=most).contains(&new) {
         return fault(if most == old {
             format!("the newest version of the key is {old}, the order says {new}")
@@ -209,6 +212,7 @@ fn scheduled(heads: Heads<'_>, rotate: &RotateKey) -> Result<(), ChainFault> {
     let first = rotate.create.version.get();
     let last = before.map_or(0, RotateKey::last);
     let next = key.newest.get().max(last).saturating_add(1);
+    // A later start would leave a gap in the key's versions.
     if first > next {
         return fault(format!(
             "a schedule of versions begins at {next} at the latest, got {first}"

@@ -201,6 +201,7 @@ impl Conductor {
     }
 
     fn next_number(&mut self) {
+        // A reshare's number must also be above its parent's, which `attempt` ensures.
         if self.descent.is_some() {
             return self.attempt();
         }
@@ -231,6 +232,7 @@ impl Conductor {
     }
 
     fn finish_genesis(&mut self, record: KeyRecord, made_by: &VerifiedOrder) {
+        // An earlier order may have created the version, with another committee or other grants.
         let as_ordered = made_by.hash() == self.order.hash();
         self.stage = Stage::Over(Outcome::Born {
             record: Box::new(record),

@@ -118,6 +118,7 @@ pub(crate) fn equivocators(
     other: &[PrepareAnswer],
 ) -> Vec<NodeIndex> {
     let id = plan.id();
+    // The signature check keeps a conductor from framing a member with an invented answer.
     other
         .iter()
         .filter(|a| known.iter().any(|k| k.node == a.node && k != *a))

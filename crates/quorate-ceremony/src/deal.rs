@@ -27,6 +27,7 @@ pub(crate) fn deal(
     let Some(attempt) = &state.attempt else {
         return Err(Fault::TooEarly { missing: "prepare" });
     };
+    // A node deals only its share of the epoch in force, so that must be the parent.
     let plan = current::plan(me, state, subject, state.in_force())?;
 
     // A dealer only repeats its dealing. Under another list it would have to deal the same
@@ -45,6 +46,7 @@ pub(crate) fn deal(
         return Err(Fault::Closed);
     }
     current::newest(me, state, &plan)?;
+    // From this mark on, a newer order no longer erases the attempt's secrets.
     let mut history = state.standing.clone();
     if !history.deal(subject.number) {
         return Err(Fault::Closed);
@@ -56,6 +58,7 @@ pub(crate) fn deal(
         return Err(Fault::NotDealer);
     }
 
+    // All checks have passed. Only now does the step touch a secret.
     let polynomial = polynomial(state, &plan, rng)?;
     let identity = me.identity.public();
     let params = dealing_params(&plan, &list, me.index, identity.as_bytes())

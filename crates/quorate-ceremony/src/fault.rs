@@ -160,6 +160,7 @@ impl Advice {
     #[must_use]
     pub fn from_code(code: u16) -> Self {
         match code {
+            // These faults concern one attempt, so the order itself may still succeed.
             NUMBER_USED | TOO_EARLY | CLOSED | PARENT => Self::NextNumber,
             1..=95 => Self::Stop,
             _ => Self::Retry,
@@ -232,6 +233,7 @@ impl Fault {
     pub fn whose(&self) -> Whose {
         match self.code() {
             64.. => Whose::Ours,
+            // A peer is blamed only on its own signature. All else is the sender's doing.
             _ if self.culprits().is_empty() => Whose::Conductor,
             _ => Whose::Peer,
         }

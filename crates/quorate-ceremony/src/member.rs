@@ -37,6 +37,7 @@ impl Done {
     ) -> Self {
         let send = answer.to_bytes();
         let fingerprint = me.cluster.fingerprint().as_bytes();
+        // The log keeps the answer's hash, against which a disputed answer can be compared.
         let statement = Hash(hash32(Label::STATEMENT_HASH, &[fingerprint, &send]));
         let event = Event::Ceremony {
             step,

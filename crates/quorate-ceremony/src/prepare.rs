@@ -24,6 +24,7 @@ pub(crate) fn prepare(
     now: Millis,
     rng: &mut impl CryptoRng,
 ) -> Result<Done, Fault> {
+    // The conductor has no authority of its own: only the operators' order starts a ceremony.
     let order = VerifiedOrder::verify(me.cluster, &request.order)?;
     let descent = request.descent.as_ref().map(|d| VerifiedDescent::verify(me, d)).transpose()?;
     let plan = make_plan(order, request, descent.as_ref())?;
@@ -35,6 +36,7 @@ pub(crate) fn prepare(
         check_same_attempt(state, &plan, attempt)?;
         return Ok(reply_only(me, subject, &PrepareReply::Prepared(attempt.prepared().clone())));
     }
+    // Another genesis would make a second public key. Show the conductor the first instead.
     if parent.is_none()
         && let Some(reply) = earlier_genesis(state)
     {
@@ -60,6 +62,7 @@ pub(crate) fn prepare(
     check_reshare_due(&plan, history.in_force_since, now)?;
     check_rotation_due(&plan, now)?;
 
+    // Make the order the head of its chain. A superseded or forked order is refused here.
     let birth = descent.as_ref().map(|descent| &descent.birth);
     let orders = new_orders(me, state, request, &plan, birth, now)?;
     let ends = history.prepare(plan.number(), parent, !orders.is_empty());
@@ -68,6 +71,7 @@ pub(crate) fn prepare(
     persist.extend(orders.into_iter().map(|order| Change::Head(Box::new(order))));
     persist.extend(ends.into_iter().map(Change::from_end));
 
+    // Use the updated history: catching up above may just have activated the parent's share.
     let holds_parent = parent.is_some_and(|p| history.holds_active(p) && plan.may_deal(me.index));
     let (answer, changes) = take_part(me, &plan, holds_parent, rng)?;
     persist.extend(changes);
@@ -88,6 +92,7 @@ fn make_plan(
         (None, Some(version)) if order.rotation().is_some() => {
             Plan::birth(order, version, request.number)
         }
+        // Only a schedule leaves the choice of the version to the request.
         (None, Some(_)) => Err(Fault::WrongAction),
     }
 }

@@ -71,6 +71,7 @@ impl PrepareList {
         let mut receivers = Vec::with_capacity(answers.len());
         for answer in &answers {
             let key = verify_answer(plan, answer)?;
+            // A node outside the new committee gets no share, and may be listed only as a dealer.
             if plan.committee().member(answer.node).is_some() {
                 receivers.push((answer.node, key));
             } else if !dealers.contains(&answer.node) {
@@ -102,6 +103,7 @@ impl PrepareList {
                 return Err(ListFault::Dealers);
             }
         }
+        // Too few dealers would not reproduce an old key, or could all collude on a new one.
         if dealers.len() < plan.least_dealers() {
             return Err(ListFault::Dealers);
         }

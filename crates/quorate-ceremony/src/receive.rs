@@ -26,6 +26,7 @@ pub(crate) fn receive(
     let subject = &request.subject;
     current::above(state, subject.number)?;
     let prepared = state.attempt.as_ref().map(Attempt::prepared);
+    // Dealers sealed to the ceremony key in this list, so it must be the one that we made.
     current::own_answer(me, subject, &request.answers, prepared)?;
     let Some(attempt) = &state.attempt else {
         return Err(Fault::TooEarly { missing: "prepare" });
@@ -65,6 +66,7 @@ pub(crate) fn receive(
         return Ok(Done::new(me, step, subject, Vec::new(), &answer));
     }
 
+    // An erased attempt is still on record, but its ceremony key is gone.
     if !state.standing.is_live(subject.number) {
         return Err(Fault::Closed);
     }
@@ -77,6 +79,7 @@ pub(crate) fn receive(
     let bundle = Bundle::verify(&plan, &list, &request.bundle)?;
     may_receive(me, state, &plan, &bundle)?;
 
+    // Open f_d(j) from each dealer d. A single bad value leaves the node without a share.
     let secret = state.secrets.ceremony_key.as_ref().ok_or(Fault::SecretMissing("ceremony key"))?;
     let mut values = Vec::with_capacity(bundle.dealings().len());
     for dealing in bundle.dealings() {
@@ -208,6 +211,7 @@ fn store_share(
     bundle: &Bundle,
     values: &[(ShareIndex, SecretScalar)],
 ) -> Result<Done, Fault> {
+    // s'_j = Σ w_d·f_d(j), with the same weights as the bundle's commitments
     let share = combine_share(values, plan.weights())
         .map_err(|_| Fault::Alarm("verified dealings do not combine"))?;
     // The receipt promises a usable share, so check the sum as well as its parts.

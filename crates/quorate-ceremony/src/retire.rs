@@ -29,6 +29,7 @@ pub(crate) fn retire(
     }
     let birth = birth(me, state, request, &epoch)?;
 
+    // Put the epoch in force. The same commit erases the shares that it supersedes.
     let mut adopted = Adopted::new(state);
     adopted.take(me, state, &birth, &epoch, now)?;
     let mut events = Vec::new();
@@ -44,6 +45,7 @@ pub(crate) fn retire(
         _ => None,
     };
     let serving = history.retire(public.epoch, held.is_some());
+    // A repeated request finds the attempt already in this state, and writes nothing.
     if let Some(attempt) = held
         && serving
         && state.attempt.as_ref() != Some(&attempt)
@@ -103,6 +105,7 @@ impl Adopted {
                 self.persist.push(Change::Record(Box::new(birth.record().clone())));
             }
         }
+        // False for an old record, and for a birth certificate that was just put in force.
         if self.put_in_force(me, epoch, now) {
             self.persist.push(Change::Newest(Box::new(epoch.record().clone())));
         }
@@ -153,6 +156,7 @@ fn own_active(me: &Me<'_>, state: &VersionState, record: &KeyRecord) -> Result<(
     let signature = record.actives.iter().find(|s| s.node == me.index);
     // An invalid signature proves nothing, since anybody could have added it to the record.
     let signed = signature.is_some_and(|s| public.verifies_active(s));
+    // The history records the signature of a genesis, and the attempt that of a reshare.
     let genesis_epoch = state.standing.active.as_ref().map(|a| &a.certificate.public);
     let attempt_epoch = match &state.attempt {
         Some(Attempt::Active(_, receipt, _)) => Some(&receipt.public),

@@ -212,6 +212,7 @@ impl Part for Attempt {
         if tag == 1 {
             return Part::read(r).map(Self::ExpectPrepareList);
         }
+        // All later states begin with the list under which the node dealt or received.
         let dealt = Box::new(Dealt::read(r)?);
         match tag {
             2 => Ok(Self::ExpectBundle(dealt)),
@@ -318,6 +319,7 @@ impl Secrets {
     /// # Errors
     /// [`CodecError`] if the bytes are not a canonical scalar.
     pub fn set(&mut self, kind: SecretKind, bytes: &[u8]) -> Result<(), CodecError> {
+        // Decoding a polynomial needs the threshold, which only the deal step knows.
         if kind == SecretKind::Polynomial {
             self.polynomial = Some(Zeroizing::new(bytes.to_vec()));
             return Ok(());

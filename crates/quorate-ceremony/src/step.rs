@@ -162,6 +162,7 @@ pub fn perform(
             let freeze = vec![Change::Freeze(frozen.clone())];
             (freeze, Vec::new(), Err(Fault::Impersonated(frozen)))
         }
+        // Steps only return changes and apply none, so a fault needs no rollback.
         Err(fault) => (Vec::new(), Vec::new(), Err(fault)),
     };
     let persist = Changes { key: subject.key.clone(), version: subject.version, list };

@@ -41,6 +41,7 @@ impl Conductor {
         match taken {
             Ok(Taken::Done) => self.round.done(node),
             Ok(Taken::Out) => self.round.out(node),
+            // The version exists, so skip to the last step and bring its record to all members.
             Ok(Taken::Born(order, record)) => self.store(*order, *record),
             Ok(Taken::Past(record)) => self.overtaken(*record),
             // The bundle contains the bad dealing, so the whole attempt ends.
@@ -59,6 +60,7 @@ impl Conductor {
     pub(super) fn refused(&mut self, node: NodeIndex, code: u16, message: String) {
         let step = self.round.step;
         let reason = FailReason::Refused { node, step, code, message };
+        // Keep the first refusal as the explanation, in case the round ends without a quorum.
         self.round.refusal.get_or_insert_with(|| reason.clone());
         self.out(node, reason);
     }
@@ -72,6 +74,7 @@ impl Conductor {
                 refusal.get_or_insert(reason);
             }
             Stage::ExpectDealings { .. } => self.without_dealer(node, reason),
+            // The other steps do not need every member. `advance` notices if too few are left.
             _ => {}
         }
     }
@@ -79,6 +82,7 @@ impl Conductor {
     /// Handles a member that has used this epoch number for another attempt.
     pub(super) fn number_used(&mut self, node: NodeIndex) {
         match &mut self.stage {
+            // This attempt has made no share yet, so abandoning it costs only a number.
             Stage::ExpectPrepared { .. } | Stage::ExpectDealings { .. } => self.next_number(),
             // The other members may still give `q` receipts, so keep the attempt for now.
             Stage::ExpectReceipts { elsewhere, .. } => {
@@ -111,6 +115,7 @@ impl Conductor {
                 if answer.node != node {
                     return Err(bad_answer(step, "it is another node's"));
                 }
+                // Verify now, while the sender is known. Later, one bad answer would void the list.
                 verify_answer(plan, &answer).map_err(|e| bad_answer(step, e))?;
                 answers.insert(node, answer);
                 Ok(Taken::Done)
@@ -126,6 +131,7 @@ impl Conductor {
                 if !same_key(&c.certificate.public) || c.active.node != node {
                     return Err(bad_answer(step, "it is about another key or node"));
                 }
+                // This member joins no new genesis. `advance` tries to finish its epoch instead.
                 certified.insert(node, (order, *c));
                 Ok(Taken::Out)
             }
@@ -146,6 +152,7 @@ impl Conductor {
         };
         let step = StepKind::Deal;
         let dealing = SignedDealing::from_bytes(bytes).map_err(|e| bad_answer(step, e))?;
+        // A copy of another dealer's dealing would verify, but not fill this dealer's place.
         if dealing.dealer != node {
             return Err(bad_answer(step, "it is another node's"));
         }
@@ -215,6 +222,7 @@ impl Conductor {
                 *shareless = true;
                 Ok(Taken::Out)
             }
+            // In a reshare this variant carries the record of a newer epoch, not of a birth.
             ActivateAnswer::Born(record) if public.parent.is_some() => {
                 self.verify_newer_epoch(&record).map_err(|e| bad_answer(step, e))
             }

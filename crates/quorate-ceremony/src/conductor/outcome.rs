@@ -272,6 +272,7 @@ fn few_shares(epoch: u64, holders: &[NodeIndex], needed: usize, silent: &[NodeIn
         holders.len(),
         list(holders)
     );
+    // The key is declared lost only if no silent node could still hold a share.
     match silent {
         [] => format!(
             "{few}: KEY LOST, since every other node has answered that it holds none. No share \

@@ -82,10 +82,12 @@ impl Reports {
         {
             *erased = true;
         }
+        // A leaving node is meant to have no share, so it must not count as late.
         if public.committee.member(node).is_none() {
             return;
         }
         if answer.serving {
+            // On a repeated step, a late member may have received its share meanwhile.
             self.shareless.remove(&node);
             self.serving.insert(node);
         } else {
@@ -122,9 +124,11 @@ impl Conductor {
         let first = to.first_number;
         let version = to.version;
         let (birth, parent) = verify(&cluster, &descent)?;
+        // Valid records are not enough: both must be of the key that the order moves.
         if !matches_order(&birth, &order) || !birth.has(&parent) {
             return Err(Fault::Parent);
         }
+        // The caller's records may be stale, so ask the nodes before choosing a parent.
         let (request, parties) = survey(&order, &parent);
         let round = Round::new(0, StepKind::Survey, 0, request, parties.iter().copied());
         let stage = Stage::ExpectSurvey { parties, found: Found::default() };
@@ -144,6 +148,7 @@ impl Conductor {
         descent: Descent,
         pace: Pace,
     ) -> Result<Self, Fault> {
+        // The parent is of the same order, so only a higher number shows that this move is done.
         let number = descent.parent().certificate.public.epoch.number;
         let mut conductor = Self::reshare(cluster, order, Vec::new(), descent, pace)?;
         conductor.again_after = Some(number);
@@ -174,6 +179,7 @@ impl Conductor {
             None => None,
         };
         let active = match answer.active {
+            // A genesis epoch is of no interest: the version already has its birth certificate.
             Some(c) if c.certificate.public.parent.is_some() => {
                 let order = c.verify(&self.cluster).map_err(|e| bad_answer(step, e))?;
                 if c.active.node != node || !same_key(&c.certificate.public, &self.order) {
@@ -187,6 +193,7 @@ impl Conductor {
         if let Some(signed) = active {
             found.active.insert(node, signed);
         }
+        // A record proves itself, so the highest one counts even if only one node has it.
         if let Some(epoch) = epoch
             && found.in_force.as_ref().is_none_or(|e| e.name() < epoch.name())
         {
@@ -202,6 +209,7 @@ impl Conductor {
             self.adopt(epoch);
         }
         let Some(parent) = self.parent() else { return self.fail(FailReason::Overtaken) };
+        // Later steps still ask the nodes that were silent here, but do not wait for them.
         let members = self.round.open().collect();
         self.absent = members;
         let has_moved = self.again_after.is_none_or(|number| parent.name().number > number);
@@ -210,6 +218,7 @@ impl Conductor {
             // it.
             return self.store(self.order.clone(), parent.record().clone());
         }
+        // Skip epochs that could not be finished before, or each survey would choose them again.
         let best = found
             .active
             .into_values()
@@ -243,6 +252,7 @@ impl Conductor {
         if self.descent.is_none() {
             return self.fail(reason);
         }
+        // The context binds the dealers, so another set needs a new attempt and number.
         self.excluded.insert(dealer);
         self.attempt();
     }
@@ -261,6 +271,7 @@ impl Conductor {
     pub(super) fn verify_newer_epoch(&self, record: &KeyRecord) -> Result<Taken, String> {
         let epoch = self.verify_record(record)?;
         match self.parent() {
+            // Otherwise a member could restart the reshare by replaying an old record.
             Some(parent) if epoch.name().number <= parent.name().number => {
                 Err("the epoch that it reports in force is not above the parent epoch".into())
             }
@@ -295,6 +306,7 @@ impl Conductor {
             return self.finish_genesis(*record, &order);
         }
         if !reports.helped && reports.late().next().is_some() {
+            // Try only once, or a member that always reports no share would keep us here.
             reports.helped = true;
             let number = record.certificate.public.epoch.number;
             if self.bundle.as_ref().is_some_and(|b| b.subject.number == number) {
@@ -366,6 +378,7 @@ impl Conductor {
                 let stage = Stage::ExpectLate { order, record, reports };
                 self.begin(StepKind::Receive, number, &*bundle, stage);
             }
+            // No member supplied the bundle. `helped` is set, so this call does not come back here.
             None => self.finish_retire(order, record, reports),
         }
     }
@@ -409,6 +422,7 @@ fn survey(order: &VerifiedOrder, parent: &VerifiedEpoch) -> (Vec<u8>, BTreeSet<N
     let public = parent.public();
     let request =
         SurveyRequest { key: public.key.clone(), version: public.version, bundle: 0 }.to_bytes();
+    // Either committee may know of a newer epoch, so both are asked.
     let new = order.terms().into_iter().flat_map(|t| t.committee.indices().collect::<Vec<_>>());
     (request, new.chain(public.committee.indices()).collect())
 }

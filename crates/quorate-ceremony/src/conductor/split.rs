@@ -25,6 +25,7 @@ impl Conductor {
             };
             signed.insert(*node, (order.clone(), certified));
         }
+        // Too many members are bound to other epochs. One of those may still reach `q`.
         if !reachable(&signed, order, certificate) {
             return self.finish(signed);
         }
@@ -35,6 +36,7 @@ impl Conductor {
             // Repeat only once for each epoch, or a member that always claims to have no share
             // would keep the conductor in a loop.
             Ok(plan) if *shareless && self.revisited.insert(epoch) => self.prepare(plan),
+            // The signers join no other genesis, so only the remaining members can end this.
             _ if !signed.is_empty() => {
                 let members = certificate.public.committee.indices();
                 let nodes = members.filter(|n| !signed.contains_key(n)).collect();
@@ -59,6 +61,7 @@ impl Conductor {
             .filter(|(order, c)| reachable(&signed, order, &c.certificate))
             .max_by_key(|s| (signers(&s.1.certificate.public), epoch(s)));
         let Some((order, chosen)) = best.cloned() else {
+            // No epoch can reach `q`, and members never withdraw a genesis signature.
             if let Some(highest) = signed.values().map(|s| epoch(&s)).max() {
                 self.fail(FailReason::Split(highest));
             }

@@ -99,6 +99,7 @@ impl Stage {
     pub(super) fn needed(&self) -> usize {
         match self {
             Self::ExpectPrepared { plan, .. } => match plan.parent() {
+                // A new key needs all members, while a reshare must work with some of them down.
                 None => plan.committee().size(),
                 Some(_) => usize::from(plan.terms().q),
             },
@@ -109,6 +110,7 @@ impl Stage {
             Self::ExpectStored { record, .. } => {
                 record.certificate.public.committee.threshold().as_usize()
             }
+            // Records and bundles prove themselves, so one answer can be enough.
             Self::ExpectSurvey { .. } | Self::ExpectBundle { .. } => 1,
             Self::ExpectGrace { .. } | Self::ExpectLate { .. } | Self::Over(_) => 0,
         }
@@ -124,6 +126,7 @@ impl Stage {
                     && willing(answers, excluded).count() >= plan.least_dealers()
             }
             Self::ExpectStored { reports, .. } => {
+                // Storing the record is not enough while `t` old shares could still use the key.
                 answered >= self.needed() && reports.erased_enough()
             }
             _ => answered >= self.needed(),
@@ -173,9 +176,11 @@ impl Conductor {
         if waited && self.stage.is_ready(answered, &self.excluded) {
             return self.next_stage();
         }
+        // A reshare can choose other dealers, which is quicker than waiting for the time limit.
         if !patient && self.exclude_slow_dealers() {
             return;
         }
+        // The step is not complete. An empty arm keeps waiting, up to the time limit below.
         match &mut self.stage {
             // Wait for all answers before failing: a member may report an epoch to finish.
             Stage::ExpectPrepared { plan, certified, refusal, .. } if plan.parent().is_none() => {
@@ -191,6 +196,7 @@ impl Conductor {
             Stage::ExpectActives { .. } if !waited => {}
             Stage::ExpectSurvey { .. } | Stage::ExpectBundle { .. } if open > 0 => {}
             Stage::ExpectPrepared { .. } if open > 0 => {}
+            // All parties of a reshare have answered, and receivers or dealers are still too few.
             Stage::ExpectPrepared { refusal, .. } => {
                 let refusal = refusal.take();
                 let step = StepKind::Prepare;
@@ -201,6 +207,7 @@ impl Conductor {
             Stage::ExpectStored { .. } if open > 0 => {}
             // The record exists already, so missing reports cannot undo the epoch.
             Stage::ExpectStored { .. } | Stage::ExpectBundle { .. } => return self.next_stage(),
+            // Even if every open member answered, the step would miss its quorum.
             _ if answered + open < needed => return self.too_few(answered + open, needed),
             _ => {}
         }
@@ -225,6 +232,7 @@ impl Conductor {
             }
             _ => FailReason::Silent { step: self.round.step, nodes },
         };
+        // A lack of shares can mean a lost key, so it is reported before mere silence.
         let reason = self.few_shares().unwrap_or(reason);
         self.fail(reason);
     }
@@ -285,6 +293,7 @@ impl Conductor {
             Stage::ExpectBundle { order, record, reports } => {
                 self.resend_bundle(order, record, reports)
             }
+            // Repeat the retire step, which activates the shares that late members just received.
             Stage::ExpectLate { order, record, reports } => self.store_with(order, record, reports),
             over @ Stage::Over(_) => self.stage = over,
         }
@@ -337,6 +346,7 @@ impl Conductor {
                     bundle: signed,
                     parent: plan.parent().map(|p| Box::new(p.record().clone())),
                 };
+                // Keep the bundle for members that report no share in the retire step.
                 self.bundle = Some(Box::new(request.clone()));
                 let number = plan.number();
                 let stage = Stage::ExpectReceipts {

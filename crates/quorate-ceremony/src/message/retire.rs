@@ -67,6 +67,7 @@ impl RetireAnswer {
 
 fn signed_bytes(public: &EpochPublic, node: NodeIndex, serving: bool) -> Vec<u8> {
     let mut bytes = statement(&[&public.key, &public.version, &public.epoch, &node]);
+    // The flag is signed, so a relay cannot hide that a member lacks its share.
     bytes.push(u8::from(serving));
     bytes
 }

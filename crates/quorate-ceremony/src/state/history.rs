@@ -202,6 +202,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
     /// Whether an attempt with this parent may still make an epoch here.
     #[must_use]
     pub fn descends(&self, number: u64, parent: Option<EpochName>) -> bool {
+        // In a genesis both sides are `None`, so the first epoch in force ends all others.
         parent == self.in_force && self.in_force.is_none_or(|e| number > e.number)
     }
 
@@ -257,6 +258,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
     /// force, without it.
     #[must_use]
     pub fn receiving(&self, public: &A::Of, in_force: Option<&A::Of>) -> Receiving {
+        // This case comes first: the epoch in force is not its own child, and would be refused.
         if in_force == Some(public) {
             return Receiving::Always;
         }
@@ -273,6 +275,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
     /// Records that the node holds its share. Returns false if the attempt's secrets are erased.
     #[must_use]
     pub fn receive(&mut self, epoch: EpochName) -> bool {
+        // `dealt` is set even for a pure receiver, so that no newer order erases a promised share.
         self.mark(epoch.number, |l| (l.dealt, l.epoch) = (true, Some(epoch)))
     }
 
@@ -328,6 +331,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
     /// A node that `holds` a share of the epoch in force serves it even if it missed the activate
     /// step.
     pub fn retire(&mut self, epoch: EpochName, holds: bool) -> bool {
+        // The record makes a certificate of this or a lower epoch obsolete.
         if self.noted.as_ref().is_some_and(|n| n.of().epoch() <= epoch) {
             self.noted = None;
         }
@@ -361,6 +365,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         self.live.retain_mut(|l| {
             // A member without its share keeps the ceremony key, to receive the share late.
             if l.number == epoch.number && l.epoch.is_none_or(|e| e == epoch) && member {
+                // The record stands in for an activate step that the node may have missed.
                 l.active = l.epoch.is_some();
                 return true;
             }
@@ -370,6 +375,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
                 // An active signature binds the node until a higher epoch is in force. Other
                 // attempts can only succeed as children of the new epoch.
                 _ if l.number > epoch.number => l.active || l.parent == Some(epoch),
+                // Lower epochs are retired, and the node has no part in the one with this number.
                 _ => false,
             };
             if !keep {
