@@ -40,12 +40,14 @@ pub(crate) struct Settings {
 /// Opens the door.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
     let guard = Arc::new(Guard::new(door.clone(), settings.token_file.as_deref())?);
+    // Without tokens, `bind` refuses an address beyond loopback unless clients need certificates.
     let access = if settings.token_file.is_some() { Access::Credentials } else { Access::Local };
     let listener = settings.listen.bind(access)?;
     let watched = Arc::clone(&guard);
     door.watch_files("credentials", move || watched.reload_fails());
 
     let grpc = GatewayServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
+    // The gRPC service is one more route, so a single guard covers both protocols.
     let guarded = routes::http()
         .route_service(&format!("/{SERVICE_NAME}/{{method}}"), grpc)
         .route_layer(axum::middleware::from_fn_with_state(guard, guard::admit));
@@ -72,6 +74,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
 }
 
 async fn follow_health(reporter: HealthReporter, backend: Backend) {
+    // Wait for the first check of the nodes.
     backend.health().await;
     let mut was_ready = false;
     loop {
@@ -87,6 +90,7 @@ async fn follow_health(reporter: HealthReporter, backend: Backend) {
 
 async fn set_health(reporter: &HealthReporter, is_ready: bool) {
     let status = if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
+    // In gRPC's health protocol, the empty name stands for the whole server.
     for service in ["", SERVICE_NAME] {
         reporter.set_service_status(service, status).await;
     }

@@ -65,7 +65,7 @@ impl Authenticator {
         let credentials = self.credentials.current();
         let credential =
             credentials.by_id(authorization.access_key_id).ok_or(Rejection::UnknownAccessKey)?;
-        // Only now: a stranger must not be able to make the gateway buffer a body.
+        // The body is read only now, so that a stranger cannot make the gateway buffer one.
         let body = base::read_body(body, MAX_BODY).await?;
         authorization.verify(&credential.secret, &body)?;
         // The body of every XKS request has a `kmsRequestId`.
@@ -76,6 +76,7 @@ impl Authenticator {
             signed_at: authorization.signed_at,
             only_sender: head.extensions.get::<Peer>().filter(|_| has_id),
         };
+        // Only verified signatures are recorded, so a stranger cannot fill this memory.
         let mut replays = self.replays.lock().unwrap_or_else(PoisonError::into_inner);
         replays.admit(&arrival, SystemTime::now(), Instant::now())?;
         let region = authorization.region.to_owned();

@@ -47,6 +47,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     let authenticator =
         Authenticator::open(&door, "kms", &settings.credentials_file, &settings.repeats)?;
     let service = Arc::new(Service { door: door.clone(), authenticator });
+    // A header names the operation, so one handler serves every path.
     let router = Router::new().fallback(handle).with_state(service);
     door.serve_http(settings.listen.bind(Access::Credentials)?, router);
     Ok(())

@@ -54,6 +54,7 @@ impl Config {
         let text = file::read_text(path, MAX_FILE).map_err(StartError::config)?;
         let Self { shared, doors } = Self::parse(&text)
             .map_err(|error| StartError::config(format!("{}: {}", path.display(), error.trim())))?;
+        // Paths in flags are relative to the directory that the process is about to leave.
         flags.client.make_paths_absolute()?;
         if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
             std::env::set_current_dir(dir)
@@ -64,6 +65,7 @@ impl Config {
 
     fn parse(text: &str) -> Result<Self, String> {
         let table: toml::Table = toml::from_str(text).map_err(|error| error.to_string())?;
+        // Each table is a door. The plain values above them apply to the whole process.
         let (sections, shared): (toml::Table, toml::Table) =
             table.into_iter().partition(|(_, value)| value.is_table());
         let names = DoorSettings::NAMES.join(", ");

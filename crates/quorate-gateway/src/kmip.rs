@@ -78,6 +78,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     for name in [&settings.key].into_iter().chain(&settings.wrap_key) {
         name.parse::<KeyName>().map_err(StartError::config)?;
     }
+    // The name in the client's certificate decides which objects the client owns.
     let listener = settings.listen.bind(Access::Certificate)?;
     // With an empty store in place of the real one, clients would conclude that they have no keys.
     if !settings.create_store {
@@ -101,6 +102,7 @@ async fn converse(server: Arc<Server>, mut stream: Stream, peer: Peer) -> io::Re
             byte = stream.read_u8() => byte,
             () = server.door.stopping() => break,
         };
+        // Clients often close without ending TLS, so an error between requests is a normal end.
         let Ok(first_byte) = first_byte else { break };
         match timeout(KMIP_TRANSFER, receive(first_byte, &mut stream)).await?? {
             Ok(request) => {
@@ -121,10 +123,12 @@ async fn receive(first_byte: u8, stream: &mut Stream) -> io::Result<error::Resul
     let mut header = [first_byte; ttlv::HEADER];
     stream.read_exact(&mut header[1..]).await?;
     let (tag, _, length) = ttlv::parse_header(header);
+    // The client chooses the length, so check it before allocating.
     if tag != tag::REQUEST_MESSAGE || length > MAX_REQUEST {
         let message = format!("expected a Request Message in TTLV of at most {MAX_REQUEST} bytes");
         return Ok(Err(Error::new(Reason::InvalidMessage, message)));
     }
+    // The body of a Register contains a key.
     let mut bytes = Zeroizing::new(header.to_vec());
     bytes.resize(ttlv::HEADER + length, 0);
     stream.read_exact(&mut bytes[ttlv::HEADER..]).await?;
@@ -133,6 +137,7 @@ async fn receive(first_byte: u8, stream: &mut Stream) -> io::Result<error::Resul
 
 async fn send(stream: &mut Stream, response: Item) -> io::Result<()> {
     timeout(KMIP_TRANSFER, stream.write_all(&response.encode())).await??;
+    // TLS buffers its output, and the client sends nothing more until it has the response.
     timeout(KMIP_TRANSFER, stream.flush()).await?
 }
 

@@ -57,6 +57,7 @@ struct Plugin {
 impl KeyManagementService for Plugin {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         let (healthz, key_id) = match self.door.observe("status", self.usable_key()).await {
+            // The API server takes any text but "ok" for a failure.
             Ok(key) => ("ok".to_owned(), self.key_id(key.name(), key.version())),
             // An API server that sees a known id keeps writing under its seed, even if the plugin
             // is unhealthy. Without an id it stops after three minutes, as the protocol intends.
@@ -95,6 +96,7 @@ impl Plugin {
             let reason = format!("key {name} cannot encrypt: its purpose is {purpose}");
             return Err(Failure::new(FailureKind::WrongPurpose, reason));
         }
+        // Status is polled all the time, so it reads the cached health and uses no share.
         let quorum = backend.health().await.quorum(&key);
         if !quorum.is_available() {
             let reason = format!(
@@ -151,6 +153,7 @@ impl Plugin {
 
     fn client<T>(&self, request: &Request<T>, uid: &str) -> Result<Client, Failure> {
         let peer = request.extensions().get::<Peer>().cloned().unwrap_or_default();
+        // The uid links the nodes' audit entries to the API server's log of the same call.
         self.door.client(&peer, [("kms2.uid", uid)])
     }
 

@@ -24,6 +24,7 @@ fn with_backend<T>(
 
 fn read_stdin(max: usize) -> Result<Vec<u8>> {
     let mut input = Vec::new();
+    // The extra byte tells an input at the limit from one that exceeds it.
     io::stdin().take(max as u64 + 1).read_to_end(&mut input)?;
     if input.len() > max {
         return Err(format!("the input is longer than the limit of {max} bytes").into());

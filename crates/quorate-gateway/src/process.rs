@@ -16,7 +16,9 @@ use tracing_subscriber::EnvFilter;
 
 /// Serves until SIGTERM or SIGINT.
 pub(crate) fn run(config: Config) -> Result<(), StartError> {
+    // This comes first, before any secret is in memory.
     harden().map_err(|error| StartError::io("cannot harden the process", &error))?;
+    // One door accepts more connections than the usual soft limit of 1,024 files permits.
     quorate_host::raise_open_files();
     start_log(&config.shared)?;
     let runtime = tokio::runtime::Runtime::new()
@@ -49,6 +51,7 @@ fn start_log(shared: &Shared) -> Result<(), StartError> {
 }
 
 async fn serve(Config { shared, doors }: Config) -> Result<(), StartError> {
+    // Catch signals before any door opens, so that an early SIGTERM still removes the sockets.
     let catch = |kind| signal(kind).map_err(|error| StartError::io("cannot catch signals", &error));
     let mut terminate = catch(SignalKind::terminate())?;
     let mut interrupt = catch(SignalKind::interrupt())?;
@@ -69,6 +72,7 @@ async fn serve(Config { shared, doors }: Config) -> Result<(), StartError> {
         let name = settings.name();
         settings.serve(new_door(name)).await.map_err(|error| error.in_door(name))?;
     }
+    // The probes open last, so that none succeeds before all doors listen.
     if let Some(address) = shared.metrics_listen {
         new_door("metrics").serve_http(Listener::tcp(address)?, metrics.routes(&backend));
     }

@@ -67,11 +67,13 @@ impl Agent {
                 () = self.door.stopping() => return Ok(()),
             };
             let length = match length {
+                // The client has closed the connection, which is how every session ends.
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
                 length => length? as usize,
             };
             if length > MAX_MESSAGE {
                 self.door.count("other", FailureKind::TooLarge);
+                // Close the connection: the next message would begin only after all these bytes.
                 return Err(io::Error::other("the message is too long"));
             }
             // `ssh-add FILE` sends a private key, which must be wiped although it is refused.
@@ -113,6 +115,7 @@ impl Agent {
         let key = find().ok_or_else(|| {
             Failure::new(FailureKind::Denied, "the agent does not offer this key; was it rotated?")
         })?;
+        // The claims come from the data itself, so a caller cannot misstate its purpose.
         let claims = purpose::claims(data);
         let client = self.door.client(peer, claims.iter().map(|(name, value)| (*name, &**value)));
         // OpenSSH shows no reason, so the failure needs a kind that the log shows.
@@ -141,7 +144,9 @@ impl Agent {
             match self.door.backend().key(&name).await {
                 Ok(key) if key.public().purpose == Purpose::Sign => keys.push(key),
                 Ok(_) => tracing::warn!(key = name, "the key is not offered: it cannot sign"),
+                // In an outage, a partial list must not replace the last complete one.
                 Err(failure) if failure.kind == FailureKind::Unavailable => return Err(failure),
+                // One unusable key must not hide the others.
                 Err(error) => tracing::warn!(key = name, %error, "the key is not offered"),
             }
         }
@@ -153,6 +158,7 @@ impl Agent {
             return Ok(self.configured.clone());
         }
         let mut keys = self.door.backend().keys().await?;
+        // The lifecycle is empty unless the key is disabled, awaits deletion or is destroyed.
         keys.retain(|key| key.purpose == Purpose::Sign.as_str() && key.lifecycle.is_empty());
         Ok(keys.into_iter().map(|key| key.name).collect())
     }

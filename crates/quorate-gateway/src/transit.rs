@@ -121,6 +121,7 @@ async fn handle(
     let path = route::normalize(request.uri().path());
     let route = Route::new(request.method(), &path, request.uri().query(), &transit.mount);
     let result = match route {
+        // As in OpenBao, probes need no token for these three routes.
         Route::Health => Ok(system::health(transit.door.backend(), request.uri()).await),
         Route::SealStatus => Ok(system::seal_status(transit.door.backend()).await),
         Route::Leader => Ok(system::leader()),
@@ -152,6 +153,7 @@ impl Transit {
         let secret_id = fields.text("secret_id")?.unwrap_or_default();
         let Some(caller) = self.authenticator.login(role_id, secret_id, now()) else {
             self.door.count("login", FailureKind::Unauthenticated);
+            // OpenBao answers a failed login with 400, not 403. The text fits either mistake.
             return Err(Failure::invalid("invalid role or secret ID"));
         };
         Ok(system::logged_in(&caller))
@@ -183,6 +185,7 @@ impl Transit {
                 if head.headers.get("x-vault-namespace").is_some_and(|name| !name.is_empty()) {
                     return Err(unsupported("the key/value engine has no namespaces"));
                 }
+                // The nodes see both a read and a deletion as a decryption. A claim tells which.
                 let claims = [caller.claim(), ("transit.operation", route.label())];
                 secrets.perform(operation, path, &body.0, &self.door.client(peer, claims)?).await
             }

@@ -119,6 +119,7 @@ async fn handle(
 impl Proxy {
     async fn admit(&self, request: Request) -> Result<(Route, SignedRequest), XksError> {
         let (head, body) = request.into_parts();
+        // AWS's test client expects errors in this order: path, signature, body, key.
         let route = self.path.route(head.uri.path()).ok_or(XksError::Path)?;
         if head.method != Method::POST {
             return Err(XksError::Method);
@@ -127,6 +128,7 @@ impl Proxy {
     }
 
     async fn perform(&self, route: &Route, call: &Call) -> Result<Response, Failure> {
+        // Tasks outlive their connections, so only this limit bounds them during an outage.
         let Ok(_permit) = self.in_flight.try_acquire() else {
             return Err(Failure::new(FailureKind::Throttled, "too many requests wait for nodes"));
         };

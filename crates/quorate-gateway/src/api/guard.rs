@@ -58,6 +58,7 @@ impl Guard {
     }
 
     fn caller(&self, peer: &Peer, headers: &HeaderMap) -> Result<Caller, Failure> {
+        // A door on loopback may have no tokens, and any web page can send requests to it.
         if is_from_browser(headers) {
             return Err(Failure::new(FailureKind::Denied, "web pages may not use this API"));
         }

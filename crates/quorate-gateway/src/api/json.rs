@@ -25,6 +25,7 @@ pub(super) fn parse<T: de::DeserializeOwned>(body: &[u8]) -> Result<T, Failure> 
 fn describe(error: &serde_json::Error) -> String {
     let message = error.to_string();
     match message.rsplit_once(", expected ") {
+        // serde writes "invalid type: VALUE, expected TYPE", or the same with "invalid value".
         Some((found, expected)) if found.starts_with("invalid ") => format!("expected {expected}"),
         _ => message,
     }

@@ -66,6 +66,7 @@ impl Caller {
     pub(super) async fn decrypt(&self, request: DecryptRequest) -> Result<DecryptResponse> {
         let context = caller_context(request.context)?;
         let (key, version) = self.backend().ciphertext_key(&request.ciphertext)?;
+        // The ciphertext selects the key, so compare it with the caller's before a node is asked.
         self.check_key(self.expected_key(&request.key).await?.as_ref(), &request.ciphertext)?;
         let plaintext = wiped(self.client.decrypt(&request.ciphertext, &context).await?);
         Ok(DecryptResponse { plaintext, key: key.to_string(), version: version.get() })
@@ -84,6 +85,7 @@ impl Caller {
         // Only the items that have passed reach the nodes.
         let accepted: Vec<Bytes> = checked.iter().flatten().cloned().collect();
         let mut plaintexts = self.client.decrypt_batch(&accepted, &context).await?.into_iter();
+        // Merge the plaintexts back among the refused items, in the order of the request.
         let results = checked.into_iter().map(|item| {
             match item.and_then(|_| Ok(plaintexts.next().expect(ONE_EACH)?)) {
                 Ok(plaintext) => {
@@ -102,6 +104,7 @@ impl Caller {
         let new_context = if new_context.pairs().is_empty() { &context } else { &new_context };
         let (own_key, _) = self.backend().ciphertext_key(&request.ciphertext)?;
         let name = if request.key.is_empty() { own_key.as_str() } else { &request.key };
+        // Check the destination first, so that a mistake in it costs no decryption.
         let key = self.backend().encryption_key(name).await?;
         let ciphertext =
             self.client.reencrypt(&request.ciphertext, &context, &key, new_context).await?;
@@ -135,6 +138,7 @@ impl Caller {
         check_batch(&request.messages)?;
         let context = caller_context(request.context)?;
         let mut key = self.backend().key(&request.key).await?;
+        // After a rotation this replaces `key`, so the response names the version that has signed.
         let (signatures, _) =
             self.client.sign_newest(&mut key, &request.messages, &context).await?;
         let signatures = signatures.into_iter().map(Bytes::from_owner).collect();

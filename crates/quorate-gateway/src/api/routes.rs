@@ -116,11 +116,13 @@ async fn grpc_stream(direction: Direction, request: GrpcInput) -> GrpcOutput {
     let first = timeout(STREAM_STALL, messages.message()).await.map_err(|_| stalled())?;
     let StreamRequest { key, data, context } = first?.unwrap_or_default();
     meter.begin_stream();
+    // Ignoring a later key or context would let the caller believe that it applies.
     let rest = messages.map(|message| match message {
         Ok(message) if message.key.is_empty() && message.context.is_empty() => Ok(message.data),
         Ok(_) => Err(Failure::invalid("only the first message has a key and a context")),
         Err(status) => Err(Failure::invalid(status.message())),
     });
+    // The first message may carry data too, which goes in front of the rest.
     let pieces = Box::pin(tokio_stream::once(Ok(data)).chain(rest));
     let output = Job { direction, key, context, pieces }.start(caller);
     Ok(Response::new(Box::pin(output.map(|piece| Ok(StreamResponse { data: piece? })))))
@@ -135,6 +137,7 @@ async fn http_stream(
     if request.version() < Version::HTTP_11 {
         return Err(JsonError(Failure::invalid("a stream needs HTTP/1.1 or HTTP/2")));
     }
+    // The body is the raw data, so key and context travel in headers.
     let headers = request.headers();
     let key = String::from_utf8_lossy(header_bytes(headers, "quorate-key")).into_owned();
     let context = json::parse(header_bytes(headers, "quorate-context"))
@@ -152,6 +155,7 @@ async fn http_stream(
     let mut output = Job { direction, key, context, pieces: Box::pin(input) }.start(caller);
     // Refusals come before the first piece, and can still set the status.
     let first = output.next().await.transpose().map_err(JsonError)?;
+    // A later failure can only abort the body, which the caller sees as an incomplete transfer.
     let body = Body::from_stream(tokio_stream::iter(first.map(Ok)).chain(output));
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
 }

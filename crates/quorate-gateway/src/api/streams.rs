@@ -58,6 +58,7 @@ impl Job {
     }
 
     async fn run(self, caller: &Caller, output: Output) -> Result<(), Failure> {
+        // Refuse instead of waiting: an open stream can keep its place for hours.
         let _place = caller.streams.try_acquire().map_err(|_| {
             Failure::new(FailureKind::Throttled, format!("{MAX_STREAMS} streams are open already"))
         })?;
@@ -70,6 +71,7 @@ impl Job {
             }
             Direction::Decrypt => {
                 let expected = caller.expected_key(&self.key).await?;
+                // Peeking leaves the head of the ciphertext in the input, where the SDK reads it.
                 caller.check_key(expected.as_ref(), input.peek(MAX_HEAD).await?)?;
                 caller.client.decrypt_stream(input, output, &context).await
             }
@@ -92,6 +94,7 @@ struct Input {
 
 impl Input {
     fn new(pieces: Pieces) -> Self {
+        // `peek` can poll again after the end, which only a fused stream permits.
         Self { pieces: Box::pin(pieces.fuse()), unread: Bytes::new(), runtime: Handle::current() }
     }
 
@@ -112,6 +115,7 @@ impl Input {
 
 impl Read for Input {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        // Blocking is safe on the SDK's thread. At the end of the input, the read returns zero.
         self.runtime.clone().block_on(self.peek(1)).map_err(io::Error::other)?;
         (&mut self.unread).reader().read(buffer)
     }

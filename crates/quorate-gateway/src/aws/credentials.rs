@@ -19,7 +19,9 @@ impl Credential {
     pub(crate) fn generate(name: &PartyName) -> Self {
         const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
         let mut rng = rand::rng();
+        // 32 divides 2^32, so the remainder has no bias.
         let id = (0..26).map(|_| char::from(ALPHABET[rng.next_u32() as usize % 32])).collect();
+        // This gives 43 characters, the shortest secret that AWS accepts.
         let secret = STANDARD_NO_PAD.encode(SecretBytes::<32>::random(&mut rng).expose());
         Self { name: name.to_string(), id, secret: Zeroizing::new(secret) }
     }
@@ -27,6 +29,7 @@ impl Credential {
     /// Returns the credential as a section of the file.
     pub(crate) fn section(&self) -> Zeroizing<String> {
         let public = format!("[{}]\n{ID} = {}\n{SECRET} = ", self.name, self.id);
+        // `concat` allocates once. `format!` could grow its buffer and leave a copy of the secret.
         Zeroizing::new([public.as_str(), &self.secret, "\n"].concat())
     }
 
@@ -57,6 +60,7 @@ impl Credentials {
         credentials.drop_empty_sections();
         for (position, credential) in credentials.0.iter().enumerate() {
             credential.check()?;
+            // Requests name only the id, so the second credential could never be used.
             if credentials.0[..position].iter().any(|earlier| earlier.id == credential.id) {
                 return Err(format!("[{}] repeats the {ID} of another section", credential.name));
             }

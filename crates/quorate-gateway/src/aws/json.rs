@@ -14,6 +14,7 @@ pub(crate) fn parse<T: de::DeserializeOwned>(body: &[u8]) -> Result<T, Failure> 
     }
     serde_json::from_slice(body).map_err(|error| {
         let mut reason = error.to_string();
+        // Other errors about the data can quote a value, and are reduced to their position.
         let harmless = ["missing field", "duplicate field", NOT_BASE64];
         if error.is_data() && !harmless.iter().any(|start| reason.starts_with(start)) {
             reason = format!("wrong type at line {} column {}", error.line(), error.column());
@@ -49,6 +50,7 @@ impl Serialize for Blob {
 impl<'de> Deserialize<'de> for Blob {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = Zeroizing::new(String::deserialize(deserializer)?);
+        // Decode into the blob, so that a partial result is wiped as well.
         let mut blob = Self::default();
         STANDARD.decode_vec(&*text, &mut blob.0).map_err(|_| de::Error::custom(NOT_BASE64))?;
         Ok(blob)

@@ -36,6 +36,7 @@ impl NewCredential {
         let path = &self.credentials_file;
         let io_error = |error| StartError::io(path.display(), &error);
         let mut file = open_locked(path).map_err(io_error)?;
+        // Read with the gateway's own loader, which also refuses a file that others can open.
         let credentials = SecretFile::open(path, Credentials::parse)?.current();
         let text = match credentials.by_name(self.name.as_str()) {
             Some(credential) => format(credential)?,

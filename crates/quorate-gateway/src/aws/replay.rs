@@ -83,8 +83,10 @@ impl Replays {
         let id = (arrival.signed_at, self.hasher.hash_one(arrival.signature));
         let ledger = self.ledgers.entry(arrival.credential.to_owned()).or_default();
         match ledger.uses.get(&id) {
+            // The window counts from the first use, so repeats do not extend it.
             Some(first) if first.sender == sender && now - first.at < self.window => Ok(()),
             Some(_) => Err(refusal("this signature has been used")),
+            // This signature may be one that `make_room` has dropped, and so may be a replay.
             None if ledger.forgotten >= Some(arrival.signed_at) => {
                 Err(refusal("at this rate of requests, the signature is too old to check"))
             }
@@ -102,6 +104,7 @@ impl Replays {
             while let Some(oldest) = ledger.uses.first_entry().filter(|old| is_over(old.key().0)) {
                 oldest.remove();
             }
+            // An empty ledger stays as long as its dropped signatures could still be replayed.
             !ledger.uses.is_empty() || !ledger.forgotten.is_none_or(is_over)
         });
     }

@@ -60,6 +60,7 @@ impl<'a> Authorization<'a> {
         let timestamp = header_text(head, "x-amz-date").unwrap_or_default();
         let signed_at = parse_timestamp(timestamp)
             .ok_or(Rejection::Malformed("X-Amz-Date must look like 20270131T235959Z"))?;
+        // The limit applies in both directions: a future date would extend the signature's life.
         if now.duration_since(signed_at).unwrap_or_else(|ahead| ahead.duration()) > MAX_SKEW {
             return Err(Rejection::Expired);
         }
@@ -98,6 +99,7 @@ impl<'a> Authorization<'a> {
     }
 
     fn canonical_request(&self, body: &[u8]) -> Result<String, Rejection> {
+        // Signers differ in the headers that they cover, so the list comes from the request.
         let mut headers = String::new();
         for name in self.signed_headers.split(';') {
             let value = canonical_value(self.head, name)
@@ -105,6 +107,7 @@ impl<'a> Authorization<'a> {
             headers.extend([name, ":", &value, "\n"]);
         }
         let Parts { method, uri, .. } = self.head;
+        // `check_coverage` has refused every request with a query.
         let query = "";
         let body_hash = hex::encode(Sha256::digest(body));
         Ok([method.as_str(), uri.path(), query, &headers, self.signed_headers, &body_hash]
@@ -137,6 +140,7 @@ fn check_coverage(head: &Parts, signed_headers: &str) -> Result<(), Rejection> {
     if head.headers.contains_key("x-amz-target") && !is_signed("x-amz-target") {
         return Err(Rejection::Malformed("X-Amz-Target must be signed"));
     }
+    // The canonical request has an empty query, so no signature would cover this one.
     if head.uri.query().is_some_and(|query| !query.is_empty()) {
         return Err(Rejection::Malformed("the URL must have no query string"));
     }
@@ -164,6 +168,7 @@ fn header_text<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
 
 /// Parses `YYYYMMDDTHHMMSSZ`.
 fn parse_timestamp(text: &str) -> Option<SystemTime> {
+    // With this shape the text is ASCII, so no slice of it can panic, here or in the caller.
     let shape = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
     if !shape.eq(*b"00000000T000000Z") {
         return None;

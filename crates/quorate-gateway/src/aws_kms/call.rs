@@ -73,6 +73,7 @@ impl Call {
             ("aws.operation", operation.name()),
             ("aws.request-id", id),
         ];
+        // A dry run really uses the key. The claim marks that use in the nodes' logs.
         let claims = claims.into_iter().chain(is_dry_run.then_some(("aws.dry-run", "true")));
         Ok(Self {
             backend: door.backend().clone(),
@@ -99,6 +100,7 @@ impl Call {
             return Ok(());
         }
         let name = key.name();
+        // The refusal is certain. AWS has separate exceptions for its two causes.
         if self.client.key_state(name.as_str()).await?.state.deletion.is_some() {
             return Err(KmsError::deleted(format!("key {name} is pending deletion")));
         }

@@ -78,6 +78,7 @@ async fn open(call: &Call, request: DecryptRequest) -> Result<(String, Blob), Km
     check_range("the length of CiphertextBlob", ciphertext.len(), MAX_CIPHERTEXT)?;
     check_algorithm(request.encryption_algorithm.as_deref())?;
     let context = context(request.encryption_context)?;
+    // `KeyId` is optional, as at AWS, because the ciphertext names its key.
     let (name, _) = call.backend.ciphertext_key(ciphertext)?;
     let mut arn = call.prefix.key(name.as_str());
     // A caller names the key so that nobody can slip it a ciphertext of a less protected one.
@@ -87,6 +88,7 @@ async fn open(call: &Call, request: DecryptRequest) -> Result<(String, Blob), Km
             let text = format!("the ciphertext is of key {name}, not of {}", expected.key.name());
             return Err(KmsError::named("IncorrectKeyException", FailureKind::BadCiphertext, text));
         }
+        // Answer with the region and account that the caller has sent.
         arn = expected.arn();
     }
     let (plaintext, report) = call.client.decrypt_with_report(ciphertext, &context).await?;

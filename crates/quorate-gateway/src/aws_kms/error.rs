@@ -64,6 +64,7 @@ impl From<Failure> for KmsError {
 impl From<quorate_client::Error> for KmsError {
     fn from(error: quorate_client::Error) -> Self {
         match error.kind() {
+            // `FailureKind` counts these as disabled, but AWS has another exception for them.
             ErrorKind::PendingDeletion | ErrorKind::Destroyed => Self::deleted(error),
             _ => Failure::from(error).into(),
         }
@@ -94,9 +95,11 @@ impl IntoResponse for KmsError {
     fn into_response(self) -> Response {
         let status = match self.kind() {
             FailureKind::Unauthenticated => StatusCode::UNAUTHORIZED,
+            // AWS's libraries retry after a 500, so they ride out a short loss of the quorum.
             FailureKind::Unavailable | FailureKind::Verification | FailureKind::Internal => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
+            // AWS KMS uses 400 even for a missing key or throttling. Clients go by the name.
             _ => StatusCode::BAD_REQUEST,
         };
         exception(status, self.name, &self.failure.message)

@@ -35,6 +35,7 @@ pub(super) fn parse(id: &str) -> Result<(Option<ArnPrefix>, &str), KmsError> {
         return Err(KmsError::invalid("KeyId must have 1 to 2048 characters"));
     }
     if !id.starts_with("arn:") {
+        // The SDK looks up names and aliases alike, so the prefix is not needed.
         return Ok((None, id.strip_prefix("alias/").unwrap_or(id)));
     }
     if let Some((prefix, resource)) = id.rsplit_once(':')

@@ -36,7 +36,9 @@ pub(super) async fn describe(call: &Call) -> Result<Response, KmsError> {
     // A rotation changes neither the date of the creation nor the origin.
     let first = call.client.key_version(name, KeyVersion::FIRST).await?;
     let creation = first.verified().order();
+    // Only the order for an import names a dealer: the owner of the key.
     let is_imported = creation.terms().is_some_and(|terms| terms.dealer.is_some());
+    // AWS states dates in seconds. `CustomerMasterKeySpec` is the former name of `KeySpec`.
     let mut metadata = json!({
         "AWSAccountId": named.prefix.account(),
         "KeyId": name,

@@ -38,6 +38,7 @@ impl Operation {
 
 fn target(head: &Parts) -> Option<&str> {
     let name = head.headers.get("x-amz-target")?.to_str().ok()?.strip_prefix("TrentService.")?;
+    // The error for an unsupported operation quotes the name, so only a short word passes.
     let is_word = (1..=64).contains(&name.len()) && name.bytes().all(|b| b.is_ascii_alphabetic());
     (head.method == Method::POST && is_word).then_some(name)
 }

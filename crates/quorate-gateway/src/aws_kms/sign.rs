@@ -30,6 +30,7 @@ struct Request {
 pub(super) async fn sign(call: &Call) -> Result<Response, KmsError> {
     let request = Request::from_call(call)?;
     let mut named = signing_key(call, &request.key_id).await?;
+    // Sign has no encryption context at AWS.
     let context = EncryptionContext::default();
     let (signatures, report) =
         call.client.sign_newest(&mut named.key, &[&*request.message], &context).await?;
@@ -44,9 +45,11 @@ pub(super) async fn verify(call: &Call) -> Result<Response, KmsError> {
     let request = Request::from_call(call)?;
     let signature = request.signature.ok_or_else(|| KmsError::invalid("Signature is missing"))?;
     let named = signing_key(call, &request.key_id).await?;
+    // AWS reports a wrong signature as an exception, never as `SignatureValid: false`.
     let mismatch = || KmsError::new(FailureKind::BadSignature, "the signature does not match");
     let signature = signature[..].try_into().map_err(|_| mismatch())?;
     let signer = find_signer(call, &named.key, &request.message, &signature).await?;
+    // The state of the signing version decides, which need not be the newest one.
     call.require_enabled(&signer.ok_or_else(mismatch)?).await?;
     Ok(reply(
         &json!({ "KeyId": named.arn(), "SignatureValid": true, "SigningAlgorithm": ALGORITHM }),
@@ -92,6 +95,7 @@ impl Request {
             let text = format!("a quorum signs with {ALGORITHM} only: no RSA, ECDSA or Ed25519ph");
             return Err(KmsError::new(FailureKind::WrongPurpose, text));
         }
+        // Plain Ed25519 hashes the whole message itself, so it cannot start from a digest.
         if request.message_type.as_ref().is_some_and(|kind| kind != "RAW") {
             return Err(KmsError::invalid(format!("{ALGORITHM} needs the MessageType RAW")));
         }

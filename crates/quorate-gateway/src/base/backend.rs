@@ -57,6 +57,7 @@ impl Backend {
 
     /// Asks the cluster for the newest version of a key. In an outage that is the newest pinned one.
     pub(crate) async fn fresh_key(&self, name: &str) -> Result<Key, Failure> {
+        // No lock is held during the lookup, so the entry may have changed when it returns.
         let key = self.client.key(name).await?;
         let mut cache = self.cache();
         if let Some(cached) = cache.get_mut(name) {
@@ -155,6 +156,7 @@ impl Backend {
         if cache.is_empty() {
             return health.is_ready();
         }
+        // One key is enough: taking the gateway out of service would stop the keys that work.
         cache.values().any(|cached| health.quorum(&cached.newest).is_available())
     }
 
@@ -190,6 +192,7 @@ impl Backend {
         let health = Arc::new(Health::check(&self.client).await);
         let serving = health.serving().count();
         let previous = self.health.send_replace(Some(Arc::clone(&health)));
+        // Log only when the number changes, not at every refresh.
         if previous.is_some_and(|previous| previous.serving().count() == serving) {
             return;
         }
@@ -205,6 +208,7 @@ impl Backend {
         if self.cache().len() > WARM_KEYS {
             self.cache().retain(|_, cached| cached.last_used.elapsed() < KEY_IDLE);
         }
+        // Copy the names, so that requests can use the cache during the lookups.
         let names: Vec<String> = self.cache().keys().cloned().collect();
         for batch in names.chunks(PARALLEL_LOOKUPS) {
             let lookups = batch.iter().map(|name| self.clone().refresh_key(name.clone()));
@@ -249,6 +253,7 @@ impl Backend {
 
     async fn fresh_state(&self, name: &str) -> Result<SetKeyState, Failure> {
         let state = self.client.key_state(name).await.map(|key| key.state).map_err(Failure::from);
+        // A failure never replaces a known state: a disabled key stays disabled in an outage.
         if let Some(cached) = self.cache().get_mut(name)
             && (state.is_ok() || cached.state.is_none())
         {

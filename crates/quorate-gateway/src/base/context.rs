@@ -49,6 +49,7 @@ pub(crate) fn caller_context(
 
 fn is_label(name: &str, value: &str) -> bool {
     match name {
+        // Applications may use this common name themselves, so only our values are reserved.
         PROTOCOL => Protocol::ALL.iter().any(|protocol| protocol.0 == value),
         "clevis.id" | "kmip.id" | "transit.hmac" => true,
         // Later doors take their labels from here. Reserving them only then would strand data.

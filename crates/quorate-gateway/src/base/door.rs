@@ -45,6 +45,7 @@ impl Door {
         peer: &Peer,
         claims: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Client, Failure> {
+        // A grant can require these claims, and so restrict a key to one door or one caller.
         let mut claims = Claims::from_pairs(claims)?.with("gateway", self.name)?;
         if let Some(uid) = peer.uid {
             claims = claims.with("unix.uid", uid.to_string())?;
@@ -59,6 +60,7 @@ impl Door {
     pub(crate) fn serve_http(&self, listener: Listener, router: axum::Router) {
         let shutdown = self.shutdown.clone();
         let bytes = listener.limits.request_bytes();
+        // One address may take half of the memory, which leaves room for all others.
         let memory = Quota::new(bytes, bytes / 2);
         self.serve_streams(listener, move |stream, peer| {
             http::serve_connection(
@@ -132,6 +134,7 @@ impl Door {
         operation: &'static str,
         request: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
+        // This outcome remains if the future is dropped before the request has ended.
         let mut timer =
             Timer { door: self, operation, start: Instant::now(), outcome: "cancelled" };
         let result = request.await;
@@ -168,6 +171,7 @@ impl Door {
             return;
         }
         let mut last = self.last_handshake_warning.lock().unwrap_or_else(PoisonError::into_inner);
+        // Strangers can fail handshakes at will, so the warning is rate-limited.
         if last.is_none_or(|last| last.elapsed() >= WARNING_PAUSE) {
             *last = Some(Instant::now());
             let peer = peer.map(tracing::field::display);
@@ -212,6 +216,7 @@ impl Door {
             }
             let door = self.clone();
             let handle = handle.clone();
+            // A shutdown cancels this loop, but lets open connections finish their requests.
             self.shutdown.spawn_awaited(async move {
                 let address = accepted.peer.address;
                 let result = match accepted.handshake().await {
@@ -224,6 +229,7 @@ impl Door {
                 if let Err(error) = result {
                     tracing::debug!(door = door.name, %error, "connection failed");
                 }
+                // Naming both here moves them into the task, which holds them to its end.
                 drop((place, lease));
             });
         }

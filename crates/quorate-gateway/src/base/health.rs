@@ -31,6 +31,7 @@ impl Health {
         let error = status.as_ref().err().map(ToString::to_string);
         let reported = status.map(|status| status.nodes).unwrap_or_default();
         let cluster = client.cluster();
+        // The roster decides which nodes exist, so a coordinator can neither add nor hide one.
         let nodes = cluster.roster().nodes.iter().map(|node| node_status(node, &reported));
         Self { nodes: nodes.collect(), error }
     }

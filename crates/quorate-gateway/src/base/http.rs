@@ -33,10 +33,12 @@ pub(crate) async fn read_body(body: Body, max: usize) -> Result<Zeroizing<Vec<u8
     if declared > max {
         return Err(too_large());
     }
+    // With a declared length the buffer never grows, which would leave an unwiped copy.
     let mut bytes = Zeroizing::new(Vec::with_capacity(declared));
     let mut chunks = body.into_data_stream();
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.map_err(body_failure)?;
+        // A chunked body declares no length, so the limit is checked here too.
         if bytes.len() + chunk.len() > max {
             return Err(too_large());
         }
@@ -78,6 +80,7 @@ pub(super) async fn serve_connection(
     // hyper's own timers start only once it knows the protocol.
     let stays_silent = async {
         if timeout(FIRST_REQUEST_TIMEOUT, first_request.notified()).await.is_ok() {
+            // A request has arrived, so this branch of the `select!` must never complete.
             std::future::pending::<()>().await;
         }
     };
@@ -88,6 +91,7 @@ pub(super) async fn serve_connection(
         () = stays_silent => {}
         () = shutdown.stopping() => {}
     }
+    // Accept no further request, and give those in progress time to finish.
     connection.as_mut().graceful_shutdown();
     timeout(DRAIN, connection).await?.map_err(io::Error::other)
 }
@@ -98,6 +102,7 @@ async fn respond(
     meter: Meter,
 ) -> Result<Response, Infallible> {
     request.extensions_mut().insert(meter.clone());
+    // The head stays in memory as long as the request does, so it counts too.
     let target = request.uri().path_and_query().map_or("", |target| target.as_str());
     let headers = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
     let head_bytes = target.len() + headers.sum::<usize>();

@@ -137,6 +137,7 @@ impl Listen {
             accepted: self.tls_client_name.clone(),
             first_only: access == Access::Certificate,
         };
+        // Load the certificates before binding, so that a bad file never opens the port.
         let tls = (self.tls_cert.as_deref().zip(self.tls_key.as_deref()))
             .map(|(cert, key)| Tls::open(cert, key, self.tls_client_ca.as_deref(), names))
             .transpose()?;
@@ -165,6 +166,7 @@ impl Listen {
         if self.socket_mode.is_some() && self.socket.is_none() {
             return Err("--socket-mode needs --socket");
         }
+        // The canonical form lets `::ffff:127.0.0.1` count as loopback.
         let is_remote = self.listen.is_some_and(|at| !at.ip().to_canonical().is_loopback());
         match access {
             Access::Certificate if !is_mutual => {
@@ -224,6 +226,7 @@ impl Listener {
             }
             Bound::Unix(socket) => {
                 let stream = socket.accept().await?;
+                // The kernel reports the user, so the caller cannot choose this claim.
                 peer.uid = Some(stream.peer_cred()?.uid());
                 Box::new(stream)
             }

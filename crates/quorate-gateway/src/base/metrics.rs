@@ -99,6 +99,7 @@ async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> im
     metrics.nodes_serving.set(backend.last_health().serving().count().try_into().unwrap_or(0));
     metrics.ready.set(backend.is_ready().into());
     let _turn = metrics.scraping.lock().unwrap_or_else(PoisonError::into_inner);
+    // Rebuild the series, so that those of keys that have left the cache disappear.
     metrics.grant_ends.clear();
     for (key, end) in backend.grant_ends() {
         metrics.grant_ends.get_or_create(&[("key", key)]).set((end.0 / 1000).cast_signed());

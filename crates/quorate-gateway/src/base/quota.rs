@@ -47,6 +47,7 @@ impl Lease {
     /// the lease up.
     pub(super) fn grow(&mut self, amount: usize) -> bool {
         let mut used = self.quota.used();
+        // The amount is booked even past the limit: a caller's bytes are in memory already.
         self.amount += amount;
         used.total += amount;
         let own = self.address.map_or(0, |address| {
@@ -60,6 +61,7 @@ impl Lease {
         let amount = std::mem::take(&mut self.amount);
         let mut used = self.quota.used();
         used.total -= amount;
+        // The entry is put back only if other leases of this address still hold something.
         if let Some(address) = self.address
             && let Some(own) = used.by_address.remove(&address)
             && own > amount

@@ -70,6 +70,7 @@ impl<T: 'static> SecretFile<T> {
 
     /// Returns whether the files have changed and cannot be loaded.
     pub(crate) fn reload_fails(&self) -> bool {
+        // Called for its effect: it checks the files if a check is due.
         self.current();
         let loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         loaded.confirmed < loaded.checked
@@ -130,6 +131,7 @@ pub(super) fn read_text(path: &Path) -> Result<Zeroizing<String>, StartError> {
 
 fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
     let stamp = |path| {
+        // This follows symbolic links, which Kubernetes swaps to update a mounted secret.
         let file = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
         Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
     };

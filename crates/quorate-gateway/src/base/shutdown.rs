@@ -23,6 +23,7 @@ impl Shutdown {
 
     /// Runs a task that the shutdown waits for.
     pub(super) fn spawn_awaited(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // Subscribe before spawning, so that a drain also waits for a task that has not run yet.
         let running = self.tasks.subscribe();
         tokio::spawn(async move {
             task.await;

@@ -66,8 +66,10 @@ impl Tls {
 
     /// Performs the handshake, and returns the stream with the client's name.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Option<String>)> {
+        // Each handshake takes the current files. Open connections keep their old certificate.
         let handshake = TlsAcceptor::from(Arc::clone(&self.files.current().config)).accept(stream);
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??;
+        // The verifier has accepted a name already, but rustls gives it no way to return that.
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let name = leaf.and_then(|leaf| self.client_names.find(leaf));
         Ok((Box::new(stream), name))
@@ -92,6 +94,7 @@ impl Source {
         let key = PrivateKeyDer::from_pem_slice(read_secret(&self.key)?.as_bytes())
             .map_err(|_| unusable(&self.key, "expected an unencrypted private key in PEM"))?;
         let chain = read_certificates(&self.cert)?;
+        // The chain is never empty, and begins with the server's own certificate.
         let expiry = expiry::not_after(&chain[0]);
         let mut config = ServerConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
@@ -145,6 +148,7 @@ impl ClientCertVerifier for NamedClients {
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
         let verified = self.chain.verify_client_cert(leaf, intermediates, now)?;
+        // A certificate without any name fails too, so every client of mutual TLS has one.
         self.names.find(leaf).ok_or(CertificateError::NotValidForName)?;
         Ok(verified)
     }

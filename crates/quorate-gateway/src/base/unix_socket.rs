@@ -71,10 +71,12 @@ impl Drop for UnixSocket {
 /// Removes the socket that a killed process has left. A live one stays, and binding then fails.
 fn remove_stale(path: &Path) -> io::Result<()> {
     let Ok(file) = fs::symlink_metadata(path) else { return Ok(()) };
+    // A mistyped path must not cost the user a file.
     if !file.file_type().is_socket() {
         return Err(io::Error::other("the path exists and is not a socket"));
     }
     match std::os::unix::net::UnixStream::connect(path) {
+        // Only this error shows that no process listens.
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => fs::remove_file(path),
         _ => Ok(()),
     }

@@ -42,15 +42,18 @@ pub(super) enum Rule {
 impl Attribute {
     /// Parses the attributes of a Create, Register or Locate in the form of either version.
     pub(super) fn parse_all(payload: &Item) -> Result<Vec<Self>> {
+        // KMIP 1 puts attributes into a template, except in Locate, where they are in the payload.
         let template = payload.optional(tag::TEMPLATE_ATTRIBUTE).unwrap_or(payload);
         if template.optional(tag::NAME).is_some() {
             return Err(Error::unsupported("a named template"));
         }
+        // KMIP 2 collects them in an Attributes structure.
         let tagged = payload.all(tag::ATTRIBUTES).flat_map(Item::fields);
         template.all(tag::ATTRIBUTE).chain(tagged).map(Self::parse).collect()
     }
 
     pub(super) fn parse(item: &Item) -> Result<Self> {
+        // In KMIP 2, a standard attribute is an item with its own tag.
         if item.tag != tag::ATTRIBUTE {
             return Ok(item.clone().into());
         }
@@ -63,6 +66,7 @@ impl Attribute {
         let value = self.value.clone();
         let mut fields = match &self.name {
             name if !version.has_tagged_attributes() => {
+                // A missing Attribute Index means zero.
                 let index = (index > 0).then(|| tag::ATTRIBUTE_INDEX.count(index));
                 [tag::ATTRIBUTE_NAME.text(name)].into_iter().chain(index).collect()
             }
@@ -79,6 +83,7 @@ impl Attribute {
     /// the server would not enforce them.
     pub(super) fn rule(&self) -> Result<Rule> {
         use Value::{DateTime, Enumeration, Integer, Structure, Text};
+        // Custom attributes mean nothing to the server, so any value is accepted.
         let Name::Standard(name) = self.name else { return Ok(Rule::Multiple) };
         match (name, &self.value) {
             (tag::CRYPTOGRAPHIC_ALGORITHM, Enumeration(_))

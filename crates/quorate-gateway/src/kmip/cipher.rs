@@ -76,13 +76,16 @@ impl<'a> Cipher<'a> {
             return Err(Error::invalid(format!("Encrypt takes at most {MAX_DATA} bytes")));
         }
         let random: [u8; BLOCK] = rand::random();
+        // A client that sends its own IV is responsible for its uniqueness.
         let iv = self.iv.unwrap_or(&random[..self.mode.iv_len()]);
         let mut sealed = (self.seal(key, iv)).map_err(|_| {
             Error::invalid("the length of the data or the key does not fit the mode")
         })?;
         let length = self.data.len();
+        // Without a field of its own, the tag stays at the end of the Data.
         let gcm_tag = (self.mode == Mode::Gcm && has_tag_field).then(|| sealed.split_off(length));
         let mut fields = vec![tag::DATA.bytes(&sealed)];
+        // The response has an IV only if the server has chosen it.
         if self.iv.is_none() && !iv.is_empty() {
             fields.push(tag::IV_COUNTER_NONCE.bytes(iv));
         }
@@ -95,6 +98,7 @@ impl<'a> Cipher<'a> {
         if self.iv.is_none() && self.mode.iv_len() > 0 {
             return Err(Error::new(Reason::MissingData, "Decrypt needs the IV/Counter/Nonce"));
         }
+        // All causes get the same error, so that it reveals nothing but the failure.
         self.open(key, self.iv.unwrap_or_default()).map_err(|_| {
             Error::new(Reason::CryptographicFailure, "the data is changed, or of another key")
         })
@@ -119,6 +123,7 @@ impl<'a> Cipher<'a> {
                 gcm_key(key)?.seal_in_place_append_tag(nonce, associated, &mut *buffer)?;
             }
             Mode::KeyWrap => {
+                // The padding and the integrity value add at most 15 bytes.
                 buffer.resize(self.data.len() + BLOCK, 0);
                 let length = wrapping_key(key)?.wrap_with_padding(self.data, &mut buffer)?.len();
                 buffer.truncate(length);
@@ -128,6 +133,7 @@ impl<'a> Cipher<'a> {
     }
 
     fn open(&self, key: &[u8], iv: &[u8]) -> AesResult<Item> {
+        // GCM expects its tag after the data, where clients before KMIP 1.4 have it already.
         let mut buffer = Zeroizing::new([self.data, self.tag.unwrap_or_default()].concat());
         let context = || iv.try_into().map(DecryptionContext::Iv128);
         let plaintext = match self.mode {
@@ -208,6 +214,7 @@ fn gcm_key(key: &[u8]) -> AesResult<LessSafeKey> {
 }
 
 fn wrapping_key(key: &[u8]) -> AesResult<AesKek> {
+    // `AesKek::new` checks the length, and so refuses keys of 192 and 512 bits.
     AesKek::new(if key.len() == 16 { &key_wrap::AES_128 } else { &key_wrap::AES_256 }, key)
 }
 

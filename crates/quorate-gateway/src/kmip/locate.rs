@@ -44,6 +44,7 @@ impl Search {
             (Value::Integer(mask), Value::Integer(bits))
                 if actual.is(tag::CRYPTOGRAPHIC_USAGE_MASK) =>
             {
+                // The object must permit all requested uses, and may permit more.
                 mask & bits == *bits
             }
             // A criterion may leave fields of a structure out.

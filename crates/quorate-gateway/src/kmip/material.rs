@@ -32,6 +32,7 @@ impl Source<'_> {
             .ok_or_else(|| Error::invalid("Create makes AES keys of 128, 192, 256 or 512 bits"))?;
 
         let key = self.server.door.backend().key(&self.server.settings.key).await?;
+        // The identifier records the version, so a rotation does not change the derived key.
         let id = DerivedId { version: key.version(), bits, random: rand::random() };
         let object = self.derived_object(id, &key).with_attributes(attributes)?;
         // The nodes log the creation, and no client gets an identifier that it could not use.
@@ -45,6 +46,7 @@ impl Source<'_> {
         let key = self.key_for(&self.server.settings.key, id).await?;
         let attributes = aes(id.bits).map(Attribute::from).into();
         let mut object = self.derived_object(id, &key).with_attributes(attributes)?;
+        // The identifier's check matches only for the same owner and the same Quorate key.
         if object.id != text {
             return Err(Error::unknown(text));
         }
@@ -61,15 +63,18 @@ impl Source<'_> {
             _ => return Err(Error::unsupported("a type other than Symmetric Key and Secret Data")),
         };
         let block = secret.required(tag::KEY_BLOCK)?;
+        // Refuse an incomplete Key Block now, while the client still has its secret.
         block.required(tag::KEY_FORMAT_TYPE)?;
         block.required(tag::KEY_VALUE)?;
         let mut attributes = Attribute::parse_all(payload)?;
+        // Copy these out of the Key Block, so that Locate can read them without a quorum.
         for name in [tag::CRYPTOGRAPHIC_ALGORITHM, tag::CRYPTOGRAPHIC_LENGTH] {
             attributes.extend(block.optional(name).cloned().map(Attribute::from));
         }
         let id = take_identifier(&mut attributes)?;
 
         let key = self.wrap_key().await?;
+        // Wrap the whole structure, so that Get returns exactly what was registered.
         let ciphertext =
             self.client.encrypt(&key, &secret.encode(), &wrap_context(&id, self.caller)?).await?;
         let material = Material::Wrapped(Blob(ciphertext.into()));
@@ -81,6 +86,7 @@ impl Source<'_> {
         match &object.material {
             Some(Material::Derived(key)) => self.derive(key, object).await,
             Some(Material::Wrapped(Blob(ciphertext))) => {
+                // The context names the owner, who is not the caller if objects are shared.
                 let context = wrap_context(&object.id, &object.owner)?;
                 Item::decode(&self.client.decrypt(ciphertext, &context).await?)
             }
@@ -93,6 +99,7 @@ impl Source<'_> {
             || Error::new(Reason::GeneralFailure, format!("key {name} did not create this object"));
         let id = DerivedId::parse(&object.id).ok_or_else(foreign)?;
         let key = self.key_for(name, id).await?;
+        // Another key of the same name would derive a wrong secret without any error.
         if id.to_text(key.public().public_key(), &object.owner) != object.id {
             return Err(foreign());
         }
@@ -136,6 +143,7 @@ fn take_identifier(attributes: &mut Vec<Attribute>) -> Result<String> {
         return Ok(format!("{:032x}", rand::random::<u128>()));
     };
     match attributes.remove(at).value {
+        // The prefix is reserved, so that no registered secret can pose as a derived key.
         Value::Text(id)
             if (1..=MAX_ID).contains(&id.len()) && !id.starts_with(identifier::PREFIX) =>
         {

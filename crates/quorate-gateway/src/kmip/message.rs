@@ -79,9 +79,11 @@ impl<'a> Batch<'a> {
         }
         let on_error = header.optional(tag::BATCH_ERROR_CONTINUATION_OPTION);
         let on_error = on_error.map(Item::to_enumeration).transpose()?;
+        // Each item is committed separately. With a single item there is nothing to undo.
         if on_error == Some(UNDO) && count > 1 {
             return Err(Error::unsupported("undoing a batch"));
         }
+        // The server knows no extension, and KMIP lets it ignore only those that are not critical.
         let mut extensions = items.iter().flat_map(|item| item.all(tag::MESSAGE_EXTENSION));
         let critical = tag::CRITICALITY_INDICATOR.with(Value::Boolean(true));
         if extensions.any(|extension| extension.fields().contains(&critical)) {
@@ -95,6 +97,7 @@ impl<'a> Batch<'a> {
 
     async fn run(self, mut session: Session<'_>) -> Vec<Item> {
         let mut results = Vec::new();
+        // The limit includes the envelope, whose size is the same in every version.
         let mut size = response(Version(1, 0), Vec::new()).value.encoded_len();
         for item in self.items {
             let outcome = session.perform(item).await;
@@ -102,6 +105,7 @@ impl<'a> Batch<'a> {
             let result = result_item(item.fields(), outcome);
             size += result.value.encoded_len();
             if size > self.max_response {
+                // The operation has run and stays in effect. Only its result is withheld.
                 let error = Error::new(Reason::ResponseTooLarge, "the response is too large");
                 results.push(result_item(item.fields(), Err(error)));
                 break;
@@ -125,6 +129,7 @@ fn response(version: Version, results: Vec<Item>) -> Item {
 }
 
 fn result_item(request_fields: &[Item], outcome: Result<Vec<Item>>) -> Item {
+    // Clients match results to their requests by these two fields.
     let is_echoed = |field: &&Item| matches!(field.tag, tag::OPERATION | tag::UNIQUE_BATCH_ITEM_ID);
     let result = match outcome {
         Ok(payload) => {

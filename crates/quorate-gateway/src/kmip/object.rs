@@ -89,6 +89,7 @@ impl Object {
 
     pub(super) fn state(&self, now: i64) -> State {
         let has_passed = |name| self.date(name).is_some_and(|date| date <= now);
+        // No timer changes an object. Its dates take effect here, whenever the state is read.
         match self.state {
             State::PreActive if !has_passed(tag::ACTIVATION_DATE) => State::PreActive,
             State::PreActive | State::Active if has_passed(tag::DEACTIVATION_DATE) => {
@@ -130,6 +131,7 @@ impl Object {
             (Usage::Encrypt, _) if self.date(tag::PROTECT_STOP_DATE).is_some_and(|at| at < now) => {
                 tag::PROTECT_STOP_DATE
             }
+            // A missing date is `None`, which sorts before every time and so forbids nothing.
             (Usage::Decrypt, _) if self.date(tag::PROCESS_START_DATE) > Some(now) => {
                 tag::PROCESS_START_DATE
             }
@@ -167,6 +169,7 @@ impl Object {
             State::PreActive | State::Active | State::Deactivated if is_compromise => {
                 self.enter(State::Compromised, tag::COMPROMISE_DATE, now)
             }
+            // A compromise can come to light after the key was destroyed.
             State::Destroyed if is_compromise => {
                 self.enter(State::DestroyedCompromised, tag::COMPROMISE_DATE, now)
             }
@@ -188,6 +191,7 @@ impl Object {
             State::Destroyed | State::DestroyedCompromised => return Err(Error::no_object()),
         };
         self.enter(next, tag::DESTROY_DATE, now);
+        // The record stays. Without it, `--recover` would bring a derived key back.
         self.material = None;
         Ok(())
     }
@@ -208,6 +212,7 @@ impl Object {
     ) -> Result<()> {
         self.begin_change(&new, now)?;
         let mut values = self.attributes.iter_mut().filter(|old| old.name == new.name);
+        // KMIP 2 selects the value by its content, KMIP 1 by its index.
         let old = match current {
             Some(current) => values.find(|old| *old == current),
             None => values.nth(index),
@@ -215,6 +220,7 @@ impl Object {
         let old =
             old.ok_or_else(|| Error::invalid(format!("the object has no such {}", new.name)))?;
         *old = new;
+        // If this fails, the store discards the changed copy.
         self.check_size()
     }
 

@@ -116,6 +116,7 @@ impl<'a> Session<'a> {
         let id = object.id.clone();
         self.server.store.insert(object, |other| self.sees(other))?;
         tracing::info!(id, client = self.caller(), "KMIP object added");
+        // Later items of the batch, such as an Activate, can now omit the identifier.
         Ok(tag::UNIQUE_IDENTIFIER.text(self.placeholder.insert(id)))
     }
 
@@ -124,6 +125,7 @@ impl<'a> Session<'a> {
         let ids =
             self.server.store.find(|object| self.sees(object) && search.matches(object, self.now));
         let page: Vec<String> = ids.into_iter().skip(search.offset).take(search.limit).collect();
+        // With several matches the placeholder stays empty, so no Destroy hits an arbitrary one.
         if let [only] = &page[..] {
             self.placeholder = Some(only.clone());
         }
@@ -137,6 +139,7 @@ impl<'a> Session<'a> {
         }
         let object = self.object(payload).await?;
         let secret = self.source("get")?.reveal(&object).await?;
+        // The format of a registered secret is inside its ciphertext, so it is known only now.
         let format = secret.required(tag::KEY_BLOCK)?.required(tag::KEY_FORMAT_TYPE)?;
         if payload.optional(tag::KEY_FORMAT_TYPE).is_some_and(|wanted| wanted != format) {
             let message = "a created key is Raw, and a registered one keeps its format";
@@ -148,6 +151,7 @@ impl<'a> Session<'a> {
 
     async fn use_key(&self, usage: Usage, operation: &str, payload: &Item) -> Result<Vec<Item>> {
         let object = self.object(payload).await?;
+        // The local checks come first, so that a refused request costs no use of the quorum.
         object.permit(usage, self.now)?;
         let cipher = Cipher::parse(payload, object.value(tag::CRYPTOGRAPHIC_PARAMETERS))?;
         // The key is not cached, so the nodes decide and log each use.
@@ -165,6 +169,7 @@ impl<'a> Session<'a> {
         let names = payload.all(tag::ATTRIBUTE_NAME).chain(payload.all(tag::ATTRIBUTE_REFERENCE));
         // An unknown name is no error: the object just lacks that attribute.
         let wanted: Vec<Option<Name>> = names.map(|name| Name::parse(name).ok()).collect();
+        // A request without names asks for all attributes.
         let is_wanted =
             |name: &Name| wanted.is_empty() || wanted.iter().flatten().any(|w| w == name);
         let attributes = (self.indexed_attributes(&object).into_iter())
@@ -178,6 +183,7 @@ impl<'a> Session<'a> {
 
     async fn get_attribute_list(&self, payload: &Item) -> Result<Vec<Item>> {
         let object = self.object(payload).await?;
+        // An attribute with several values is listed once.
         let first_values =
             self.indexed_attributes(&object).into_iter().filter(|(_, index)| *index == 0);
         Ok(identified(&object.id, first_values.map(|(first, _)| first.name.to_item(self.version))))
@@ -219,6 +225,7 @@ impl<'a> Session<'a> {
         if asks(QUERY_OPERATIONS) {
             let offered = OPERATIONS.into_iter().filter(|(_, operation, _)| match operation {
                 Operation::Register => can_register,
+                // A client may fail to decode an operation that its version does not define.
                 Operation::DiscoverVersions => self.version >= Version(1, 1),
                 Operation::Encrypt | Operation::Decrypt => self.version >= Version(1, 2),
                 _ => true,
@@ -242,6 +249,7 @@ impl<'a> Session<'a> {
             _ => self.placeholder.as_deref().ok_or_else(Error::no_object)?,
         };
         let store = &self.server.store;
+        // A destroyed object is still in the store, and so is never recovered.
         if self.server.settings.recover && store.get(id).is_none() {
             let object = self.source("recover")?.recover(id).await?;
             match store.insert(object, |other| self.sees(other)) {
@@ -259,6 +267,7 @@ impl<'a> Session<'a> {
         payload: &Item,
         change: impl FnOnce(&mut Object) -> Result<T>,
     ) -> Result<(String, T)> {
+        // This lookup checks the owner. `Store::update` uses `sees` only to keep names unique.
         let id = self.object(payload).await?.id;
         let result = self.server.store.update(&id, |other| self.sees(other), change)?;
         Ok((id, result))
@@ -299,11 +308,13 @@ impl<'a> Session<'a> {
 fn discover_versions(payload: &Item) -> Vec<Item> {
     let offered = payload.fields();
     let supported = Version::ALL.into_iter().map(Version::to_item);
+    // An empty list asks for all versions. The result is in the server's order of preference.
     supported.filter(|version| offered.is_empty() || offered.contains(version)).collect()
 }
 
 /// Parses the attribute of an Add Attribute or Modify Attribute, with its index.
 fn new_attribute(payload: &Item) -> Result<(Attribute, usize)> {
+    // KMIP 2 wraps the attribute in a New Attribute, and KMIP 1 sends it directly.
     let item = enclosed(payload, tag::NEW_ATTRIBUTE)
         .map_or_else(|| payload.required(tag::ATTRIBUTE), Ok)?;
     let index = item.optional(tag::ATTRIBUTE_INDEX).map(Item::to_count).transpose()?;

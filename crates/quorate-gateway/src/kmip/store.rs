@@ -54,6 +54,7 @@ impl Store {
     /// does not exist.
     pub(super) fn open(dir: &Path) -> std::result::Result<Self, StartError> {
         let failed = |error| StartError::io(dir.display(), &error);
+        // Lock before reading: a second gateway would work from a stale copy in its memory.
         let lock = create_and_lock(dir).map_err(failed)?;
         let mut objects = Objects::new();
         for entry in fs::read_dir(dir).map_err(failed)? {
@@ -110,6 +111,7 @@ impl Store {
         change: impl FnOnce(&mut Object) -> Result<T>,
     ) -> Result<T> {
         self.locked(|objects| {
+            // Change a copy, which replaces the original only once it is on disk.
             let mut object = objects.get(id).cloned().ok_or_else(Error::no_object)?;
             let result = change(&mut object)?;
             self.commit(objects, object, visible)?;
@@ -125,6 +127,7 @@ impl Store {
     ) -> Result<()> {
         for name in object.names() {
             let has_name = |other: &Object| other.names().any(|taken| taken == name);
+            // Only new names count: after `--share-objects` is set, old ones may collide.
             let is_new = !objects.get(&object.id).is_some_and(has_name);
             if is_new && objects.values().any(|other| visible(other) && has_name(other)) {
                 return Err(Error::invalid("another object has this Name"));
@@ -149,6 +152,7 @@ fn create_and_lock(dir: &Path) -> io::Result<File> {
     if !dir.is_dir() {
         // Parents are not created: a missing one may be a volume that is not mounted.
         DirBuilder::new().mode(0o700).create(dir)?;
+        // The new directory is durable only once its parent is flushed.
         File::open(dir.join(".."))?.sync_all()?;
     }
     let lock = File::create(dir.join(LOCK))?;

@@ -106,6 +106,7 @@ impl Item {
 
     fn encode_into(&self, out: &mut Vec<u8>) {
         let (kind, length) = self.value.kind_and_length();
+        // Three bytes of tag and one of type share a word.
         out.extend((self.tag.0 << 8 | u32::from(kind)).to_be_bytes());
         out.extend(u32::try_from(length).expect("the limits keep messages small").to_be_bytes());
         match &self.value {
@@ -121,6 +122,7 @@ impl Item {
             Value::Text(text) => out.extend(text.as_bytes()),
             Value::BigInteger(bytes) | Value::Bytes(bytes) => out.extend(bytes.0.iter()),
         }
+        // Every item starts at a multiple of eight, so padding the buffer pads the value.
         out.resize(out.len().next_multiple_of(8), 0);
     }
 }
@@ -187,6 +189,7 @@ pub(super) fn parse_header([a, b, c, kind, length @ ..]: [u8; HEADER]) -> (Tag, 
 fn decode_next(input: &mut &[u8], depth: u8) -> Option<Item> {
     let (header, rest) = input.split_first_chunk()?;
     let (tag, kind, length) = parse_header(*header);
+    // The stated length excludes the padding, whose bytes are skipped unchecked.
     let (padded, rest) = rest.split_at_checked(length.checked_next_multiple_of(8)?)?;
     *input = rest;
     let mut content = &padded[..length];
@@ -198,6 +201,7 @@ fn decode_next(input: &mut &[u8], depth: u8) -> Option<Item> {
             }
             Value::Structure(fields)
         }
+        // The conversion to an array refuses every length but the type's own.
         2 => Value::Integer(i32::from_be_bytes(content.try_into().ok()?)),
         3 => Value::LongInteger(i64::from_be_bytes(content.try_into().ok()?)),
         4 => Value::BigInteger(content.into()),

@@ -48,7 +48,9 @@ struct StoredKey {
 
 /// Answers one request on stdin and stdout.
 pub(crate) fn run(settings: &Settings, client: &ClientSettings) -> Result<()> {
+    // The protocol begins with the provider's header, before any input is read.
     writeln!(io::stdout(), "{HEADER}")?;
+    // The input is `null` if OpenTofu has nothing to decrypt.
     let input: Option<Metadata> = serde_json::from_slice(&read_stdin(MAX_INPUT)?)
         .map_err(|error| format!("the input is not this provider's metadata: {error}"))?;
     let stored = input.and_then(|metadata| metadata.external_data);
@@ -64,6 +66,7 @@ async fn provide(
     let pairs: Option<Vec<_>> = settings.context.iter().map(|pair| pair.split_once('=')).collect();
     let context = Protocol::OPENTOFU.context_with(pairs.ok_or("write --context NAME=VALUE")?)?;
     let client = backend.client().with_claims(Claims::from_pairs([("gateway", "opentofu")])?);
+    // The state must stay with one key (see below), so moving an alias would make it unreadable.
     let key = refuse_alias(&settings.key, backend.encryption_key(&settings.key).await?)?;
 
     let fresh = client.data_key(&key, &context).await?;

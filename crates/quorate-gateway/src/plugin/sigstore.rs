@@ -41,6 +41,7 @@ fn respond(arguments: &Arguments) -> Result<Value> {
     let call: Value = serde_json::from_str(&arguments.call)?;
     let method = text(&call, "/methodName")?;
     let result = match method {
+        // These two need no key, and so work without a home or a cluster.
         "defaultAlgorithm" => json!({ method: ALGORITHM }),
         "supportedAlgorithms" => json!({ method: [ALGORITHM] }),
         _ => {
@@ -55,6 +56,7 @@ async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value>
     match method {
         // Only operators create keys. Like other key services, we return the existing one.
         "publicKey" | "createKey" => {
+            // Go's JSON has bytes in base64, so even the PEM text is encoded.
             Ok(json!({ "publicKeyPEM": BASE64_STANDARD.encode(pem(&key)) }))
         }
         "signMessage" => {
@@ -79,6 +81,7 @@ async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value>
 /// Looks up `NAME` or `NAME@VERSION`.
 async fn signing_key(backend: &Backend, reference: &str) -> Result<Key> {
     let reference = reference.strip_prefix("quorate://").unwrap_or(reference);
+    // Version 0 selects the newest one.
     let (name, version) = reference.split_once('@').unwrap_or((reference, "0"));
     let version = version.parse().map_err(|_| "write quorate://NAME or quorate://NAME@VERSION")?;
     let key = backend.key_version(name, version).await?;

@@ -10,6 +10,7 @@ type Claims = Vec<(&'static str, String)>;
 
 /// Describes the data that a caller wants signed.
 pub(super) fn claims(data: &[u8]) -> Claims {
+    // Unknown data gets a purpose too, which a grant for a known purpose does not match.
     file_signature(data)
         .or_else(|| login(data))
         .or_else(|| certificate(data))
@@ -35,6 +36,7 @@ fn login(data: &[u8]) -> Option<Claims> {
 /// Parses a certificate up to its principals (OpenSSH's PROTOCOL.certkeys).
 fn certificate(data: &[u8]) -> Option<Claims> {
     let mut reader = Reader(data);
+    // The certified key precedes the fields of interest. Its type says how many strings it has.
     let key_fields = match text(&mut reader)?.strip_suffix("-cert-v01@openssh.com")? {
         "ssh-ed25519" => 1,
         "ssh-rsa" | "sk-ssh-ed25519" => 2,

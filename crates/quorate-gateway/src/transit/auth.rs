@@ -91,6 +91,7 @@ impl Role {
     /// Returns the caller of a login at `time`, with the token `qrt1:NAME:TIME:MAC`.
     fn issue(&self, time: Millis) -> Caller {
         let head = format!("{LOGIN_PREFIX}{}:{}:", self.name, time.0);
+        // The MAC covers the name and the time, so a holder can change neither.
         let mac = Hmac::<Sha256>::new_from_slice(self.secret_id.as_bytes())
             .expect("HMAC takes keys of any length")
             .chain_update(&head)
@@ -123,6 +124,7 @@ fn find_login(roles: &[Role], presented: &str, now: Millis) -> Option<Caller> {
     }
     // A role has two lines while its secret ID is being replaced.
     let candidates = roles.iter().filter(|role| role.name == name);
+    // Verify by issuing the token again, and comparing in constant time.
     candidates.map(|role| role.issue(time)).find(|caller| equal(&caller.token, presented))
 }
 
@@ -184,6 +186,7 @@ fn parse_lines<T>(
 
 fn check_name(name: &str) -> Result<String, &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    // This excludes the colon, which separates the fields of a login token.
     if name.len() > 64 || !name.bytes().all(is_allowed) {
         return Err("a name has at most 64 letters, digits and . _ -");
     }

@@ -38,6 +38,7 @@ impl<'a> Batch<'a> {
     /// Reads a batch whose status is 400 if an item fails, as for OpenBao's encrypt and decrypt.
     pub(super) fn strict(fields: Fields<'a>) -> Result<Self, Failure> {
         let total_failure = StatusCode::BAD_REQUEST;
+        // Callers choose another status because clients drop the results of a failed request.
         let partial_failure = fields
             .number("partial_failure_response_code")?
             .filter(|code| (200..600).contains(code))
@@ -57,6 +58,7 @@ impl<'a> Batch<'a> {
         mut results: Results<Value>,
         blank: &Value,
     ) -> Result<Reply, Failure> {
+        // Without `batch_input`, the item's result or error is that of the whole request.
         if self.is_single {
             return results.remove(0).map(Reply::data);
         }
@@ -71,6 +73,7 @@ impl<'a> Batch<'a> {
                 row["error"] = failure.message.into();
                 row
             });
+            // Callers match rows to items by this field, which is present even if it is empty.
             row["reference"] = item.text("reference").ok().flatten().unwrap_or_default().into();
             row
         });
@@ -91,6 +94,7 @@ pub(super) async fn in_groups<P: Ord, I, O, F>(
 where
     F: Future<Output = Result<Results<O>, Failure>>,
 {
+    // Results are kept by position, which restores the order of the request at the end.
     let mut results = BTreeMap::new();
     let mut groups: BTreeMap<P, Vec<(usize, I)>> = BTreeMap::new();
     for (position, item) in items.into_iter().enumerate() {
@@ -103,6 +107,7 @@ where
             }
         }
     }
+    // Run the groups in rounds, each with a limited number of concurrent requests.
     while !groups.is_empty() {
         let mut round = Vec::new();
         while round.len() < PARALLEL_GROUPS
@@ -123,6 +128,7 @@ async fn with_positions<O>(
 ) -> Result<Vec<(usize, Result<O, Failure>)>, Failure> {
     match work.await {
         Ok(results) => Ok(positions.into_iter().zip(results).collect()),
+        // The group's own input is at fault, so the other groups may still succeed.
         Err(failure) if reply::status(failure.kind) == StatusCode::BAD_REQUEST => {
             Ok(positions.into_iter().map(|position| (position, Err(failure.clone()))).collect())
         }

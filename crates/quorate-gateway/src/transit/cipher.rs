@@ -37,6 +37,7 @@ impl Target {
 
 pub(super) async fn encrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
     let batch = Batch::strict(request.fields)?;
+    // OpenBao creates a missing key here. The gateway refuses, since only operators create keys.
     let key = request.key(Usage::Encryption).await?;
     let items = batch.read(|item| {
         let missing = || Failure::invalid("missing plaintext to encrypt");
@@ -55,6 +56,7 @@ pub(super) async fn decrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> 
     let batch = Batch::strict(request.fields)?;
     let key = request.key(Usage::Encryption).await?;
     let plaintexts = decrypt_items(request, &key, &batch).await?;
+    // `from_iter` moves the text into the reply, which wipes it. `json!` would leave a copy.
     let row = |plaintext| Value::from_iter([("plaintext", BASE64_STANDARD.encode(plaintext))]);
     let results = plaintexts.into_iter().map(|result| result.map(row)).collect();
     batch.reply(results, &json!({ "plaintext": "" }))
@@ -66,6 +68,7 @@ pub(super) async fn rewrap(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
     let key = Usage::Encryption.check(request.backend.fresh_key(request.name).await)?;
     let key = refuse_alias(request.name, key)?;
     let plaintexts = decrypt_items(request, &key, &batch).await?;
+    // Each item keeps its context. One that did not decrypt keeps its error.
     let items = std::iter::zip(&batch.items, plaintexts)
         .map(|(item, plaintext)| Ok((Target::new(request, *item)?, plaintext?)))
         .collect();
@@ -95,6 +98,7 @@ async fn encrypt_group(
     plaintexts: Vec<Bytes>,
 ) -> Result<Results<Value>, Failure> {
     let key = request.key_version(newest, target.version).await?;
+    // A public key encrypts without any node, so the gateway checks the key's state itself.
     request.backend.check_encryption(&key).await?;
     let context = Protocol::TRANSIT.context_with(target.context)?;
     let (ciphertexts, _) = request.client.encrypt_batch(&key, &plaintexts, &context).await?;
@@ -146,6 +150,7 @@ fn read_ciphertext(
 
 fn decryption_failure(error: quorate_client::Error) -> Failure {
     let Failure { kind, message, .. } = error.into();
+    // The text begins like OpenBao's for the same failure.
     Failure::new(kind, format!("cipher: message authentication failed: {message}"))
 }
 
@@ -160,10 +165,12 @@ fn context(item: Fields<'_>) -> Result<Pairs, Failure> {
             Ok(text) if text.len() <= MAX_READABLE && !text.contains(char::is_control) => {
                 ("transit.context", text.to_owned())
             }
+            // A separate name keeps a digest from matching a text that spells the same digits.
             _ => ("transit.context-sha256", digest(&bytes)),
         });
     }
     if let Some(bytes) = item.bytes("associated_data")?.filter(|bytes| !bytes.is_empty()) {
+        // Associated data can be long or binary, so only its digest enters the context.
         pairs.push(("transit.associated-data-sha256", digest(&bytes)));
     }
     Ok(pairs)

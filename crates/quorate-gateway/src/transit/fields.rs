@@ -87,6 +87,7 @@ impl<'a> Fields<'a> {
     pub(super) fn is_set(self, name: &str) -> bool {
         match &self.0[name] {
             Value::Null | Value::Bool(false) => false,
+            // `bao write` sends booleans as strings, and "0s" turns `auto_rotate_period` off.
             Value::String(text) => !matches!(text.as_str(), "" | "0" | "0s" | "false" | "False"),
             value => value.as_u64() != Some(0),
         }

@@ -63,6 +63,7 @@ impl Usage {
 impl KeyRequest<'_> {
     /// Returns the newest version of the key in the path.
     pub(super) async fn key(&self, usage: Usage) -> Result<Key, Failure> {
+        // A `vault:vN:` value works only with its own key, so a moved alias would strand it.
         refuse_alias(self.name, usage.check(self.backend.key(self.name).await)?)
     }
 
@@ -81,6 +82,7 @@ impl KeyRequest<'_> {
 }
 
 pub(super) async fn list(backend: &Backend, query: Option<&str>) -> Result<Reply, Failure> {
+    // Clients escape the slashes of a key's name in the query as well.
     let after = normalize(parameter(query, "after").unwrap_or_default());
     let limit = parameter(query, "limit").and_then(|limit| limit.parse().ok());
     let keys = backend.keys().await?;
@@ -90,10 +92,12 @@ pub(super) async fn list(backend: &Backend, query: Option<&str>) -> Result<Reply
         .map(|key| &key.name)
         .take(limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX))
         .collect();
+    // OpenBao answers an empty list with 404.
     Ok(if names.is_empty() { Reply::nothing() } else { Reply::data(json!({ "keys": names })) })
 }
 
 pub(super) async fn read(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
+    // Bypass the cache: callers read a key to learn whether a rotation has happened.
     match optional(request.backend.fresh_key(request.name).await)? {
         Some(key) => describe(request, &key).await,
         None => Ok(Reply::nothing()),
@@ -147,6 +151,7 @@ fn requested_purpose(fields: Fields<'_>) -> Result<Purpose, Failure> {
     if let Some(option) = UNSUPPORTED_OPTIONS.iter().find(|option| fields.is_set(option)) {
         return Err(unsupported(format!("{option} is not supported")));
     }
+    // Every encryption binds its `context`. Signatures and MACs would ignore it.
     if fields.is_set("derived") && purpose != Purpose::Wrap {
         return Err(unsupported("derived is supported for encryption keys only"));
     }
@@ -189,6 +194,7 @@ async fn describe(request: &KeyRequest<'_>, key: &Key) -> Result<Reply, Failure>
 fn describe_version(key: &Key) -> Value {
     // A certificate states no time, so this reports the time of the order.
     let ordered_at = key.verified().order().order().issued_at;
+    // OpenBao gives Unix seconds for a symmetric version, and an object for an asymmetric one.
     if key.public().purpose != Purpose::Sign {
         return (ordered_at.0 / 1000).into();
     }

@@ -77,11 +77,13 @@ impl Secrets {
             return Err(Failure::invalid("missing data fields"));
         }
         let json = Zeroizing::new(body.to_string());
+        // An existing secret can be replaced even when the folder is full.
         if json.len() > MAX_SECRET || (!file.exists() && self.paths()?.len() >= MAX_SECRETS) {
             let reason = format!("the engine holds {MAX_SECRETS} secrets of {MAX_SECRET} bytes");
             return Err(Failure::new(FailureKind::TooLarge, reason));
         }
         let key = self.backend.key(self.key.as_str()).await?;
+        // `read` accepts only this very name, and relies on a key that strangers cannot encrypt to.
         if key.public().purpose != Purpose::Wrap || *key.name() != self.key {
             let reason = "--kv-key must be a key with the purpose wrap, and no alias";
             return Err(Failure::new(FailureKind::WrongPurpose, reason));
@@ -97,6 +99,7 @@ impl Secrets {
             return Ok(());
         }
         let file = self.file(path)?;
+        // Flush the folder, or a crash could bring the secret back.
         block_in_place(|| fs::remove_file(file).and_then(|()| File::open(&self.dir)?.sync_all()))
             .map_err(storage_failure)
     }
@@ -114,6 +117,7 @@ impl Secrets {
     fn paths(&self) -> Result<Vec<String>, Failure> {
         let entries: io::Result<Vec<_>> = block_in_place(|| fs::read_dir(&self.dir)?.collect());
         let path = |entry: &fs::DirEntry| {
+            // The suffix excludes temporary files. A path has no `+`, so the mapping is reversible.
             Some(entry.file_name().to_str()?.strip_suffix(SUFFIX)?.replace('+', "/"))
         };
         Ok(entries.map_err(storage_failure)?.iter().filter_map(path).collect())
@@ -131,6 +135,7 @@ impl Secrets {
 }
 
 fn context(path: &str) -> Result<EncryptionContext, Failure> {
+    // The prefix `quorate.` is reserved, so no caller of another door can ask for this context.
     Ok(EncryptionContext::from_pairs([("quorate.kv", path)])?)
 }
 

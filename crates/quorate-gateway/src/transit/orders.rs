@@ -65,12 +65,14 @@ fn store(folder: &Path, order: Order) -> Result<(String, Order), Failure> {
         return Err(Failure::new(FailureKind::Throttled, reason));
     }
     let text = armor::write(Title::ORDER, &SignedOrder(Signed::unsigned(order.to_bytes())));
+    // An order holds no secret, and operators may read it as other users.
     file::replace(&path, text.as_bytes(), 0o644).map_err(storage_failure)?;
     tracing::info!(file = %path.display(), "an order waits for operators");
     Ok((name, order))
 }
 
 fn read(path: &Path) -> Option<Order> {
+    // An unreadable file counts as missing, and is replaced.
     let text = file::read_text(path, MAX_FILE_SIZE).ok()?;
     let signed: SignedOrder = armor::read(Title::ORDER, &text).ok()?;
     Order::from_bytes(&signed.0.body).ok()

@@ -51,6 +51,7 @@ impl Reply {
 
 impl From<Failure> for Reply {
     fn from(failure: Failure) -> Self {
+        // Clients recognize a refusal by OpenBao's words.
         let prefix = if failure.kind == FailureKind::Denied { "permission denied: " } else { "" };
         Self::error(status(failure.kind), &format!("{prefix}{}", failure.message))
     }

@@ -118,9 +118,11 @@ impl Protected<'_> {
 impl Verb {
     fn new(method: &Method, query: Option<&str>) -> Self {
         match method.as_str() {
+            // This is OpenBao's alternative for clients that cannot send the method LIST.
             "GET" if matches!(parameter(query, "list"), Some("true" | "True" | "1")) => Self::List,
             "LIST" => Self::List,
             "GET" | "HEAD" => Self::Read,
+            // OpenBao treats both alike: its Go client sends PUT, and most others send POST.
             "PUT" | "POST" => Self::Write,
             "DELETE" => Self::Delete,
             _ => Self::Other,
@@ -142,6 +144,7 @@ fn engine_route(verb: Verb, path: &str) -> Protected<'_> {
             None if !rest.is_empty() => Protected::Refused(Algorithm::UNSUPPORTED),
             algorithm => Protected::Hash(algorithm),
         },
+        // All remaining routes need the name of a key.
         _ if rest.is_empty() => return Protected::Unknown,
         "encrypt" => Protected::Key(KeyOperation::Encrypt, rest),
         "decrypt" => Protected::Key(KeyOperation::Decrypt, rest),
@@ -158,6 +161,7 @@ fn engine_route(verb: Verb, path: &str) -> Protected<'_> {
         "verify" => Protected::Key(KeyOperation::Verify(algorithm), name),
         _ => return Protected::Unknown,
     };
+    // The method is checked last, so that an unknown path gets 404 and not 405.
     if verb == Verb::Write { route } else { Protected::WrongMethod }
 }
 

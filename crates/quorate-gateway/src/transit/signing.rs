@@ -87,6 +87,7 @@ pub(super) async fn verify(
     algorithm: Option<Algorithm>,
 ) -> Result<Reply, Failure> {
     let batch = Batch::lenient(request.fields)?;
+    // One route verifies both kinds. A key has one purpose, so a batch cannot mix them.
     let is_present = |field| batch.items.iter().any(|item| item.is_set(field));
     if !is_present("hmac") {
         return verify_signatures(request, &batch).await;
@@ -104,6 +105,7 @@ async fn verify_signatures(request: &KeyRequest<'_>, batch: &Batch<'_>) -> Resul
     let results = in_groups(items, |version, group: Vec<Tagged>| async move {
         let key = request.key_version(newest, version).await?;
         let rows = group.iter().map(|Tagged { input, tag }| {
+            // This needs only the public key. A wrong signature is a result, not an error.
             let valid = Signature::try_from(&tag[..])
                 .is_ok_and(|signature| key.verify_signature(input, &signature).is_ok());
             Ok(json!({ "valid": valid }))
@@ -124,6 +126,7 @@ async fn verify_macs(
         let key = request.key_version(newest, version).await?;
         let (inputs, tags): (Vec<_>, Vec<_>) =
             group.into_iter().map(|Tagged { input, tag }| (input, tag)).unzip();
+        // A MAC has no public check: the quorum computes it again, and logs that as a use.
         let macs = compute_macs(request, &key, algorithm, &inputs).await?;
         let verdicts = macs.iter().zip(&tags).map(|(mac, tag)| secrets_equal(mac, tag));
         Ok(verdicts.map(|valid| Ok(json!({ "valid": valid }))).collect())
@@ -162,6 +165,7 @@ fn input(item: Fields<'_>) -> Result<Bytes, Failure> {
 }
 
 fn signature_encoding(fields: Fields<'_>) -> Result<&'static GeneralPurpose, Failure> {
+    // An Ed25519 signature has no ASN.1 form, so the option only selects the kind of base64.
     match fields.text("marshaling_algorithm")? {
         None | Some("" | "asn1") => Ok(&BASE64_STANDARD),
         Some("jws") => Ok(&BASE64_URL_SAFE_NO_PAD),

@@ -57,6 +57,7 @@ impl Fleet {
     pub(super) async fn health(&self, call: &Call) -> Result<Response, Failure> {
         let request: BareRequest = json::parse(&call.request.body)?;
         let rows = self.rows(call.door.backend()).await?;
+        // The rows come from cached reports. The test key shows that a quorum really answers.
         if let Some(name) = &self.test_key {
             let client = request.request_metadata.client(call)?;
             let key = keys::wrapping_key(call, name).await.map_err(test_key_failed)?;
@@ -77,6 +78,7 @@ impl Fleet {
         let health = backend.health().await;
         let serving = health.nodes.iter().filter(|node| base::is_serving(node));
         let serving: Vec<u32> = serving.map(|node| node.node).collect();
+        // One key without a quorum only degrades its nodes, since the other keys still work.
         let all_lost = !committees.is_empty()
             && !committees.iter().any(|committee| committee.quorum(&serving).is_available());
         // To AWS, a status of 200 promises that the next encryption will succeed.
@@ -103,6 +105,7 @@ impl Fleet {
 
     async fn committees(&self) -> BTreeSet<Committee> {
         let mut receiver = self.committees.clone();
+        // This waits only right after the start, until the first listing has ended.
         let listed = receiver.wait_for(Option::is_some).await;
         listed.ok().and_then(|committees| committees.clone()).unwrap_or_default()
     }
@@ -137,6 +140,7 @@ async fn list_committees(backend: Backend, sender: watch::Sender<Option<BTreeSet
                 .map(|key| Committee { members: key.committee, threshold: key.threshold as usize })
                 .collect();
         }
+        // Publish after a failure too, or health checks would wait for the first success.
         sender.send_replace(Some(committees.clone()));
         tokio::time::sleep(if committees.is_empty() { XKS_LIST_RETRY } else { XKS_LIST_PAUSE })
             .await;

@@ -67,6 +67,7 @@ pub(super) async fn encrypt(call: &Call, id: &str) -> Result<Response, Failure> 
     let key = wrapping_key(call, id).await?;
     let aad = request.additional_authenticated_data.unwrap_or_default();
     let mut response = seal(&client, &key, &request.plaintext, &aad).await?;
+    // The response must have this field only if AWS has asked for it.
     if integrity_algorithm.is_none() {
         response.ciphertext_data_integrity_value = None;
     }
@@ -80,6 +81,7 @@ pub(super) async fn seal(
     plaintext: &[u8],
     aad: &[u8],
 ) -> Result<EncryptResponse, Failure> {
+    // AWS returns the header with each Decrypt, which so finds its version after a rotation.
     let header = Header { version: key.version() };
     let item = ToWrap { plaintext, other_data: &header.frame(aad)? };
     let (wrapped, check, report) =
@@ -135,6 +137,7 @@ pub(super) async fn decrypt(call: &Call, id: &str) -> Result<Response, Failure> 
         Err(failure) if failure.kind == FailureKind::NotFound => return Err(invalid_ciphertext()),
         other => other?,
     };
+    // The tag covers the header, as the specification demands for `ciphertextMetadata`.
     let other_data = header.frame(&request.additional_authenticated_data.unwrap_or_default())?;
     let item = ToUnwrap { wrapped: &wrapped, other_data: &other_data };
     let (mut results, report) = client.unwrap(&key, &[item], &Protocol::XKS.context()).await?;

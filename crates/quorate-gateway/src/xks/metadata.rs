@@ -40,6 +40,7 @@ impl RequestMetadata {
     /// Returns a client that states the metadata as claims.
     pub(super) fn client(&self, call: &Call) -> Result<Client, Failure> {
         let principal = self.aws_principal_arn.as_deref();
+        // Only the shared secret vouches for these values, and the nodes cannot verify them.
         let claims = [
             ("aws.credential", Some(call.request.credential.as_str())),
             ("aws.request-id", Some(self.kms_request_id.as_str())),
@@ -62,6 +63,7 @@ pub(super) fn with_request_id(failure: Failure, call: &Call) -> Failure {
     let Ok(request) = crate::aws::json::parse::<BareRequest>(&call.request.body) else {
         return failure;
     };
+    // The id is the caller's text, so it is escaped and cut before it reaches the log.
     let id: String = request.request_metadata.kms_request_id.escape_default().take(64).collect();
     Failure::new(failure.kind, format!("{failure} (kmsRequestId {id})"))
 }

@@ -52,6 +52,7 @@ impl UriPath {
             return Some(Route::Health);
         }
         let (key, operation) = rest.strip_prefix("/keys/")?.split_once('/')?;
+        // An `externalKeyId` has no slash, so a key with one in its name cannot serve XKS.
         let key = is_valid(key, b".-_").then(|| key.to_owned())?;
         match operation {
             "metadata" => Some(Route::Metadata(key)),

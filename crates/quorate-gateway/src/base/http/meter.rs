@@ -62,6 +62,7 @@ impl Meter {
 
 /// Returns the failure for an error in reading a request's body.
 pub(crate) fn body_failure(error: axum::Error) -> Failure {
+    // `RequestBody` reports its two limits as gRPC statuses, which axum has wrapped.
     match Status::from_error(error.into()).code() {
         tonic::Code::ResourceExhausted => full(),
         tonic::Code::InvalidArgument => late(),
@@ -88,6 +89,7 @@ impl HttpBody for RequestBody {
         let polled = Pin::new(body).poll_frame(context);
         let mut account = meter.account();
         if !account.is_stream {
+            // The deadline applies only while waiting for the caller, not to data that is here.
             if account.has_deadline
                 && polled.is_pending()
                 && deadline.as_mut().poll(context).is_ready()
@@ -99,7 +101,7 @@ impl HttpBody for RequestBody {
             }
         }
         if *uncounted > 0 && !account.lease.grow(std::mem::take(uncounted)) {
-            // At once, or all uploads in progress would fail together.
+            // Free the memory at once, or all uploads in progress would fail together.
             account.lease.clear();
             return Poll::Ready(Some(Err(full().into())));
         }

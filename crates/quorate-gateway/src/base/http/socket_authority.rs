@@ -80,6 +80,7 @@ impl Scanner {
                 *matched += 1;
                 return 1;
             }
+            // A frame begins with the length of its payload in 24 bits, followed by its type.
             Self::FrameHeader { bytes: [high, middle, low, kind, ..], filled: 9 } => {
                 let left = u32::from_be_bytes([0, *high, *middle, *low]) as usize;
                 *self = Self::Payload { left, field: (*kind == HEADERS).then_some(Field::Name(0)) };
@@ -118,8 +119,10 @@ impl Field {
         match (self, *byte) {
             (Self::Name(matched), _) if NAME.get(matched) == Some(byte) => Self::Name(matched + 1),
             (Self::Name(matched), _) if matched < NAME.len() => {
+                // After a mismatch the search restarts, and this byte may begin the name.
                 Self::Name((*byte == NAME[0]).into())
             }
+            // The name has matched. Next is the value's length (RFC 7541, section 5.1).
             (Self::Name(_), length @ ..=126) => Self::Value(length),
             (Self::Name(_), 127) => Self::LongLength,
             (Self::LongLength, more @ ..=127) => Self::Value(127 + more),

@@ -5,6 +5,7 @@ use time::{Date, OffsetDateTime};
 
 /// Returns `notAfter` (RFC 5280, section 4.1.2.5) of a certificate of version 3.
 pub(super) fn not_after(certificate: &[u8]) -> Option<OffsetDateTime> {
+    // The first field of the outer sequence is the `tbsCertificate`.
     let signed = contents(contents(certificate).next()?).next()?;
     // Version, serial number, algorithm and issuer come first.
     let validity = contents(signed).nth(4)?;

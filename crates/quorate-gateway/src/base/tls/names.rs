@@ -34,6 +34,7 @@ fn common_name(subject: &[u8]) -> Option<&str> {
 /// Iterates over the contents of consecutive DER elements, up to the first malformed one.
 pub(super) fn contents(mut der: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
+        // A length below 128 is one byte. 0x81 and 0x82 announce a length of one or two bytes.
         let (length, rest) = match der {
             [_tag, length @ ..=0x7f, rest @ ..] | [_tag, 0x81, length, rest @ ..] => {
                 (u16::from(*length), rest)
