@@ -35,6 +35,7 @@ impl CertifiedRecipient {
     /// # Errors
     /// If the key does not decrypt, or belongs to another cluster.
     pub fn new(cluster: &Cluster, key: &Key) -> Result<Self, Error> {
+        // Called for its error, which refuses a key that does not decrypt.
         key.encryption_key()?;
         let birth = key.verified();
         // Later rosters would prove nothing more, and age limits the length of a line.
@@ -47,6 +48,7 @@ impl CertifiedRecipient {
                 break;
             }
         }
+        // Verify as a sender will, so that no unusable recipient is handed out.
         Self::verify(RosterChain(rosters), birth.record().clone())
     }
 
@@ -73,6 +75,7 @@ impl CertifiedRecipient {
     }
 
     fn verify(rosters: RosterChain, record: KeyRecord) -> Result<Self, Error> {
+        // This shows only that the chain is consistent. The caller decides whether to trust it.
         let cluster = Cluster::from_genesis(&rosters.0).map_err(unproven)?;
         let birth = record.verify(&cluster).map_err(unproven)?;
         let public = birth.public();
@@ -106,6 +109,7 @@ impl FromStr for CertifiedRecipient {
     fn from_str(text: &str) -> Result<Self, Error> {
         match decode(text, RECIPIENT).as_deref() {
             Some([FORMAT, fields @ ..]) => Self::from_fields(fields),
+            // Parsed only to choose the error: a valid plain recipient is not a damaged one.
             _ => text.parse::<Recipient>().and(Err(Error::Uncertified)),
         }
     }

@@ -73,6 +73,7 @@ impl<'a> Connection<'a> {
         for line in lines.chain([last]) {
             writeln!(self.output, "{}", *Zeroizing::new(BASE64_STANDARD_NO_PAD.encode(line)))?;
         }
+        // age answers only after it has the whole stanza, so buffering it would deadlock.
         self.output.flush()
     }
 
@@ -98,6 +99,7 @@ impl<'a> Connection<'a> {
         self.input.read_line(&mut line)?;
         match line.pop() {
             Some('\n') => Ok(line),
+            // `take` makes the limit look like the end of the input, so the causes share an error.
             _ => Err(invalid("the input ends early, or is longer than 16 MiB")),
         }
     }

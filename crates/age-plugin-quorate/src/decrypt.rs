@@ -26,8 +26,10 @@ pub async fn unwrap_file_keys(input: impl BufRead, output: impl Write) -> io::Re
         match command.words()[..] {
             ["add-identity", text] => match text.parse() {
                 Ok(identity) => openers.push(Opener { identity, client: None }),
+                // age identifies the faulty identity by its position.
                 Err(error) => return age.fail(&format!("identity {}", openers.len()), &error),
             },
+            // Foreign stanzas are kept too, since errors name a stanza by its position in the file.
             ["recipient-stanza", file, _, ..] => {
                 files.entry(file.into()).or_default().push(command)
             }
@@ -48,6 +50,7 @@ async fn unwrap_file_key(
     openers: &mut [Opener],
     age: &mut Connection<'_>,
 ) -> io::Result<()> {
+    // First match stanzas to identities, which needs neither a home nor the network.
     let mut attempts = Vec::new();
     let mut newer_stanza = None;
     for (position, stanza) in stanzas.iter().enumerate() {
@@ -85,6 +88,7 @@ async fn unwrap_file_key(
 /// Returns the header of a stanza's ciphertext, or `None` for a stanza of another type.
 pub(crate) fn parse_header(stanza: &Stanza) -> Result<Option<CiphertextHeader>, Error> {
     match stanza.words()[..] {
+        // The first two words are the command and the index of the file.
         [_, _, STANZA_TYPE, STANZA_VERSION] => {
             let (head, _) = Sealed::split(&stanza.body).map_err(|_| Error::Malformed("stanza"))?;
             Ok(Some(head.header().clone()))
@@ -111,6 +115,7 @@ impl Opener {
             None => self.client.insert(home::open_client(&self.identity, age)?),
         };
         let file_key = client.decrypt(ciphertext, &context()).await?;
+        // Anybody can encrypt to the public key, so the plaintext need not be a file key.
         if file_key.len() != FILE_KEY_LEN {
             return Err(Error::Malformed("stanza"));
         }

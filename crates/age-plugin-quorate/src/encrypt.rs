@@ -13,6 +13,7 @@ use std::io::{self, BufRead, Write};
 pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Result<()> {
     let mut age = Connection::new(input, output);
     let mut recipients: Vec<Recipient> = Vec::new();
+    // Two lists, because age numbers recipients and identities separately in errors.
     let mut from_identities = Vec::new();
     let mut file_keys = Vec::new();
     for command in age.receive_commands()? {
@@ -21,6 +22,7 @@ pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Resu
                 Ok(recipient) => recipients.push(recipient),
                 Err(error) => return age.fail(&format!("recipient {}", recipients.len()), &error),
             },
+            // `age -e -i FILE` encrypts to an identity, which has no public key and needs a lookup.
             ["add-identity", text] => match newest_recipient(text, &mut age).await {
                 Ok(recipient) => from_identities.push(recipient),
                 Err(error) => {

@@ -45,6 +45,7 @@ pub(crate) fn find_home(identity: &Identity) -> Result<Home, Error> {
 
 fn open(identity: &Identity, dir: &Path) -> Result<Home, Error> {
     let home = Home::open(dir)?;
+    // The identity of `age -j quorate` names no cluster, and accepts any home.
     if identity.key.as_ref().is_some_and(|(cluster, _)| cluster != home.cluster().fingerprint()) {
         return Err(Error::OtherCluster(dir.to_owned()));
     }
@@ -59,6 +60,7 @@ fn passphrase(home: &Home, age: Option<&mut Connection<'_>>) -> Result<Zeroizing
     let prompt = format!("Passphrase for {}:", home.dir().display());
     match age.ok_or(Error::NoPassphrase)?.call("request-secret", prompt.as_bytes()) {
         Ok(answer) if answer.words() == ["ok"] => Ok(answer.body),
+        // age answers `fail` if it cannot ask the user.
         _ => Err(Error::NoPassphrase),
     }
 }

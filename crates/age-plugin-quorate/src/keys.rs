@@ -105,6 +105,7 @@ impl Identity {
 
     pub(crate) fn from_fields(fields: &[u8]) -> Option<Self> {
         let (cluster, rest) = fields.split_first_chunk()?;
+        // A key's name contains no NUL, so the first one begins the path.
         let mut texts = str::from_utf8(rest).ok()?.splitn(2, '\0');
         let name = texts.next()?.parse().ok()?;
         Some(Self {
@@ -135,6 +136,7 @@ impl FromStr for Identity {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let parsed = match decode(text, IDENTITY).as_deref() {
+            // `age -j quorate` sends an identity without any data.
             Some([]) => Some(Self::default()),
             Some([FORMAT, fields @ ..]) => Self::from_fields(fields),
             Some(_) => return Err(Error::NewerFormat("identity")),

@@ -16,6 +16,7 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<Recipient, Error> {
     };
     let lookup = async {
         let home = home::find_home(&Identity::new(&recipient, None))?;
+        // Without the connection to age, this optional check never prompts for a passphrase.
         check_state(&home::client(&home, None)?, &recipient.0).await
     };
     match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
@@ -26,6 +27,7 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<Recipient, Error> {
 }
 
 fn trusted_recipient(text: &str, trusted: &str) -> Result<Recipient, Error> {
+    // A plain recipient only claims its fingerprint, so a certificate is required here.
     let certified: CertifiedRecipient = text.parse()?;
     let cluster = *certified.key().cluster();
     if !trusted.split(',').any(|entry| entry.trim().eq_ignore_ascii_case(&cluster.to_string())) {

@@ -157,6 +157,7 @@ pub fn unarmored(mut from: impl Read + Send + 'static) -> Result<Box<dyn Read + 
     if let Some(kind) = foreign_format(&start) {
         return Err(Failure::verification(format!("the input is {kind}")));
     }
+    // Put the inspected bytes back in front, since a pipe cannot be rewound.
     open(Utf8::new(io::Cursor::new(start).chain(from))).map_err(failed)
 }
 
@@ -256,8 +257,7 @@ fn damaged(what: &str) -> io::Error {
 
 impl<R: Read> Read for Dearmorer<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        // A buffer of white space decodes to nothing, and returning 0 would signal the end of
-        // input.
+        // White space decodes to nothing, and returning 0 would signal the end of input.
         while self.position == self.ready.len() && !self.ended && !out.is_empty() {
             self.decode()?;
         }

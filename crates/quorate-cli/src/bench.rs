@@ -35,6 +35,7 @@ use std::{
 /// # Errors
 /// Fails if the key does not verify, or nothing at all succeeds.
 pub async fn run(global: &Global, args: &Bench) -> Result<Report, Failure> {
+    // `Duration::from_secs_f64` would panic later on a negative or infinite number.
     if Duration::try_from_secs_f64(args.seconds).is_err() {
         return Err(Failure::usage("--seconds takes a number of seconds, such as 10 or 0.5"));
     }
@@ -71,6 +72,7 @@ async fn requests(global: &Global, args: &Bench, kind: Kind) -> Result<Report, F
         return Err(Failure::new(format!("nothing succeeded: {:?}", measured.failed)));
     }
     let items = operation.items();
+    // `report` knows only the floor of TDH2. `bench compare` has those of the other suites.
     if key.public().purpose != Purpose::Decrypt {
         return plain_report(operation.name(), items, &key, args, &measured);
     }
@@ -90,6 +92,7 @@ fn report(measured: &Measured, threshold: u16, items: usize) -> Result<Report, F
     // The time that one decryption should take on an idle cluster on one machine.
     let bar =
         2 * floor.total() / u32::try_from(cores).unwrap_or(1) + Duration::from_micros(1500) + flush;
+    // The best case: all cores share the mathematics, and nothing else takes time.
     let least = floor.total() / u32::try_from(cores).unwrap_or(1);
     let of_floor = least.as_secs_f64() * measured.rate();
     let ms = |d: Duration| d.as_secs_f64() * 1000.0;
@@ -226,6 +229,7 @@ fn raw_cipher(size: u64) -> Result<Duration, Failure> {
     let mut buffer = Vec::with_capacity(CHUNK + 64);
     let begun = Instant::now();
     for _ in 0..size / CHUNK as u64 {
+        // Sealing appends a tag, which this removes again.
         buffer.resize(CHUNK, 0);
         sealer.seal_chunk(&mut buffer, false).map_err(Failure::new)?;
     }

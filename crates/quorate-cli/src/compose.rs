@@ -102,6 +102,7 @@ pub(crate) fn create_key_on(
     let q = q(&committee, args.allow_absent)?;
     let version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;
+    // `--suite` is another way to state the purpose, and takes precedence.
     let purpose = args.suite.map_or(args.purpose, Suite::purpose);
     Ok(CreateKey {
         name: KeyName::new(&args.name).map_err(Failure::usage)?,
@@ -179,8 +180,7 @@ pub fn order(
         action,
     };
     check_rules(&order, cluster.roster()).map_err(Failure::usage)?;
-    // The decoder accepts only canonical orders, so this catches a list that a command forgot to
-    // sort.
+    // The decoder accepts only canonical orders, so this catches an unsorted list.
     debug_assert_eq!(Order::from_bytes(&order.to_bytes()).as_ref(), Ok(&order));
     Ok(order)
 }

@@ -30,6 +30,7 @@ use tokio::net::TcpListener;
 pub(crate) async fn run(global: &Global, args: &Console) -> Result<(), Failure> {
     let sources = Arc::new(sources::Sources::new(session::operator(global)?));
     let unusable = |error| Failure::io(format_args!("listening on port {}", args.port), &error);
+    // Loopback only: the token and the data travel without TLS.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(unusable)?;
     let guard = guard::Guard::new();
     let url = guard.url(listener.local_addr().map_err(unusable)?);

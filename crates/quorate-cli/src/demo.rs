@@ -59,6 +59,7 @@ pub async fn run(args: &Demo) -> Result<(), Failure> {
         story: Story::begin(),
     };
     let result = stage.play().await;
+    // Before the result is checked, since the files matter most after a failure.
     if args.keep {
         let dir = temp.keep();
         return result.and(print_line(format_args!("kept in {}", dir.display())));
@@ -203,6 +204,7 @@ impl Stage {
         self.cluster.stop_node(3).await;
         self.story.announce("A third node is switched off.");
         self.story.work("trying to decrypt with two …");
+        // Here a successful decryption is the failure.
         let Err(error) = self.try_decrypt_file(&self.sealed).await else {
             return self.story.check("Two nodes cannot decrypt.", false);
         };
@@ -232,8 +234,7 @@ impl Stage {
         let secret = key.encrypt(b"a secret", &context()?)?;
         let mut caught = None;
         let begun = Instant::now();
-        // Each request goes to three of the four running nodes, so the liar may not be asked at
-        // once.
+        // A request goes to three of the four running nodes, so it may miss the liar.
         while begun.elapsed() < timing::DEMO_LIAR_TIMEOUT {
             let (plain, report) = client.decrypt_with_report(&secret, &context()?).await?;
             if plain.as_slice() != b"a secret" {

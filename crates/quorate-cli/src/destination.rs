@@ -50,8 +50,7 @@ impl Destination {
     /// Fails on an I/O error.
     pub fn open(path: Option<&Path>, content: Content) -> Result<Self, Failure> {
         let Some(path) = path.filter(|path| path.as_os_str() != STANDARD_STREAM) else {
-            // A duplicate of the descriptor bypasses std's line buffer, which would scan binary
-            // data for newlines.
+            // A duplicate descriptor bypasses std's line buffer, which would scan for newlines.
             let file = io::stdout().as_fd().try_clone_to_owned();
             let file = file.map_err(|e| Failure::io("stdout", &e))?.into();
             let terminal = is_terminal(path).then(TextCheck::default);

@@ -94,8 +94,7 @@ impl TestKey {
 
 fn test_key(t: u16) -> TestKey {
     let mut rng = UnwrapErr(SysRng);
-    // Any t scalars are shares of some key of threshold t; its public key is combined
-    // from theirs.
+    // Any t scalars are shares of some key of threshold t, whose public key follows from theirs.
     let shares: Vec<_> = (1..=t)
         .filter_map(|i| Some((ShareIndex::new(i).ok()?, SecretScalar::random(&mut rng))))
         .collect();
@@ -125,6 +124,7 @@ pub fn decrypt(t: u16, items: usize) -> Floor {
     // A single item is short and noisy, so it needs more samples than a batch.
     let rounds = if items == 1 { 101 } else { 7 };
 
+    // A node's work: check each ciphertext's proof, then compute the partials.
     let node = median(rounds, || {
         let checked = if items == 1 {
             vec![tdh2::verify(&binding, b"", batch[0].0, &batch[0].1).expect("made above")]
@@ -142,6 +142,7 @@ pub fn decrypt(t: u16, items: usize) -> Floor {
         .collect();
     let nodes = key.nodes();
     let bytes: Vec<[u8; 240]> = sealed.iter().map(Ciphertext::to_bytes).collect();
+    // The client's work: commit to the items, combine the partials, and open the keys.
     let client = median(rounds, || {
         let root = merkle_root(&bytes);
         let combiner = Combiner::new(key.threshold, &nodes).expect("t distinct nodes");

@@ -32,6 +32,7 @@ pub(crate) fn options() -> [Arg; 3] {
 /// Returns the process that a command line states.
 pub(crate) fn stated(matches: &ArgMatches) -> Option<LegalProcess> {
     let (_, command) = matches.subcommand()?;
+    // `get_one` would panic in debug builds for a command that lacks these options.
     let text = |name| command.try_get_one::<String>(name).ok().flatten();
     Some(LegalProcess::new(text(AUTHORITY)?, text(REFERENCE)?, !command.get_flag(GAGGED)))
 }
@@ -40,6 +41,7 @@ pub(crate) fn stated(matches: &ArgMatches) -> Option<LegalProcess> {
 pub(crate) fn attach(client: Client) -> Result<Client, Failure> {
     match PROCESS.try_with(Clone::clone) {
         Ok(Some(process)) => client.with_legal_process(&process).map_err(Failure::usage),
+        // A program that calls `run` itself has set no task-local value.
         _ => Ok(client),
     }
 }

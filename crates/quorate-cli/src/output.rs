@@ -146,6 +146,7 @@ fn lines(mut rows: Vec<Vec<&str>>, columns: usize) -> Vec<Vec<String>> {
     else {
         return rows.iter().map(|row| vec![line(row, &widths)]).collect();
     };
+    // Too wide: take the widest column out, and lay out the rest by recursion.
     let alone: Vec<&str> = rows
         .iter_mut()
         .map(|row| if widest < row.len() { row.remove(widest) } else { "" })

@@ -161,6 +161,7 @@ fn watch_signals() -> io::Result<()> {
     let watch = move || {
         // A separate runtime, because blocking I/O may occupy the command's.
         let signals = Builder::new_current_thread().enable_all().build().and_then(|runtime| {
+            // tokio can register a signal handler only inside a runtime's context.
             let entered = runtime.enter();
             let kinds = [
                 SignalKind::interrupt(),
@@ -181,6 +182,7 @@ fn watch_signals() -> io::Result<()> {
                     runtime.spawn(end_on(kind, signal));
                 }
                 let _ = watching.send(Ok(()));
+                // This thread drives the handlers for the rest of the process's life.
                 runtime.block_on(std::future::pending::<()>());
             }
             Err(error) => drop(watching.send(Err(error))),

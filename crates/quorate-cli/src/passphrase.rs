@@ -24,6 +24,7 @@ pub(crate) fn ask(prompt: &str, opens: impl FnOnce(&[u8]) -> bool) -> Result<Pas
 pub(crate) fn ask_new() -> Result<Passphrase, Failure> {
     match env::var_os(FILE_VARIABLE) {
         Some(path) => {
+            // A new seal always uses the decoded line. The raw one exists only to open old keys.
             from_file(path.as_ref(), |_| false).map_err(|e| Failure::io(path.display(), &e))
         }
         None => ask_twice(from_terminal),

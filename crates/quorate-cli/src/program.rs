@@ -71,7 +71,7 @@ fn asks_for_json() -> bool {
 /// Starts logging to stderr: events with `-v`, details with `-vv`.
 fn start_log(verbose: u8) {
     let level = match verbose {
-        // The warnings that users need unasked: a home that cannot be written, and a canary.
+        // Users need two warnings even without `-v`: an unwritable home, and a canary.
         0 => "off,quorate_client::state=warn,quorate_client::canary=warn",
         1 => "info",
         _ => "debug",

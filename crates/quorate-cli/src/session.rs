@@ -71,6 +71,7 @@ pub fn client(global: &Global) -> Result<Client, Failure> {
 pub(crate) fn clients(global: &Global, count: usize) -> Result<Vec<Client>, Failure> {
     let home = home(global)?;
     let passphrase = passphrase(&home)?;
+    // Unseal once, since deriving the key from a passphrase is slow by design.
     let identity = home.identity(passphrase.as_ref().map(|p| p.as_slice())).map_err(Error::from)?;
     (0..count)
         .map(|_| Ok(client_builder(global, &home)?.identity(identity.clone()).build()?))
@@ -132,6 +133,7 @@ fn direct(home: &Home) -> Result<Operator, Failure> {
     let coordinator = block_in_place(|| Handle::current().block_on(started));
     let address = coordinator.map_err(Failure::new)?.local_addr();
     let endpoint = Endpoint::new(address.to_string()).map_err(Failure::new)?;
+    // This coordinator is in no roster. The operator recognizes it by the operator's own key.
     Ok(Operator::open_beside(home.dir(), passphrase, Beside { endpoint, key })?)
 }
 

@@ -32,6 +32,7 @@ impl<R: Read> Utf8<R> {
         let (encoding, mark) = Encoding::detect(&start);
         self.encoding = Some(encoding);
         self.ready = Zeroizing::new(start.split_off(mark));
+        // The bytes that were read after the mark are UTF-16 too, and begin the first chunk.
         if encoding != Encoding::Utf8 {
             let begun = std::mem::take(&mut *self.ready);
             self.convert(encoding, begun)?;
@@ -74,6 +75,7 @@ impl<R: Read> Read for Utf8<R> {
         };
         if self.position == self.ready.len() {
             match encoding {
+                // Once the first bytes are handed out, UTF-8 needs no copy through `ready`.
                 Encoding::Utf8 => return self.from.read(out),
                 _ => self.convert(encoding, Vec::new())?,
             }

@@ -27,6 +27,7 @@ pub fn date(text: &str) -> Option<Millis> {
     let era = year / 400;
     let year_of_era = year % 400;
     let day_of_year = (153 * month + 2) / 5 + day - 1;
+    // An era of 400 years has 146,097 days, and 719,468 lie between 0000-03-01 and 1970.
     let days = era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100
         + day_of_year
         - 719_468;

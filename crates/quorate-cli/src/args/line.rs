@@ -73,6 +73,7 @@ pub(super) fn parse(
     let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
     let parsed = command.try_get_matches_from_mut(words);
     let mut matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
+    // Read the matches first: `from_arg_matches_mut` takes the values out of them.
     let ineffective = ineffective(&matches);
     session::set_journal(matches.get_one("journal").cloned());
     let process = legal::stated(&matches);

@@ -61,11 +61,13 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
     let mut rows = Vec::new();
     for operation in operations {
         let shared = Arc::clone(&operation);
+        // The floor is measured between the runs, so that it does not compete with them.
         let floor =
             tokio::task::spawn_blocking(move || shared.floor()).await.map_err(Failure::new)?;
         let levels: &[usize] = if operation.items() == 1 { &[1, 16, 64] } else { &[1, 4] };
         for &at_once in levels {
             progress.show(&format!("{}, {at_once} at once", operation.name()));
+            // Each level has its own warm-up, whose results are discarded.
             closed_loop(&client, &operation, at_once, timing::BENCH_WARM_UP.min(span / 4)).await?;
             let before = busy_time();
             let measured = closed_loop(&client, &operation, at_once, span).await?;

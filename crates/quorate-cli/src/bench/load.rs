@@ -107,6 +107,7 @@ where
     let mut progress = Progress::new();
     let begun = Instant::now();
     let mut at = 0;
+    // Closed loop: each request begins when the previous one has ended.
     if args.rate <= 0.0 {
         while begun.elapsed() < span {
             let started = Instant::now();
@@ -118,6 +119,7 @@ where
         measured.elapsed = begun.elapsed();
         return Ok(measured);
     }
+    // Open loop: arrival times do not depend on the answers, so a stall shows in the latencies.
     let mut due = begun;
     let mut calls = JoinSet::new();
     while due < begun + span {
@@ -138,6 +140,7 @@ where
         at += 1;
         show(&mut progress, &measured, begun, span);
     }
+    // The slowest requests may still be running, and belong in the result.
     while !calls.is_empty() {
         take(&mut calls, &mut measured).await;
     }
@@ -158,11 +161,13 @@ pub(super) async fn closed_loop(
         let (client, operation) = (client.clone(), Arc::clone(operation));
         callers.spawn(async move {
             let mut results = Vec::new();
+            // Every caller sends at least one request, however short the span is.
             while results.is_empty() || begun.elapsed() < span {
                 let started = Instant::now();
                 let result = operation.request(&client, first + results.len() * at_once).await;
                 let pause = result.as_ref().err().and_then(Error::retry_after);
                 results.push((started.elapsed(), result));
+                // Back off as a real client would, but not beyond the end of the run.
                 if let Some(pause) = pause {
                     tokio::time::sleep(pause.min(span.saturating_sub(begun.elapsed()))).await;
                 }
@@ -172,6 +177,7 @@ pub(super) async fn closed_loop(
     }
     let mut results: Vec<_> = callers.join_all().await.into_iter().flatten().collect();
     let mut measured = Measured { elapsed: begun.elapsed(), ..Measured::new()? };
+    // Without a single success, the user needs the error and not a table.
     if results.iter().all(|(_, result)| result.is_err())
         && let Some((_, Err(error))) = results.pop()
     {

@@ -82,6 +82,7 @@ impl Operation {
                 client.wrap(key, &[item], context).await.map(drop)
             }
             Kind::Derive => {
+                // The number makes the input of every request distinct.
                 let input = [&message[..], &number.to_be_bytes()].concat();
                 client.derive_with_report(key, &[&input[..]], context).await.map(drop)
             }

@@ -65,6 +65,7 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
     let span = Duration::from_secs_f64(args.seconds);
     let mut progress = Progress::new();
     progress.show("finding the knee");
+    // Open every client's connection now, so that the flood measures no handshakes.
     for client in &clients {
         operation.request(client, 0).await?;
     }
@@ -101,6 +102,7 @@ async fn flood(
     let begun = Instant::now();
     for number in 0..(rate * span.as_secs_f64()) as usize {
         let due = Duration::from_secs_f64(number as f64 / rate);
+        // A generator that has fallen behind catches up without sleeping.
         if begun.elapsed() < due {
             tokio::time::sleep_until((begun + due).into()).await;
         }
@@ -110,6 +112,7 @@ async fn flood(
             let result = request.await;
             Finished { client, due, ended: begun.elapsed(), result }
         });
+        // Collect results on the way, so that finished tasks do not pile up in memory.
         while let Some(finished) = calls.try_join_next() {
             flood.count(finished.map_err(Failure::new)?);
         }
@@ -128,6 +131,7 @@ impl Flood {
         self.by_client[client] += u32::from(result.is_ok() && ended <= self.span);
         let took = ended.saturating_sub(due);
         match result {
+            // A refusal is recorded as `Ok`, since only successes enter a histogram.
             Err(error) if error.retry_after().is_some() => self.refused.count(took, Ok(())),
             result => self.served.count(took, result),
         }

@@ -141,6 +141,7 @@ pub async fn show(global: &Global, name: &str) -> Result<Report, Failure> {
         lines.extend(render::access::group_lines(group));
     }
     let mut json = render::access::json_of(&current.access);
+    // Null means that the key has no access order yet.
     json["order"] = json!(current.order.map(|o| o.to_string()));
     json["groups"] =
         json!(current.groups.iter().map(render::access::group_json).collect::<Vec<_>>());
@@ -151,6 +152,7 @@ pub async fn show(global: &Global, name: &str) -> Result<Report, Failure> {
 async fn revoked(global: &Global, access: &SetAccess) -> Vec<String> {
     let Ok(operator) = session::operator(global) else { return Vec::new() };
     let Ok(clients) = operator.clients().await else { return Vec::new() };
+    // Match by public key, since a new client may have taken the revoked one's name.
     let revoked = clients.iter().filter(|c| c.revoked).map(|c| c.client);
     let named = revoked.filter_map(|key| {
         access
@@ -279,6 +281,7 @@ async fn grantees(
         let known = operator.groups().await?;
         for text in groups {
             let name = GroupName::new(text).map_err(Failure::usage)?;
+            // A grant to a mistyped group would take effect once somebody creates that group.
             if known.iter().all(|group| group.name != name) {
                 let text =
                     format!("no group {name} is known; make it: quorate group add {name} CLIENT");

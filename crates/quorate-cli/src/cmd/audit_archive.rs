@@ -35,6 +35,7 @@ pub(crate) async fn run(global: &Global, args: &AuditArchive) -> Result<Report, 
 
 fn verify(global: &Global, args: &AuditArchive) -> Result<Report, Failure> {
     let logs = match &args.log_key {
+        // With the log's public key, an outsider can verify without a home.
         Some(key) => {
             vec![ArchivedLog { name: key.name().into(), key: key.clone(), dir: args.dir.clone() }]
         }
@@ -105,6 +106,7 @@ async fn extend(logs: &Logs, node: &NodeEntry, log: &ArchivedLog) -> Result<Arch
     let mut fetched: Vec<Vec<u8>> = Vec::new();
     for tile in Tile::added(old.size, view.head.size) {
         let hashes = if tile.level == 0 {
+            // Pages need not end where tiles do. Surplus entries stay for the next tile.
             while fetched.len() < usize::from(tile.width) {
                 let from = tile.index * TILE_WIDTH + fetched.len() as u64;
                 progress.show(&format!("{}: {from} of {} entries", log.name, view.head.size));
@@ -119,6 +121,7 @@ async fn extend(logs: &Logs, node: &NodeEntry, log: &ArchivedLog) -> Result<Arch
         };
         folder.put_hashes(&tile, &hashes).map_err(failure)?;
     }
+    // The checkpoint comes last, so that it never refers to a tile that is missing.
     folder.publish(&view.note, old.size).map_err(failure)?;
     Ok(Archived { head: view.head, added: Some(view.head.size - old.size) })
 }
@@ -137,6 +140,7 @@ async fn check_continues(
             view.head.size, old.size
         )));
     }
+    // An incomplete last tile is written anew, which needs its entries from the start.
     if old.size - old.size % TILE_WIDTH < view.first {
         return Err(Failure::new(format!(
             "the node has moved its entries before {} to its own archive: copy {} to {dir}, and \

@@ -61,6 +61,7 @@ fn outside_witnesses(
     let usual = session::home_dir(global)?.join(OutsideWitness::FILE);
     let path = named.unwrap_or(&usual);
     match OutsideWitness::read_list(path) {
+        // The default file is optional. One that the user has named must exist.
         Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => Ok(Vec::new()),
         list => list.map_err(|error| Failure::io(path.display(), &error)),
     }

@@ -108,6 +108,7 @@ pub(super) fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fa
 fn founding(cards: &Cards, key: &IdentityKey) -> Result<Founding, Failure> {
     let mut nodes = cards.nodes.clone();
     cluster_init::number(&mut nodes)?;
+    // Only the founder's private key is here. The others sign later, with `cluster sign`.
     let operators = cards
         .operators
         .iter()

@@ -53,6 +53,7 @@ async fn appoint(
     let operator = session::up_to_date(global).await?;
     let known = operator.client().canaries().await?;
     let node = node(operator.client(), index)?;
+    // A new appointment states which administrator it replaces.
     let previous = known.get(node.index).map(VerifiedCanary::appointment);
     let appointment =
         Appointment::new(operator.cluster().roster(), &node, name, key, previous, now());
@@ -83,6 +84,7 @@ async fn sign_appointment(
 ) -> Result<Report, Failure> {
     session::require_operator(operator)?;
     canary.approve(operator.cluster().fingerprint(), operator.identity());
+    // Too few signatures are no error if the file can go on to the next operator.
     match (canary.verify(&operator.cluster()), out) {
         (Ok(_), None) => publish(operator.client(), &canary).await,
         (Ok(_), Some(file)) => write(file, &canary, "to publish it: quorate canary submit FILE"),
@@ -159,6 +161,7 @@ async fn list(client: &Client) -> Result<Report, Failure> {
 
 /// Names the members that a demand for canaries would exclude from a key at once.
 pub(super) async fn warn_of_missing(client: &Client, name: &str) {
+    // This is only a warning, so a failed lookup must not stop the order.
     let (Ok(key), Ok(known)) = tokio::join!(client.key(name), client.canaries()) else { return };
     let committee = &key.public().committee;
     let missing: Vec<_> = committee.indices().filter(|i| !known.state(*i, now()).holds()).collect();

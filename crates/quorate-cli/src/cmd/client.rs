@@ -61,6 +61,7 @@ pub async fn add_pasted(
     if known.iter().any(|k| k.name.as_ref() == Some(&name) && k.client != client && !k.revoked) {
         return Err(Failure::usage(format!("another client is called {name}; revoke it first")));
     }
+    // Without a key's name, this fetches the head of the policy chain, where clients belong.
     let heads = operator.heads(None).await?;
     let action = Action::AddClient { name: name.clone(), client };
     let fate = make(&operator, action, heads.policy, out).await?;

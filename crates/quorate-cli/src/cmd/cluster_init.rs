@@ -101,6 +101,7 @@ fn found_local(args: &ClusterInit, n: u16) -> Result<Founding, Failure> {
         return Err(Failure::usage("--local takes 2 to 128 nodes"));
     }
     let count = args.coordinators.unwrap_or(COORDINATORS);
+    // One call picks all ports, so that no two parties get the same one.
     let ports = free_ports(usize::from(n) + usize::from(count))?;
     let (node_ports, coordinator_ports) = ports.split_at(usize::from(n));
     let nodes = (1..=n)
@@ -227,11 +228,13 @@ pub(super) fn roster(args: &ClusterInit, founding: &Founding) -> Result<Cluster,
         roster.nodes.iter().take(MAX_COMMITTEE).map(|node| node.index.get()).collect();
     compose::committee(&roster, &largest, args.threshold)?;
     let body = roster.to_bytes();
+    // Signatures bind the fingerprint, which is therefore computed from the unsigned body.
     let pinned = fingerprint(&body);
     let mut signed = Signed::unsigned(body);
     for key in local_operator_keys(founding) {
         signed.sign(key, Label::SIG_ROSTER, &pinned);
     }
+    // Verify the result as every party will when it loads the roster.
     Cluster::verify(&pinned, &[SignedRoster(signed)]).map_err(Failure::new)
 }
 
@@ -291,6 +294,7 @@ fn first_order(founding: &Founding, cluster: &Cluster) -> Result<Option<String>,
     let Some((name, key)) = &founding.client else { return Ok(None) };
     let action = Action::AddClient { name: name.clone(), client: key.public() };
     let rng = &mut rand::rng();
+    // The first order of a chain has the zero hash as its predecessor.
     let order =
         compose::order(cluster, action, Hash::default(), now(), timing::FIRST_ORDERS_DAYS, rng)?;
     let mut signed = SignedOrder(Signed::unsigned(order.to_bytes()));

@@ -41,6 +41,7 @@ pub async fn encrypt(global: &Global, args: &Encrypt) -> Result<(), Failure> {
     let client = session::client(global)?;
     let key = client.key(name).await?;
     let purpose = key.public().purpose;
+    // The key's purpose selects the scheme. The flag only asserts it.
     if *symmetric && purpose != Purpose::Wrap {
         return Err(Failure::usage(format!(
             "--symmetric takes a key that wraps, and {name} is to {purpose}; omit it, or create a \
@@ -75,6 +76,7 @@ pub async fn decrypt(global: &Global, args: &Crypt) -> Result<(), Failure> {
     let context = context(&args.context)?;
     let client = session::client(global)?;
     let input = input(args.path())?;
+    // Opened before any node is asked, so that a wrong path costs no use of the key.
     let output = Destination::open(args.out.as_deref(), Content::Secret)?;
     if args.jsonl {
         let open = async |items: Vec<[Item; 1]>| {
@@ -99,6 +101,7 @@ pub async fn decrypt(global: &Global, args: &Crypt) -> Result<(), Failure> {
 pub async fn reencrypt(global: &Global, args: &Reencrypt) -> Result<(), Failure> {
     let from = context(&args.context)?;
     refuse_same_file(args.path(), args.out.as_deref())?;
+    // The default keeps the context, so that a forgotten option does not unbind the data.
     let to = if args.to_context.is_empty() { from.clone() } else { context(&args.to_context)? };
     if !args.jsonl {
         Sealed::must_fit(args.out.as_deref(), args.armor)?;
@@ -179,8 +182,7 @@ pub fn context(pairs: &[String]) -> Result<EncryptionContext, Failure> {
         let (name, value) = pair
             .split_once('=')
             .ok_or_else(|| Failure::usage(format!("--context takes NAME=VALUE, got {pair}")))?;
-        // Silently keeping one value would bind the ciphertext to a context the user did not
-        // expect.
+        // Keeping either value would bind the ciphertext to an unexpected context.
         if map.insert(name.to_owned(), value.to_owned()).is_some() {
             return Err(Failure::usage(format!("--context names {name} twice")));
         }

@@ -32,6 +32,7 @@ pub async fn run(global: &Global, args: &Derive) -> Result<(), Failure> {
         .map(|v| KeyVersion::new(v).ok_or_else(|| Failure::usage("--key-version begins at 1")))
         .transpose()?;
     let client = session::client(global)?;
+    // Each version derives other secrets, so a repeat after a rotation needs `--key-version`.
     let key = match version {
         Some(version) => client.key_version(&args.key, version).await?,
         None => client.key(&args.key).await?,

@@ -134,8 +134,7 @@ pub async fn run_combine(global: &Global, args: &KeyCombine) -> Result<Report, F
     let wrong = liars(&cluster, &left_out);
     let combined = match result {
         Ok(combined) => combined,
-        // Missing shares alone are no proof of a lie, so they do not count as a failed
-        // verification.
+        // Missing shares prove no lie, so this is not a failed verification.
         Err(failure) if wrong.is_empty() => return Err(Failure::new(failure)),
         Err(failure) => {
             let names: Vec<String> = wrong.iter().map(ToString::to_string).collect();
@@ -252,6 +251,7 @@ fn read_recipient(file: &Path) -> Result<RecipientKey, Failure> {
         Failure::usage(format!("{file}: expected what `quorate key export-keygen` has written"))
     };
     let text = text_file::read(file)?;
+    // The decoder's own error is dropped, since this file holds a private key.
     let bytes = armor::decode(TITLE, &text).map(Zeroizing::new).map_err(|_| bad())?;
     let bytes: Zeroizing<[u8; 32]> =
         Zeroizing::new(<[u8; 32]>::try_from(&bytes[..]).map_err(|_| bad())?);
@@ -259,6 +259,7 @@ fn read_recipient(file: &Path) -> Result<RecipientKey, Failure> {
 }
 
 fn push_hex(text: &mut String, byte: u8) {
+    // `hex::encode` would return a string that nobody wipes.
     for nibble in [byte >> 4, byte & 15] {
         text.push(char::from_digit(u32::from(nibble), 16).unwrap_or('0'));
     }

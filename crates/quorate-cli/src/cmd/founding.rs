@@ -24,6 +24,7 @@ pub fn run(args: &ClusterInit) -> Result<Report, Failure> {
     // The question goes to stderr. If that is redirected, the command would seem to hang.
     let terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
     let mut answer = if single_operator && terminal { ask(QUESTION)? } else { String::new() };
+    // The end of input reads as an empty answer, and so ends this loop too.
     while !["3", "paper", ""].contains(&answer.as_str()) {
         answer = ask("3, paper or Enter? ")?;
     }

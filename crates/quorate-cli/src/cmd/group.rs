@@ -90,6 +90,7 @@ async fn change(
 ) -> Result<Report, Failure> {
     let name = GroupName::new(name).map_err(Failure::usage)?;
     let known = operator.groups().await?.into_iter().find(|group| group.name == name);
+    // The order states the whole group, so it starts from the current members and issuers.
     let mut group = known.unwrap_or_else(|| SetGroup::initial(name));
     group.revision = group.revision.saturating_add(1);
     edit(&mut group)?;
@@ -133,6 +134,7 @@ pub fn issue(global: &Global, args: &Issue) -> Result<Report, Failure> {
         issued_at,
         until: issued_at.plus(u64::from(args.life) * 1000),
     };
+    // No node is asked. Nodes check the issuer when the client presents the statement.
     let statement = SignedMembership::sign(membership, home.cluster().fingerprint(), &issuer);
     let json = json!({
         "group": statement.membership.group.as_str(), "client": client.to_string(),

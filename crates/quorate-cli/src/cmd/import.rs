@@ -33,6 +33,7 @@ pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
         _ => None,
     };
     let operator = up_to_date(global).await?;
+    // The second run: operators have signed the order, and the owner deals the key.
     if let Some(path) = &args.signed {
         let (signed, order) = ordering::read(path)?;
         let import = confirm_dealing(&operator, args, &order, path)?;
@@ -44,6 +45,7 @@ pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
         let report = deal(&operator, &owned.map_err(bad)?, &signed).await?;
         return keep_id(global, &operator, args, id, report).await;
     }
+    // The first run composes the order, which contains only the public key.
     let (order, owned) =
         compose(global, &operator, args, |suite| file.key(suite, reading).map_err(bad)).await?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
@@ -144,6 +146,7 @@ async fn keep_id(
         unalias: Vec::new(),
         order: OrderOut { order_out: None, order_days: args.create.order.order_days },
     };
+    // A tag takes a second order, which this home may not be able to sign alone.
     let tagged = if alone {
         key_state::describe(global, &describe).await.map(drop)
     } else {

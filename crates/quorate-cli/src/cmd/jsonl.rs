@@ -130,6 +130,7 @@ async fn each<const N: usize>(
         if ids.is_empty() {
             return Ok((failed, lines.number));
         }
+        // One call for all valid lines. A batch without any asks no node.
         let mut results = if items.is_empty() {
             Vec::new()
         } else {
@@ -139,6 +140,7 @@ async fn each<const N: usize>(
             })?
         }
         .into_iter();
+        // Merge the results back among the faulty lines, in the order of the input.
         for (id, fault) in ids.into_iter().zip(faults) {
             let result = match fault {
                 Some(failure) => Err(failure),

@@ -87,6 +87,7 @@ pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Fai
         refuse_reserved(name)?;
         let name = TagName::new(name).map_err(Failure::usage)?;
         let value = TagValue::new(value).map_err(Failure::usage)?;
+        // Setting a tag again replaces its value.
         state.tags.retain(|t| t.name != name);
         state.tags.push(Tag { name, value });
     }
@@ -109,6 +110,7 @@ pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Fai
 }
 
 fn refuse_reserved(tag: &str) -> Result<(), Failure> {
+    // Demands are stored as tags, so `key describe` could otherwise lift one unnoticed.
     if Demands::reserves(tag) {
         let text = format!("the tag {tag} states a demand; change it with `quorate key require`");
         return Err(Failure::usage(text));
@@ -139,7 +141,9 @@ pub async fn require(global: &Global, args: &KeyRequire) -> Result<Report, Failu
     if args.canaries {
         super::canary::warn_of_missing(key.operator.client(), &args.name).await;
     }
+    // Without either flag, the demand stays as it is.
     demands.canaries = args.canaries || (demands.canaries && !args.no_canaries);
+    // A node of an older release would store the demand as a tag, and not enforce it.
     if args.canaries || args.cosignatures.is_some_and(|wanted| wanted > 0) {
         super::witnesses::refuse_older_nodes(&key.operator).await?;
     }
@@ -235,8 +239,7 @@ impl KeyEditor {
             let text = format!("{} is already in this state", state.name);
             return Ok(Report::new(text, json!({ "done": true, "revision": before.revision })));
         }
-        // Every order with a deletion must give the full waiting period, so an old date cannot be
-        // kept.
+        // Every order with a deletion must give the full wait, so an old date cannot be kept.
         if let Some(at) = before.deletion
             && state.deletion == before.deletion
         {

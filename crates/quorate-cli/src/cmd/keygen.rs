@@ -67,8 +67,7 @@ fn take_over(
         home.map_err(|e| Failure::from(quorate_client::Error::from(e)))?;
         return Ok(key);
     }
-    // `create` never replaces an identity file. Moving it aside keeps the key on disk if we crash
-    // here.
+    // `create` never replaces an identity file. Moved aside, the key survives a crash here.
     let key_file = args.dir.join(IDENTITY);
     let backup = args.dir.join("identity.key.kept");
     std::fs::rename(&key_file, &backup).map_err(|e| Failure::io(backup.display(), &e))?;
@@ -122,6 +121,7 @@ pub(super) fn write_key(
     let path = dir.join(IDENTITY);
     let io = |e: std::io::Error| Failure::io(path.display(), &e);
     DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
+    // `create_new` protects an existing key, and the mode applies before any byte is written.
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(io)?;
     // The public key is about to be handed to others, so the private key must be durable.

@@ -31,6 +31,7 @@ impl Newcomer {
             return Self::unproven(given, given);
         }
         let text = text_file::read(Path::new(given))?;
+        // The saved output of `keygen` has NAME=KEY in its first line.
         if !text.contains("-----BEGIN") {
             return Self::unproven(given, text.lines().next().unwrap_or_default());
         }
@@ -64,6 +65,7 @@ pub(super) fn refuse_unproven(
     let missing: Vec<&str> =
         newcomers.iter().filter(|n| !n.proven).map(|n| n.entry.name.as_str()).collect();
     let can_sign = next.operators.iter().filter(|o| has_key(cluster, newcomers, o)).count();
+    // Unproven keys are harmless while the proven ones alone can sign a correction.
     if missing.is_empty() || can_sign >= usize::from(next.quorum) {
         return Ok(());
     }

@@ -46,6 +46,7 @@ pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
     if let Action::SetAccess(access) = &order.action {
         lines.extend(access::against(&session::client(global)?, access).await);
     }
+    // Only valid signatures of current operators count, whatever else the file holds.
     let valid: Vec<_> = signed
         .0
         .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| roster.is_operator(k))
@@ -66,6 +67,7 @@ pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
             format!("  {} of the {needed}", valid.len())
         }
     });
+    // A bad order is still shown, with its faults. `order sign` refuses it.
     if order.fingerprint != *cluster.fingerprint() {
         lines.push("  NOT FOR THIS CLUSTER".into());
     }
@@ -139,6 +141,7 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
     if !yes && !confirmed("Sign this order? [y/N] ")? {
         return Err(Failure::new("not signed"));
     }
+    // The signature covers the bytes that were shown, even if the file has changed since.
     signed.0.sign(operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
     write(file, &signed)?;
     // The file can hold strangers' or broken signatures, which do not count.

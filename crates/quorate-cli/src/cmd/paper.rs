@@ -199,6 +199,7 @@ fn read_typed_lines() -> Result<Vec<Zeroizing<String>>, Failure> {
         if terminal {
             eprint!("line {}: ", lines.len() + 1);
         }
+        // Allocated once, so that growth leaves no copy of the line in freed memory.
         let mut line = Zeroizing::new(String::with_capacity(PAGE));
         let read = std::io::stdin().lock().read_line(&mut line);
         if read.map_err(|e| Failure::io("stdin", &e))? == 0 {
@@ -206,8 +207,7 @@ fn read_typed_lines() -> Result<Vec<Zeroizing<String>>, Failure> {
             return Err(Failure::usage(format!("a key has {} lines, got {typed}", paper::LINES)));
         }
         match paper::check_line(lines.len(), &line) {
-            // A person can retype the line. In a pipe, the next line would be mistaken for the
-            // correction.
+            // A person can retype the line. A pipe's next line would pass for the correction.
             Err(error) if terminal => eprintln!("{error}"),
             checked => {
                 checked.map_err(Failure::usage)?;

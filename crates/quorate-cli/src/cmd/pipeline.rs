@@ -52,11 +52,11 @@ where
             && let Some((name, item)) = items.pop_front()
         {
             let result = step(item.clone());
+            // The task returns its item too, which a retry needs.
             under_way.spawn(async move { ((name, item), result.await) });
         }
         let Some(ready) = under_way.join_next().await else {
-            // A few failures suggest busy nodes, so retry once. If most items failed, a retry will
-            // not help.
+            // A few failures suggest busy nodes, so retry once. If most failed, a retry is futile.
             let moved = results.iter().filter(|r| did_work(r)).count();
             if !may_retry || failed.is_empty() || failed.len() > moved {
                 break;

@@ -37,6 +37,7 @@ pub async fn plan(global: &Global) -> Result<Report, Failure> {
     let read = committees(&Arc::new(operator), names).await?.into_iter().map(|(_, keys)| keys);
     let read = read.collect::<Result<Vec<_>, _>>()?;
     let mut keys: Vec<HeldVersion> = read.into_iter().flatten().collect();
+    // The lookups finish in any order.
     keys.sort_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version)));
     let mut lines = Vec::new();
     let mut values = Vec::new();
@@ -153,8 +154,7 @@ pub(super) async fn stranded(
     let cluster = operator.cluster();
     let stays = |index: u32| {
         let now = identity_at(cluster.roster(), index);
-        // A replacement has the old node's index but none of its shares, so identities are
-        // compared.
+        // Compare identities: a replacement has the old node's index but none of its shares.
         now.is_some() && now == identity_at(next, index)
     };
     // The list is unverified. It only serves to skip keys that the change does not affect.
@@ -168,6 +168,7 @@ pub(super) async fn stranded(
     let touched: BTreeMap<String, Vec<u32>> = touched.map(|k| (k.name, k.committee)).collect();
     let names = touched.keys().cloned().collect();
     let mut lost = Vec::new();
+    // For the remaining keys, the verified committees decide.
     for (name, key) in committees(operator, names).await? {
         match key {
             Ok(versions) => {

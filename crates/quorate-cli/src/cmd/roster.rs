@@ -210,6 +210,7 @@ pub(super) async fn change(
         let text = format!("{m} operators must sign: say --roster-out FILE, and pass it on");
         return Err(Failure::usage(text));
     }
+    // Build and check the next roster.
     let mut roster = before.clone();
     edit(&cluster, &mut roster)?;
     // A roster is valid only with its nodes in ascending order.
@@ -224,6 +225,7 @@ pub(super) async fn change(
     if !may_lose_keys {
         refuse_lost_keys(&operator, &roster).await?;
     }
+    // Show the consequences, including those that the roster's text does not state.
     let ending = Ending::for_roster(&operator, &roster).await;
     let mut shown = differences(before, &roster);
     shown.extend(ending.warning());
@@ -236,6 +238,7 @@ pub(super) async fn change(
             return Err(Failure::new("not signed"));
         }
     }
+    // Sign, then pass the chain on in a file or submit it.
     let mut signed = Signed::unsigned(roster.to_bytes());
     signed.sign(operator.identity(), Label::SIG_ROSTER, cluster.fingerprint());
     let mut chain = cluster.chain().to_vec();
@@ -359,6 +362,7 @@ fn next_of(cluster: &Cluster, chain: &[SignedRoster]) -> Result<(Cluster, Roster
     let Some((last, known)) = chain.split_last() else { return Err(bad("it is empty".into())) };
     let roster = Roster::from_bytes(&last.0.body).map_err(|e| bad(e.to_string()))?;
     let follows = match cluster.extended(known) {
+        // The usual case: this home knows every roster before the last one.
         Ok(None) => cluster.clone(),
         // This home may never have seen the winning side's rosters.
         Ok(Some(longer)) if ends_fork(chain) => longer,
@@ -366,8 +370,7 @@ fn next_of(cluster: &Cluster, chain: &[SignedRoster]) -> Result<(Cluster, Roster
             return Err(bad("it holds more than one new roster; submit the first".into()));
         }
         Err(error) => {
-            // The file contradicts our chain. That is valid only if it resolves the fork against
-            // our side.
+            // The file contradicts our chain, and is valid only if it resolves the fork against us.
             let other = Cluster::verify(cluster.fingerprint(), known);
             let other = other.map_err(|e| bad(e.to_string()))?;
             match cluster.fork(&other) {
@@ -377,6 +380,7 @@ fn next_of(cluster: &Cluster, chain: &[SignedRoster]) -> Result<(Cluster, Roster
         }
     };
     let newest = follows.roster().version;
+    // Signing a roster that follows an older one would fork the chain.
     if roster.version != newest + 1 || roster.previous != follows.roster_hash() {
         return Err(bad(format!("its last roster does not follow version {newest}, the newest")));
     }

@@ -64,6 +64,7 @@ impl<'a> Sides<'a> {
     fn report(&self) -> Report {
         let Self { stays, falls, fork } = self;
         let version = fork.version;
+        // Both sides are described as changes to the last roster that they share.
         let before = stays.cluster.at(version - 1).map(|(roster, _)| roster);
         let mut lines = vec![format!("TWO ROSTERS of version {version}: the cluster has forked")];
         let mut sides = Vec::new();

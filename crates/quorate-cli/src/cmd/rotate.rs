@@ -62,6 +62,7 @@ pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
             });
             Ok(Report::new(lines.join("\n"), json))
         }
+        // With `--node` the order reaches one node, and nobody conducts the ceremony.
         Fate::Done(_) => {
             let text =
                 "the order was applied; a coordinator must conduct the ceremony: submit it there";
@@ -76,6 +77,7 @@ fn next_version(
     newest: KeyVersion,
     past_failed: bool,
 ) -> Result<KeyVersion, Failure> {
+    // `chain.newest` is the highest ordered version, and `newest` the highest that exists.
     if chain.newest > newest && !past_failed {
         return Ok(chain.newest);
     }
@@ -95,6 +97,7 @@ pub(super) fn compose(
     grants: Vec<Grant>,
     args: &NewVersion,
 ) -> Result<CreateKey, Failure> {
+    // The defaults come from the current epoch, since the shares may have moved since the creation.
     let before = &newest.public().committee;
     let terms = newest.epoch().terms();
     let nodes = match &args.committee[..] {

@@ -49,6 +49,7 @@ pub async fn run(global: &Global, args: &KeyScheduleRotation) -> Result<Report, 
             let (rotate, newest) = renew::order(&operator, &name).await?;
             (rotate, Some(newest))
         }
+        // Without `--every` and `--again`, the command is `--end`.
         None => (end(&name, before, first_number(&heads))?, None),
     };
     let action = Action::RotateKey(rotate.clone());

@@ -50,6 +50,7 @@ impl Schedule {
             // Expiry comes first, because an expired schedule needs no renewal.
             _ if repeat.until <= now() => Some(Ended::Time),
             Some(newer) => Some(Ended::Order(newer)),
+            // The first roster after the order has ended it, whichever is current now.
             None if made_under < roster.version => Some(Ended::Roster(made_under + 1)),
             None => None,
         };
@@ -128,6 +129,7 @@ async fn fetch(operator: &Operator) -> Result<Schedules, quorate_client::Error> 
     let versions = RotationSchedule::all(&orders, &keys, cluster.roster());
     let destroyed = keys.into_iter().filter(|k| k.is_destroyed());
     let destroyed: BTreeSet<String> = destroyed.map(|k| k.name).collect();
+    // Only the newest order of each key gets here, so no head needs to be compared.
     let of = |order: VerifiedOrder| {
         let schedule = Schedule::from_order(&order, None, cluster.roster())?;
         let counts =
@@ -332,6 +334,7 @@ impl RotationSchedule {
             key.map(|k| k.version)
         };
         let is_unfinished = |rotate: &RotateKey| {
+            // `times` is zero in an order that ends a schedule.
             let last = rotate.last_in_time().filter(|_| rotate.times > 0 && now() < rotate.until);
             last.is_some_and(|last| {
                 current(rotate.name()).is_some_and(|current| current < last.get())

@@ -95,6 +95,7 @@ fn warn_of_context(client: &Client, access: &SetAccess, context: &EncryptionCont
     let lacking = |grant: &KeyGrant| {
         grant.required.iter().find(|entry| !entry.is_in(context)).map(ToString::to_string)
     };
+    // Collecting gives `None` as soon as one grant lacks nothing.
     if let Some(entries) = grants.map(lacking).collect::<Option<Vec<_>>>()
         && !entries.is_empty()
     {

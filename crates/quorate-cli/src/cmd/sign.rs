@@ -101,6 +101,7 @@ pub async fn sign(global: &Global, args: &Sign) -> Result<(), Failure> {
             (signature, ssh::signature(public, &args.namespace, &signature).into_bytes())
         }
         SignatureForm::Minisign => {
+            // minisign needs two signatures: of the file's hash, then of that one and the comment.
             let file = signer.sign(&minisign::message(from).map_err(|e| read_failure(&e))?).await?;
             let comment = comment(args);
             let second = minisign::global_message(&file, &comment).map_err(usage)?;

@@ -35,6 +35,7 @@ fn common_threshold(keys: &[KeySummary]) -> Result<Option<u16>, Failure> {
             *thresholds.entry(threshold).or_default() += 1;
         }
     }
+    // Take the threshold only if all keys agree. Any choice among several could be too low.
     if thresholds.len() < 2 {
         return Ok(thresholds.into_keys().next());
     }

@@ -20,6 +20,7 @@ pub(super) async fn existing_keys(operator: &Operator, keys: Vec<KeySummary>) ->
             );
         }
     }
+    // Restore the order by name, which the appended keys have broken.
     existing.sort_by(|a, b| a.name.cmp(&b.name));
     existing
 }

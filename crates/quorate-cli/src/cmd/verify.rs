@@ -71,6 +71,7 @@ async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
         }
         ParsedSignature::Ssh(text) => {
             let public = key.public().public_key();
+            // The file contains a public key too, which counts only if it is the verified one.
             let (signature, hash) =
                 ssh::read_hashed(&text, public, &args.namespace).map_err(malformed)?;
             let message =

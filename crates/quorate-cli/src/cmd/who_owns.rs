@@ -67,6 +67,7 @@ fn write_statement(
         return Err(Failure::usage("--statement needs the name of a file"));
     }
     let statement = client.sign_custody(custody, &history.uses.lines, &history.legal.lines);
+    // Verify as a recipient will, so that no page is written that would fail there.
     let verified =
         statement.verify(custody.cluster.fingerprint()).map_err(|error| match error {
             CustodyError::Unconfirmed => {
@@ -93,6 +94,7 @@ fn verify(global: &Global, args: &WhoOwns, file: &Path) -> Result<Report, Failur
     let invalid = |error| Failure::verification(format!("{}: {error}", file.display()));
     let verified = page::verify(&text_file::read(file)?, &fingerprint).map_err(invalid)?;
     let name = verified.custody.name();
+    // A valid statement about some other key must not pass for the requested one.
     if args.key.as_ref().is_some_and(|expected| expected != name.as_str()) {
         return Err(invalid(format!("the statement is about another key, {name}")));
     }

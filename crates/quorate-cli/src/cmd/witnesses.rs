@@ -45,6 +45,7 @@ pub async fn show(global: &Global) -> Result<Report, Failure> {
 fn row(roster: &Roster, log: &WitnessedLog) -> Vec<String> {
     let newest = log.cosigned.iter().max_by_key(|cosigned| cosigned.size);
     let size = newest.map_or(0, |cosigned| cosigned.size);
+    // Count only the peers that have cosigned the size which the row shows.
     let witnesses = log.cosigned.iter().filter(|cosigned| cosigned.size == size).count();
     vec![
         render::nodes(roster, &[log.node]),
@@ -101,6 +102,7 @@ pub(super) async fn refuse_older_nodes(operator: &Operator) -> Result<(), Failur
             render::nodes(cluster.roster(), &all.outdated)
         )));
     }
+    // A silent node's release is unknown, and an outage must not block the order.
     if !all.silent.is_empty() {
         let silent = render::nodes(cluster.roster(), all.silent.iter().map(|(node, _)| node));
         tell(format!(

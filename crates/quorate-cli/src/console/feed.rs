@@ -56,9 +56,11 @@ impl<T> Feed<T> {
 impl<T> Reading<T> {
     fn state(&self, now: Millis) -> &'static str {
         let is_recent = |at: Millis| {
+            // With `abs_diff`, a clock that was set back cannot keep old data fresh.
             Duration::from_millis(now.0.abs_diff(at.0)) < 2 * self.pause + CONSOLE_STALE_AFTER
         };
         match (&self.value, &self.error) {
+            // A failed verification must show even if an older value exists.
             (_, Some(Error::Verification { .. })) => "invalid",
             (None, None) => "loading",
             (None, Some(_)) => "failed",

@@ -41,6 +41,7 @@ pub(super) fn check_request(method: &Method, headers: &HeaderMap) -> Result<(), 
     if !["127.0.0.1", "localhost", "[::1]"].contains(&with_port.map_or(host, |(name, _)| name)) {
         return Err((StatusCode::MISDIRECTED_REQUEST, "use 127.0.0.1 or localhost as the host"));
     }
+    // Browsers send no Origin with the page's own GET requests, so a missing one passes.
     if headers.get(header::ORIGIN).is_some_and(|origin| *origin != format!("http://{host}")) {
         return Err((StatusCode::FORBIDDEN, "other sites may not read the console"));
     }

@@ -11,12 +11,14 @@ use std::cmp::Reverse;
 
 /// Lists the unfinished moves, and those that were ordered in the last day.
 pub(super) async fn fetch(sources: &Sources) -> Result<Value, Error> {
+    // Moves are computed from two other feeds, and would look absent before those have data.
     tokio::join!(sources.orders.ready(), sources.keys.ready());
     let orders = sources.orders.value().unwrap_or_default();
     let keys = sources.keys.value().unwrap_or_default();
     let mut moves: Vec<_> =
         orders.reshares.values().filter_map(|order| Move::new(order, &keys)).collect();
     moves.retain(|m| !m.is_done() || m.order.issued_at.plus(Millis::DAY) > now());
+    // Unfinished moves come first, since only the first few get a row.
     moves.sort_by_key(|m| (m.is_done(), Reverse(m.order.issued_at)));
     let rows = join_all(moves.iter().take(SHOWN).map(|m| m.json(&sources.operator))).await;
     let done = moves.iter().filter(|m| m.is_done()).count();
@@ -41,6 +43,7 @@ impl<'a> Move<'a> {
     }
 
     fn is_in_force(&self) -> bool {
+        // Epoch numbers only grow, so any number from the order's range on shows the move.
         self.epoch >= self.reshare.first_number
     }
 
@@ -71,6 +74,7 @@ impl<'a> Move<'a> {
     fn steps(&self, answer: &SurveyAnswer) -> u8 {
         let first = self.reshare.first_number;
         let in_force = answer.in_force().map_or(0, |record| record.certificate.public.epoch.number);
+        // Only the newest attempt counts, if it is under this order and not yet in force.
         match answer.live.last().filter(|live| live.number >= first && live.number > in_force) {
             Some(live) if live.active => 4,
             Some(live) if live.epoch.is_some() => 3,

@@ -29,7 +29,7 @@ impl Orders {
         let mut verified = operator.orders().await?;
         let fallen = fallen(&verified);
         verified.retain(|order| !fallen.contains(&order.hash()));
-        // Epoch numbers grow along a chain, whereas the list's sequence is a coordinator's word.
+        // Sort by epoch number, which grows along a chain. The coordinator's order is unverified.
         verified.sort_by_key(|order| Terms::stated(&order.order().action).map(|t| t.first_number));
         let mut orders = Self::default();
         verified.iter().map(VerifiedOrder::order).for_each(|order| orders.add(order));
@@ -43,6 +43,7 @@ impl Orders {
             }
             Action::SetGroup(group) => {
                 for member in &group.members {
+                    // The name from `client add` takes precedence over the one in a group.
                     self.clients.entry(member.client).or_insert_with(|| member.name.clone());
                 }
             }
@@ -71,6 +72,7 @@ impl Orders {
             let until = match &order.action {
                 Action::Reshare(reshare) => reshare.repeat?.until,
                 Action::RotateKey(rotate) if rotate.times > 0 => {
+                    // For its users, this schedule ends when its last version is due.
                     rotate.due(rotate.last_in_time()?)?
                 }
                 _ => return None,

@@ -23,6 +23,7 @@ use tokio::{
 pub(super) async fn serve(listener: TcpListener, guard: Guard, sources: Arc<Sources>) {
     let server = Arc::new(Server { guard, sources });
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    // At the limit, further connections wait in the kernel's queue.
     while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(CONSOLE_ACCEPT_RETRY).await;
@@ -63,6 +64,7 @@ impl Server {
             return Ok(response(StatusCode::OK, kind, (*content).to_owned()));
         }
         self.guard.check_token(&request.headers)?;
+        // After the token check, so that a stranger cannot keep the lookups going.
         self.sources.note_viewer();
         match uri.path() {
             "/api/state" => Ok(document(&state::json(&self.sources))),
@@ -88,6 +90,7 @@ impl Server {
 fn parameter(uri: &Uri, name: &str) -> Option<String> {
     let mut pairs = uri.query()?.split('&').filter_map(|pair| pair.split_once('='));
     let (_, value) = pairs.find(|(key, _)| *key == name)?;
+    // `+` is replaced before decoding, or an escaped plus sign would become a space too.
     Some(percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned())
 }
 

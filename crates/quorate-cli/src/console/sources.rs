@@ -78,6 +78,7 @@ impl Sources {
 
     async fn fetch_nodes(&self) -> Result<Vec<NodeStatus>, Error> {
         let status = self.operator.status().await?;
+        // The reported version is only a hint. The SDK verifies the roster that it fetches.
         if status.roster_version > self.operator.cluster().roster().version {
             self.operator.client().refresh_roster().await?;
         }
@@ -109,6 +110,7 @@ impl Sources {
             let result = Box::pin(follower.advance(self.operator.client())).await;
             let is_behind = result.as_ref().is_ok_and(|window| window.is_behind);
             self.uses.put(result, CONSOLE_BRISK);
+            // Work through a backlog without pausing.
             if !is_behind {
                 sleep(CONSOLE_BRISK).await;
             }

@@ -15,6 +15,7 @@ pub(super) fn json(sources: &Sources) -> Value {
     let roster = cluster.roster();
     let keys = sources.keys.value().unwrap_or_default();
     let orders = sources.orders.value().unwrap_or_default();
+    // A schedule runs only under the roster version that it was ordered under.
     let (running, ended): (Vec<_>, Vec<_>) = (orders.schedules())
         .filter(|schedule| schedule.until > now() && keys::find(&keys, schedule.key).is_some())
         .partition(|schedule| schedule.roster_version == roster.version);
@@ -33,6 +34,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
     });
     if sources.is_operator {
+        // The page gets only this feed's state and age. Its data is used in the other parts.
         feeds["orders"] = sources.orders.json(|_| json!({}));
         feeds["moves"] = sources.moves.json(Value::clone);
         feeds["logs"] = sources.logs.json(Value::clone);
@@ -58,7 +60,7 @@ pub(super) fn node(node: &NodeEntry) -> Value {
     })
 }
 
-/// Omits the name and the place, which a coordinator reports too: only the roster's count.
+/// Omits the name and the place that a coordinator reports. The page takes both from the roster.
 fn health(node: &NodeStatus) -> Value {
     json!({
         "node": node.node, "state": if node.reachable { &node.state } else { "unreachable" },

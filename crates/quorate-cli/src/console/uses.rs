@@ -70,6 +70,7 @@ impl Follower {
     async fn review(&mut self, client: &Client) -> Result<(), Error> {
         self.reviewed = Some(Instant::now());
         let Some(last) = self.open.values().max() else { return Ok(()) };
+        // One search covers the time span of all open uses. Its end is exclusive.
         let mut filter = UseFilter::default();
         filter.since = self.open.values().min().copied();
         filter.until = Some(last.plus(1));
@@ -97,6 +98,7 @@ impl Window {
         let (below, undecided) = (with(Coverage::BelowThreshold), with(Coverage::Undecided));
         let lists = [&mut self.below, &mut self.undecided, &mut self.recent];
         for (list, new) in lists.into_iter().zip([below, undecided, batch]) {
+            // Removing the old form first also clears an alarm that a late log has resolved.
             list.retain(|used| !ids.contains(&used.id));
             list.extend(new);
             list.sort_by_key(|used| Reverse(used.at));

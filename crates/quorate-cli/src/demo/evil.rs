@@ -103,6 +103,7 @@ pub(super) async fn forged_request(
     let items = vec![head.to_bytes()];
     let mut id = [0; 16];
     rand::rng().fill_bytes(&mut id);
+    // The head names the victim as its client, with a reply key that the attacker has chosen.
     let head = RequestHead {
         id: RequestId(id),
         issued_at: crate::time::now(),

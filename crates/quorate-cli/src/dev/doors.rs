@@ -34,6 +34,7 @@ pub(super) fn shell_word(path: &Path) -> String {
     if text.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character)) {
         return text;
     }
+    // No escape works inside single quotes: close them, add the quote, and open them again.
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 

@@ -27,6 +27,7 @@ impl Copies {
     /// Copies and starts a node, and lets it and the earlier copies vouch for one another.
     pub(super) async fn add(&mut self, home: &Path) -> Result<(), Failure> {
         let earlier = self.nodes.len();
+        // The copy is registered before the checks, so that `remove` stops it if one fails.
         self.nodes.push(start_copy(home, &self.scratch.path().join(earlier.to_string())).await?);
         let new = &self.nodes[earlier];
         for other in &self.nodes[..earlier] {
@@ -38,6 +39,7 @@ impl Copies {
             if other.handle().entry().index == index {
                 return Err(Failure::usage(format!("{home}: node {index} is named twice")));
             }
+            // A started node stays in quarantine until its peers have vouched for it.
             new.vouch_for(other).and_then(|()| other.vouch_for(new)).map_err(Failure::new)?;
         }
         Ok(())
@@ -110,6 +112,7 @@ async fn start_copy(home: &Path, copy: &Path) -> Result<SeizedNode, Failure> {
 
 /// Refuses a copy that could fill the disk, which the live node may share.
 fn check_room(store: &Path, copy: &Path) -> io::Result<()> {
+    // The copy would otherwise descend into itself.
     if copy.canonicalize()?.starts_with(store.canonicalize()?) {
         return Err(io::Error::other("--scratch must not be inside the node's store"));
     }

@@ -20,6 +20,7 @@ impl Haul {
     pub(super) fn group(shares: Vec<(NodeIndex, SeizedShare)>) -> Vec<Self> {
         let mut hauls = BTreeMap::new();
         for (node, SeizedShare { public, point, .. }) in shares {
+            // An epoch is identified by its bundle too, since the number alone need not be unique.
             let id = (public.key.clone(), public.version, public.epoch.number, public.epoch.bundle);
             hauls
                 .entry(id)

@@ -28,6 +28,7 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
     for text in &args.lost {
         lost.extend(select(roster, text)?);
     }
+    // Nodes that are down today count as lost too.
     let status = operator.status().await?.nodes;
     let is_up =
         |node: &NodeIndex| status.iter().any(|n| n.node == u32::from(node.get()) && n.reachable);
@@ -38,6 +39,7 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
     if let Some(name) = scope.missing(|name| keys.iter().any(|key| key.name == name)) {
         return Err(Failure::new(format!("this identity sees no key {name:?}")));
     }
+    // First judge every version by the nodes' reports, which costs no use of a key.
     let mut outlooks = Vec::new();
     for key in &keys {
         outlooks.extend(key.versions().iter().map(|version| Outlook::new(key, version, &left)));
@@ -51,6 +53,7 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
         };
         outlook.trial = obstacle.map_or(Trial::OVER_LIMIT, Trial::Hopeless);
     }
+    // Worst first, so that `--tries` is spent on the keys with the smallest margin.
     outlooks.sort_by_key(|outlook| (outlook.works(), outlook.spare()));
     let survivor = client_of(global, &operator, &left)?;
     let mut progress = Progress::new();
@@ -170,6 +173,7 @@ impl<'a> Outlook<'a> {
         match self.trial {
             Trial::Worked(_) => true,
             Trial::NoQuorum { .. } | Trial::Failed(_) | Trial::Hopeless(_) => false,
+            // Neither shows anything about the shares, so the count decides.
             Trial::Refused(_) | Trial::Skipped(_) => self.spare() >= 0,
         }
     }

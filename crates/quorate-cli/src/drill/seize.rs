@@ -25,6 +25,7 @@ pub(super) async fn run(global: &Global, args: &DrillSeize) -> Result<Report, Fa
     // This process is about to hold shares, like a node.
     quorate_node::harden::harden().map_err(Failure::new)?;
     let mut copies = Copies::new(&args.scratch.clone().unwrap_or_else(std::env::temp_dir))?;
+    // No `?` here: the copies must be stopped and removed after a failure too.
     let report = seize(&mut copies, home.as_ref(), args).await;
     copies.remove().await?;
     report
@@ -46,6 +47,7 @@ async fn seize(
     if home.is_some_and(|home| home.cluster().fingerprint() != cluster.fingerprint()) {
         return Err(Failure::usage("--home and the nodes belong to different clusters"));
     }
+    // Without a home, the adversary has only the identity that it found on a seized disk.
     let identity = identity.unwrap_or_else(|| copies.nodes[0].identity().clone());
     let transport = Arc::new(copies.transport(&identity)?);
     let journal = copies.dir().to_owned();
@@ -224,6 +226,7 @@ fn report(copies: &Copies, attacks: &[Attack], scope: &DrillScope) -> Result<Rep
             "The copies logged these entries, which their holder can discard:\n{table}"
         ));
     }
+    // Count names, since one key can appear with several versions and epochs.
     let keys = |wanted: fn(&&Attack) -> bool| {
         attacks.iter().filter(wanted).map(|a| &a.haul.public.key).collect::<BTreeSet<_>>().len()
     };

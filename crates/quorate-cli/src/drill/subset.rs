@@ -41,6 +41,7 @@ impl Subset {
     fn mark_absent(&self, replies: &mut Replies, absent: Vec<u32>) {
         // A coordinator that ignores the exclusion must not make the drill pass.
         replies.answers.retain(|reply| self.nodes.iter().any(|n| u32::from(n.get()) == reply.node));
+        // The SDK then treats the excluded nodes exactly as in a real outage.
         replies.failures.extend(absent.into_iter().map(|node| (node, "unavailable".to_owned())));
     }
 }

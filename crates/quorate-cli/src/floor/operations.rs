@@ -60,6 +60,7 @@ pub(crate) fn derive(t: u16) -> Floor {
     let client = || {
         let verify = |node| (node, batch.verify(&public, &partials, &proof).expect(HONEST));
         let verified: Vec<_> = key.nodes().into_iter().map(verify).collect();
+        // Blinding is part of the client's work, so it is repeated inside the measurement.
         (blind(), batch.finalize(key.threshold, &verified).expect(HONEST))
     };
     envelope(t, 1).plus(median(ROUNDS, node), median(ROUNDS, client))

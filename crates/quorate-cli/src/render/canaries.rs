@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 /// Returns the state and the administrator in one line.
 pub(crate) fn describe(canary: Option<&VerifiedCanary>, state: CanaryState) -> String {
     let Some(canary) = canary else { return state.as_str().into() };
+    // Capitals mark the states that need attention.
     let word = if state.holds() { state.as_str().into() } else { state.as_str().to_uppercase() };
     let end = match canary.expires_at() {
         Some(end) if state == CanaryState::Lapsed => format!(" since {end}"),

@@ -60,6 +60,7 @@ pub(crate) fn describe_state(current: &KeyState, roster: &Roster) -> (Vec<String
         lines.push(format!("revision    {}", current.state.revision));
     }
     let name = |node: NodeIndex| parties::node(roster, node);
+    // Once a node has destroyed the key or the date has passed, every node that has not is named.
     let destroying = current.nodes.iter().any(|n| n.destroyed.is_some());
     let is_due = current.state.deletion.is_some_and(|at| at <= now());
     for node in &current.nodes {

@@ -105,6 +105,7 @@ pub(super) fn describe(
     before: Option<&Before>,
 ) -> Moves {
     let current = before.and_then(Before::committee);
+    // Without a known state nobody is marked as joining or leaving, since that would be a guess.
     let joins = current.map_or_else(Vec::new, |current| members_not_in(&to.committee, current));
     let leaves = current.map_or_else(Vec::new, |current| members_not_in(current, &to.committee));
     let mut key_lines = vec![
@@ -126,6 +127,7 @@ pub(super) fn describe(
     shared.extend(schedule(to, before));
     // Departed nodes still count for the providers and places of the old coalitions.
     let known = with_departed(roster, departed);
+    // The new committee, with full identities for the signers to compare.
     for m in to.committee.members() {
         let mark = if joins.contains(m) { "  JOINS" } else { "" };
         shared.push(format!("  node {:<9}{}{mark}", m.index.get(), node(roster, m.index)));
@@ -141,6 +143,7 @@ pub(super) fn describe(
         shared.push(format!("  node {:<9}{}  {erases}", m.index.get(), former(&known, m)));
         shared.push(format!("                {}", m.identity));
     }
+    // The coalitions before and after, so that a signer sees whether the key gets weaker.
     if let Some(current) = current {
         shared.push(format!("  threshold was {} of {}", current.threshold(), current.size()));
         shared.push("  could use it before, at the least:".into());

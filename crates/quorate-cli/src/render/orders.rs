@@ -36,8 +36,7 @@ fn describe_order(
     departed: &[&NodeEntry],
     before: Option<&Before>,
 ) -> (Vec<String>, Value) {
-    // Operators sign what they read here. There is no catch-all arm, so every new action needs a
-    // text.
+    // Operators sign what they read here. Without a catch-all arm, every new action needs a text.
     let (mut lines, action) = match &order.action {
         Action::CreateKey(create) => create_key(create, roster, order.issued_at),
         Action::Reshare(to) => moves::describe(to, roster, departed, before).into_parts(),
@@ -87,6 +86,7 @@ fn key_state(state: &SetKeyState) -> (Vec<String>, Value) {
     let tags: Vec<String> =
         state.ordinary_tags().map(|t| format!("{}={}", t.name, t.value)).collect();
     let aliases: Vec<String> = state.aliases.iter().map(ToString::to_string).collect();
+    // The order replaces the whole state, so empty fields are shown too: they clear old values.
     let lines = vec![
         format!("SET STATE OF KEY {}, all of it, to revision {}", state.name, state.revision),
         format!("  disabled      {disabled}"),

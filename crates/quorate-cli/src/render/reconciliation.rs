@@ -157,6 +157,7 @@ fn limits(result: &Reconciliation, cluster: &Cluster) -> Vec<String> {
                 .into(),
         );
     }
+    // This limit always applies, so even a clean report states it.
     limits.push("a use that every node which took part has concealed".into());
     limits
 }

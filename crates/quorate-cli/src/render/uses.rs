@@ -10,12 +10,14 @@ use std::collections::BTreeSet;
 pub fn line(used: &Use, roster: &Roster) -> String {
     let (at, key, version) = (used.at, &used.key, used.version);
     let result = result(used, roster);
+    // An export is the only use without a client's request.
     let Some(request) = &used.request else {
         let order = used.export.unwrap_or_default().short();
         return format!("{at}  EXPORT of {key} version {version} under order {order}: {result}");
     };
     let head = &request.head;
     let client = &head.client.to_string()[..8];
+    // The claims about a legal process get their own part of the line.
     let claims = request.claims.pairs().iter().filter(|(name, _)| !name.starts_with(LEGAL_PREFIX));
     format!(
         "{at}  {client} {} of {} with {key} version {version}: {result}{}{}{}",

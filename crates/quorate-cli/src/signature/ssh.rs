@@ -76,6 +76,7 @@ pub fn message_hashed(namespace: &str, mut file: impl Read, hash: Hash) -> io::R
         Hash::Sha256 => hashed(&mut file, Sha256::new())?,
     };
     let mut out = MAGIC.to_vec();
+    // The empty part is the reserved field.
     for part in [namespace.as_bytes(), b"", hash.name(), &digest] {
         string(&mut out, part);
     }
@@ -133,6 +134,7 @@ pub fn read_hashed(
         .strip_prefix(MAGIC)
         .and_then(|r| r.strip_prefix(&VERSION.to_be_bytes()))
         .ok_or_else(|| bad("not an SSHSIG signature of version 1"))?;
+    // The fields in order: public key, namespace, reserved, name of the hash, signature.
     let mut next = || take(&mut rest).ok_or_else(|| bad("the SSH signature is cut short"));
     if next()? != public_blob(public_key) {
         return Err(bad("the SSH signature is by another key"));

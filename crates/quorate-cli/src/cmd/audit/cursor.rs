@@ -40,7 +40,9 @@ impl CursorFile {
             "outcome": filter.outcome.map(Outcome::as_str),
             "legal": filter.legal, "flagged": filter.flagged,
         });
+        // Lock before reading, or two processes would deliver the same uses.
         let lock = lock(path)?;
+        // `exists` would take an I/O error for a missing file, and the position would be lost.
         let exists = path.try_exists().map_err(|e| Failure::io(path.display(), &e))?;
         let stored = exists.then(|| read(path, &scope)).transpose()?;
         Ok(Self { path: path.to_owned(), scope, stored, _lock: lock })

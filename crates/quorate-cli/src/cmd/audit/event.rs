@@ -24,6 +24,7 @@ enum Severity {
 
 impl Event {
     pub(super) fn from_use(used: &Use, cluster: &Cluster) -> Self {
+        // A use can fit several classes. The first match, which is the gravest, decides.
         let (class, severity) = match used.coverage {
             Coverage::BelowThreshold => ("below_threshold", Severity::Alarm),
             _ if used.export.is_some() => ("export", Severity::Warning),
@@ -132,6 +133,7 @@ fn json_line(value: &Value) -> String {
 }
 
 fn cef_value(text: &str) -> String {
+    // Backslashes come before `=`, or the backslash of that escape would be doubled.
     escape_breaks(text).replace('\\', r"\\").replace('=', r"\=")
 }
 

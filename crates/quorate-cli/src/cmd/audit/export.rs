@@ -23,6 +23,7 @@ pub async fn export(global: &Global, args: &AuditExport) -> Result<(), Failure> 
         .as_ref()
         .map(|path| CursorFile::open(path, &client, &args.filter))
         .transpose()?;
+    // Three cases: no `--cursor`, a cursor that is new, and one with a stored position.
     let mut uses = match file.as_ref().map(|file| &file.stored) {
         None => client.uses(&filter).await?,
         Some(None) => client.follow_uses(&filter, &UseCursor::default()).await?,
@@ -46,6 +47,7 @@ pub async fn export(global: &Global, args: &AuditExport) -> Result<(), Failure> 
         if let Some(file) = &mut file {
             file.store(uses.cursor())?;
         }
+        // Checked last, so that the cursor is stored even if there was no use.
         if batch.is_none() {
             break;
         }

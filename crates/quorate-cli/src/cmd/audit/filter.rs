@@ -53,6 +53,7 @@ async fn named(operator: &Operator, text: &str) -> Result<PublicKey, Failure> {
     let mut clients = operator.clients().await?;
     clients.retain(|entry| {
         entry.name.as_ref().is_some_and(|name| name.as_str() == text)
+            // The minimum length keeps a short name such as `db` from matching a key.
             || (text.len() >= 8 && entry.client.to_string().starts_with(text))
     });
     match &clients[..] {

@@ -21,6 +21,7 @@ pub async fn query(global: &Global, args: &AuditQuery) -> Result<(), Failure> {
     let mut listing = Listing { args, output: global.output, shown: 0, flagged: 0, undecided: 0 };
     if let Some(count) = args.last {
         let mut last = client.last_uses(&filter, count.into()).await?;
+        // The SDK returns the newest use first.
         last.uses.reverse();
         listing.add(&last.uses, client.cluster().roster())?;
         return listing.finish(&last.unread);
@@ -56,6 +57,7 @@ impl Listing<'_> {
     fn add(&mut self, batch: &[Use], roster: &Roster) -> Result<(), Failure> {
         let mut text = String::new();
         for used in batch {
+            // Count before filtering, so that `--flagged` hides no undecided use from `--check`.
             self.flagged += u64::from(used.coverage == Coverage::BelowThreshold);
             self.undecided += u64::from(used.coverage == Coverage::Undecided);
             if filter::keeps(&self.args.filter, used) {
@@ -77,6 +79,7 @@ impl Listing<'_> {
             count(shown, "use", "uses"),
             count(unread.len(), "log", "logs")
         );
+        // Close the document before any failure, so that stdout is valid JSON.
         if self.output == Output::Json {
             let lead = if shown == 0 { JSON_START } else { "\n" };
             let logs: Value = unread.iter().map(uses::unread_json).collect();

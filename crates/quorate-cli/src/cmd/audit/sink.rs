@@ -112,6 +112,7 @@ impl Sink {
     /// Makes the deliveries durable, before a cursor moves beyond them.
     pub(super) fn flush(&self) -> Result<(), Failure> {
         match self {
+            // Pipes and terminals cannot be synced.
             Self::Stream(file, name) if file.metadata().is_ok_and(|m| m.is_file()) => {
                 file.sync_data().map_err(|e| Failure::io(name, &e))
             }
@@ -160,6 +161,7 @@ async fn run(command: &mut Command, input: String) -> io::Result<()> {
         }
     }
     child.kill()?;
+    // Reap the process, or a long watch would collect zombies.
     child.wait()?;
     Err(ErrorKind::TimedOut.into())
 }

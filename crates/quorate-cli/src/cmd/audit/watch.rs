@@ -35,6 +35,7 @@ pub async fn watch(global: &Global, args: &AuditWatch) -> Result<(), Failure> {
         .transpose()?;
     let mut watch = Watch { args, client, sink, file, reported: BTreeSet::new(), has_read: false };
     let pause = Duration::from_secs(args.interval.into()).max(SHORTEST_WATCH_PAUSE);
+    // Find the starting position. The cluster may still be away when the watch starts.
     let mut uses = loop {
         match watch.begin(filter.clone()).await {
             Ok(uses) => break uses,
@@ -48,6 +49,7 @@ pub async fn watch(global: &Global, args: &AuditWatch) -> Result<(), Failure> {
         match uses.next_batch().await {
             Ok(Some(batch)) => {
                 watch.deliver_uses(batch).await?;
+                // Work through a backlog without pausing.
                 continue;
             }
             Ok(None) => watch.report_unread(&uses).await?,
@@ -76,6 +78,7 @@ impl Watch<'_> {
                 cursor
             }
             None if filter.since.is_some() => UseCursor::default(),
+            // By default a watch begins at the present end of the logs.
             None => self.client.use_cursor().await?,
         };
         self.client.follow_uses(&filter, &cursor).await
@@ -108,9 +111,11 @@ impl Watch<'_> {
                 self.deliver(&[Event::from_unread(&unread, &self.client.cluster())]).await?;
             }
         }
+        // Announce the first complete reading, and each recovery.
         if reported.is_empty() && !(self.has_read && self.reported.is_empty()) {
             tell("watching all logs");
         }
+        // Recovered logs drop out of the set, so their next outage is reported again.
         self.reported = reported;
         self.has_read = true;
         Ok(())
@@ -123,6 +128,7 @@ impl Watch<'_> {
         if !self.has_read && (error.is_denied() || is_unknown) {
             return Err(error.into());
         }
+        // One event for each outage, not one for each attempt.
         if self.reported.insert(None) {
             tell(format_args!("warning: no log can be read: {error}"));
             self.deliver(&[Event::from_outage(&error.to_string(), &self.client.cluster())]).await?;

@@ -47,6 +47,7 @@ impl Health {
         let mut note = |subject: &str, error: Error| {
             unchecked.push(format!("could not check {subject}: {error}"));
         };
+        // These lookups count as empty if they fail. The note keeps `--check` from passing.
         let nodes = nodes.map_err(|e| note("the nodes", e)).unwrap_or_default();
         let silent = silent.map_err(|e| note("the coordinators", e)).unwrap_or_default();
         let canaries = canaries.map_err(|e| note("the canaries", e)).unwrap_or_default();
@@ -97,6 +98,7 @@ pub(super) fn verdict(
     unchecked: &[String],
     check: Option<Severity>,
 ) -> Option<Failure> {
+    // Without `--check`, a gap does not affect the exit code.
     let gap = check.and(unchecked.first());
     attention(found, check).or_else(|| gap.map(|gap| Failure::with_code(code::ATTENTION, gap)))
 }

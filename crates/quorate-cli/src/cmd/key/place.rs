@@ -19,6 +19,7 @@ pub(super) async fn committee(
     let status = operator.status().await?;
     let load = |index: NodeIndex| {
         let node = status.nodes.iter().find(|node| node.node == u32::from(index.get()))?;
+        // A node's load is its number of keys. `None` excludes it from the placement.
         (node.reachable && node.state == "serving").then_some(node.keys)
     };
     let indices = roster.nodes.iter().map(|node| node.index);

@@ -230,6 +230,7 @@ pub(crate) async fn owners(client: &Client, name: &str) -> Result<Report, Failur
         },
     );
     let outside = exports.into_iter().chain(imported.iter().map(|v| imported_line(&key, *v)));
+    // The warnings go directly below the headline, before the reassuring details.
     outside.for_each(|line| lines.insert(1, line));
     json["imported"] = json!(!imported.is_empty());
     json["exports"] = orders;
@@ -278,6 +279,7 @@ pub(crate) fn describe(
         lines.push(IMPORTED.to_owned());
         lines.push(format!("dealt by    {}", import.dealer));
     }
+    // The two orders differ once the shares have moved.
     if epoch.order() != key.order() {
         lines.push(format!(
             "moved       by order {} of {}",

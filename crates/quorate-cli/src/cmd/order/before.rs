@@ -34,6 +34,7 @@ pub(super) fn seen_last(home: &Home, to: &Reshare, hash: &Hash, why: &str) -> Be
     };
     // A key whose shares never moved has only its first record.
     let newest = pin.newest.as_ref().unwrap_or(&pin.record);
+    // The pin is only a file, so it is verified again before an operator relies on it.
     let Ok(epoch) = newest.verify_epoch(home.cluster()) else {
         return Before::Unknown(format!("{why}; what this home has seen last does not verify"));
     };

@@ -66,6 +66,7 @@ pub(super) fn read(dir: &Path) -> Result<Vec<OrderFile>, Failure> {
         if path.extension().is_some_and(|e| e == "order") && path.is_file() {
             files.push(path);
         }
+        // Checked inside the loop, so that a huge directory is refused early.
         if files.len() > MAX_FILES {
             return Err(Failure::usage(format!("{}: more than {MAX_FILES} orders", dir.display())));
         }
@@ -214,8 +215,7 @@ fn summary(
                     version => format!("{} version {version}", to.name),
                 };
                 changes.note(&moves, known.get(&entry.hash));
-                // The printed text is the group's key, so any visible difference makes another
-                // group.
+                // Groups are keyed by the printed text, so any visible difference splits them.
                 alike.entry(moves.shared).or_default().push(key);
                 (Vec::new(), moves.json)
             }

@@ -26,6 +26,7 @@ pub async fn run(
     let find =
         |reference: &str| find(&known, reference, |body| order_hash(cluster.fingerprint(), body));
     let ((stays, winner), (falls, loser)) = (find(stays)?, find(falls)?);
+    // The winner's content is needed to name the chain. For the loser, the hash is enough.
     let winner = winner.ok_or_else(|| {
         Failure::usage(format!("no order {stays} is known here: name the file that it is in"))
     })?;

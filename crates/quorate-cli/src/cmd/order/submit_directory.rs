@@ -52,6 +52,7 @@ pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Fa
     for (name, failure) in outcome.failed.iter().take(SHOWN) {
         lines.push(format!("{name}: {failure}"));
     }
+    // The command ends with the highest exit code of all lanes.
     if let Some((_, worst)) = outcome.failed.iter().max_by_key(|(_, f)| f.code) {
         lines.push("run the same command again to finish the rest".into());
         return Err(Failure { code: worst.code, ..Failure::new(lines.join("\n")) });
@@ -79,6 +80,7 @@ async fn submit_lane(operator: &Operator, batch: &[OrderFile]) -> Result<Lane, F
         }
         let mut blames = Vec::new();
         let outcome = operator.submit(&entry.signed, |p| blames.clone_from(&p.blames)).await;
+        // Culprits are named whether or not the order has succeeded.
         warn_of_culprits(operator, &blames);
         // Later orders of the key follow this one, so a failure ends the lane.
         let outcome = outcome.map_err(|e| {
@@ -102,6 +104,7 @@ async fn is_carried_out(operator: &Operator, entry: &OrderFile) -> Result<bool, 
     let Some((name, version)) = epoch_of(&entry.order.action) else { return Ok(false) };
     match operator.version_in_force(name, version).await {
         Ok(key) => {
+            // A later reshare replaces the epoch's order, so the creating order is checked too.
             let creation = key.verified().order().hash();
             let epoch = key.epoch().order().hash();
             Ok(creation == entry.hash || epoch == entry.hash)
@@ -154,6 +157,7 @@ fn in_order(mut batch: Vec<OrderFile>) -> Vec<OrderFile> {
     batch.sort_by_key(|p| (p.order.issued_at, p.hash));
     // A copied file must not be submitted twice.
     batch.dedup_by_key(|p| p.hash);
+    // A topological sort: an order whose predecessor is in the batch waits in `after`.
     let hashes: HashSet<Hash> = batch.iter().map(|p| p.hash).collect();
     let mut after: HashMap<Hash, VecDeque<OrderFile>> = HashMap::new();
     let mut ready = VecDeque::new();

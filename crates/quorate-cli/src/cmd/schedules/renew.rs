@@ -38,6 +38,7 @@ pub(crate) async fn order(
     let before = given.rotation().filter(|rotate| rotate.times > 0).ok_or_else(over)?;
     let newest = operator.key_in_force(name).await?;
     let next = KeyVersion::new(newest.version().get().saturating_add(1)).ok_or_else(over)?;
+    // Only the remaining versions are ordered again, so a renewal extends nothing.
     let last = before.last_in_time().filter(|last| *last >= next).ok_or_else(over)?;
     // The old due dates are kept, so that a roster change does not postpone a rotation.
     let times = Times {

@@ -23,6 +23,7 @@ impl Times {
     pub(crate) fn from_args(args: &KeyScheduleRotation, every: u32, now: Millis) -> Self {
         let seconds = |seconds: u32| now.plus(u64::from(seconds) * 1000);
         let from = match args.from {
+            // By default the first new version is due one interval from now.
             None => seconds(every),
             Some(When::In(wait)) => seconds(wait),
             Some(When::At(at)) => at,

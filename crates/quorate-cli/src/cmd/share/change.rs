@@ -53,10 +53,10 @@ impl Change {
                 let committee = if committee.is_empty() { same() } else { committee.clone() };
                 Some((committee, threshold.unwrap_or(t)))
             }
-            // No node can recompute another's share alone, so a repair is a refresh of the
-            // committee.
+            // No node can recompute another's share alone, so a repair refreshes the committee.
             Self::Repair(node) => before.member(*node).is_some().then(|| (same(), t)),
             Self::Drain { from, to } => {
+                // A key without this node is not affected.
                 before.member(*from)?;
                 let mut nodes: Vec<u16> = same().into_iter().filter(|i| *i != from.get()).collect();
                 // If the target is already a member, the committee shrinks by one.
@@ -73,6 +73,7 @@ fn follow(roster: &Roster, before: &Committee) -> Result<Option<(Vec<u16>, u16)>
     if remaining == before.size() {
         return Ok(None);
     }
+    // Replaced nodes keep their index, and so stay members. Removed ones drop out.
     let indices = before.indices().filter(|i| roster.node(*i).is_some());
     let nodes: Vec<u16> = indices.map(NodeIndex::get).collect();
     let t = before.threshold().get();
@@ -116,6 +117,7 @@ pub(crate) fn action(
     let Some((nodes, threshold)) = change.apply(roster, &public.committee)? else {
         return Ok(None);
     };
+    // Identities come from the current roster, which is how a replacement gets its share.
     let committee = compose::committee(roster, &nodes, threshold)?;
     let q = compose::q(&committee, how.allow_absent)?;
     Ok(Some(Action::Reshare(Reshare {

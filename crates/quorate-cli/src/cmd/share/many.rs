@@ -123,8 +123,7 @@ impl Options {
             return "the same command again writes all of the orders anew".into();
         }
         match self.change {
-            // These changes affect a key every time, so a plain rerun would move the finished keys
-            // too.
+            // These changes apply every time, so a plain rerun would move finished keys too.
             Change::Refresh | Change::Schedule(_) | Change::Repair(_) => {
                 let since = Millis(self.since.unwrap_or(begun.0));
                 // One extra minute leaves time to type the command.
@@ -203,6 +202,7 @@ impl Work {
     async fn move_versions(&self, name: &str) -> Result<KeyOutcome, Failure> {
         let how = &self.how;
         let name = KeyName::new(name).map_err(Failure::usage)?;
+        // The permit covers only this lookup, not the ceremonies that follow.
         let heads = {
             let _turn = self.head_lookups.acquire().await;
             self.operator.heads(Some(&name)).await?
@@ -230,6 +230,7 @@ impl Work {
         let ends = schedule_of(&heads, &self.operator.cluster());
         let ends = ends.filter(|s| how.end_schedule && s.ended.is_none());
         let mut outcome = KeyOutcome::default();
+        // The versions of a key share one chain, so they move one after the other.
         for key in versions(&self.operator, &name, None, &how.change).await? {
             if how.skips(key.epoch().order()) {
                 continue;
@@ -345,6 +346,7 @@ impl Tally {
         for (name, failure) in self.failed.iter().take(SHOWN) {
             lines.push(format!("{name}: {failure}"));
         }
+        // The command ends with the highest exit code of all keys.
         if let Some((_, worst)) = self.failed.iter().max_by_key(|(_, f)| f.code) {
             let text = format!("{}\n{resume_advice}", lines.join("\n"));
             return Err(Failure { code: worst.code, ..Failure::new(text) });

@@ -62,6 +62,7 @@ pub async fn run(global: &Global, args: &ShareStatus) -> Result<Report, Failure>
     over.iter().for_each(|finding| text = format!("{text}\n{}", finding.line()));
     let values = lines.into_iter().map(|line| line.json).collect();
     let mut json = overview_json(&counts, values);
+    // After a failed lookup the field is absent, since zero would claim that none has ended.
     if let Ok(ended) = ended {
         json["summary"]["schedules_ended"] = json!(ended.len());
     }

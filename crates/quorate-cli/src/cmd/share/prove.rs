@@ -79,6 +79,7 @@ fn findings(roster: &Roster, audit: &ShareAudit) -> Vec<Finding> {
     for (node, fault) in &audit.silent {
         let reason = match fault.kind {
             FaultKind::Unimplemented => "its release has no proofs".into(),
+            // The text comes from another party, and must not control the terminal.
             _ => fault.to_string().replace(char::is_control, " "),
         };
         let text = format!("{} gave no proof ({reason})", render::nodes(roster, [node]));

@@ -40,6 +40,7 @@ pub(super) async fn move_key(
         let hash = order_hash(cluster.fingerprint(), &signed.0.body);
         let before = Before::new(key, &hash);
         match carry_out(operator, &order, &signed, &how.order, Some(&before)).await {
+            // Nothing is left out by this return: `refuse_several_files` allows only one version.
             Ok(Fate::Written(text)) => {
                 return Ok(Report::new(text, json!({ "done": false })));
             }

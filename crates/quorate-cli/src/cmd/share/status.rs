@@ -89,8 +89,7 @@ impl Status {
     pub(super) async fn survey(operator: &Operator, name: &str) -> Result<Vec<Self>, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
         let versions = operator.versions_in_force(&name).await?;
-        // The epoch's order contains the schedule, but only the chain's head shows if it still
-        // runs.
+        // The epoch's order has the schedule, but only the chain's head shows if it still runs.
         let scheduled = versions.iter().any(|k| k.epoch().terms().repeat.is_some());
         let head = if scheduled { operator.heads(Some(&name)).await?.key_order } else { None };
         let mut statuses = Vec::new();
@@ -143,8 +142,7 @@ impl Status {
             .filter(|(node, reply)| match reply {
                 Reply::Answer(a) => {
                     self.member(*node).is_some()
-                        // Shares of different epochs do not combine, so a node that is behind adds
-                        // nothing.
+                        // Shares of two epochs do not combine, so a lagging node adds nothing.
                         && a.in_force().map(|r| r.certificate.public.epoch) == Some(self.epoch())
                         && a.serves()
                 }
@@ -234,6 +232,7 @@ impl Status {
             .filter(|l| l.epoch.is_some() && l.number < self.epoch().number)
             .map(|l| l.number)
             .collect();
+        // Higher numbers belong to ceremonies that are under way or have stalled.
         let pending: Vec<u64> = answer
             .live
             .iter()

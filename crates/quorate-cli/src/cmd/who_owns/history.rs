@@ -89,6 +89,7 @@ async fn search(
         .iter()
         .map(|log| format!("the log of {} was not read: {}", log.node, log.reason));
     let mut gaps: Vec<String> = unread.collect();
+    // A full list may be cut off. That matters only here, where the rows show totals.
     if filter.legal && list.uses.len() == limit {
         gaps.push(format!("only the newest {limit} requests are counted; see quorate audit query"));
     }
@@ -105,6 +106,7 @@ impl Listing {
                 (lines, Value::Array(entries))
             }
         };
+        // A reason can quote another party, which must not be able to add lines.
         lines.extend(gaps.iter().map(|gap| gap.replace(char::is_control, " ")));
         Self { lines, json, gaps }
     }
@@ -112,6 +114,7 @@ impl Listing {
 
 fn describe(custody: &KeyCustody, used: &Use) -> (String, Value) {
     let by = used.client().map_or("operators".into(), |client| party(custody, &client));
+    // For a refused request, count the nodes that have logged it.
     let nodes = if used.granted_at() > 0 { used.granted_at() } else { used.entries.len() };
     let alarm = if matches!(used.coverage, Coverage::BelowThreshold) {
         ", FEWER THAN THE THRESHOLD"

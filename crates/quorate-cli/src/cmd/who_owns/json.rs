@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 /// Adds the facts that need the cluster to those of [`render::ownership`].
 pub(super) fn extend(json: &mut Value, custody: &KeyCustody, now: Millis) {
+    // The newest version's fields are repeated at the top level.
     let mut newest = version(custody, custody.epoch(), now);
     for field in ["version", "holders", "spare_nodes", "providers", "jurisdictions"] {
         json[field] = newest[field].take();
@@ -78,6 +79,7 @@ fn version(custody: &KeyCustody, epoch: &VerifiedEpoch, now: Millis) -> Value {
 fn holder(custody: &KeyCustody, member: &Member, now: Millis) -> Value {
     let entry = custody.cluster.entry_of(&member.identity);
     let is_current = custody.cluster.names(member.index, &member.identity);
+    // The canary under a reassigned index is the replacement's, not this holder's.
     let canary = custody.canaries.get(member.index).filter(|_| is_current);
     json!({
         "node": member.index.get(),

@@ -39,10 +39,12 @@ pub(super) fn text(sections: &[Section]) -> String {
 pub(super) fn verdict(custody: &KeyCustody) -> String {
     let name = custody.name();
     let roster = custody.cluster.roster();
+    // Every version counts, since an older one still opens its ciphertexts.
     let is_concentrated = custody.versions.iter().any(|(_, epoch)| {
         let exposure = Exposure::new(roster, &epoch.public().committee);
         exposure.providers.smallest == 1 || exposure.jurisdictions.smallest == 1
     });
+    // A copy outside the nodes outweighs any distribution of the shares.
     if !copies(custody).is_empty() {
         format!("Whoever has {name} outside of its nodes can use it alone, unseen.")
     } else if is_concentrated {
@@ -117,6 +119,7 @@ fn copies(custody: &KeyCustody) -> Vec<(String, String)> {
     });
     let exports = custody.orders.iter().filter_map(|order| {
         let export = order.export()?;
+        // An order that closes an export has no recipient, and drops out here.
         let recipient = hex::encode(export.recipient()?);
         Some(row(
             "EXPORTED",
@@ -197,6 +200,7 @@ fn declarations(custody: &KeyCustody, now: Millis) -> Section {
     let is_demanded = custody.state().is_some_and(|state| state.demands().canaries);
     let title = if is_demanded { "Canaries, which the key demands" } else { "Canaries" };
     if custody.canaries.is_empty() {
+        // An empty list means "none" only if enough nodes have confirmed it.
         let is_known = custody.canaries.is_confirmed();
         let line =
             if is_known { "no node has an administrator" } else { "unknown: too few nodes report" };
