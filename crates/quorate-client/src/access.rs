@@ -48,6 +48,7 @@ impl KeyAccess {
         statements: &'a [SignedMembership],
     ) -> impl Iterator<Item = &'a KeyGrant> {
         self.access.of(client).filter(move |grant| match &grant.to {
+            // `SetAccess::of` has already left out the grants of other clients.
             Grantee::Client { .. } => true,
             Grantee::Group(name) => self.is_in(name, client, statements),
         })
@@ -179,6 +180,7 @@ impl Inner {
                 newest.insert(subject, (revision, order));
             }
         }
+        // Orders about another key's grants may be valid too, so select by the requested name.
         let key_order = newest.remove(&Revised::Access(name.clone())).map(|(_, order)| order);
         let Some(order) = self.pin_access(&party, name, key_order)? else {
             // Operators never changed the grants, so those of the newest version apply.

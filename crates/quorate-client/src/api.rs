@@ -62,6 +62,7 @@ fn details<'a>(answers: impl Iterator<Item = &'a mut v1::NodeAnswer>) -> Details
         proofs.push((answer.node, take(&mut answer.log_receipt)));
         proofs.push((answer.node, take(&mut answer.release)));
     }
+    // Grant details stay in front, because their reader looks only at the list's beginning.
     details.extend(proofs);
     details.retain(|(_, bytes)| !bytes.is_empty());
     details

@@ -31,6 +31,7 @@ pub(crate) async fn pump(
         writer.write_all(&chunk).await.map_err(write_error)?;
         let Some(next) = next else { break };
         chunk.clear();
+        // The byte that was read ahead begins the next chunk.
         chunk.push(next);
         // A reader and a writer that are always ready would keep other tasks from this thread.
         tokio::task::yield_now().await;

@@ -92,6 +92,7 @@ impl Client {
     /// The same as for [`Client::uses`].
     pub async fn follow_uses(&self, filter: &UseFilter, from: &UseCursor) -> Result<Uses, Error> {
         let mut selection = self.selection(filter).await?;
+        // The cursor's start limits the logs for which it has no position.
         selection.since = selection.since.max(from.since);
         Ok(Uses::new(self, selection, filter.outcome, Some(from)))
     }
@@ -113,6 +114,7 @@ impl Client {
         let count = count.min(MAX_PAGE);
         let mut logs = Logs::new(self, self.selection(filter).await?);
         let mut uses = logs.newest(count, filter.outcome).await?;
+        // Each log has supplied its own newest uses, so together they can exceed `count`.
         uses.sort_by_key(|used| Reverse((used.at, used.id)));
         uses.truncate(count);
         let mut committees = Committees::default();
@@ -129,6 +131,7 @@ impl Client {
             found.remove(&used.id).into_iter().for_each(|other| used.merge(other));
             committees.judge(&logs, used).await;
         }
+        // Filter last: one further granting entry turns a refused use into a granted one.
         uses.retain(|used| filter.outcome.is_none_or(|outcome| used.outcome() == outcome));
         Ok(UseList { uses, unread: logs.unread() })
     }

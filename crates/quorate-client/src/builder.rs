@@ -157,6 +157,7 @@ impl ClientBuilder {
             (None, None) => return Err(missing("a cluster")),
         };
         let clock = self.clock.unwrap_or(now);
+        // The transports share these statements, so that each is renewed only once.
         let statements = home.as_ref().map_or_else(Arc::default, |h| Arc::new(h.statements(clock)));
         let routes = self.routes(&identity, &cluster, home.as_ref(), &statements)?;
         // Nodes accept no request for longer, so a longer wait would be useless.

@@ -133,6 +133,7 @@ impl Client {
             }
             // Encryption needs neither the cluster nor a grant, so the pin is enough.
             Err(error) if error.is_outage() || error.is_denied() => {
+                // Keys are pinned under their own names, so an alias needs its pin too.
                 let mut name = name;
                 if let Some(key) = self.0.pinned_alias(&name)? {
                     name = key;

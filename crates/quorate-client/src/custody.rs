@@ -36,14 +36,17 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::key`] and [`Client::access`].
     pub async fn custody(&self, name: &str) -> Result<KeyCustody, Error> {
+        // Canary reports and views answer one challenge, which an auditor can recompute.
         let nonce = rand::random();
         let challenge = challenge(&self.identity(), &nonce);
+        // The nodes' digest covers the newest roster, so an older one would match no view.
         self.refresh_roster().await?;
         let newest = self.key(name).await?;
         let name = newest.name();
         let mut versions = Vec::new();
         let mut orders = Vec::new();
         for pinned in self.versions(&newest).await? {
+            // The digest also covers each epoch in force, and a pinned epoch may be stale.
             let (key, exports) = tokio::try_join!(
                 self.0.fresh_version(name, pinned.version()),
                 self.exports(&pinned)
@@ -62,6 +65,7 @@ impl Client {
         orders.extend(self.0.pinned_state(name)?);
         let custody = KeyCustody::new(Cluster::clone(&self.cluster()), versions, orders, canaries?);
         let mut custody = custody.ok_or_else(|| Error::internal("the key has no version"))?;
+        // Ask the nodes to confirm these facts. If a coordinator drops views, try the next.
         for route in self.0.routes.in_order() {
             let request = AttestRequest { key: name.to_string(), challenge: challenge.to_vec() };
             let response = route.transport().attest(request, Deadline::after(self.0.timeout)).await;

@@ -139,6 +139,7 @@ pub fn combine(
         let opened = belongs(sealed, order, epoch).map_err(Reason::NotUsed).and_then(|()| {
             // The node signed these bytes, so it is to blame for any defect from here on.
             let share = sealed.open(recipient).map_err(|e| Reason::Wrong(e.to_string()))?;
+            // Feldman's check, s_i·B = Σ i^k·C_k, shows a wrong share before it spoils the key.
             if !commitments.verify_share(node, &share) {
                 return Err(Reason::Wrong("it is not on the committed polynomial".into()));
             }

@@ -80,6 +80,7 @@ impl Folder {
     fn serve(mut self, mut appends: mpsc::Receiver<Append>) {
         let mut group = Vec::new();
         while appends.blocking_recv_many(&mut group, MAX_GROUP) > 0 {
+            // A record goes to the hour of its request's issue time, and a group can span two.
             let mut hours: BTreeMap<u64, Vec<Append>> = BTreeMap::new();
             for append in group.drain(..) {
                 hours.entry(hour(append.record.at)).or_default().push(append);
@@ -97,12 +98,14 @@ impl Folder {
 
     fn write(&mut self, hour: u64, appends: &[Append]) -> io::Result<()> {
         let lines: String = appends.iter().map(|append| encode(&append.record) + "\n").collect();
+        // The leading line break ends any torn line that a crashed process has left.
         let text = format!("\n{lines}");
         let mut file = self.open(hour)?;
         // `write_all` would continue a short write, possibly after another process's lines.
         if file.write(text.as_bytes())? < text.len() {
             return Err(io::ErrorKind::StorageFull.into());
         }
+        // Only a record without answers is a new request, which must be durable before it is sent.
         if appends.iter().any(|append| append.record.answers.is_empty()) {
             file.sync_data()?;
         }
@@ -113,13 +116,16 @@ impl Folder {
     fn open(&mut self, hour: u64) -> io::Result<File> {
         let path = file_path(&self.dir, hour);
         let mut options = OpenOptions::new();
+        // In append mode each write lands at the file's end, even if other processes write too.
         options.append(true);
+        // Open without `create`: if the file is gone, its new name needs the flushes below.
         if self.durable == Some(hour)
             && let Ok(file) = options.open(&path)
         {
             return Ok(file);
         }
         self.durable = None;
+        // Count the missing folders now, since afterwards they look like the others.
         let new_folders = self.dir.ancestors().take_while(|dir| !dir.exists()).count();
         file::private_dir(&self.dir).map_err(io::Error::other)?;
         let file = options.create(true).open(&path)?;

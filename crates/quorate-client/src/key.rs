@@ -76,6 +76,7 @@ impl Key {
             let offence = format!("sent a record of key {name} with bad commitments: {e}");
             RecordError::Other(Error::coordinator(party, offence))
         })?;
+        // A signing key is over edwards25519, and has no point to encrypt to.
         let point = commitments.constant().ristretto().copied();
         let point = point.and_then(|p| EncodedPoint::new(p).ok());
         Ok(Self(Arc::new(Inner {

@@ -33,6 +33,7 @@ impl KeyState {
     /// Returns whether operators ordered the key's deletion and a node has signed its destruction.
     #[must_use]
     pub fn is_destroyed(&self) -> bool {
+        // The order is required too, or a single node could declare a key destroyed.
         self.state.deletion.is_some() && self.nodes.iter().any(|n| n.destroyed.is_some())
     }
 }

@@ -126,6 +126,7 @@ impl Logs {
     pub async fn state(&self, node: NodeIndex) -> Result<LogView, Error> {
         let signer = self.signer(node)?;
         let nonce: [u8; 32] = rand::random();
+        // The node signs this nonce, so a coordinator cannot replay an earlier state.
         let request = v1::LogStateRequest { node: node.get().into(), nonce: nonce.to_vec() };
         let check = |answer| signer.state(&nonce, answer);
         self.ask(node, request, |mut log, r| async move { log.state(r).await }, check).await
@@ -164,6 +165,7 @@ impl Logs {
         size: u64,
     ) -> Result<TreeHead, Error> {
         self.prove(node, head, Subject::OldSize(size), |root, proof| {
+            // The old root comes from the relay, and counts only once it leads to `head`.
             let old = TreeHead { size, root };
             verify_consistency(&old, head, &proof)?;
             Ok(old)

@@ -124,6 +124,7 @@ impl Chunks {
                 self.number += 1;
                 Ok(())
             }
+            // Only the last chunk can fail because the file was cut or extended.
             Err(StreamError::Authentication) if last => Err(self.last_fault(&copy)),
             Err(StreamError::Authentication) => Err(CiphertextError::Chunk(self.number)),
             Err(StreamError::TooLong) => {

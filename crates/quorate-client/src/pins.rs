@@ -254,6 +254,7 @@ fn newest_in(dir: &Path, prefix: &str) -> Option<KeyVersion> {
     // Listing the folder for each of many keys would take quadratic time.
     if dir.metadata().ok()?.len() > LARGE_FOLDER {
         let mut versions = (1..=MAX_VERSIONS).filter_map(KeyVersion::new);
+        // Versions can have gaps, so search down from the highest possible one.
         return versions.rfind(|version| dir.join(format!("{prefix}{version}")).exists());
     }
     dir.read_dir().ok()?.filter_map(|entry| pinned_version(&entry.ok()?, prefix)).max()
@@ -263,6 +264,7 @@ fn newest_in(dir: &Path, prefix: &str) -> Option<KeyVersion> {
 const LARGE_FOLDER: u64 = 256 * 1024;
 
 fn log_file(log: &NodeLog) -> String {
+    // A replacement starts a new log, which must not look like a rewind of the old one.
     format!("{}-{}@log", log.node, log.identity)
 }
 

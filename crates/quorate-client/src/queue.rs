@@ -57,7 +57,9 @@ impl Queue {
 
     /// Waits for a turn, at most for `patience`.
     pub(crate) async fn enter(&self, patience: Duration) -> Result<Place<'_>, Error> {
+        // Dropping the place leaves the queue, also if this call is cancelled while it waits.
         let mut place = self.join(patience)?;
+        // The semaphore hands free turns to waiting calls first, so this overtakes none.
         let permit = match self.turns.try_acquire() {
             Ok(permit) => Some(permit),
             Err(_) => self.wait(Instant::now() + patience).await,
@@ -114,6 +116,7 @@ impl Place<'_> {
     /// call may only replace a finished one, so further refusals cost the cluster nothing.
     pub(crate) fn note_overload(&self, pause: Duration) {
         let mut state = self.queue.lock();
+        // Leave out the refused call, but always admit one, which may find the overload over.
         state.pause = Some((Instant::now() + pause, (state.calls - 1).max(1)));
     }
 }
@@ -122,6 +125,7 @@ impl Drop for Place<'_> {
     fn drop(&mut self) {
         let mut state = self.queue.lock();
         state.calls -= 1;
+        // A call that never got a turn says nothing about the duration of one.
         if let Some((_, begun)) = &self.turn {
             // The average covers about one round of turns.
             state.duration = (state.duration * (MAX_STREAMS - 1) + begun.elapsed()) / MAX_STREAMS;
@@ -136,6 +140,7 @@ impl State {
     }
 
     fn expected_wait(&self) -> Duration {
+        // In each average turn, `MAX_RUNNING` calls leave the queue.
         self.duration.mul_f64(self.waiting() as f64 / MAX_RUNNING as f64)
     }
 

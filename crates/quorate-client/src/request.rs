@@ -128,6 +128,7 @@ impl Client {
                 // This coordinator has no record of the newer epoch, but another one may.
                 Err(Failed::Moved(error)) => error,
                 Err(Failed::Error(error)) if error.may_succeed_elsewhere() => error,
+                // Any other failure would be the same through every coordinator.
                 Err(failed) => return Err(failed),
             };
             failures.add(error);

@@ -103,6 +103,7 @@ impl Routes {
 
     /// Switches to the parties of a newer roster.
     pub(crate) fn follow(&self, identity: &IdentityKey, before: &Roster, newer: &Roster) {
+        // A transport to the nodes updates its own peers. Those to coordinators are replaced.
         for route in self.in_order() {
             route.transport.follow(newer);
         }

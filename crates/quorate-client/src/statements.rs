@@ -166,6 +166,7 @@ impl Statements {
         // A request has room for only a few statements. Prefer those that last longest.
         statements.sort_by_key(|s| std::cmp::Reverse(s.membership.until));
         statements.truncate(MAX_STATEMENTS);
+        // Refresh again when the first statement reaches the middle of its life.
         let next = statements.iter().map(|s| middle(s).0).min().unwrap_or(0);
         let mut cache = self.lock();
         cache.statements = statements;

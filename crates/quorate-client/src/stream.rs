@@ -56,6 +56,7 @@ impl Block {
         }
         // An empty input is one empty chunk.
         self.used = filled.div_ceil(chunk_len).max(1);
+        // Only the last used chunk can be partly filled.
         self.chunks[self.used - 1].truncate(filled - (self.used - 1) * chunk_len);
         (filled, failed)
     }
@@ -147,6 +148,7 @@ fn read_blocks(
             let _ = outgoing.send(Ok(last)); // the receiver may have failed already
             return count;
         }
+        // The input has not ended cleanly, so the held block goes out as an inner one.
         if full.take().is_some_and(|before| outgoing.send(Ok(before)).is_err()) {
             return count;
         }

@@ -120,6 +120,7 @@ impl Inner {
             }
         }
         match (best, failures.into_option()) {
+            // Only a request for the newest version can reveal a rollback of versions.
             (Some(key), _) => self.pin(&party, key, version.is_none()),
             (None, Some(error)) => Err(error),
             (None, None) => Err(Error::UnknownKey { name: name.clone(), version }),
@@ -137,6 +138,7 @@ impl Inner {
     ) -> Result<Key, Error> {
         let record = parse_record(party, name, &records.birth)?;
         let newest = match &records.newest[..] {
+            // The shares have never moved, so the birth certificate is the record in force.
             [] => None,
             bytes => Some(parse_record(party, name, bytes)?),
         };
@@ -249,6 +251,7 @@ impl Inner {
             |route| async move { self.refresh_roster_from(route.transport()).await },
         );
         match fetched.await {
+            // Finding other coordinators means that the nodes have supplied the newer chain.
             Err(Error::Party { .. }) if self.find_coordinators(&known).await => Ok(()),
             result => result.map_err(|error| self.explain_outage(error)),
         }
@@ -297,6 +300,7 @@ impl Inner {
         chain: &[SignedRoster],
         bad: impl FnOnce(RosterError) -> Error,
     ) -> Result<(), Error> {
+        // Comparing and storing are one step, or a concurrent call could store a shorter chain.
         let _turn = self.lock_trust();
         let Some(newer) = self.cluster().extended(chain).map_err(bad)? else { return Ok(()) };
         // Store first: pins that depend on the new roster must still verify after a restart.

@@ -102,11 +102,13 @@ impl Relays {
                     continue;
                 }
             };
+            // A testimony is one witness's view of all logs. Regroup it by log.
             for log in &mut all.logs {
                 log.overdue_at.extend(testimony.overdue.contains(&log.node).then_some(witness));
                 let Some(seen) = testimony.observations.iter().find(|o| o.node == log.node) else {
                     continue;
                 };
+                // Evidence proves itself, so that of a single witness is enough.
                 log.evidence = log.evidence.take().or_else(|| seen.evidence.clone());
                 log.cosigned.extend(seen.cosigned.map(|(head, cosignature)| Cosigned {
                     witness,

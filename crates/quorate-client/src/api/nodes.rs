@@ -64,6 +64,7 @@ impl NodesTransport {
             let pages = pages.clone();
             async move {
                 let mut node = bounded!(OrdersClient::new(channel), MAX_CEREMONY_BYTES);
+                // In sequence, since a roster verifies only after its predecessor.
                 for page in pages {
                     node.put_roster(deadline.request(page)?).await?;
                 }
@@ -370,6 +371,7 @@ fn reason(fault: &Fault) -> &'static str {
 /// Picks a decision if any node made one: "not found" explains more than "unreachable".
 fn most_informative(failures: Vec<(NodeIndex, Fault)>) -> Fault {
     let mut faults: Vec<Fault> = failures.into_iter().map(|(_, fault)| fault).collect();
+    // `false` sorts first, so decisions come before outages.
     faults.sort_by_key(|f| !f.kind.is_decision());
     faults
         .into_iter()

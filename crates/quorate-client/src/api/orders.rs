@@ -192,6 +192,7 @@ impl OrdersApi {
         while let Some(step) = within_message(deadline, stream.message()).await? {
             last = step.into();
             progress(&last);
+            // The owner runs no server, so the request to deal arrives as a step of this stream.
             if !last.deal.is_empty()
                 && let Some(owner) = owner.as_mut()
             {

@@ -66,6 +66,7 @@ pub(super) fn pages(rosters: &[SignedRoster]) -> Vec<v1::PutRosterRequest> {
             page.push(roster);
         }
     }
+    // Both the pages and the rosters in each were collected newest first.
     let in_sequence = |mut rosters: Vec<Vec<u8>>| {
         rosters.reverse();
         v1::PutRosterRequest { rosters }

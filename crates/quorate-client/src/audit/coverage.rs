@@ -67,6 +67,7 @@ impl Committees {
         if self.orders.len().max(self.asked.len()) > MAX_KEYS {
             *self = Self::default();
         }
+        // Each granting entry names an epoch, whose order states the committee and threshold.
         for entry in &used.entries {
             if entry.is_granted() && self.order(used, entry).is_none() {
                 self.fetch(logs, used, entry.node).await;
@@ -74,7 +75,9 @@ impl Committees {
         }
         let committees = self.candidates(used);
         let granted = used.granted_by();
+        // A replacement has the same index, but its log is not the former member's.
         let has_logged = |m: &Member| granted.contains(&m.index) && logs.member(m.index) == Some(m);
+        // An unread or archived log might contain the entry, so it must not cause an alarm.
         let may_have = |m: &Member| has_logged(m) || !logs.covers(m, used.at);
         let met = committees.iter().find(|committee| is_quorum(committee, has_logged));
         used.coverage = if met.is_some() {
@@ -104,6 +107,7 @@ impl Committees {
             // During a grace period nodes also answer under the old epoch, and log only the new.
             let grace_ends = order.order().expires_at.plus(1000 * u64::from(terms.grace));
             if used.at <= grace_ends {
+                // Ranges of epoch numbers rise along the chain, so this finds the order before.
                 let earlier = self
                     .terms(used)
                     .map(|(_, t)| t)
@@ -117,6 +121,7 @@ impl Committees {
     /// Returns the order under which the epoch of an entry was made.
     fn order(&self, used: &Use, entry: &UseEntry) -> Option<(&VerifiedOrder, Terms<'_>)> {
         let Decision::Granted(epoch) = entry.decision else { return None };
+        // Each order reserves a range of epoch numbers, so the number identifies the order.
         self.terms(used).find(|(_, terms)| terms.numbers().contains(&epoch.number))
     }
 
@@ -132,6 +137,7 @@ impl Committees {
         let Some(member) = logs.member(node).filter(|member| logs.covers(member, used.at)) else {
             return;
         };
+        // A node that withholds the order must not cost one call for each of its uses.
         if !self.asked.insert((node, used.key.clone(), used.at.0 / Millis::DAY)) {
             return;
         }
@@ -139,6 +145,7 @@ impl Committees {
         selection.key = Some(used.key.clone());
         // The rest of this day, and another for the clocks of operators.
         selection.until = Some(used.at.plus(2 * Millis::DAY));
+        // The empty range asks for orders only.
         let mut query = page::query(&logs.client, selection, 0..0, 0);
         query.with_orders = true;
         let Ok(page) = page::fetch(&logs.client, member, &query).await else { return };
@@ -146,6 +153,7 @@ impl Committees {
         for order in page.orders.iter().filter_map(|o| VerifiedOrder::verify(&logs.cluster, o).ok())
         {
             let is_new = known.iter().all(|other| other.hash() != order.hash());
+            // `terms` compares only versions, so another key's order could supply a lower `t`.
             if is_new && order.order().action.key() == Some(&used.key) {
                 known.push(order);
             }

@@ -87,8 +87,10 @@ impl Logs {
     /// Begins the next pass at these positions, with the nodes of the newest known roster.
     pub(super) fn resume(&mut self, positions: &[(PublicKey, u64)]) {
         let before = mem::replace(self, Self::new(&self.client, self.selection.clone()));
+        // If every log has failed, there is no other to delay, and all are tried again at once.
         let has_others = before.logs.iter().any(|log| log.failure.is_none());
         for log in &mut self.logs {
+            // Positions go by identity, because a replacement starts a new log under the old index.
             let position = positions.iter().find(|(node, _)| *node == log.node.identity);
             log.rest.start = position.map_or(0, |(_, next)| *next);
             // A node that hangs would otherwise delay every pass over the other logs.
@@ -115,6 +117,8 @@ impl Logs {
     /// Returns the longest time from the issue of a request to its entry, in milliseconds.
     pub(super) fn latest_entry(&self) -> u64 {
         let window = self.logs.iter().map(|log| log.window).max().unwrap_or(0);
+        // A node may accept a request at the end of its life, by a clock that is off, and then
+        // still has to flush the entry.
         u64::from(MAX_TTL) + window + LOG_FLUSH_MILLIS
     }
 
@@ -183,11 +187,13 @@ impl Logs {
             });
             for used in read.await {
                 if outcome.is_none_or(|outcome| used.outcome() == outcome) {
+                    // Count distinct requests, since a node logs a repeated one again.
                     shown.entry(used.entries[0].node).or_default().insert(used.id);
                     used.merge_into(&mut uses);
                 }
             }
             self.require_any()?;
+            // If the first small page was not enough, matches are rare and larger pages pay.
             limit = limit.saturating_mul(2);
         }
     }
@@ -195,6 +201,7 @@ impl Logs {
     /// Returns the cursor at the end of all logs.
     pub(super) async fn end(mut self) -> Result<UseCursor, Error> {
         self.read(|_, query| {
+            // An empty range returns no entries, but still the signed size of the log.
             query.indices = 0..0;
             true
         })
@@ -217,6 +224,7 @@ impl Logs {
         let (exports, requests): (Vec<_>, Vec<_>) =
             uses.into_iter().partition(|used| used.export.is_some());
         let ids = |uses: Vec<&Use>| uses.iter().map(|used| (used.at, used.id)).collect();
+        // A request carries its issue time into every log, while each node dates an export.
         let mut found = self.find(ids(requests), 0).await;
         found.extend(self.find(ids(exports), EXPORT_SPREAD).await);
         found
@@ -228,15 +236,19 @@ impl Logs {
         mut wanted: Vec<(Millis, Hash)>,
         margin: u64,
     ) -> HashMap<Hash, Use> {
+        // Sorted by time, each chunk spans a short period, which narrows the nodes' search.
         wanted.sort_unstable();
         let mut found = HashMap::new();
         for chunk in wanted.chunks(MAX_PAGE) {
             let mut selection = self.selection.clone();
             selection.since = chunk.first().map(|(at, _)| Millis(at.0.saturating_sub(margin)));
+            // `until` is exclusive.
             selection.until = chunk.last().map(|(at, _)| at.plus(margin + 1));
             selection.ids = chunk.iter().map(|(_, id)| *id).collect();
+            // The query's encoding requires strictly ascending identifiers.
             selection.ids.sort_unstable();
             selection.ids.dedup();
+            // The search has its own positions, so that it does not move those of this pass.
             let logs = self
                 .logs
                 .iter()
@@ -273,6 +285,7 @@ impl Logs {
                 });
             }
         }
+        // The pages arrive concurrently, and are verified in turn with one cache of signatures.
         let mut uses = Vec::new();
         for (log, query, page) in join_all(calls).await {
             let node = NodeRef::from_roster(self.cluster.roster(), log.node.index);
@@ -284,6 +297,7 @@ impl Logs {
             match read {
                 Ok(read) => uses.extend(read),
                 Err(error) => {
+                    // One bad log does not end the pass. The caller finds it among the unread ones.
                     log.fail(node, &error);
                     self.errors.add(error);
                 }
@@ -331,11 +345,14 @@ impl Log {
         size: u64,
         uses: &[Use],
     ) -> Result<(), Error> {
+        // The first page fixes the end, or a pass over a busy log would never finish.
         let (end, _) = *self.snapshot.get_or_insert((size, page.at));
         self.rest = if page.rest.is_empty() { end..end } else { page.rest.clone() };
+        // With a huge window, one node could keep every use in flight.
         self.window = page.window.min(MAX_CLOCK_WINDOW);
         // A backward search misses archived entries only if it comes that far.
         if !query.newest_first || page.rest.is_empty() {
+            // `None` is less than any time, so a search without a start always misses some.
             let archived = page.archived_until.filter(|until| query.selection.since < Some(*until));
             self.archived_until = self.archived_until.max(archived);
         }

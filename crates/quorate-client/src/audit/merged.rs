@@ -141,6 +141,7 @@ impl Use {
             .filter(|at| [self.at, other.at].contains(at))
             .unwrap_or(self.at.min(other.at));
         for entry in other.entries {
+            // The limit is for each node, so one that floods a use displaces no other's entry.
             let repeats = self.entries.iter().filter(|known| known.node == entry.node).count();
             if repeats < MAX_REPEATS && !self.entries.contains(&entry) {
                 self.entries.push(entry);

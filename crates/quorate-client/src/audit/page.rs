@@ -54,6 +54,7 @@ pub(super) async fn fetch(
         node.identity
             .verify(Label::SIG_USE_PAGE, fingerprint.as_bytes(), &bytes, &signature)
             .ok()?;
+        // The query's hash covers its nonce and selection, so no older or narrower page passes.
         UsePage::from_bytes(&bytes).ok().filter(|page| page.query == query.hash())
     };
     let ask = |route: Route| async move {
@@ -97,6 +98,7 @@ impl Verifier {
         query: &UseQuery,
         page: &UsePage,
     ) -> Result<(u64, Vec<Use>), String> {
+        // Check the page as a whole first. The entries cost a signature check each.
         let size = self.verify_inclusion(node, page)?;
         check_progress(query, page, size)?;
         let opened = cores::spread(&page.entries, |_, entries| {
@@ -145,6 +147,8 @@ impl Verifier {
             .filter(|logged| query.indices.contains(&index) && query.selection.matches(logged))
             .ok_or_else(unwanted)?;
         let mut signed = None;
+        // Inclusion proves only that the node logged the request, not that the client sent it. The
+        // cache includes the signature, so a forged one on a real request still fails.
         if let (Event::Request { head, signature, .. }, Some(request)) =
             (&entry.event, &logged.request)
             && !self.signed.contains(&(logged.id, signature.0))
@@ -171,6 +175,7 @@ fn check_progress(query: &UseQuery, page: &UsePage, size: u64) -> Result<(), Str
         return Err(format!("rewound its log from {known} entries to {size}"));
     }
     let (rest, end) = (&page.rest, end.min(size));
+    // The remaining range must shrink, or the node could keep the reader asking for ever.
     let has_advanced = if query.newest_first {
         rest.start >= start && rest.end < end
     } else {

@@ -100,7 +100,9 @@ impl<'a> Comparison<'a> {
                 *self.report.without_receipt.entry(answer.node).or_default() += 1;
             }
         }
+        // From logs to journals: every logged use needs a record that explains it.
         let mut selection = UseSelection::default();
+        // A query names at most one key. For more, read all and let `concerns` filter.
         selection.key = self.report.keys.first().filter(|_| self.scope.keys.len() == 1).cloned();
         selection.since = Some(period.start);
         selection.until = Some(period.end);
@@ -117,8 +119,10 @@ impl<'a> Comparison<'a> {
             }
             self.classify(unexplained)?;
         }
+        // From journals to logs: the answers that are left have shown no entry so far.
         self.find_unlogged(&mut uses.logs, requests).await;
         for unread in uses.unread() {
+            // Each period reads the logs anew. List each kind of failure once for a node.
             if !self.report.unread.iter().any(|known| {
                 known.node == unread.node && known.is_proven_fault == unread.is_proven_fault
             }) {
@@ -140,6 +144,7 @@ impl<'a> Comparison<'a> {
             self.journals.refresh()?;
         }
         for used in unexplained {
+            // Only an export has no request, and no journal records exports.
             let Some(request) = &used.request else {
                 self.report.exports.push(used);
                 continue;
@@ -148,7 +153,9 @@ impl<'a> Comparison<'a> {
                 continue;
             }
             match self.report.clients.get(&request.head.client) {
+                // A journal proves nothing about the time before its first record.
                 Some(first) if used.at < *first => self.report.before_journal.push(used),
+                // The client's key has signed a request that none of its journals contains.
                 Some(_) => self.report.impersonated.push(used),
                 None if used.outcome() == Outcome::Granted => self.report.foreign.push(used),
                 None => self.report.attempts.push(used),
@@ -206,6 +213,7 @@ impl<'a> Comparison<'a> {
         for key in &self.report.keys {
             let mut selection = UseSelection::default();
             selection.key = Some(key.clone());
+            // The cursor is not needed. This query only shows whether nodes refuse the key.
             match Logs::new(self.client, selection).end().await {
                 Err(error) if error.is_denied() => {
                     self.report.denied_keys.insert(key.clone());

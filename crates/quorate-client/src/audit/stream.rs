@@ -69,6 +69,7 @@ impl Uses {
     /// # Errors
     /// [`Error::Party`] or [`Error::Verification`] if no log at all can be read.
     pub async fn next_batch(&mut self) -> Result<Option<Vec<Use>>, Error> {
+        // A follower's next pass continues where the last one ended, and includes new nodes.
         if self.has_ended && self.follower.is_some() {
             self.logs.client.learn_nodes().await?;
             self.logs.resume(&self.logs.positions());
@@ -82,6 +83,7 @@ impl Uses {
             self.review().await;
             let mut batch = self.close().await;
             batch.extend(self.deliver_early().await);
+            // No node can apply this filter, because the outcome depends on all logs together.
             batch.retain(|used| self.outcome.is_none_or(|outcome| used.outcome() == outcome));
             if !batch.is_empty() {
                 batch.sort_by_key(|used| (used.at, used.id));
@@ -107,6 +109,8 @@ impl Uses {
         let mut cursor = UseCursor::default();
         cursor.since = self.logs.selection.since;
         cursor.positions = self.logs.positions();
+        // The positions are already beyond the open uses. Without their identifiers, a reader that
+        // resumes here would never get them.
         let mut waiting = BTreeSet::new();
         for used in self.open.values() {
             let delivered = self.follower.as_ref().and_then(|f| f.delivered.get(&used.id));
@@ -135,6 +139,7 @@ impl Uses {
         let stays = |(_, id): &(Millis, Hash)| {
             !is_complete && found.get(id).is_none_or(|used| used.outcome() == Outcome::Refused)
         };
+        // The caller has had these as undecided, and gets them again only if that changes.
         for (_, id) in follower.undecided.iter().filter(|(_, id)| found.contains_key(id)) {
             follower.delivered.entry(*id).or_insert((Coverage::Undecided, Outcome::Granted));
         }
@@ -149,12 +154,14 @@ impl Uses {
         for used in &mut closed {
             self.committees.judge(&self.logs, used).await;
         }
+        // Entries can lie before the cursor or outside the period, so search before any alarm.
         let (short, mut closed): (Vec<_>, Vec<_>) =
             closed.into_iter().partition(|used| used.coverage.is_short());
         let mut found = self.logs.complete(short.iter().collect()).await;
         for mut used in short {
             let mut earlier = Vec::new();
             if let Some(other) = found.remove(&used.id) {
+                // Passed entries that this use lacks belong to an earlier delivery.
                 let passed = other.entries.iter().filter(|e| {
                     e.is_granted()
                         && !used.entries.contains(e)
@@ -178,6 +185,7 @@ impl Uses {
     fn take_closed(&mut self) -> Vec<Use> {
         let (horizon, delay) = (self.logs.horizon(), self.logs.latest_entry());
         let is_closed = |used: &Use| {
+            // A single query closes all uses at its end. A follower can wait for its next pass.
             horizon.is_none_or(|horizon| used.at.plus(delay) < horizon)
                 && (self.follower.is_none() || !self.logs.is_in_flight(used))
         };
@@ -189,6 +197,7 @@ impl Uses {
             let mut oldest: Vec<_> =
                 self.open.values().map(|used| (stays(used), used.at, used.id)).collect();
             oldest.sort_unstable();
+            // Go down to half of the limit, so that the next page does not need another sort.
             oldest.truncate(self.open.len() - MAX_OPEN / 2);
             closed.extend(oldest.iter().filter_map(|(.., id)| self.open.remove(id)));
         }
@@ -203,6 +212,7 @@ impl Uses {
         for used in self.open.values_mut() {
             let is_delivered =
                 follower.delivered.get(&used.id).is_some_and(|state| is_final(*state, used));
+            // Wait until all logs have reached the use's time, so that it comes with their entries.
             if is_delivered || horizon.is_some_and(|horizon| horizon < used.at) {
                 continue;
             }
@@ -220,10 +230,12 @@ impl Follower {
     /// Forgets a use unless it is undecided. Returns whether its state is news to the caller.
     fn close(&mut self, used: &Use) -> bool {
         let id = (used.at, used.id);
+        // A log that returns may still decide the use, so `review` searches for it again.
         self.undecided.remove(&id);
         if matches!(used.coverage, Coverage::Undecided | Coverage::InFlight) {
             self.undecided.insert(id);
             if self.undecided.len() > MAX_CURSOR_USES {
+                // The cursor must stay decodable, so the oldest use is given up.
                 self.undecided.pop_first();
             }
         }

@@ -35,9 +35,11 @@ impl Client {
         node: NodeIndex,
         life: Duration,
     ) -> Result<VerifiedCanary, Error> {
+        // The nodes' reports bring the fresh time stamps that the declaration is signed over.
         let canaries = self.canaries().await?;
         let own = self.own_canary(&canaries, node)?;
         let now = (self.0.clock)();
+        // A withdrawal outranks every declaration of its appointment, so nodes would ignore this.
         if own.state(now) == CanaryState::Withdrawn {
             let text = "the canary was withdrawn; operators must appoint an administrator again";
             return Err(Error::Invalid(text.into()));
@@ -47,6 +49,7 @@ impl Client {
         // One node with a slow clock would otherwise make the declaration lapse early.
         stamps.retain(|stamp| stamp.body.0.0.abs_diff(now.0) <= CLOCK_SLACK_MILLIS);
         let life = u64::try_from(life.as_millis()).unwrap_or(u64::MAX);
+        // Verify it as a node would, so that too few stamps fail here and not at publication.
         Ok(own.canary().declared(&cluster, stamps, life, &self.0.identity).verify(&cluster)?)
     }
 
@@ -77,11 +80,13 @@ impl Client {
         let cluster = self.cluster();
         let canary = canary.verify(&cluster)?;
         let canaries = self.0.exchange_canaries(rand::random(), Some(&canary)).await?;
+        // `holders` also counts nodes with a newer canary, which would look like a success.
         if canaries.get(canary.appointment().node).is_some_and(|held| held.supersedes(&canary)) {
             return Err(Error::Invalid("the nodes hold a newer canary of this node".into()));
         }
         let holders = canaries.holders(&canary);
         let roster = cluster.roster();
+        // Readers wait for a majority too, so each of them meets one of these holders.
         if holders.len() >= majority(roster) {
             return Ok(holders);
         }
@@ -131,6 +136,7 @@ impl Inner {
                 Err(error) => failures.add(error),
             }
         }
+        // A minority's reports can still show a withdrawal, so they are better than an error.
         let best = results.into_iter().max_by_key(support);
         best.ok_or_else(|| self.explain_outage(failures.into_error()))
     }
@@ -170,6 +176,7 @@ impl Inner {
                 continue;
             }
             if let Some(pinned) = pinned.and_then(|pinned| pinned.verify(&cluster).ok()) {
+                // `add` keeps the newer of the two, so a withdrawal that was seen stays in effect.
                 canaries.add(&cluster, pinned);
             }
             if let Some(newest) = canaries.get(node) {

@@ -55,6 +55,7 @@ impl Inner {
         let spare = committee.size() - committee.threshold().as_usize();
         let began = Instant::now();
         let excluded = self.excluded(key, is_hinted, None).await?;
+        // At least `t` members remain, so the call can succeed without a fresh look-up.
         if excluded.len() <= spare {
             return Ok(excluded);
         }
@@ -96,6 +97,7 @@ impl Inner {
         }
         let pinned = self.pinned_state(name)?;
         let is_pinned = pinned.is_some_and(|o| o.key_state().is_some_and(|s| s.demands().canaries));
+        // Even a pinned demand is fetched again, since operators may have lifted it.
         let demand = if is_pinned || is_hinted {
             Demand::Stated(self.key_state(name).await?.state.demands().canaries)
         } else {
@@ -134,6 +136,7 @@ impl CanaryDemands {
     /// Returns whether a key demands canaries, if a recent look-up settles that.
     fn recent(&self, name: &KeyName, is_hinted: bool) -> Option<bool> {
         match self.keys().get(name).filter(|(at, _)| at.elapsed() < CANARY_LIFETIME)?.1 {
+            // A verified state outweighs hints, or one liar could force a look-up on every call.
             Demand::Stated(demands) => Some(demands),
             Demand::Unasked => (!is_hinted).then_some(false),
         }

@@ -140,6 +140,7 @@ impl KeyFile {
         if let Some(found) = pem::read(text)? {
             return Ok(held(found));
         }
+        // Recognise other programs' formats first, or they would only get the general error.
         if let Some(fault) = foreign_format(text) {
             return Err(fault);
         }
@@ -178,6 +179,7 @@ impl KeyFile {
                 Err(KeyFileFault::Zero) => Err(KeyFileFault::Zero),
                 // A random seed is almost never printable, so this is a password or other text.
                 Err(_) if bytes.iter().all(|b| b.is_ascii_graphic()) => Err(KeyFileFault::Form),
+                // The bytes are no valid scalar, so the seed is the only possible reading.
                 Err(_) => Ok(seed(bytes)),
             },
         }
@@ -189,6 +191,7 @@ impl KeyFile {
     /// [`KeyFileFault::OtherKey`] if neither reading gives that key.
     pub fn key_of(self, suite: Suite, public_key: &[u8; 32]) -> Result<OwnedKey, KeyFileFault> {
         let Held::Bytes(bytes) = &self.held else { return self.key(suite, None) };
+        // Only one reading can give the stated public key, so the owner need not choose.
         let readings = [scalar(bytes.expose()).ok(), Some(seed(bytes.expose()))];
         (readings.into_iter().flatten())
             .find(|key| key.public_key(suite).is_ok_and(|public| public == *public_key))

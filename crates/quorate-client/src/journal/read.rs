@@ -71,6 +71,7 @@ impl Journals {
         for file in self.hours.get(&hour(at)).into_iter().flatten() {
             let add = |mut record: JournalRecord| {
                 if hour(record.at) == hour(at) {
+                    // A request has one record from before it was sent, and one for each round.
                     let mut answers = mem::take(&mut record.answers);
                     let known = requests.entry(record.request).or_insert(record);
                     // A journal and its copy may both be given.
@@ -105,6 +106,7 @@ impl Journals {
             ));
         }
         let length = metadata.len();
+        // Journals are only appended to, so the same length means no new record.
         if self.files.get(file).is_some_and(|scanned| scanned.length == length) {
             return Ok(());
         }
@@ -115,6 +117,7 @@ impl Journals {
             *first = record.at.min(*first);
             self.keys.insert(record.key);
         })?;
+        // With a stale cache, a request that was just journaled would look like a thief's.
         self.cached.take_if(|(hour, _)| hours.contains(hour));
         for hour in hours {
             self.hours.entry(hour).or_default().insert(file.to_owned());
@@ -127,6 +130,7 @@ impl Journals {
 /// Returns a file itself, or the journal files in a folder and its subfolders.
 fn list(path: &Path, depth: usize) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
+        // A file that the caller names itself is read whatever its extension is.
         let is_journal = depth == 0 || path.extension().is_some_and(|e| e == EXTENSION);
         return Ok(is_journal.then(|| path.to_owned()).into_iter().collect());
     }
@@ -149,6 +153,7 @@ fn read(
     let mut file = BufReader::new(File::open(path)?);
     let mut line = Vec::new();
     let mut damaged = 0;
+    // The limit keeps a file without line breaks from being read into memory whole.
     while file.by_ref().take(MAX_LINE).read_until(b'\n', &mut line)? > 0 {
         // This drops line ends, byte order marks, the zeros of UTF-16 and those of a power cut.
         line.retain(u8::is_ascii_graphic);

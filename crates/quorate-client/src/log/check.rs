@@ -72,11 +72,14 @@ impl Signer {
             return Err("it answers another question".into());
         }
         let rest = rest(query, head.size, &found.covered)?;
+        // The node signs only indices. `proven` zips them with the entries, and would not notice if
+        // a relay had dropped some at the end.
         let are_covered = found.hits.iter().all(|hit| found.covered.contains(hit));
         if !are_covered || found.hits.len() != answer.entries.len() {
             return Err("its entries are not those that the node has found".into());
         }
         let mut entries = proven(head, found.hits, answer.entries, &answer.proof)?;
+        // Hits and their proof ascend in either direction of the search.
         if query.newest_first {
             entries.reverse();
         }
@@ -98,6 +101,7 @@ fn rest(query: &LogQuery, size: u64, covered: &Range<u64>) -> Checked<Option<Log
         return Ok(None);
     }
     let mut rest = query.clone();
+    // The page must begin exactly where the query does, or entries would be skipped unseen.
     let adjoins = if query.newest_first {
         rest.to = covered.start;
         covered.end == asked.end && covered.start > asked.start
@@ -119,9 +123,11 @@ pub(super) fn entries(
     limit: u32,
     answer: LogEntriesResponse,
 ) -> Checked<Vec<LogEntry>> {
+    // Callers take an empty page for the end of the log.
     if answer.entries.is_empty() || exceeds(answer.entries.len(), limit) {
         return Err("it has no entries, or too many".into());
     }
+    // The indices come from the query, so entries from elsewhere fail the proof.
     proven(head, from..head.size, answer.entries, &answer.proof)
 }
 

@@ -124,6 +124,7 @@ impl Client {
             // `None` keeps the place of a ciphertext whose result comes with its group.
             results.push(added.err().map(|error| Err(error.into())));
         }
+        // Ask a quorum for each group's payload keys, and open the payloads locally.
         let mut report = Report::default();
         for ((name, version, purpose), mut group) in groups {
             let key = match self.named_key(&name, version, purpose).await {
@@ -143,6 +144,7 @@ impl Client {
                 report.merge(batch_report);
                 for (at, payload_key) in opened {
                     let plaintext = payload_key.and_then(|key| {
+                        // The group kept only the head, so find the payload again.
                         let (_, payload) =
                             ciphertext::split(ciphertexts[at].as_ref(), cluster.fingerprint())?;
                         payload::open(&key, payload)
@@ -173,6 +175,7 @@ impl Client {
         R: Read + Send + 'static,
         W: Write + Send + 'static,
     {
+        // Only the head is needed to ask the nodes. The rest is read once the key is known.
         let (front, reader) = blocking(move || {
             let mut front = vec![0; MAX_HEAD];
             let length = read_full(&mut reader, &mut front)

@@ -154,6 +154,7 @@ async fn attempt(batch: &Batch, mut call: Call<'_>) -> Result<(Vec<Derived>, Rep
     let nodes: Vec<_> =
         quorum.partials.iter().filter_map(|(i, _)| Some((*i, verified.remove(i)?))).collect();
     let threshold = call.key.public().committee.threshold();
+    // Every partial is proved, so no node can have caused a failure here.
     let derived = batch.finalize(threshold, &nodes).map_err(Error::internal)?;
     Ok((derived, call.report(&quorum)))
 }

@@ -136,6 +136,7 @@ impl Client {
         let mut report = Report::default();
         // Items contain their messages, so the longest one decides the size of a batch.
         let longest = messages.iter().map(|m| m.as_ref().len()).max().unwrap_or(0);
+        // While this guard lives, refills count this call's messages towards their target.
         let demand = Demand::new(self, key, messages.len());
         for batch in messages.chunks(max_messages(key, longest)) {
             let messages: Vec<&[u8]> = batch.iter().map(AsRef::as_ref).collect();
@@ -147,6 +148,7 @@ impl Client {
             signatures.extend(batch_signatures);
             report.merge(batch_report);
         }
+        // Only a successful call refills, so a refused client causes no background requests.
         demand.refill(key, context);
         Ok((signatures, report))
     }
@@ -235,10 +237,12 @@ async fn attempt(
         // This removes the nonces from the pool, so no two sets ever share one.
         let signers = signers(&mut call, messages.len()).await?;
         let sets = sets(messages, &signers);
+        // Round two (RFC 9591, §5.2). The nonces are spent from here on, whatever the result.
         let failed = match ask(&mut call, messages, &signers).await? {
             Exact::All(quorum) => match combine(&call, &sets, &quorum.partials)? {
                 Ok(signatures) => return Ok((signatures, call.report(&quorum))),
                 Err(cheaters) => {
+                    // Liars are no candidates, so the next set is chosen without them.
                     call.findings.liars.extend(&cheaters);
                     cheaters
                 }
@@ -248,6 +252,7 @@ async fn attempt(
                 for (node, (description, refused)) in missing {
                     failed.push(node);
                     let may_sign_yet = match refused {
+                        // `insert` is true only the first time.
                         Some(RefusalReason::NonceGone) => forgetful.insert(node),
                         // A node at a grant's limit also reports `Busy`, but stays so for long.
                         Some(RefusalReason::Busy) => !call.unmet.contains_key(&node),

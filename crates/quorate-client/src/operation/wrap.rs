@@ -325,6 +325,7 @@ fn combine(
     let label = call.context.label();
     let scope = scope(call.cluster.fingerprint(), call.key, &label);
     spread(inputs, |at, inputs| {
+        // Answers are lists by node, and the combiner needs them by item.
         let by_item: Vec<_> = (at..at + inputs.len()).map(|i| quorum.item_partials(i)).collect();
         let wrappings: Vec<_> = (inputs.iter().zip(&by_item))
             .map(|(KeyInput { header, nonce }, partials)| Wrapping {

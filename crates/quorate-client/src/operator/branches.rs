@@ -46,6 +46,7 @@ impl Operator {
     pub async fn end_fork(&self, chain: &[SignedRoster]) -> Result<(), Error> {
         let ended = Cluster::verify(self.cluster().fingerprint(), chain)?;
         let discarded = self.branches().await?.into_iter();
+        // A branch that merely lags does not conflict with the chain, and is left alone.
         let discarded = discarded.filter(|branch| branch.cluster.fork(&ended).is_some());
         let discarded: Vec<NodeIndex> = discarded.flat_map(|branch| branch.nodes).collect();
         let nodes = NodesTransport::new(self.identity(), self.cluster().roster())?;

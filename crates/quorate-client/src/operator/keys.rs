@@ -176,6 +176,7 @@ async fn keys_where(
     let mut keys = Vec::new();
     let mut read = 0;
     let mut empty_pages = EmptyPages::default();
+    // Begin at the prefix or at the caller's cursor, whichever comes later.
     let mut after = wanted.before().max(after.to_owned());
     loop {
         let page = coordinator.listed_keys(&after, Deadline::after(CALL_TIMEOUT)).await?;

@@ -25,6 +25,7 @@ impl Client {
         let heads = reader.heads(Some(&name)).await?;
         let committee = self.usual_committee().await?;
         let client = self.identity();
+        // A grant states the client's name, which only the operators' orders contain.
         let entry = reader.clients().await?.into_iter().find(|entry| entry.client == client);
         let expires_at = Grant::endless((self.0.clock)());
         let grant = entry.and_then(|entry| Some(Grant { client, name: entry.name?, expires_at }));
@@ -106,6 +107,7 @@ impl Client {
 
 fn draft(reader: &Operator, create: CreateKey, heads: &Heads) -> Result<Order, Error> {
     let order = reader.draft(Action::CreateKey(create), heads.key, PROPOSAL_LIFE);
+    // Find a broken rule now, before operators are asked to sign.
     check_rules(&order, reader.cluster().roster())?;
     Ok(order)
 }

@@ -137,6 +137,7 @@ impl Operator {
                 Err(Ended::Fault(fault)) if fault.kind == FaultKind::Unavailable => {
                     failures.add(Error::party(&party.party, fault));
                 }
+                // The order may still be running there, so no second conductor is started.
                 Err(Ended::Fault(fault)) => return Err(Error::party(&party.party, fault)),
                 // This party's request to deal was invalid. Another party may be honest.
                 Err(Ended::Import(error)) => failures.add(error.into()),
@@ -168,6 +169,7 @@ impl Operator {
             if epoch.order().hash() != order.hash() {
                 return Err(bad("moved the shares under another order".into()));
             }
+            // The record does not prove these two lists. They are the party's own report.
             let absent = last.waiting_for.clone();
             let unerased = last.unerased.clone();
             return Ok(CarriedOut::Moved(Box::new(Moved { epoch, absent, unerased })));

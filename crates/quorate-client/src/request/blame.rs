@@ -95,6 +95,7 @@ impl Findings {
         if too_few_without(liars) {
             return Verdict::Lied(liars.clone());
         }
+        // Outdated answer keys are reported only if they are what prevents the quorum.
         if !self.outdated.is_empty() && too_few_without(&self.with_liars(&self.outdated)) {
             return Verdict::Outdated;
         }

@@ -125,6 +125,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         first: Option<&BTreeSet<NodeIndex>>,
     ) -> Result<Quorum, Failed> {
+        // Journal before sending, or a crash could leave a logged use that looks like a thief's.
         self.call.journal_request(&self.signed).await?;
         let t = self.call.threshold();
         let mut only = first;
@@ -138,6 +139,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                 break;
             }
             let asked = |i: &NodeIndex| only.is_none_or(|nodes| nodes.contains(i));
+            // A question cannot name the nodes to ask, only those to leave out.
             let avoid = (self.call.key.public().committee.indices())
                 .filter(|i| !open.contains(i) || !asked(i))
                 .collect();
@@ -155,6 +157,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             };
             // Details come first, because they decide how a `Busy` refusal is treated.
             self.note(&details);
+            // Learn which members lack a demanded canary before their answers can count.
             self.call.screen_canaries(&details).await?;
             let has_progressed = self.absorb_and_journal(replies, &details).await?;
             if self.answers.len() >= t {
@@ -250,6 +253,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             if is_signed && detail.request == self.signed.hash {
                 match detail.why.clone() {
                     Why::Ends(at) => drop(self.call.ends.insert(detail.node, at)),
+                    // This detail only announces the key's demand, and the node meets it.
                     Why::Canary(state) if state.holds() => {}
                     why => drop(self.call.unmet.insert(detail.node, why)),
                 }
@@ -263,11 +267,14 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut replies: Replies,
         details: &Details,
     ) -> Result<bool, Failed> {
+        // Answers without the demanded cosignatures are removed before any is opened.
         let dropped = self.call.drop_unreleased(self.signed.hash, &mut replies, details).await?;
         let mut has_dropped = false;
         for node in dropped.into_iter().filter_map(node_index) {
+            // A dropped answer settles its node too, so the next round asks another.
             has_dropped |= self.discarded.insert(node, UNRELEASED).is_none();
         }
+        // No `?` yet: opened answers belong in the journal even if the request fails.
         let absorbed = self.absorb(&replies).map(|has_progressed| has_progressed || has_dropped);
         let opened = std::mem::take(&mut self.opened);
         self.call.journal_answers(&self.signed, opened, details).await?;
@@ -284,6 +291,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                 self.absorb_one(reply);
             }
         }
+        // A seized node answers although its canary has lapsed, so the client enforces the demand.
         self.answers.retain(|node, _| !self.call.without_canary.contains_key(node));
         self.call.failed.extend(self.call.without_canary.clone());
         // Failures are unsigned. They go into error texts and never exclude a node.
@@ -316,6 +324,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         });
         for reply in std::iter::once(reply.clone()).chain(also) {
             let read = call.client.answers.read(&reply, &expected);
+            // Any authentic answer is a use that the node must have logged, even a useless one.
             if let Ok((node, Response::Answered(..) | Response::Outdated)) = &read
                 && !self.opened.contains(node)
             {
@@ -327,6 +336,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                     self.divisors.insert(node, divisor);
                     return self.answered(node, answer);
                 }
+                // Partials of two epochs lie on different polynomials, and never combine.
                 Ok((node, Response::Answered(..))) => other = Some(node),
                 Ok((node, Response::Outdated)) => {
                     // The client's own clock may be the wrong one, so the node is no liar.
@@ -416,6 +426,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         if self.check.needs_newer_release() {
             return Ok(());
         }
+        // These nodes have signed a false claim about valid items.
         for node in accusers {
             self.refusals.remove(&node);
             self.call.findings.liars.insert(node);

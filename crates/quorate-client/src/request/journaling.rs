@@ -39,6 +39,7 @@ impl Call<'_> {
     }
 
     fn record(&self, signed: &Signed, answers: Vec<JournalAnswer>) -> Result<JournalRecord, Error> {
+        // Take the time from the signed bytes, since nodes' entries are found by that time.
         let head = HeadWithClaims::from_bytes(&signed.head).map_err(Error::internal)?.head;
         Ok(JournalRecord {
             fingerprint: *self.cluster.fingerprint(),

@@ -42,11 +42,15 @@ impl Call<'_> {
         details: &Details,
     ) -> Result<Vec<u32>, Error> {
         let mut needed = self.demanded_cosignatures()?;
+        // Proofs that the pinned state does not call for hint at a new demand.
         let has_proofs = details.iter().any(|(_, bytes)| is_release(bytes));
+        // Nonce commitments are public and release nothing, so they need no cosignatures.
         if self.operation == Operation::SignCommit || (needed == 0 && !has_proofs) {
             return Ok(Vec::new());
         }
+        // Bound the signature checks that a hostile coordinator can cause.
         replies.answers.truncate(MAX_COMMITTEE);
+        // A refusal contains no partials, and counts without cosignatures.
         let counts: Vec<(u32, usize)> = (replies.answers.iter())
             .filter(|reply| matches!(reply.outcome, ReplyOutcome::Sealed(_)))
             .map(|reply| (reply.node, self.witnesses(reply, &request, details).unwrap_or(0)))
@@ -58,6 +62,7 @@ impl Call<'_> {
                 let _ = self.client.refresh_roster().await;
                 self.client.key_state(self.key.name()).await
             };
+            // Half of the time stays reserved for asking other nodes.
             let _ = tokio::time::timeout(self.deadline.remaining() / 2, Box::pin(refresh)).await;
             needed = self.demanded_cosignatures()?;
         }
@@ -75,6 +80,7 @@ impl Call<'_> {
 
     fn demanded_cosignatures(&self) -> Result<usize, Error> {
         let name = self.key.name();
+        // The lock is held while the pin is read, so a concurrent `forget` is never undone.
         let mut known = self.client.demands.lock();
         let demands = match known.get(name) {
             Some(demands) => *demands,
@@ -89,6 +95,7 @@ impl Call<'_> {
 
     /// Returns the number of valid cosignatures that accompany a reply.
     fn witnesses(&self, reply: &Reply, request: &Hash, details: &Details) -> Option<usize> {
+        // Only a node's first proof is verified, however many a coordinator sends.
         let (_, bytes) =
             details.iter().find(|(node, bytes)| *node == reply.node && is_release(bytes))?;
         let cluster = self.client.cluster();

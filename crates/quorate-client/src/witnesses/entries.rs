@@ -40,9 +40,11 @@ impl EntryCheck {
         if from < size
             && let Err(error) = Arc::new(self).read(logs, &mut checked).await
         {
+            // The text may come from a hostile party, and goes to terminals.
             let reason = error.to_string().replace(char::is_control, " ");
             checked.problems.push(Problem::Unread(checked.end..size, reason));
         }
+        // Flaws that were found before a failed read are reported too.
         for (flaw, (count, first)) in std::mem::take(&mut checked.flaws) {
             checked.problems.push(Problem::Entries { flaw, count, first });
         }
@@ -62,9 +64,11 @@ impl EntryCheck {
             checked.count += page.len() as u64;
             checked.end += page.len() as u64;
             let check = Arc::clone(&self);
+            // The check runs on other threads during the next fetch, and is awaited after it.
             let flaws = tokio::task::spawn_blocking(move || check.flaws(&page));
             next = self.page(logs, checked.end).await;
             for (index, flaw) in flaws.await.expect("checking an entry does not panic") {
+                // Indices ascend, so this keeps the lowest, from which the next run checks again.
                 checked.first_problem.get_or_insert(index);
                 let (count, first) = checked.flaws.entry(flaw).or_default();
                 *count += 1;
@@ -80,6 +84,7 @@ impl EntryCheck {
             return Ok(None);
         }
         let page = logs.entries(self.log.node, &self.tree, from, PAGE).await?;
+        // An empty page before the end would keep `read` at the same index for ever.
         if page.is_empty() {
             return Err(Error::coordinator("the cluster", "sent an empty page of a log"));
         }

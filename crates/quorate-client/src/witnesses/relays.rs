@@ -77,6 +77,7 @@ impl Relays {
         witness: NodeLog,
         alarms_only: bool,
     ) -> Result<Testimony, Silence> {
+        // The witness signs this nonce, so a relay cannot show a testimony from before an alarm.
         let nonce: Nonce = rand::random();
         let call = move |channel, deadline: Deadline| async move {
             let node = witness.node.get().into();
@@ -166,6 +167,7 @@ impl Relays {
 
 fn verified_offer(bytes: &[u8], log: &NodeLog, request: &OfferRequest) -> Option<Offer> {
     let offer = Offer::from_bytes(bytes).ok()?;
+    // A log cannot link from a size that it lacks. The caller treats that as a rewind.
     let is_linked = |size: &u64| *size > offer.head.tree.size || offer.tree_at(*size).is_some();
     (request.nonce == offer.nonce && offer.is_signed(log) && request.sizes.iter().all(is_linked))
         .then_some(offer)

@@ -69,6 +69,7 @@ impl Operator {
         let pins = &self.client().0.pins;
         let mut verification = Verification::default();
         let mut unknown_evidence = Vec::new();
+        // Both lists have one entry for each node of the roster, by ascending index.
         for ((log, first), witnessed) in offers.into_iter().zip(&all.logs) {
             let state = pins.audited(&log)?;
             let mut audit = Audit {
@@ -92,6 +93,7 @@ impl Operator {
                 audit.problems.into_iter().map(|problem| LogFinding { node: log.node, problem });
             verification.findings.extend(findings);
         }
+        // Give the witnesses the evidence that only this auditor has.
         if !unknown_evidence.is_empty() {
             relays.sweep(&unknown_evidence).await;
         }
@@ -113,6 +115,7 @@ struct Audit<'a> {
 
 impl Audit<'_> {
     async fn run(&mut self, first: Result<Offer, Silence>) -> Option<VerifiedLog> {
+        // A conviction is permanent, and the entries of a forked or rewound log prove nothing.
         self.state.evidence =
             self.state.evidence.take().or_else(|| self.witnessed.evidence.clone());
         if self.state.evidence.is_some() {
@@ -125,6 +128,7 @@ impl Audit<'_> {
         let known: Vec<_> =
             cosigned.chain(self.state.head).chain([first]).chain(outside_heads).collect();
         let head = self.extension_of(&known).await?;
+        // The next verification requires an extension of this head.
         self.state.head = Some(head);
         Some(VerifiedLog {
             node: self.log.node,
@@ -145,11 +149,13 @@ impl Audit<'_> {
         if self.state.evidence.is_some() {
             return None;
         }
+        // No fork was found. A known head that is longer than the fresh one means a rewind.
         let Some(longer) = known.iter().find(|head| head.tree.size > offer.head.tree.size) else {
             return Some(offer.head);
         };
         // The random nonce convinces only this auditor that the shorter log is the later one.
         let size = longer.tree.size;
+        // A nonce from the longer head's signature proves the sequence to anyone.
         let later = self.relays.clone().offer(self.log, longer.later_nonce(), vec![size]).await;
         self.state.evidence = later.ok().and_then(|later| Evidence::find(longer, &later));
         self.problems.extend(self.state.evidence.is_none().then_some(Problem::Shortened(size)));
@@ -189,6 +195,7 @@ impl Audit<'_> {
 
     /// Checks the new entries, and returns their number.
     async fn check_entries(&mut self, head: SignedHead) -> u64 {
+        // The witnesses' marks date the log by other clocks than the node's own.
         let marks: Vec<_> = self.witnessed.cosigned.iter().map(|c| &c.marks[..]).collect();
         let timeline = Timeline::new(&marks, self.all.logs.len() - 1);
         let signatures = !self.options.skip_signatures;
@@ -227,6 +234,7 @@ impl Audit<'_> {
             cosigned.iter().filter(move |c| c.head.tree == head.tree).map(|c| c.cosignature)
         };
         let heads = cosigned.iter().map(|cosigned| cosigned.head);
+        // Cosignatures of different heads cannot share a note. A tie goes to the longer log.
         let head = heads.max_by_key(|head| (cosignatures(*head).count(), head.tree.size));
         let head = head.unwrap_or(newest);
         CosignedHead::new(head, cosignatures(head).collect()).note(&self.relays.cluster, &self.log)

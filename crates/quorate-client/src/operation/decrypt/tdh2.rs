@@ -173,6 +173,7 @@ impl Attempt<'_> {
         at: usize,
         items: &[Item],
     ) -> Vec<Result<SecretBytes<32>, OpenError>> {
+        // Answers are lists by node, and the combiner needs them by item.
         let by_item: Vec<_> = (at..at + items.len()).map(|i| quorum.item_partials(i)).collect();
         let inputs: Vec<_> = (items.iter().zip(&by_item))
             .map(|(item, partials)| (&item.header[..], &item.ciphertext, &partials[..]))

@@ -86,6 +86,7 @@ impl NoncePool {
         if ready.len() < t {
             return None;
         }
+        // Prefer the largest stocks. The index only breaks ties.
         ready.sort_unstable_by_key(|(count, node)| (std::cmp::Reverse(*count), *node));
         let taken = ready.into_iter().take(t).map(|(_, node)| {
             let drawn = pool.nodes.entry(node).or_default();
@@ -147,6 +148,7 @@ impl NoncePool {
         let Some(pool) = pools.get_mut(id) else { return false };
         // A refill takes about as long as two signatures, and the stock must last until it ends.
         let target = pool.demand.saturating_mul(3).min(MAX_AHEAD);
+        // Count the pairs of running refills too, or the caller's loop would never end.
         let lacking = target.saturating_sub(pool.refills * REFILL_PAIRS);
         let ready = pool.nodes.values().filter(|drawn| drawn.len() >= lacking).count();
         let is_due = pool.misses >= MIN_MISSES && lacking > 0 && ready < t;
@@ -158,6 +160,7 @@ impl NoncePool {
         if let Some(pool) = self.lock().get_mut(id) {
             pool.refills = pool.refills.saturating_sub(1);
             if !has_succeeded {
+                // Stop refilling until new misses show a need, so that failures do not repeat.
                 pool.misses = 0;
             }
         }
@@ -174,6 +177,7 @@ impl KeyPool {
             // Pairs are queued in the order of their arrival, so the expired ones are in front.
             while drawn.front().is_some_and(|(at, _)| now.duration_since(*at) > NONCE_LIFETIME) {
                 drawn.pop_front();
+                // The stock has outlasted the demand, so the key no longer counts as busy.
                 self.misses = 0;
             }
         }

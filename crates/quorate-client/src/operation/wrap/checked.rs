@@ -88,6 +88,7 @@ impl Work for CombinedTwice<'_> {
                 let key = combine(&call, &inputs, &quorum).pop().expect("one result for each item");
                 key.map_err(|error| Error::Invalid(error.to_string()))
             };
+            // Combine twice on purpose: a copy of the first key would repeat a fault in it.
             Ok(([one_time_key()?, one_time_key()?], call.report(&quorum)))
         })
     }
