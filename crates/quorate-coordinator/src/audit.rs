@@ -40,6 +40,7 @@ impl Audit for AuditService {
         match (outcome.answers.into_iter().next(), outcome.failures.into_iter().next()) {
             (Some((_, answer)), _) => Ok(Response::new(answer)),
             (None, Some((_, fault))) => Err(fault.into()),
+            // The pool skips an index that it does not know, so there is no failure either.
             (None, None) => Err(Fault::invalid("the roster has no node with this index").into()),
         }
     }

@@ -27,6 +27,7 @@ const PAGE: u32 = 250;
 pub(crate) async fn sweep(state: Arc<State>) {
     loop {
         sleep(timing::CATCH_UP_PAUSE).await;
+        // A node that begins to wait during a pass has missed pages, and joins the next one.
         let mut nodes = std::mem::take(&mut *lock(&state.unswept));
         let mut after = String::new();
         while !nodes.is_empty() {
@@ -34,6 +35,7 @@ pub(crate) async fn sweep(state: Arc<State>) {
             match state.sweep_page(&mut nodes, &after).await {
                 Some(next) if next.is_empty() => break,
                 Some(next) => after = next,
+                // The cursor stays, so the same page is tried again.
                 None => sleep(timing::CATCH_UP_PAUSE).await,
             }
             // Three quarters of the time are left to requests and ceremonies.
@@ -129,6 +131,7 @@ impl State {
             }
             let (name, version) = id;
             let Ok(name) = KeyName::new(name) else { continue };
+            // The list is only a hint. The node needs the signed record itself.
             let Ok(found) = self.fresh_record(&name, version, deadline).await else { continue };
             let birth = found.birth.record().clone();
             let request = match &found.newest {
@@ -142,6 +145,7 @@ impl State {
             };
             match self.postman.send(node, StepKind::Retire, request.to_bytes(), deadline).await {
                 StepAnswer::Done(_) => brought += 1,
+                // A refusal concerns only this key, so the others are still brought.
                 StepAnswer::Fault { message, .. } => {
                     tracing::warn!(%node, key = %name, message, "a certificate was refused");
                 }

@@ -99,6 +99,7 @@ impl State {
         orders: Vec<VerifiedOrder>,
         deadline: Deadline,
     ) -> Result<Brought, Fault> {
+        // Only the newest order of each chain is needed, since it brings its predecessors along.
         let mut left: Vec<_> = newest(orders).into_iter().map(|o| (o, String::new())).collect();
         let mut brought = Brought::default();
         // The two chains of a key depend on each other, so progress in one can unblock the other.
@@ -146,6 +147,8 @@ impl State {
             let request = FollowChainRequest { orders };
             let answer = match follow(channel.clone(), request, deadline).await {
                 Ok(answer) => answer,
+                // This counts as a decision too, but callers must be able to recognise an older
+                // release.
                 Err(fault) if fault.kind == FaultKind::Unimplemented => return Err(fault),
                 Err(fault) if fault.kind.is_decision() => {
                     return Ok((applied, Some(fault.message)));
@@ -166,6 +169,8 @@ impl State {
             if pages.len() >= MAX_PAGES || pages.contains(&missing) {
                 return Ok((applied, Some("the node asks for ever more orders".into())));
             }
+            // The current page stays on the stack, and is sent again once the gap before it is
+            // closed.
             pages.push(missing);
         }
         Ok((applied, None))
@@ -193,6 +198,7 @@ async fn read_page(
     from: Hash,
     deadline: Deadline,
 ) -> Result<Vec<Vec<u8>>, Fault> {
+    // Size 0 asks for the node's largest page.
     let request = ReadChainRequest { order: from.as_bytes().to_vec(), page_size: 0 };
     let mut orders = read(channel, request, deadline).await?.orders;
     orders.truncate(MAX_PAGE_ORDERS);
@@ -239,6 +245,7 @@ async fn follow(
 /// Returns the orders that have no successor among `orders` and have not lost a fork.
 fn newest(orders: Vec<VerifiedOrder>) -> Vec<VerifiedOrder> {
     let fallen = fallen(&orders);
+    // A fallen order is no successor, or it would hide the last valid order of its chain.
     let followed: BTreeSet<(ChainId, Hash)> = orders
         .iter()
         .filter(|order| !fallen.contains(&order.hash()))

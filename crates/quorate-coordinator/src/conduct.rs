@@ -39,6 +39,7 @@ impl State {
     ) -> Result<OrderProgress, Fault> {
         let cluster = self.cluster();
         let pace = self.pace(deadline);
+        // A genesis or an import starts from nothing. A reshare needs the epoch that it continues.
         let conductor = match order.reshare() {
             None => {
                 let first = order.terms().map_or(1, |terms| terms.first_number);
@@ -143,15 +144,20 @@ impl State {
         report: &Reporter,
         refusals: &mut Refusals,
     ) -> Result<Outcome, Fault> {
+        // The postman counts running ceremonies, to decide whether a batch should wait for more.
         let _under_way = self.postman.ceremony();
         // The order's grace period is planned waiting, so it does not count against the deadline.
         let grace = order.terms().map_or(0, |terms| u64::from(terms.grace));
         let deadline = Deadline::after(deadline.remaining() + Duration::from_secs(grace));
+        // Returning drops this set, which cancels the calls that are still open.
         let mut under_way: JoinSet<(Ticket, StepAnswer)> = JoinSet::new();
         let mut reported: Option<Progress> = None;
         let mut reported_at = Instant::now();
         loop {
+            // The conductor gets monotonic time, so a jump of the wall clock ends no step early.
             for send in conductor.poll(monotonic()) {
+                // The owner of an imported key has no port, and is reached through the progress
+                // stream.
                 match order.import().filter(|_| send.ticket.node == NodeIndex::OWNER) {
                     Some(import) => {
                         let answer = self.ask_owner(&send, order.hash(), import, deadline, report);
@@ -182,6 +188,8 @@ impl State {
             if deadline.remaining().is_zero() {
                 return Err(out_of_time(&conductor.progress()));
             }
+            // Wait one tick at most, so that the conductor notices its time limits without an
+            // answer.
             match timeout(timing::CONDUCTOR_TICK, under_way.join_next()).await {
                 Ok(Some(Ok((ticket, answer)))) => {
                     refusals.note(ticket.node, &answer);
@@ -278,6 +286,7 @@ impl State {
                     ..blamed(culprits)
                 })
             }
+            // The existing key may have another committee or other grants, so this is no success.
             Outcome::Born { .. } => Err(Fault::new(
                 FaultKind::AlreadyExists,
                 "an earlier order has created the key; this one changed nothing",
@@ -317,6 +326,7 @@ impl State {
     fn keep_newest(&self, record: &KeyRecord) {
         let public = &record.certificate.public;
         tracing::info!(key = %public.key, epoch = public.epoch.number, "shares have moved");
+        // An entry needs the birth certificate. If none is cached, the next use fetches both.
         let known = self.records.cached(&public.key, public.version.get());
         if let (Some(known), Ok(newest)) = (known, record.verify_epoch(&self.cluster()))
             && known.birth.has(&newest)

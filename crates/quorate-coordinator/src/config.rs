@@ -184,6 +184,7 @@ impl Config {
         Ports::check(&text, &path)?;
         let mut config: Self = toml::from_str(&text)
             .map_err(|error| ConfigError::Parse { path: path.clone(), error })?;
+        // `join` leaves an absolute path unchanged.
         config.tls_key = home.join(&config.tls_key);
         config.roster = home.join(&config.roster);
         if let Some((key, rule)) = config.broken_rule() {

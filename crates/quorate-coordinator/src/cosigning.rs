@@ -74,6 +74,7 @@ impl Carrier {
 
     fn request(&self, witness: NodeIndex, offers: &[Offer], challenges: &[Nonce]) -> CosignRequest {
         let trimmed = offers.iter().filter(|offer| offer.node != witness).map(|offer| {
+            // A witness needs only the link from the size that it has last cosigned.
             let size = self.head(witness, offer.node).map_or(0, |head| head.tree.size);
             offer.for_size(size).to_bytes()
         });
@@ -92,27 +93,32 @@ impl State {
         let carrier = &self.carrier;
         let _turn = carrier.sweeping.lock().await;
         let cluster = self.cluster();
+        // Evidence is about an identity, so it does not count against a node's replacement.
         lock(&carrier.evidence).retain(|node, evidence| {
             NodeLog::find(&cluster, *node).is_some_and(|log| evidence.convicts(&log))
         });
         // An empty request fetches each witness's challenge and checkpoints.
         let nodes = self.show_all(&self.nodes(), &[], &[]).await;
         let challenges = carrier.challenges(&nodes);
+        // One nonce over all challenges lets a single offer be fresh for every witness.
         let nonce = joint_nonce(&challenges);
         let deadline = Deadline::after(SWEEP_STEP_TIMEOUT);
         let offer = |node, _| Arc::clone(self).offer_to_peers(node, nonce, deadline);
         let offers = carrier.pool.ask_all(&nodes, deadline, offer).await.answers;
         let offers: Vec<Offer> = offers.into_iter().map(|(_, offer)| offer).collect();
         let convicted = lock(&carrier.evidence).len();
+        // Each witness gets all offers in one call, which costs it one flush at most.
         let witnesses = self.show_all(&nodes, &offers, &challenges).await;
         if lock(&carrier.evidence).len() > convicted {
-            // A witness that had seen less of the log has noticed nothing.
+            // Spread the new evidence: a witness that had seen less of the log has noticed nothing.
             self.show_all(&witnesses, &[], &[]).await;
         }
         let is_convicted = |node| lock(&carrier.evidence).contains_key(&node);
         offers.iter().filter(|offer| !is_convicted(offer.node)).all(|offer| {
             witnesses.iter().filter(|witness| **witness != offer.node).all(|witness| {
                 let head = carrier.head(*witness, offer.node);
+                // A larger size counts too, since another carrier may have brought a later
+                // checkpoint.
                 head.is_some_and(|head| head.tree.size >= offer.head.tree.size)
             })
         })
@@ -185,6 +191,7 @@ impl State {
             .collect();
         let sizes: BTreeSet<u64> = known.iter().map(|head| head.tree.size).collect();
         let offer = self.offer(&log, nonce, sizes.into_iter().collect(), deadline).await?;
+        // A witness's claim of a longer log counts only with the node's own signature.
         let is_ahead =
             |head: &&SignedHead| head.tree.size > offer.head.tree.size && head.is_signed(&log);
         if let Some(ahead) = known.iter().find(is_ahead) {
@@ -219,6 +226,7 @@ impl State {
     ) -> Result<Vec<Observation>, Fault> {
         let response =
             self.cosigning(witness)?.cosign(deadline.request(request)?).await?.into_inner();
+        // Only nodes of the roster are kept, so a witness cannot fill this coordinator's memory.
         let observations: Vec<Observation> = (response.observations.iter().take(MAX_NODES))
             .filter_map(|bytes| Observation::from_bytes(bytes).ok())
             .filter(|observation| self.log_of(observation.node).is_ok())
@@ -235,6 +243,7 @@ impl State {
         for evidence in found {
             let node = evidence.node();
             let is_new = !lock(&self.carrier.evidence).contains_key(&node);
+            // Evidence is verified, so that no witness can frame a peer.
             if is_new && self.log_of(node).is_ok_and(|log| evidence.convicts(&log)) {
                 tracing::warn!(%node, "alarm: the node {evidence}");
                 lock(&self.carrier.evidence).insert(node, evidence);

@@ -44,6 +44,7 @@ impl Custody for CustodyService {
             Deadline::from_metadata(request.metadata(), timing::AUDIT_TIMEOUT).for_collecting();
         let key =
             KeyName::new(&request.get_ref().key).map_err(|e| Fault::invalid(e.to_string()))?;
+        // The nodes see only the coordinator, so the caller's grant must be checked here.
         self.0.reader_for_key(Caller::new(&request), &key, deadline).await?;
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
         Ok(Response::new(self.0.pool.attest_key(request.get_ref(), &[], deadline).await?))
@@ -88,6 +89,7 @@ impl State {
     }
 
     async fn exchange_canaries(&self, deliver: Vec<Vec<u8>>) -> Canaries {
+        // A fresh nonce keeps an old report from passing as a current one.
         let nonce: [u8; 32] = rand::random();
         let request = CanariesRequest { nonce: nonce.to_vec(), deliver };
         let deadline = Deadline::after(timing::AUDIT_TIMEOUT);
@@ -104,6 +106,7 @@ pub(crate) async fn watch_canaries(state: Arc<State>) {
         // An outage must not make a withdrawn canary vanish from the metrics.
         known.iter().for_each(|canary| canaries.add(&state.cluster(), canary.clone()));
         state.metrics.canaries(&canaries, now());
+        // A canary is delivered again if any node that has reported lacks it.
         let missed = canaries.iter().filter(|c| canaries.holders(c).len() < canaries.reporters());
         let missed: Vec<_> = missed.map(|canary| canary.canary().to_bytes()).collect();
         if !missed.is_empty() {

@@ -46,6 +46,7 @@ impl Coordinator {
         let port = Server::builder(operator)?.limits(Limits::default()).allow(only_own);
         let listener = listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let (server, health) = serve(&state, port, listener, IN_FLIGHT, &stop).await?;
+        // Nodes refuse visits from any other key, for which this coordinator only relays.
         if conducts {
             tokio::spawn(watch(Arc::clone(&state), stop.clone()));
             tokio::spawn(visit_all(Arc::clone(&state), stop.clone()));

@@ -29,6 +29,7 @@ impl State {
         if items.len() != usize::from(parsed.item_count) {
             return Err(Fault::invalid("the number of items is not the one in the signed head"));
         }
+        // The head travels on as the client's own bytes, since the signature covers exactly those.
         let message = Arc::new(NodeEvaluateRequest { head, signature, items, statements, divisor });
         let avoid: BTreeSet<u32> = avoid.into_iter().collect();
         let key = match self.record(&parsed.key, parsed.version.get(), deadline).await {
@@ -71,6 +72,7 @@ impl State {
             .map(|m| m.index)
             .filter(|i| !avoid.contains(&u32::from(i.get())))
             .collect();
+        // By default `t` answers suffice. A client can ask for more, up to the whole committee.
         let want = match want as usize {
             0 => committee.threshold().as_usize(),
             want => want.min(committee.size()),
@@ -144,6 +146,7 @@ pub(crate) fn has_partials(response: &EvaluateResponse) -> bool {
 /// Whether a node has signed that it holds no share of the key.
 fn has_no_share(answer: &NodeAnswer) -> bool {
     let Some(node_answer::Outcome::Refusal(bytes)) = &answer.outcome else { return false };
+    // The signature is not verified here: a false claim only makes the coordinator look again.
     SignedRefusal::from_bytes(bytes).is_ok_and(|r| r.refusal.reason == RefusalReason::NoShare)
 }
 

@@ -33,6 +33,7 @@ pub fn name_founders(home: &Path, founders: &[PublicKey]) -> io::Result<()> {
 /// [`StartError`] if the TLS key or the founders cannot be read.
 pub async fn wait_for_cluster(home: &Path, config: &mut Config) -> Result<(), StartError> {
     let named = home.join(cluster_bundle::FOUNDERS);
+    // A roster file takes precedence. Without founders, the start reports that it is missing.
     if config.roster.exists() || !named.exists() {
         return Ok(());
     }

@@ -53,6 +53,7 @@ impl State {
             Some(digests) => {
                 self.gather_buckets(&digests, buckets::distinct(&digests), deadline, keep).await
             }
+            // With few orders, or with a node of an earlier release, every node's list is read.
             None => self.gather_filtered(ListOrdersRequest::default(), deadline, keep).await,
         }
     }
@@ -73,11 +74,13 @@ impl State {
         };
         let own = digests.get(&node)?;
         let mut wanted = buckets::distinct(&digests);
+        // A bucket with the same digest as the node's own has nothing that the node lacks.
         wanted.retain(|(bucket, digest), _| own[*bucket as usize] != *digest);
         if wanted.is_empty() {
             return Some(Gathered::default());
         }
         let mut differing: Vec<u32> = wanted.keys().map(|(bucket, _)| *bucket).collect();
+        // The map is sorted by bucket, so equal numbers are adjacent.
         differing.dedup();
         let known = self.known_at(node, differing, part(4)).await;
         let lacks = move |order: &VerifiedOrder| !known.contains(&order.hash());
@@ -253,6 +256,7 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
         // A node cannot add an order that operators did not sign.
         let Ok(order) = VerifiedOrder::verify(cluster, signed) else { return true };
         if !(self.keep)(&order) {
+            // An unwanted order is remembered too, so that it is not verified again for each node.
             self.seen.insert(hash);
             return true;
         }

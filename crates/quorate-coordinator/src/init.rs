@@ -38,6 +38,7 @@ pub const CARD: &str = "coordinator.card";
 pub fn init(home: &Path, init: &Init) -> io::Result<CoordinatorCard> {
     DirBuilder::new().recursive(true).mode(0o700).create(home)?;
     let key = IdentityKey::generate(&mut UnwrapErr(SysRng));
+    // The key comes first, so a second `init` fails before it has written anything.
     write_new(&home.join("tls.key"), 0o600, keyfile::plain(&key).as_bytes())?;
     let listen = format!("listen = \"{}\"", init.listen);
     let config = MANUAL.replace("listen = \"[::]:7500\"", &listen);

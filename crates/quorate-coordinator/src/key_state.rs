@@ -35,6 +35,7 @@ impl State {
                 }
             })
             .await;
+        // An empty response would claim that no order has disabled or deleted the key.
         if outcome.answers.is_empty() {
             return Err(Fault::unavailable("no node could be asked for the key's state"));
         }
@@ -46,6 +47,7 @@ impl State {
             for order in self.verified_orders(&answer.access, MAX_ACCESS_ORDERS) {
                 note(&mut access, order);
             }
+            // The revision comes from a verified order, not from the number that the node states.
             let mut revision = 0;
             for order in self.verified_orders(&answer.orders, MAX_STATE_ORDERS) {
                 let Some(state) = order.key_state() else { continue };
@@ -70,6 +72,7 @@ impl State {
             },
             ..NodeKeyState::default()
         };
+        // Silent nodes are listed too, since they may still hold shares of a deleted key.
         nodes.extend(outcome.failures.into_iter().map(silent));
         nodes.sort_by_key(|n| n.node);
         let orders = newest.values().map(|order| order.signed().to_bytes()).collect();

@@ -181,6 +181,7 @@ impl KeysService {
         deadline: Deadline,
     ) -> Result<EvaluateResponse, Fault> {
         let begun = Instant::now();
+        // Collecting ends before the caller's deadline, so that even too few answers reach it.
         let result = self.0.evaluate(caller, request, deadline.for_collecting()).await;
         self.0.metrics.evaluated(begun.elapsed(), &result);
         result
@@ -195,12 +196,14 @@ impl State {
         version: u32,
         deadline: Deadline,
     ) -> Result<SurveyKeyResponse, Fault> {
+        // The record resolves version 0, so that all nodes are asked about the same version.
         let known = self.fresh_record(name, version, deadline).await?;
         let version = known.birth.create().version;
         let request = SurveyRequest { key: name.clone(), version, bundle: 0 }.to_bytes();
         // This limit starts now, because a node that hangs has used up that of the record.
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
         let mut asked = tokio::task::JoinSet::new();
+        // Nodes outside the committee are asked too, since they may hold shares of old epochs.
         for node in self.nodes() {
             let postman = self.postman.clone();
             let request = request.clone();

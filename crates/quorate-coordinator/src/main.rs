@@ -122,6 +122,7 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(e) => {
+            // clap returns help and version as errors too, but prints them to stdout.
             let code = if e.use_stderr() { USAGE } else { 0 };
             // Nothing is left to do if even this cannot be printed.
             let _ = e.print();
@@ -140,6 +141,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err((code, message)) => {
+            // `eprintln!` would panic if stderr is closed, and so change the exit code.
             let _ = writeln!(std::io::stderr(), "quorate-coordinator: {message}");
             ExitCode::from(code)
         }
@@ -184,6 +186,7 @@ fn run(args: RunArgs) -> CommandResult {
     if let Some(roster) = args.roster {
         settings.roster = roster;
     }
+    // Harden before the TLS key is read.
     harden();
     start_log(settings.log);
     let runtime =
@@ -194,6 +197,7 @@ fn run(args: RunArgs) -> CommandResult {
         // SIGHUP asks for a reload, which does not exist here. Without a handler it would end the
         // process.
         let _ignored = signal(SignalKind::hangup()).map_err(failed)?;
+        // The wait for the cluster's bundle has no limit, so signals must interrupt it.
         tokio::select! {
             found = founding::wait_for_cluster(&args.home, &mut settings) => found.map_err(refused)?,
             _ = term.recv() => return Ok(()),
@@ -261,6 +265,7 @@ fn check(home: PathBuf) -> CommandResult {
         let address = SocketAddr::from(([127, 0, 0, 1], config.listen.port()));
         let host = if config.listen.ip().is_unspecified() { address } else { config.listen };
         let pool = Pool::new(&key, DialOptions::default()).map_err(failed)?;
+        // The pool names its peers by index. This one has a single peer, so any index will do.
         let index = NodeIndex::new(1).map_err(failed)?;
         let endpoint = Endpoint::new(host.to_string()).map_err(failed)?;
         pool.set_peers([Peer { index, endpoint, key: key.public() }]).map_err(failed)?;

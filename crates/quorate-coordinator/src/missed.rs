@@ -35,16 +35,19 @@ impl State {
         drop_superseded(&mut orders, |bytes| parse_order(bytes)?.action.revises());
         let only = [node];
         let versions = self.learn_rosters(deadline).await;
+        // A node that is silent, or on the other side of a roster fork, is not in this list.
         let (_, mut version) = versions.into_iter().find(|(n, _)| *n == node)?;
         // A node accepts orders under its newest roster, so the orders of each roster must arrive
         // before the next roster.
         if version < self.cluster().roster().version {
+            // The sort is stable, so the orders of one roster keep their sequence.
             orders.sort_by_key(|bytes| roster_version(bytes));
         }
         let mut taken = false;
         let mut refused = Vec::new();
         // A single order costs a call and a flush, while a page shares both among its orders.
         if orders.len() > PAGING_THRESHOLD && self.takes_chains(node, deadline).await {
+            // A page can span several rosters, so here the node needs all of them first.
             let newest = self.cluster().roster().version;
             version = self.bring_rosters(&self.pool, node, version, newest, deadline).await;
             let (chained, others): (Vec<_>, Vec<_>) =
@@ -71,6 +74,7 @@ impl State {
                 refused.push(order);
             }
         }
+        // The loop has brought only the rosters that some missed order names.
         let newest = self.cluster().roster().version;
         self.bring_rosters(&self.pool, node, version, newest, deadline).await;
         // An order that is too old alone may be accepted as part of its chain.
@@ -94,6 +98,7 @@ impl State {
         }
         let mut chain = Vec::new();
         let mut before = order.order().predecessor;
+        // Follow the hashes back, which leaves out the orders on another branch of a fork.
         while let Some(signed) = by_hash.remove(&before) {
             let Ok(link) = VerifiedOrder::verify(&self.cluster(), &signed) else { break };
             before = link.order().predecessor;
@@ -127,6 +132,7 @@ async fn bring(channel: Channel, order: Vec<u8>, deadline: Deadline) -> Result<(
     let request = deadline.request(SubmitOrderRequest { order, deals: false })?;
     let mut progress = node.submit(request).await?.into_inner();
     while let Some(step) = progress.message().await? {
+        // A failure can also arrive as a progress message, in a call that ends without an error.
         if step.step == "failed" {
             return Err(Fault::new(FaultKind::FailedPrecondition, step.message));
         }

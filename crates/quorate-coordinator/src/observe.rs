@@ -56,6 +56,8 @@ async fn serve(stream: TcpStream, state: Arc<State>) {
 fn respond<B>(request: &Request<B>, state: &State) -> Response<String> {
     let (status, kind, text) = match request.uri().path() {
         "/metrics" => (StatusCode::OK, OPEN_METRICS, scrape(state)),
+        // Absent nodes do not count here, since restarting the coordinator would not bring them
+        // back.
         "/healthz" => (StatusCode::OK, PLAIN, "ok\n".to_owned()),
         _ => (StatusCode::NOT_FOUND, PLAIN, "try /metrics or /healthz\n".to_owned()),
     };

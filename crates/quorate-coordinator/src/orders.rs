@@ -103,6 +103,7 @@ impl Orders for OrdersService {
         let list = if page.added_clients {
             self.0.client_orders(deadline.for_collecting()).await?
         } else {
+            // The cursor is a position in the list, so later pages should see the same list.
             self.0.listed_orders(page.after > 0, deadline.for_collecting()).await?
         };
         let begin = usize::try_from(page.after).unwrap_or(usize::MAX).min(list.len());

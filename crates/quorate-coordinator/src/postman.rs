@@ -164,11 +164,13 @@ impl Postman {
         item: Vec<u8>,
         deadline: Deadline,
     ) -> StepAnswer {
+        // While this guard lives, batches of later steps know that a straggler is on its way.
         let _under_way = self.traffic.message(errand);
         let (answer, answered) = oneshot::channel();
         let Some(queue) = self.queue(node, errand) else {
             return StepAnswer::Unreachable(Fault::unavailable("the node is not in the roster"));
         };
+        // Waiting for room would let ceremonies pile up behind a node that hangs.
         if queue.try_send(Letter { item, deadline, answer }).is_err() {
             let text = "too many ceremonies wait for this node";
             return StepAnswer::Unreachable(Fault::overloaded(text, timing::FULL_QUEUE_PAUSE));
@@ -185,6 +187,7 @@ impl Postman {
 
     /// Drops all queues, because an index may belong to another node after a change of the roster.
     pub(crate) fn forget(&self) {
+        // Each worker sends what is queued already, and ends when its last sender is gone.
         lock(&self.queues).clear();
     }
 
@@ -195,6 +198,7 @@ impl Postman {
         }
         let channel = (self.dial)(node)?;
         let (queue, letters) = mpsc::channel(QUEUE);
+        // The lock is still held, so two callers cannot start two workers for one queue.
         tokio::spawn(deliver(channel, errand, letters, self.traffic.clone()));
         queues.insert((node, errand), queue.clone());
         Some(queue)
@@ -236,6 +240,8 @@ async fn deliver(
         // Skip the items whose senders have stopped waiting.
         batch.retain(|letter| !letter.answer.is_closed());
         if !batch.is_empty() {
+            // Only one call runs at a time, so a slow node gets larger batches instead of more
+            // calls.
             deliver_one(channel.clone(), errand, batch).await;
         }
     }
@@ -262,6 +268,7 @@ async fn next_letter(
             Err(_) => break,
         }
     }
+    // The wait is over, but items that are queued already still join the batch.
     letters.try_recv().ok()
 }
 

@@ -63,6 +63,7 @@ impl State {
     /// # Errors
     /// `PERMISSION_DENIED` for a stranger, `UNAVAILABLE` if no node can be asked.
     pub(crate) async fn reader(&self, caller: Caller, until: Deadline) -> Result<Reader, Fault> {
+        // The roster settles this without a call, so operators get in while nodes are down.
         if self.is_party(&caller) {
             return Ok(Reader::Party);
         }
@@ -108,6 +109,7 @@ impl State {
             About::Key(name) => Some(name),
             About::Client(_) | About::Others => None,
         });
+        // Many entries can be about one key, and the nodes are asked about it once.
         let names: BTreeSet<String> = names.collect();
         let names: Vec<String> = names.into_iter().collect();
         let judged = self.judge(caller, names.clone(), until).await?;
@@ -115,6 +117,7 @@ impl State {
         if judged.kind == Kind::Party {
             return Ok(());
         }
+        // The positions come from nodes, and may lie outside the list.
         let granted: BTreeSet<&String> =
             judged.own.iter().filter_map(|at| names.get(*at)).collect();
         list.retain(|entry| match about(entry) {
@@ -130,6 +133,7 @@ impl State {
         let Some(key) = &caller.identity else { return false };
         let cluster = self.cluster();
         let roster = cluster.roster();
+        // The coordinator's own key always counts, since its health check calls with it.
         *key == self.identity
             || roster.is_operator(key)
             || roster.is_coordinator(key)
@@ -157,6 +161,7 @@ impl State {
         keys: Vec<String>,
         until: Deadline,
     ) -> Result<Judgement, Fault> {
+        // Without a certificate or a pass there is no identity to ask the nodes about.
         let Some(identity) = &caller.identity else {
             return Ok(Judgement::new(Kind::Stranger));
         };
@@ -240,6 +245,7 @@ fn count(answers: &[ReadableResponse]) -> Judgement {
     let kind = if 2 * parties > answers.len() {
         Kind::Party
     } else if 2 * (parties + clients) > answers.len() {
+        // A vote for full access is also a vote for the lesser access of a client.
         Kind::Client
     } else {
         Kind::Stranger
@@ -253,6 +259,7 @@ fn agreed(
     field: fn(&ReadableResponse) -> &Vec<u32>,
 ) -> BTreeSet<usize> {
     let mut positions: BTreeSet<u32> = answers.iter().flat_map(field).copied().collect();
+    // Count answers instead of occurrences, so that repeating a position wins no vote.
     positions
         .retain(|at| 2 * answers.iter().filter(|a| field(a).contains(at)).count() > answers.len());
     positions.into_iter().filter_map(|at| usize::try_from(at).ok()).collect()

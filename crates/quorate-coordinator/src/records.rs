@@ -91,6 +91,7 @@ impl Records {
             }
         }
         let key = Arc::new(key);
+        // A replaced record keeps its place, so the queue has each id only once.
         if cache.records.insert(id.clone(), (Arc::clone(&key), asked)).is_none() {
             cache.order.push_back(id);
         }
@@ -105,6 +106,7 @@ impl Records {
 
 /// Picks the newest epoch of the newest version, with the exports that any node has reported.
 fn newest(records: Vec<Known>) -> Option<Known> {
+    // Collect from all answers, so that a node with the newest epoch cannot hide an export.
     let mut exports: BTreeMap<_, _> =
         records.iter().flat_map(|known| known.exports.clone()).collect();
     let newest =
@@ -129,6 +131,7 @@ impl State {
         version: u32,
         deadline: Deadline,
     ) -> Result<Arc<Known>, Fault> {
+        // An entry never expires. Callers that suspect a newer epoch use `fresh_record`.
         if version != 0
             && let Some(key) = self.records.cached(name, version)
         {
@@ -185,6 +188,7 @@ impl State {
 
     fn verify(&self, name: &KeyName, answer: &GetKeyResponse) -> Option<Known> {
         let birth = KeyRecord::from_bytes(&answer.record).ok()?.verify(&self.cluster()).ok()?;
+        // A node could answer with the valid record of another key.
         if birth.create().name != *name {
             return None;
         }
@@ -220,6 +224,8 @@ impl State {
                 let request = request.clone();
                 let postman = self.postman.clone();
                 async move {
+                    // While many ceremonies run, the question joins a batch. Otherwise it is a call
+                    // of its own.
                     if let Some(answer) =
                         postman.look_up(node, Lookup::Records, &request, deadline).await
                     {

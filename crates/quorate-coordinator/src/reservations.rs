@@ -37,6 +37,7 @@ impl Reservations {
     /// # Errors
     /// Another order holds the position.
     pub(crate) fn take(&self, order: &VerifiedOrder) -> Result<(), Fault> {
+        // An order outside all chains has no position, and cannot fork one.
         let Some(place) = place(order) else { return Ok(()) };
         match self.lock().take(place, order.hash()) {
             None => Ok(()),
@@ -99,6 +100,7 @@ impl Taken {
     }
 
     fn release(&mut self, place: &Place, order: &Hash) {
+        // After an eviction or a resolved fork, another order may hold the position.
         if self.by.get(place) == Some(order) {
             self.by.remove(place);
             self.order.retain(|p| p != place);

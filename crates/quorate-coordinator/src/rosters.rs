@@ -17,6 +17,7 @@ impl State {
         // adopted.
         let mut known = self.cluster_mut();
         if let Some(longer) = known.extended(brought)? {
+            // The chain is valid even if an endpoint in it is not, so it is adopted in either case.
             if let Err(error) = self.dial(&longer) {
                 tracing::error!(%error, "the nodes of a newer roster cannot be dialled");
             }
@@ -30,6 +31,7 @@ impl State {
                 tracing::warn!(falls = %fork.here, stays = %fork.there, "a fork of rosters has ended");
             }
             tracing::info!(version = longer.roster().version, "adopted a newer roster");
+            // Saving under the lock keeps an older chain from overwriting a newer one.
             self.saved_roster.put(&longer);
             *known = longer.into();
         }
@@ -116,6 +118,7 @@ impl State {
         // Nodes of an older release do not name their newest roster.
         let cluster = self.cluster();
         let known = cluster.at(answer.version).map(|(_, hash)| hash.0.to_vec());
+        // A fork at the same or a lower version brings no rosters, and shows only in this hash.
         answer.newest.is_empty() || known.is_none_or(|hash| hash == answer.newest)
     }
 
@@ -133,6 +136,7 @@ impl State {
         let before = fork.version - 1;
         let newest = local.roster().version;
         let version = self.bring_rosters(&self.pool, node, before, newest, deadline).await;
+        // A node that has refused our rosters leaves the version at `before`: the fork remains.
         (version > before).then_some(version)
     }
 
@@ -192,6 +196,7 @@ impl State {
     /// get the rosters when they come back.
     pub(crate) async fn spread_rosters(&self, deadline: Deadline) -> Vec<NodeIndex> {
         let newest = self.cluster().roster().version;
+        // No node is skipped, since the operator waits to learn which ones have the roster.
         let away = BTreeSet::new();
         let (versions, _) = tokio::join!(
             self.exchange_rosters(&away, deadline),
@@ -256,6 +261,7 @@ async fn put(
 /// Returns the rosters after a version, as many as fit into one message.
 pub(crate) fn page(cluster: &Cluster, after: u32) -> Vec<Vec<u8>> {
     let mut bytes = 0;
+    // Versions begin at 1, so the first `after` rosters are those that the caller has.
     let later = cluster.chain().iter().skip(after as usize).map(Format::to_bytes);
     let fit = later.enumerate().take_while(|(at, roster)| {
         bytes += roster.len();

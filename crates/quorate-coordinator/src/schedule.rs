@@ -141,6 +141,7 @@ pub(crate) async fn run(state: Arc<State>, stop: CancellationToken) {
         } else {
             timing::SCHEDULE_TICK
         };
+        // The pause runs alongside the ceremonies, so a slow round is not followed by a full one.
         let next_round = tokio::time::sleep(pause);
         // Waiting for all keeps a schedule from being started twice.
         while moves.join_next().await.is_some() {}
@@ -195,6 +196,7 @@ impl State {
             // A destroyed key has no shares left to move.
             Err(failure) if failure.code == Some(DESTROYED) => NEVER,
             Err(ScheduleFailure { code, text, .. }) => {
+                // "Not due" is routine: another coordinator may have made this move already.
                 if code != Some(NOT_DUE) {
                     tracing::warn!(order = %order.hash().short(), text, "a scheduled move failed");
                 }
@@ -246,6 +248,8 @@ impl State {
                     let text = failure.text;
                     tracing::warn!(%order, %version, text, "a scheduled rotation failed");
                 }
+                // A version that can never be created is skipped, or the schedule would stall on
+                // it.
                 let past = if failure.burnt { version.get() } else { past };
                 Next { at: retry(rotate.every), past }
             }

@@ -181,6 +181,7 @@ impl Coordinator {
             max_per_identity: config.max_connections_per_identity,
             ..Limits::default()
         };
+        // Fail now rather than under load, when clients would leave no descriptors for nodes.
         check_descriptors(&[&limits], OTHER_DESCRIPTORS)?;
         let mut port = Server::builder(&identity)?.limits(limits);
         if config.max_connections_without_certificate > 0 {
@@ -199,6 +200,7 @@ impl Coordinator {
         let listener = listen(config.listen)?;
         let served = serve(&state, port, listener, config.requests_in_flight, &stop).await?;
         let (server, health) = served;
+        // No step below can fail, so these tasks never outlive a failed start.
         let proofs = share_proofs::run(
             Arc::clone(&state),
             config.tls_key.with_file_name(share_proofs::FILE),

@@ -43,8 +43,10 @@ pub(crate) struct Count {
 
 /// Runs the schedule for as long as the coordinator serves.
 pub(crate) async fn run(state: Arc<State>, path: PathBuf) {
+    // A missing or damaged file only restarts the schedule.
     let saved = std::fs::read(&path).ok().and_then(|bytes| Progress::from_bytes(&bytes).ok());
     let mut progress = saved.unwrap_or_else(|| Progress { since: now(), ..Progress::default() });
+    // Save the time of the first start, or frequent restarts would put the first audit off.
     progress.save(&path).await;
     state.metrics.shares(&progress.last, progress.has_finished.then_some(progress.since));
     loop {
@@ -66,6 +68,7 @@ async fn audit(state: &Arc<State>, progress: &mut Progress, path: &Path) -> Resu
         Box::pin(async move { relay.ask_shares(node, query, deadline).await })
     });
     let mut auditor = ShareAuditor::new(state.cluster(), carrier, None);
+    // The auditor counts from zero, so its totals are added to those from before an interruption.
     let resumed = progress.running.clone();
     loop {
         progress.cursor = auditor.page(progress.cursor.clone()).await?;
@@ -73,6 +76,7 @@ async fn audit(state: &Arc<State>, progress: &mut Progress, path: &Path) -> Resu
         if progress.cursor.is_none() {
             break;
         }
+        // Cursor and counts are saved together, so a crash counts no page twice.
         progress.save(path).await;
     }
     log_losses(auditor.audit());
@@ -111,6 +115,7 @@ impl Progress {
     fn is_due(&self, now: Millis, interval: u64) -> bool {
         let is_clean =
             self.has_finished && self.last.iter().all(|count| count.shares[1..] == [0, 0]);
+        // The first audit, and one after a missing proof, come sooner than the interval.
         let wait =
             if is_clean { interval } else { interval.min(millis(timing::SHARE_RECHECK_INTERVAL)) };
         // The distance counts in both directions, since a wrong clock may have saved a future time.

@@ -108,6 +108,7 @@ impl State {
             carrier: Carrier::new(Pool::new(identity, DialOptions::default())?),
             records: Records::default(),
             postman: Postman::new(move |node| {
+                // Former nodes get steps too, so that they learn which shares to erase.
                 current.channel(node).or_else(|| departed.channel(node))
             }),
             schedules: Schedules::default(),
@@ -169,6 +170,7 @@ impl State {
         let mut visit_requests = lock(&self.visit_requests);
         let before = visit_requests.len();
         visit_requests.extend(nodes);
+        // Every relayed request calls this, usually with no node, and must not wake the loop.
         if visit_requests.len() > before {
             self.visit_requested.notify_one();
         }

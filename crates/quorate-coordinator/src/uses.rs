@@ -41,6 +41,7 @@ impl Uses for UsesService {
         match (outcome.answers.pop(), outcome.failures.pop()) {
             (Some((_, page)), _) => Ok(Response::new(page)),
             (None, Some((_, fault))) => Err(fault.into()),
+            // The pool skips an index that it does not know, so there is no failure either.
             (None, None) => Err(Fault::invalid("the roster has no node with this index").into()),
         }
     }

@@ -83,6 +83,7 @@ pub(crate) async fn visit_all(state: Arc<State>, stop: CancellationToken) {
     let mut nodes: BTreeMap<NodeIndex, VisitPlan> = BTreeMap::new();
     let mut visits: JoinSet<(NodeIndex, Findings)> = JoinSet::new();
     loop {
+        // Start the visits that are due. The roster is read each time, since it can change.
         let roster = state.nodes();
         nodes.retain(|node, _| roster.contains(node));
         for node in &roster {
@@ -92,6 +93,7 @@ pub(crate) async fn visit_all(state: Arc<State>, stop: CancellationToken) {
                 plan.last.owed |= std::mem::take(&mut plan.moved);
                 plan.last.lacks |= std::mem::take(&mut plan.lacks);
                 let visit = Visit { state: Arc::clone(&state), node: *node };
+                // The visit works on a copy, so the loop can note new events while it runs.
                 visits.spawn(visit.make(plan.last.clone()));
             }
         }
@@ -133,6 +135,7 @@ pub(crate) async fn visit_all(state: Arc<State>, stop: CancellationToken) {
 
 /// Stores the findings of a visit and plans the next one.
 fn note(nodes: &mut BTreeMap<NodeIndex, VisitPlan>, node: NodeIndex, last: Findings) {
+    // The node may have left the roster during the visit.
     let Some(plan) = nodes.get_mut(&node) else { return };
     let has_returned = last.reachable && !plan.last.reachable;
     (plan.busy, plan.visited) = (false, Instant::now());
@@ -149,6 +152,7 @@ fn note(nodes: &mut BTreeMap<NodeIndex, VisitPlan>, node: NodeIndex, last: Findi
     let reachable: BTreeSet<NodeIndex> =
         nodes.iter().filter(|(_, n)| n.last.reachable).map(|(n, _)| *n).collect();
     let Some(plan) = nodes.get_mut(&node) else { return };
+    // Come back sooner while the node lacks the statement of a peer that could give one.
     let lacks = reachable.iter().any(|n| *n != node && !plan.last.witnesses.contains(n));
     let pause = if !plan.last.reachable || plan.last.quarantined || lacks {
         // Back off exponentially, but stay quick while the node cannot serve.
@@ -175,6 +179,7 @@ impl Visit {
         let next = match self.look(&last).await {
             Some(next) => next,
             None => {
+                // The node may miss orders now, so its next answer begins with a catch-up.
                 self.state.away().insert(self.node);
                 // The spent budget survives an absence, or a node could reset it by dropping a
                 // call.
@@ -188,6 +193,7 @@ impl Visit {
     /// Performs the visit. Returns `None` if the node does not answer with its own checkpoint.
     async fn look(&self, last: &Findings) -> Option<Findings> {
         let state = &self.state;
+        // A call without statements only fetches the checkpoint.
         let answer = self.bring(Vec::new()).await?;
         let checkpoint = self.verified(&answer)?;
         let boot = checkpoint.checkpoint.boot;
@@ -219,6 +225,7 @@ impl Visit {
             used,
             ..read(&answer)
         };
+        // A new process or a new witness is progress, which resets the back-off.
         next.fruitless = if last.boot == Some(boot) { last.fruitless.saturating_add(1) } else { 0 };
         if next.witnesses != last.witnesses {
             next.fruitless = 0;
@@ -240,6 +247,7 @@ impl Visit {
         self.bring_missed(&mut next).await;
         match next.shown {
             _ if show => next.shown = Some((boot, length, Instant::now())),
+            // A change that peers have not seen yet remains owed to them.
             Some((_, shown, _)) => next.owed = last.owed && length != shown,
             None => {}
         }
@@ -260,6 +268,7 @@ impl Visit {
                 // too, so nodes would keep each other's disks busy endlessly.
                 length != at_length && at.elapsed() >= pause
             }
+            // Peers have not been shown this process yet.
             _ => true,
         }
     }
@@ -283,6 +292,7 @@ impl Visit {
         let before = next.witnesses.clone();
         while let Ok(Some(first)) = timeout_at(deadline.instant(), calls.join_next()).await {
             let mut answers: Vec<Vec<u8>> = first.into_iter().flatten().collect();
+            // Wait a moment for further statements, so that one call delivers several.
             let until = Instant::now() + timing::WITNESS_LINGER;
             while let Ok(Some(more)) = timeout_at(until, calls.join_next()).await {
                 answers.extend(more.into_iter().flatten());
@@ -300,6 +310,7 @@ impl Visit {
                 continue;
             }
             let Some(answer) = self.bring(statements).await else { return };
+            // The node decides which statements count, so its answer replaces the findings.
             let Findings { witnesses, quarantined, .. } = read(&answer);
             (next.witnesses, next.quarantined) = (witnesses, quarantined);
         }
@@ -321,6 +332,7 @@ impl Visit {
         if !seen.checkpoints().all(is_signed) {
             return;
         }
+        // The peer may have seen both histories itself, or only the one that is not running here.
         if let Some(split) = seen.split().or_else(|| contradiction(seen, checkpoint)) {
             self.raise(entry.identity, split);
         }

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) async fn watch(state: Arc<State>, stop: CancellationToken) {
     let mut cluster = state.cluster();
     let mut former = BTreeSet::new();
+    // The roster file may be outdated, so ask the nodes before anything else.
     state.learn_rosters(Deadline::after(timing::ROSTER_INTERVAL)).await;
     loop {
         let newest = state.cluster();

@@ -29,6 +29,8 @@ pub(crate) async fn submit_to(state: Arc<State>, witness: OutsideWitness) {
     loop {
         let mut failed = BTreeSet::new();
         for log in NodeLog::all(&state.cluster()) {
+            // After a start the guess is 0, and the witness corrects it with the size that it
+            // knows.
             let size = cosigned.get(&log.identity).copied().unwrap_or(0);
             if lock(&state.carrier.sizes).get(&log.node) == Some(&size) {
                 continue;
@@ -44,6 +46,7 @@ pub(crate) async fn submit_to(state: Arc<State>, witness: OutsideWitness) {
                 Err(OutsideError::NoOffer) => {}
                 Err(error) => {
                     failed.insert(log.node);
+                    // Warn once for each run of failures. The metric shows that they continue.
                     if !failed_before.contains(&log.node) {
                         tracing::warn!(witness = witness.name(), node = %log.node, %error, "not cosigned");
                     }

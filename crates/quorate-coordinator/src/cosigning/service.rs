@@ -41,6 +41,7 @@ impl Witnesses for WitnessesService {
         request: Request<SweepRequest>,
     ) -> Result<Response<SweepResponse>, Status> {
         let evidence = self.admit(request)?.into_inner().evidence;
+        // The operator's evidence is verified and kept first, so that this sweep spreads it.
         self.0.keep_evidence(
             evidence.iter().take(MAX_NODES).filter_map(|e| Evidence::from_bytes(e).ok()),
         );
@@ -60,6 +61,7 @@ impl WitnessesService {
             return Err(Fault::denied("witnesses are shown to operators"));
         }
         let deadline = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
+        // The new request carries the deadline, and none of the caller's other metadata.
         deadline.request(request.into_inner())
     }
 }

@@ -39,8 +39,10 @@ async fn sweep_regularly(state: Arc<State>) {
         // A sweep costs n² signatures, so the pause grows with n to keep the rate linear.
         let nodes = u32::try_from(state.nodes().len()).unwrap_or(u32::MAX);
         sleep(timing::SWEEP_PAUSE_PER_NODE * nodes).await;
+        // Read the sizes before the sweep, so that growth during it causes another one.
         let sizes = lock(&state.carrier.sizes).clone();
         if swept.as_ref() != Some(&sizes) || swept_at.elapsed() >= timing::IDLE_SWEEP_INTERVAL {
+            // An incomplete sweep records nothing, and is repeated after the next pause.
             swept = state.sweep().await.then_some(sizes);
             swept_at = Instant::now();
         }
@@ -52,6 +54,7 @@ async fn release_answers(state: Arc<State>) {
     let mut attended = BTreeSet::new();
     let mut tasks = JoinSet::new();
     loop {
+        // A task ends when a call fails. If its node is still in the roster, it starts again below.
         while let Some(Ok(node)) = tasks.try_join_next() {
             attended.remove(&node);
         }

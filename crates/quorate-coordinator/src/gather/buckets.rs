@@ -62,6 +62,7 @@ impl State {
         let patience = (deadline.remaining() / 2).min(crate::timing::DIGEST_TIMEOUT);
         let Ok(mut latest) = timeout_at(called + patience, self.inventory.latest.lock()).await
         else {
+            // The running round takes too long, so this caller asks on its own.
             return self.ask_digests(&self.nodes(), deadline).await.map(Arc::new);
         };
         // After a start all nodes are caught up at once, and they share a round. A round that began
@@ -89,6 +90,7 @@ impl State {
         });
         let mut all = Digests::new();
         for (node, answer) in outcome.await.answers {
+            // A node without digests could hold any order, so the caller must read the full lists.
             let answer = answer?;
             self.inventory.is_large.fetch_or(answer.orders > MANY_ORDERS, Ordering::Relaxed);
             if let (digests, []) = answer.digests.as_chunks()
@@ -111,6 +113,7 @@ impl State {
         let gathering = Arc::new(Mutex::new(Gathering::new(LIMITS, keep)));
         lock(&gathering).received = Some(BTreeMap::new());
         let mut asked: BTreeMap<NodeIndex, Vec<u32>> = BTreeMap::new();
+        // First round: ask one holder for each bucket. The bucket's number spreads the load.
         for ((bucket, _), holders) in &wanted {
             asked.entry(holders[*bucket as usize % holders.len()]).or_default().push(*bucket);
         }
@@ -122,6 +125,7 @@ impl State {
                 wanted.remove(&bucket);
             }
         }
+        // Second round: ask all holders of the buckets that did not match their digests.
         asked.clear();
         for ((bucket, _), holders) in wanted {
             holders.into_iter().for_each(|node| asked.entry(node).or_default().push(bucket));

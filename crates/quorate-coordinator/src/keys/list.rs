@@ -23,6 +23,7 @@ pub(super) fn merge_pages(pages: &[(NodeIndex, ListKeysResponse)], size: u32) ->
         }
     }
     let mut keys = keys.into_values().collect();
+    // If the merged page is cut, it ends before the horizon, and that cursor counts.
     let next = cut(&mut keys, size).or(horizon.cloned()).unwrap_or_default();
     ListKeysResponse { keys, next }
 }
@@ -45,6 +46,7 @@ fn own_claims(node: NodeIndex, mut key: KeySummary) -> KeySummary {
     let older = key.older.iter_mut().flat_map(|v| [&mut v.serving, &mut v.unsettled]);
     for nodes in older.chain([&mut key.serving, &mut key.unsettled]) {
         let includes_node = nodes.contains(&index);
+        // Rebuilding the list also removes repetitions, so a node counts once.
         *nodes = Vec::from_iter(includes_node.then_some(index));
     }
     key
@@ -61,6 +63,7 @@ fn merge(known: &mut KeySummary, mut reported: KeySummary) {
             merge_version(&mut versions, take_newest(key));
         }
     }
+    // From here on `known` is the more recent summary, whichever came first.
     if recency(known) < recency(&reported) {
         std::mem::swap(known, &mut reported);
     }

@@ -38,6 +38,7 @@ impl State {
             {
                 return Ok(merged);
             }
+            // The cursor is unproven, so merge again without the pages that contain it.
             pages.retain(|(node, _)| !sources.contains(node));
         }
     }

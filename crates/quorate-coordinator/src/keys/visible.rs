@@ -54,10 +54,13 @@ impl State {
             if next.is_some() || page.next.is_empty() {
                 return Ok(ListKeysResponse { keys, next: next.unwrap_or_default() });
             }
+            // This name may be hidden from the client, so it goes into a bookmark and never a
+            // cursor.
             after = page.next;
             if begun.elapsed() >= slice {
                 let known = keys.last().map_or(known, |key| &key.name);
                 self.bookmarks.put(caller, known, after);
+                // Leading zeros make the counts ascend as text.
                 let next = format!("{known}!{:010}", pauses.saturating_add(1));
                 return Ok(ListKeysResponse { keys, next });
             }

@@ -36,6 +36,7 @@ impl State {
         self.check_public_key(order, deadline).await?;
         // Before any node sees the order, so that a concurrent one cannot fork the chain.
         self.reservations.take(order)?;
+        // The order goes to every node of the roster, not only to the key's committee.
         let mut delivery = self.deliver(order, &self.nodes(), deadline).await;
         self.retry_lagging_nodes(order, &mut delivery, deadline).await;
         let at = delivery.applied.len();
@@ -47,6 +48,7 @@ impl State {
             return Err(delivery.most_useful_fault());
         }
         if order.rotation().is_some() {
+            // The schedule is tried at once, which computes when its next version is due.
             self.schedules.note(order, now());
         }
         if let Some(fork) = order.resolves() {
@@ -82,6 +84,7 @@ impl State {
         let lagging = delivery.lagging_nodes();
         for node in &lagging {
             self.bring_before(*node, order, deadline).await;
+            // The second delivery decides, so the first refusal must not remain.
             delivery.failed.remove(node);
         }
         let retried = self.deliver(order, &lagging, deadline).await;

@@ -24,6 +24,8 @@ impl State {
             let request = request.clone();
             let postman = self.postman.clone();
             async move {
+                // While many ceremonies run, the question joins a batch. Otherwise it is a call of
+                // its own.
                 if let Some(answer) = postman.look_up(node, Lookup::Heads, &request, deadline).await
                 {
                     return answer;
@@ -90,6 +92,7 @@ fn furthest(heads: &[Hash], predecessor: &BTreeMap<Hash, Hash>) -> Hash {
         // A hash cannot name itself, so the chain has an end.
         let ancestors =
             std::iter::successors(predecessor.get(*head), |order| predecessor.get(*order));
+        // An invented head has no verified ancestors, so it never counts as further along.
         let heads_behind = ancestors.filter(|order| counts.contains_key(*order)).count();
         // Ties go to the majority, then to the smallest hash, so that coordinators agree.
         (heads_behind, **count, std::cmp::Reverse(**head))

@@ -19,6 +19,7 @@ impl Reporter {
 
     /// Returns a reporter without a reader, for scheduled ceremonies.
     pub(crate) fn nobody() -> Self {
+        // The receiver is dropped at once, so every send fails without waiting.
         Self { to: mpsc::channel(1).0, deals: false }
     }
 
@@ -40,6 +41,7 @@ impl Reporter {
     }
 
     pub(super) async fn end(&self, result: Result<OrderProgress, Fault>) {
+        // The outcome waits for room in the queue. Sending fails only if the reader has gone.
         let _ = self.to.send(result.map_err(Status::from)).await;
     }
 }

@@ -46,12 +46,13 @@ impl Traffic {
         if counts.ceremonies >= BATCHING_THRESHOLD {
             counts.crowded = Some(Instant::now());
         }
-        // No ceremony runs while the next group looks up its keys.
+        // The state lasts a while, because no ceremony runs while the next group looks up its keys.
         counts.crowded.is_some_and(|at| at.elapsed() < timing::BUSY_INTERVAL)
     }
 
     /// Whether messages of earlier steps are under way, whose ceremonies will soon reach this one.
     pub(super) fn has_stragglers(&self, errand: Errand) -> bool {
+        // This relies on the sequence in which the variants of `Errand` are declared.
         lock(&self.0).unanswered.range(..errand).any(|(_, count)| *count > 0)
     }
 }

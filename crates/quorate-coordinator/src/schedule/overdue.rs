@@ -57,9 +57,11 @@ impl State {
         // Refusals alone prove nothing: another coordinator may be the first at every refresh.
         let deadline = Deadline::after(timing::LOOKUP_TIMEOUT);
         let record = self.fresh_record(terms.name, terms.version.get(), deadline).await;
+        // A failed look-up gives 0, which never counts as progress.
         let number = record.map_or(0, |known| known.public().epoch.number);
         let age = self.schedules.with_delay(order, |delay| delay.epoch_age(number, at));
         let patience = u64::from(repeat.every) * 1000 + timing::SCHEDULE_SLACK_MILLIS;
+        // A schedule without epoch numbers left has ended, and is not late.
         let is_used_up =
             number.saturating_add(1) >= terms.first_number.saturating_add(repeat.times.into());
         let is_late = !is_used_up && age.is_some_and(|age| age > patience);
@@ -70,6 +72,7 @@ impl State {
 impl Schedules {
     /// Marks a schedule as overdue because of `failure`, or as on time.
     pub(super) fn set_overdue(&self, order: &VerifiedOrder, failure: Option<&ScheduleFailure>) {
+        // A destroyed key fails every attempt, but nobody waits for its ceremony.
         let failure = failure.filter(|failure| failure.code != Some(DESTROYED));
         self.with_delay(order, |delay| {
             if let Some(failure) = failure

@@ -21,6 +21,7 @@ impl Visit {
     ) -> Findings {
         let begun = Instant::now();
         let delivered = bring(&self.state, self.node, timing::QUICK_CATCH_UP_TIMEOUT).await;
+        // Missing epochs prolong no quarantine. A missing order could be a revocation.
         let held_since = if quarantined && delivered == Delivered::SomeOrders {
             self.hold(last.held_since.unwrap_or(begun))
         } else {
@@ -95,6 +96,7 @@ async fn bring(state: &State, node: NodeIndex, patience: Duration) -> Delivered 
     let orders = state.catch_up(node, Deadline::after(patience)).await;
     // Epochs are brought even if orders remain, so that the node erases superseded shares.
     let epochs = if state.inventory.is_large() {
+        // With many keys the comparison would outlast the visit, so `behind::sweep` does it.
         lock(&state.unswept).insert(node);
         true
     } else {
