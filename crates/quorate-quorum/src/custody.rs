@@ -35,6 +35,7 @@ impl Pool {
         // Nearly all nodes send the same canaries.
         let mut canaries = BTreeSet::new();
         for answer in answers(self.ask_all(&self.indices(), deadline, call).await)? {
+            // A node has one report, and must not crowd out those of others in `merge_canaries`.
             reports.extend(answer.reports.into_iter().take(1));
             canaries.extend(answer.canaries.into_iter().take(MAX_NODES));
         }

@@ -65,6 +65,7 @@ impl Failover {
                 if !self.affords(&last) {
                     break;
                 }
+                // From attempt `count` on, the server is one that has failed in this call already.
                 sleep(pause(&last, attempt >= count)).await;
             }
             let left = deadline.remaining();
@@ -108,6 +109,7 @@ fn pause(last: &Fault, same: bool) -> Duration {
     // The jitter keeps callers that failed together from retrying together.
     let jitter = timing::RETRY_JITTER.mul_f64(rand::rng().random::<f64>());
     match last.retry() {
+        // A requested pause concerns only the server that asked for it.
         Retry::After(asked) if same => asked.min(timing::MAX_REQUESTED_PAUSE) + jitter,
         _ => jitter,
     }

@@ -57,6 +57,8 @@ impl Pool {
             match submit(channel.clone(), order, deadline).await {
                 // After an outage, the node may lack the order and must not get the reports.
                 Err(fault) if !fault.kind.is_decision() => return Err(fault),
+                // A refusal is no obstacle: the node itself notes a signed key state that it cannot
+                // apply.
                 _ => {}
             }
         }

@@ -68,6 +68,7 @@ impl OutsideWitness {
         // Some witnesses publish their key in the form for logs, which has another id.
         let key = VerifierKey::new(key.name(), VerifierKey::COSIGNATURE, *key.key());
         let url = format!("{}/add-checkpoint", entry.url.trim_end_matches('/'));
+        // A relative path begins at the folder of the list.
         let ca_file = entry.ca_file.as_ref().map(|file| list.with_file_name("").join(file));
         let seconds = entry.interval_seconds.unwrap_or(60);
         if !(1..=86_400).contains(&seconds) {
@@ -107,6 +108,7 @@ impl OutsideWitness {
     ) -> Result<(SignedHead, Note), OutsideError> {
         for _ in 0..ATTEMPTS {
             let offer = fetch(size).await.ok_or(OutsideError::NoOffer)?;
+            // The offer is fresh, so an honest log cannot be shorter than a size that was cosigned.
             if offer.head.tree.size < size {
                 return Err(OutsideError::Disputed(size));
             }
@@ -119,8 +121,10 @@ impl OutsideWitness {
             let body = String::from_utf8_lossy(&body);
             match (status, body.trim().parse()) {
                 (200, _) => return Ok((offer.head, self.add_cosignature(note, &body)?)),
-                // Another carrier was there first.
+                // 409 carries the witness's size: the guess was wrong, or another carrier came
+                // first.
                 (409, Ok(known)) if known != size => size = known,
+                // Every log extends the empty tree, so a rejection at size 0 is no dispute.
                 (409 | 422, _) if size > 0 => return Err(OutsideError::Disputed(size)),
                 (403 | 404, _) => return Err(OutsideError::UnknownLog),
                 _ => return Err(OutsideError::Status(status)),

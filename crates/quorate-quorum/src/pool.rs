@@ -181,10 +181,12 @@ impl Pool {
         T: Send + 'static,
     {
         let mut ordered: Vec<Arc<Link>> = candidates.iter().filter_map(|i| self.link(*i)).collect();
+        // Peers without a penalty come first, and among them the fastest.
         ordered.sort_by_key(|l| l.health().rank());
         let mut waiting: VecDeque<Arc<Link>> = ordered.into();
         let mut round = Round::new(deadline);
         let mut hedge = Instant::now();
+        // Begin with only as many calls as answers are wanted.
         while round.under_way() < want
             && let Some(link) = waiting.pop_front()
         {

@@ -85,8 +85,11 @@ impl ShareAuditor {
             for (public, shortfall, is_repeated) in doubtful {
                 let newer = current.remove(&(public.key.clone(), public.version));
                 match newer.filter(|newer| newer.epoch > public.epoch) {
+                    // The shares have moved meanwhile, so the missing one may have been erased
+                    // rightly.
                     Some(_) if round == MAX_ROUNDS => self.audit.add(shortfall.while_moving()),
                     Some(newer) => again.push(newer),
+                    // The epoch is still in force, and its second proof has confirmed the loss.
                     None if is_repeated => self.audit.add(shortfall),
                     None if round == MAX_ROUNDS => self.audit.add(shortfall.while_moving()),
                     None => {
@@ -109,6 +112,7 @@ impl ShareAuditor {
     ) -> Vec<(EpochPublic, Shortfall, bool)> {
         let mut doubtful = Vec::new();
         for (public, result) in self.prove(epochs).await {
+            // Only these losses can come from a race with a ceremony or a deletion.
             if result.failed.values().any(|loss| matches!(loss, Loss::Missing | Loss::Deleted)) {
                 let is_repeated = is_repeated(&result.share);
                 doubtful.push((public, result, is_repeated));
@@ -139,6 +143,7 @@ impl Asker {
             }
         }
         let cluster = &self.cluster;
+        // The carrier is not trusted: the signature must be this node's, and cover the nonce.
         let report = Attested::<ShareReport>::from_bytes(&answer?).ok().filter(|report| {
             report.node == node
                 && report.answers(&question, cluster.fingerprint(), cluster.roster())

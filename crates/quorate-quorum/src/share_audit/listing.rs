@@ -79,6 +79,7 @@ impl ShareAuditor {
 fn add(epochs: &mut Epochs, cluster: &Cluster, record: KeyRecord) -> bool {
     let public = &record.certificate.public;
     let place = (public.key.clone(), public.version);
+    // Most nodes list the same epoch, whose signatures are then verified only once.
     if epochs.get(&place).is_some_and(|known| known.epoch >= public.epoch) {
         return true;
     }

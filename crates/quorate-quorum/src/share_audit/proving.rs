@@ -24,12 +24,14 @@ impl ShareAuditor {
         &mut self,
         epochs: Vec<EpochPublic>,
     ) -> Vec<(EpochPublic, Shortfall)> {
+        // Every member begins as unanswered, so a share that is skipped never counts as proven.
         let mut results: Vec<Shortfall> = epochs.iter().map(Shortfall::unanswered).collect();
         let mut owed: BTreeMap<NodeIndex, Vec<Owed>> = BTreeMap::new();
         for (position, public) in epochs.iter().enumerate() {
             let Ok(commitments) = public.decode_commitments() else { continue };
             for member in public.committee.members() {
                 let node = member.index;
+                // A replacement inherits the index, but not the share.
                 if !self.asker.cluster.names(node, &member.identity) {
                     results[position].set(node, Some(Loss::Departed));
                 } else if !self.audit.silent.contains_key(&node) {
@@ -42,6 +44,7 @@ impl ShareAuditor {
                     });
                 }
             }
+            // Computing verifying keys is costly, and a coordinator relays requests meanwhile.
             yield_now().await;
         }
         let mut calls = JoinSet::new();
@@ -98,6 +101,8 @@ impl Asker {
         };
         let context = query.context(self.cluster.fingerprint(), node);
         let holds = GROUPS.into_iter().zip(&proofs).all(|(group, proof)| {
+            // The proof covers only the shares that the node claims. The others count as losses
+            // below.
             let held = batch.iter().zip(&claims).filter(|(_, claim)| **claim == Presence::Held);
             let keys = held.map(|(owed, _)| owed.verifying_key).filter(|key| key.group() == group);
             possession::verify(group, &context, &keys.collect::<Vec<_>>(), proof).is_ok()

@@ -88,7 +88,8 @@ impl Loss {
 
 impl ShareAudit {
     pub(super) fn add(&mut self, result: Shortfall) {
-        // A node that missed a deletion still lists the key. One node's word hides no loss, though.
+        // A node that missed a deletion still lists the key. It takes a majority to drop the key
+        // from the audit, so that one node cannot pass a loss off as a deletion.
         let deleted = result.failed.values().filter(|loss| **loss == Loss::Deleted).count();
         if 2 * deleted > result.proven.len() + result.failed.len() {
             return;
