@@ -155,7 +155,8 @@ pub fn verify_dealing(
     // The signature is valid, so the dealer is to blame for any defect from here on.
     let lie = |lie: DealingLie| BundleFault::Lie { dealer, lie };
     let params = dealing_params(plan, list, dealer, identity.as_bytes())?;
-    let dealing = Dealing::from_bytes(&signed.dealing).map_err(|e| lie(e.into()))?;
+    let dealing =
+        Dealing::from_bytes_in(plan.group(), &signed.dealing).map_err(|e| lie(e.into()))?;
     if let Some(parent) = plan.parent() {
         let public = parent.public();
         let commitments = public.decode_commitments().map_err(|_| BundleFault::Parent)?;
@@ -166,6 +167,12 @@ pub fn verify_dealing(
     }
     // Without a parent, an ordered public key means an import.
     if let Some(y) = plan.terms().public_key {
+        // The order has only the digest of an ECDSA key. Decoding has tied that word to C₀.
+        if plan.group().curve().is_some() {
+            let verified = dealing.verify(&params, None).map_err(|e| lie(e.into()))?;
+            let is_ordered = verified.commitments().constant_bytes() == y;
+            return is_ordered.then_some(verified).ok_or(lie(DealingFault::Constant.into()));
+        }
         let ordered = plan.group().decode(y).map_err(|_| BundleFault::Ordered)?;
         return dealing.verify(&params, Some(&ordered)).map_err(|e| lie(e.into()));
     }

@@ -100,6 +100,6 @@ fn polynomial(
             .map_err(|_| Fault::Alarm("a share of zero cannot be dealt"));
     }
     let bytes = state.secrets.polynomial.as_ref().ok_or(Fault::SecretMissing("polynomial"))?;
-    Polynomial::from_bytes(threshold, bytes)
+    Polynomial::from_bytes_in(plan.group(), threshold, bytes)
         .map_err(|_| Fault::Alarm("the stored polynomial does not decode"))
 }

@@ -208,7 +208,7 @@ fn take_part(
         None if plan.owner().is_some() => None,
         // Committing before any dealing is visible keeps the last dealer from choosing the key.
         None => {
-            let constant = SecretScalar::random(rng);
+            let constant = SecretScalar::random_in(plan.group(), rng);
             let polynomial = Polynomial::random(plan.committee().threshold(), &constant, rng)
                 .map_err(|_| Fault::Alarm("the random generator gave a secret of zero"))?;
             changes.push(Change::Seal(number, SecretKind::Polynomial, polynomial.to_bytes()));

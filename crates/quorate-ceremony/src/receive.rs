@@ -15,7 +15,6 @@ use quorate_crypto::{
 };
 use quorate_types::{CeremonyStep, Format, Hash};
 use rand_core::CryptoRng;
-use zeroize::Zeroizing;
 
 pub(crate) fn receive(
     me: &Me<'_>,
@@ -234,7 +233,7 @@ fn store_share(
         Change::Attempt(number, Box::new(attempt)),
         // Members that miss this step can fetch the bundle from here.
         Change::Bundle(number, request.to_bytes()),
-        Change::Seal(number, SecretKind::Share, Zeroizing::new(share.to_bytes().to_vec())),
+        Change::Seal(number, SecretKind::Share, share.to_stored()),
     ];
     let answer = ReceiveAnswer::Receipt(receipt);
     Ok(Done::new(me, CeremonyStep::Receive, &request.subject, persist, &answer))

@@ -306,11 +306,10 @@ impl Secrets {
     /// Encodes a secret as in [`Change::Seal`].
     #[must_use]
     pub fn get(&self, kind: SecretKind) -> Option<Zeroizing<Vec<u8>>> {
-        let scalar = |s: &SecretScalar| Zeroizing::new(s.to_bytes().to_vec());
         match kind {
-            SecretKind::CeremonyKey => self.ceremony_key.as_ref().map(scalar),
+            SecretKind::CeremonyKey => self.ceremony_key.as_ref().map(SecretScalar::to_stored),
             SecretKind::Polynomial => self.polynomial.clone(),
-            SecretKind::Share => self.share.as_ref().map(scalar),
+            SecretKind::Share => self.share.as_ref().map(SecretScalar::to_stored),
         }
     }
 
@@ -324,9 +323,9 @@ impl Secrets {
             self.polynomial = Some(Zeroizing::new(bytes.to_vec()));
             return Ok(());
         }
-        let scalar = <&[u8; 32]>::try_from(bytes)
-            .ok()
-            .and_then(SecretScalar::from_bytes)
+        let scalar = SecretScalar::from_stored(bytes)
+            // Ceremony keys are over ristretto255 in every suite, so they name no curve.
+            .filter(|_| kind == SecretKind::Share || bytes.len() == 32)
             .ok_or_else(|| CodecError::invalid("stored secret", "must be a canonical scalar"))?;
         match kind {
             SecretKind::CeremonyKey => self.ceremony_key = Some(scalar),

@@ -6,6 +6,7 @@ use crate::{
 };
 use quorate_crypto::{
     EncodedPoint,
+    curve::CurvePoint,
     frost::{AggregateError, PublicShares},
     sharing::Commitments,
     stream::Sealer,
@@ -35,6 +36,7 @@ struct Inner {
     fingerprint: Fingerprint,
     /// The public key `Y`, if the key's group is ristretto255.
     public: Option<EncodedPoint>,
+    ecdsa_public_key: Option<CurvePoint>,
     commitments: Commitments,
     /// The nodes' public shares of a signing key, computed for the first signature.
     public_shares: OnceLock<PublicShares>,
@@ -82,6 +84,7 @@ impl Key {
         Ok(Self(Arc::new(Inner {
             fingerprint: *cluster.fingerprint(),
             public: point,
+            ecdsa_public_key: commitments.constant().curve_point(),
             commitments,
             public_shares: OnceLock::new(),
             verified,
@@ -105,6 +108,12 @@ impl Key {
     #[must_use]
     pub fn public(&self) -> &EpochPublic {
         self.0.epoch.public()
+    }
+
+    /// Returns the public key, if this is an ECDSA key.
+    #[must_use]
+    pub fn ecdsa_public_key(&self) -> Option<CurvePoint> {
+        self.0.ecdsa_public_key
     }
 
     /// Returns the newest epoch that the client has verified.

@@ -1,6 +1,7 @@
 //! Keys on the curves of ECDSA, with the encodings that other programs use for them.
 
 use crate::{
+    group::Group,
     hash::{Label, hash32},
     secret::SecretBytes,
 };
@@ -44,6 +45,15 @@ impl Curve {
         match self {
             Self::P256 => &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07],
             Self::Secp256k1 => &[0x2b, 0x81, 0x04, 0x00, 0x0a],
+        }
+    }
+
+    /// Returns the group over which keys on this curve are shared.
+    #[must_use]
+    pub const fn group(self) -> Group {
+        match self {
+            Self::P256 => Group::P256,
+            Self::Secp256k1 => Group::Secp256k1,
         }
     }
 

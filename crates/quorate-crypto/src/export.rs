@@ -7,7 +7,7 @@
 //! The node's signature proves who sealed a share. Mode Auth would prove it to the recipient only,
 //! who could then not show a wrong share to others.
 
-use crate::{SecretBytes, SecretScalar, hash::Label};
+use crate::{SecretBytes, SecretScalar, group::Group, hash::Label};
 use hpke::{
     Deserializable, Kem as _, OpModeR, OpModeS, Serializable, kdf::HkdfSha256,
     kem::X25519HkdfSha256, setup_receiver, setup_sender_with_rng,
@@ -78,12 +78,26 @@ impl RecipientKey {
         self.public.to_bytes().into()
     }
 
-    /// Decrypts a share.
+    /// Decrypts a share mod ℓ.
     ///
     /// # Errors
     /// [`ExportError`] with the reason.
     pub fn open(
         &self,
+        encapsulated: &[u8; 32],
+        sealed: &[u8; SEALED_LEN],
+        info: &[u8],
+    ) -> Result<SecretScalar, ExportError> {
+        self.open_in(Group::Ristretto255, encapsulated, sealed, info)
+    }
+
+    /// Decrypts a share of a key over `group`.
+    ///
+    /// # Errors
+    /// [`ExportError`] with the reason.
+    pub fn open_in(
+        &self,
+        group: Group,
         encapsulated: &[u8; 32],
         sealed: &[u8; SEALED_LEN],
         info: &[u8],
@@ -99,8 +113,8 @@ impl RecipientKey {
         let opened = context.open(sealed, &[]).map(Zeroizing::new);
         let opened = opened.map_err(|_| ExportError::Open)?;
         // In mode Base anyone can seal, so a plaintext that opens may still be malformed.
-        let scalar = <&[u8; 32]>::try_from(&opened[..]).ok().and_then(SecretScalar::from_bytes);
-        scalar.ok_or(ExportError::Scalar)
+        let bytes = opened[..].try_into().map_err(|_| ExportError::Scalar)?;
+        SecretScalar::from_bytes_in(group, bytes).ok_or(ExportError::Scalar)
     }
 }
 

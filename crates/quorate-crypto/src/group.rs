@@ -1,9 +1,10 @@
 //! The group ristretto255 with strict decoding and the second generator. [`Group`] selects the
-//! group of a shared polynomial, which may also be edwards25519.
+//! group of a shared polynomial, which may also be edwards25519, P-256 or secp256k1.
 
+mod arithmetic;
 mod element;
 
-pub(crate) use element::edwards_mul_base;
+pub(crate) use arithmetic::{GroupPoint, GroupScalar, with_points, with_scalars};
 pub use element::{Element, Group};
 
 use crate::{hash::Label, secret::SecretScalar};
@@ -26,8 +27,8 @@ pub type ScalarBytes = [u8; 32];
 /// The reason for which bytes are not a group element or a scalar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The bytes are not the canonical encoding of a ristretto255 point.
-    #[error("not a canonical ristretto255 point")]
+    /// The bytes are not the canonical encoding of a point of ristretto255, P-256 or secp256k1.
+    #[error("not a canonical point of its group")]
     Point,
     /// The bytes are not the canonical encoding of an edwards25519 point.
     #[error("not a canonical edwards25519 point")]

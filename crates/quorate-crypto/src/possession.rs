@@ -5,14 +5,10 @@
 //! `s = r + Σ c^j·x_j`. The proof is `c ‖ s`, and a verifier recomputes `R = s·B − Σ c^j·Y_j`.
 
 use crate::{
-    group::{Element, Group, PointBytes, decode_scalar},
-    hash::{Label, hash, hash_to_scalar},
-    schnorr::{KnowledgeProof, PROOF_LEN, SchnorrError},
+    group::{Element, Group, GroupPoint, GroupScalar, PointBytes, with_points},
+    hash::{Label, hash},
+    schnorr::{KnowledgeProof, SchnorrError},
     secret::{SecretBytes, SecretScalar},
-};
-use curve25519_dalek::{
-    EdwardsPoint, RistrettoPoint, Scalar, constants::ED25519_BASEPOINT_POINT,
-    traits::VartimeMultiscalarMul,
 };
 use rand_core::CryptoRng;
 use std::iter::{once, successors};
@@ -38,62 +34,53 @@ pub fn prove(
     // r = H(possession/nonce, fresh, x_1…x_m, statement)
     let fresh = SecretBytes::<32>::random(rng);
     let parts: [&[u8]; 3] = [fresh.expose(), &secrets, &statement];
-    let r = SecretScalar::new(hash_to_scalar(Label::POSSESSION_NONCE, &parts));
+    with_points!(group, P => respond::<P>(&statement, &parts, shares))
+}
 
-    // R = r·B; c = H(statement, R)
-    let c = challenge(&statement, &group.mul_base(&r).encode());
+fn respond<P: GroupPoint>(
+    statement: &[u8; 64],
+    nonce_parts: &[&[u8]],
+    shares: &[&SecretScalar],
+) -> KnowledgeProof {
+    let r = Zeroizing::new(P::Scalar::hashed(Label::POSSESSION_NONCE, nonce_parts));
+    let c: P::Scalar = challenge(statement, &P::times_generator(&r).to_element().encode());
+    // A share of another field is missing from the statement too, so its proof fails.
+    let shares = shares.iter().filter_map(|share| P::Scalar::from_secret(share));
     // s = r + Σ c^j·x_j
-    let s = powers(c).zip(shares).fold(*r.expose(), |sum, (power, x)| sum + power * x.expose());
-    let mut proof = [0; PROOF_LEN];
-    proof[..32].copy_from_slice(c.as_bytes());
-    proof[32..].copy_from_slice(s.as_bytes());
-    KnowledgeProof(proof)
+    let s = powers(c).zip(shares).fold(*r, |sum, (power, x)| sum + power * x);
+    KnowledgeProof::new(&c, &s)
 }
 
 /// Verifies a proof against the verifying keys of the shares, in the prover's sequence.
 ///
 /// # Errors
-/// [`SchnorrError`], also if a verifying key belongs to the other group.
+/// [`SchnorrError`], also if a verifying key belongs to another group.
 pub fn verify(
     group: Group,
     context: &[u8],
     publics: &[Element],
     proof: &KnowledgeProof,
 ) -> Result<(), SchnorrError> {
-    let scalar = |half: Option<&[u8; 32]>| decode_scalar(half?).ok();
-    let c = scalar(proof.0.first_chunk()).ok_or(SchnorrError)?;
-    let s = scalar(proof.0.last_chunk()).ok_or(SchnorrError)?;
-    // R = s·B − Σ c^j·Y_j
-    let weights: Vec<Scalar> = once(s).chain(powers(c).take(publics.len()).map(|p| -p)).collect();
-    let r = vartime_combination(group, &weights, publics).ok_or(SchnorrError)?;
-    // c depends on every Y_j, so a prover cannot choose one key to cancel the others.
-    let holds = challenge(&statement(group, context, publics), &r) == c;
-    holds.then_some(()).ok_or(SchnorrError)
+    with_points!(group, P => verify_in::<P>(&statement(group, context, publics), publics, proof))
 }
 
-/// Returns the weighted sum of the generator and the points; `None` if the groups differ.
-fn vartime_combination(group: Group, weights: &[Scalar], points: &[Element]) -> Option<PointBytes> {
-    match group {
-        Group::Ristretto255 => {
-            // A point of the other group becomes `None`, which makes the whole sum `None`.
-            let points = points.iter().map(|point| point.ristretto().copied());
-            let points = once(Some(crate::group::B)).chain(points);
-            Some(RistrettoPoint::optional_multiscalar_mul(weights, points)?.compress().0)
-        }
-        Group::Edwards25519 => {
-            let points = points.iter().map(|point| match point {
-                Element::Edwards(point) => Some(EdwardsPoint::from(*point)),
-                Element::Ristretto(_) => None,
-            });
-            let points = once(Some(ED25519_BASEPOINT_POINT)).chain(points);
-            Some(EdwardsPoint::optional_multiscalar_mul(weights, points)?.compress().0)
-        }
-    }
+fn verify_in<P: GroupPoint>(
+    statement: &[u8; 64],
+    publics: &[Element],
+    proof: &KnowledgeProof,
+) -> Result<(), SchnorrError> {
+    let (c, s) = proof.scalars::<P::Scalar>()?;
+    let points = once(Some(P::generator())).chain(publics.iter().map(P::from_element));
+    let points: Vec<P> = points.collect::<Option<_>>().ok_or(SchnorrError)?;
+    // R = s·B − Σ c^j·Y_j
+    let weights: Vec<_> = once(s).chain(powers(c).take(publics.len()).map(|p| -p)).collect();
+    let r = P::vartime_sum(&weights, &points).to_element().encode();
+    (challenge::<P::Scalar>(statement, &r) == c).then_some(()).ok_or(SchnorrError)
 }
 
 /// Returns `c, c², c³, …`. With equal weights, the sum of the shares would suffice for a proof.
-fn powers(c: Scalar) -> impl Iterator<Item = Scalar> {
-    successors(Some(c), move |power| Some(power * c))
+fn powers<S: GroupScalar>(c: S) -> impl Iterator<Item = S> {
+    successors(Some(c), move |power| Some(*power * c))
 }
 
 fn statement(group: Group, context: &[u8], publics: &[Element]) -> [u8; 64] {
@@ -101,20 +88,22 @@ fn statement(group: Group, context: &[u8], publics: &[Element]) -> [u8; 64] {
     hash(Label::POSSESSION_STATEMENT, &[group.binding().unwrap_or_default(), context, &points])
 }
 
-fn challenge(statement: &[u8; 64], r: &PointBytes) -> Scalar {
-    hash_to_scalar(Label::POSSESSION_CHALLENGE, &[statement, r])
+fn challenge<S: GroupScalar>(statement: &[u8; 64], r: &PointBytes) -> S {
+    S::hashed(Label::POSSESSION_CHALLENGE, &[statement, r])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use curve25519_dalek::Scalar;
 
     const GROUPS: [Group; 2] = [Group::Ristretto255, Group::Edwards25519];
 
     #[test]
     fn possession_binds_every_share_and_the_challenge() {
-        let shares = [(); 4].map(|()| SecretScalar::random(&mut rand::rng()));
-        for (group, other) in GROUPS.into_iter().zip(GROUPS.into_iter().rev()) {
+        let groups = [Group::Ristretto255, Group::P256, Group::Secp256k1, Group::Edwards25519];
+        for (group, other) in groups.into_iter().zip(groups.into_iter().rev()) {
+            let shares = [(); 4].map(|()| SecretScalar::random_in(group, &mut rand::rng()));
             let publics = shares.each_ref().map(|share| group.mul_base(share));
             let proof = prove(group, b"today", &shares.each_ref(), &mut rand::rng());
             assert_eq!(verify(group, b"today", &publics, &proof), Ok(()));
@@ -135,7 +124,8 @@ mod tests {
         let [x, y, r] = [(); 3].map(|()| SecretScalar::random(&mut rand::rng()));
         for group in GROUPS {
             let publics = [group.mul_base(&x), group.mul_base(&y)];
-            let c = challenge(&statement(group, b"", &publics), &group.mul_base(&r).encode());
+            let c: Scalar =
+                challenge(&statement(group, b"", &publics), &group.mul_base(&r).encode());
             let holds = |s: Scalar| {
                 let proof = [c.to_bytes(), s.to_bytes()].concat().try_into().unwrap();
                 verify(group, b"", &publics, &KnowledgeProof(proof)).is_ok()

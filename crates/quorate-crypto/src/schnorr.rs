@@ -1,16 +1,15 @@
 //! Proofs of knowledge of a discrete logarithm (Schnorr), bound to a label and parts.
 //!
 //! Notation: `P = k·B`; `R = r·B`; `c = H(label, parts…, P, R)`; `s = r + c·k`. The proof is `c ‖
-//! s`, and a verifier recomputes `R = s·B − c·P`. The group may be ristretto255 or edwards25519.
-//! The caller's parts must bind it.
+//! s`, and a verifier recomputes `R = s·B − c·P`. The caller's parts must bind the group.
 
 use crate::{
-    group::{DecodeError, Element, Group, PointBytes, decode_scalar},
-    hash::{Label, hash_to_scalar},
+    group::{DecodeError, Element, Group, GroupPoint, GroupScalar, with_points},
+    hash::Label,
     secret::{SecretBytes, SecretScalar},
 };
-use curve25519_dalek::scalar::Scalar;
 use rand_core::CryptoRng;
+use zeroize::Zeroizing;
 
 /// The length of an encoded proof: challenge ‖ response.
 pub const PROOF_LEN: usize = 64;
@@ -25,6 +24,23 @@ pub struct SchnorrError;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnowledgeProof(pub [u8; PROOF_LEN]);
 
+impl KnowledgeProof {
+    pub(crate) fn new<S: GroupScalar>(c: &S, s: &S) -> Self {
+        let mut bytes = [0; PROOF_LEN];
+        bytes[..32].copy_from_slice(&c.encode());
+        bytes[32..].copy_from_slice(&s.encode());
+        Self(bytes)
+    }
+
+    /// Returns `c` and `s`.
+    pub(crate) fn scalars<S: GroupScalar>(&self) -> Result<(S, S), SchnorrError> {
+        // Only reduced scalars decode, or adding the order would give a second valid proof.
+        let c = self.0.first_chunk().and_then(S::decode);
+        let s = self.0.last_chunk().and_then(S::decode);
+        c.zip(s).ok_or(SchnorrError)
+    }
+}
+
 /// Proves knowledge of the logarithm of `secret·B` in `group`.
 ///
 /// # Security
@@ -33,7 +49,7 @@ pub struct KnowledgeProof(pub [u8; PROOF_LEN]);
 /// nonce.
 ///
 /// # Errors
-/// [`DecodeError::Identity`] if the secret is zero.
+/// [`DecodeError::Identity`] if the secret is zero or no scalar of the group.
 pub fn prove(
     group: Group,
     label: Label,
@@ -41,25 +57,28 @@ pub fn prove(
     secret: &SecretScalar,
     rng: &mut impl CryptoRng,
 ) -> Result<KnowledgeProof, DecodeError> {
-    let public = group.mul_base(secret);
-    // No verifier would decode this point.
-    if public.is_identity() {
-        return Err(DecodeError::Identity);
-    }
-    // r = H(schnorr/nonce, fresh, k, label, parts…)
     let fresh = SecretBytes::<32>::random(rng);
+    with_points!(group, P => prove_in::<P>(label, parts, secret, &fresh))
+}
+
+fn prove_in<P: GroupPoint>(
+    label: Label,
+    parts: &[&[u8]],
+    secret: &SecretScalar,
+    fresh: &SecretBytes<32>,
+) -> Result<KnowledgeProof, DecodeError> {
+    // No verifier would decode the public point of zero.
+    let k = P::Scalar::from_secret(secret).filter(|_| !secret.is_zero());
+    let k = k.ok_or(DecodeError::Identity)?;
+    // r = H(schnorr/nonce, fresh, k, label, parts…)
     let key = secret.to_bytes();
     let mut nonce_parts: Vec<&[u8]> = vec![fresh.expose(), &key[..], label.as_bytes()];
     nonce_parts.extend_from_slice(parts);
-    let nonce = SecretScalar::new(hash_to_scalar(Label::SCHNORR_NONCE, &nonce_parts));
+    let nonce = Zeroizing::new(P::Scalar::hashed(Label::SCHNORR_NONCE, &nonce_parts));
 
     // R = r·B; c = H(label, parts…, P, R); s = r + c·k
-    let c = challenge(label, parts, &public.encode(), &group.mul_base(&nonce).encode());
-    let s = nonce.expose() + c * secret.expose();
-    let mut out = [0; PROOF_LEN];
-    out[..32].copy_from_slice(c.as_bytes());
-    out[32..].copy_from_slice(s.as_bytes());
-    Ok(KnowledgeProof(out))
+    let c = challenge(label, parts, P::times_generator(k), P::times_generator(&nonce));
+    Ok(KnowledgeProof::new(&c, &(*nonce + c * k)))
 }
 
 /// Verifies a proof that [`prove`] made for `public`.
@@ -72,25 +91,22 @@ pub fn verify(
     public: &Element,
     proof: &KnowledgeProof,
 ) -> Result<(), SchnorrError> {
-    // Only reduced scalars decode, or adding ℓ would give a second valid proof.
-    let c = decode_half(&proof.0[..32])?;
-    let s = decode_half(&proof.0[32..])?;
-    // R = s·B − c·P
-    let r = public.vartime_schnorr(&c, &s);
-    // P is part of the challenge, so a prover cannot choose it after seeing c.
-    if challenge(label, parts, &public.encode(), &r) == c { Ok(()) } else { Err(SchnorrError) }
-}
-
-fn decode_half(half: &[u8]) -> Result<Scalar, SchnorrError> {
-    let bytes = half.try_into().map_err(|_| SchnorrError)?;
-    decode_scalar(&bytes).map_err(|_| SchnorrError)
+    with_points!(public.group(), P => {
+        let public = P::from_element(public).ok_or(SchnorrError)?;
+        let (c, s) = proof.scalars()?;
+        // R = s·B − c·P
+        let r = public.vartime_schnorr(&c, &s);
+        // P is part of the challenge, so a prover cannot choose it after seeing c.
+        if challenge(label, parts, public, r) == c { Ok(()) } else { Err(SchnorrError) }
+    })
 }
 
 /// Returns `c = H(label, parts…, P, R)`.
-fn challenge(label: Label, parts: &[&[u8]], public: &PointBytes, r: &PointBytes) -> Scalar {
+fn challenge<P: GroupPoint>(label: Label, parts: &[&[u8]], public: P, r: P) -> P::Scalar {
+    let [public, r] = [public, r].map(|point| point.to_element().encode());
     let mut input = parts.to_vec();
-    input.extend_from_slice(&[public, r]);
-    hash_to_scalar(label, &input)
+    input.extend_from_slice(&[&public, &r]);
+    P::Scalar::hashed(label, &input)
 }
 
 #[cfg(test)]
@@ -98,11 +114,12 @@ mod tests {
     use super::*;
 
     const L: Label = Label::DEALING_POK;
-    const GROUPS: [Group; 2] = [Group::Ristretto255, Group::Edwards25519];
+    const GROUPS: [Group; 4] =
+        [Group::Ristretto255, Group::Edwards25519, Group::P256, Group::Secp256k1];
 
     fn proof(group: Group) -> (Element, KnowledgeProof) {
         let rng = &mut rand::rng();
-        let secret = SecretScalar::random(rng);
+        let secret = SecretScalar::random_in(group, rng);
         let proof = prove(group, L, &[b"a", b"bc"], &secret, rng).unwrap();
         (group.mul_base(&secret), proof)
     }
@@ -120,7 +137,7 @@ mod tests {
             }
             let other = Label::DEALING_EPHEMERAL;
             assert_eq!(verify(other, &[b"a", b"bc"], &p, &proof), Err(SchnorrError));
-            let other = group.mul_base(&SecretScalar::random(&mut rand::rng()));
+            let other = group.mul_base(&SecretScalar::random_in(group, &mut rand::rng()));
             assert_eq!(verify(L, &[b"a", b"bc"], &other, &proof), Err(SchnorrError));
         }
     }
@@ -151,7 +168,7 @@ mod tests {
     #[test]
     fn zero_has_no_proof() {
         for group in GROUPS {
-            let zero = SecretScalar::new(Scalar::ZERO);
+            let zero = SecretScalar::from_bytes_in(group, &[0; 32]).unwrap();
             let refused = prove(group, L, &[], &zero, &mut rand::rng());
             assert_eq!(refused, Err(DecodeError::Identity));
         }

@@ -1,35 +1,77 @@
 //! Secret values. They are wiped on drop, never printed, and never compared with `==`.
 
+use crate::{
+    curve::{Curve, CurveSecret},
+    group::{Group, GroupScalar, with_scalars},
+};
 use curve25519_dalek::{ristretto::RistrettoPoint, scalar::Scalar};
 use rand_core::CryptoRng;
 use sha2::{Digest, Sha512};
 use std::fmt;
+use subtle::ConstantTimeEq;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 /// A secret scalar. Unlike dalek's `Scalar`, it is not `Copy` and does not print its bytes. All
 /// operations on it take constant time.
+///
+/// It is a number mod ℓ, unless it was made for P-256 or secp256k1. Such a scalar can be shared,
+/// dealt and proven like any other, and is used through [`Self::curve_secret`].
 #[derive(Clone, Zeroize, ZeroizeOnDrop)]
-pub struct SecretScalar(Scalar);
+pub struct SecretScalar(pub(crate) AnyScalar);
+
+/// A scalar with its field, so that no share is ever used in a group of another order.
+#[derive(Clone, Zeroize)]
+pub(crate) enum AnyScalar {
+    Curve25519(Scalar),
+    P256(p256::Scalar),
+    Secp256k1(k256::Scalar),
+}
 
 impl SecretScalar {
     /// Wraps a scalar. The caller wipes its own copy.
     #[must_use]
     pub fn new(scalar: Scalar) -> Self {
-        Self(scalar)
+        Self(AnyScalar::Curve25519(scalar))
     }
 
-    /// Draws a uniform scalar.
+    /// Draws a uniform scalar mod ℓ.
     pub fn random(rng: &mut impl CryptoRng) -> Self {
         // Twice the length of a scalar, so that the reduction mod ℓ has no measurable bias.
         let mut wide = Zeroizing::new([0; 64]);
         rng.fill_bytes(&mut wide[..]);
-        Self(Scalar::from_bytes_mod_order_wide(&wide))
+        Self::new(Scalar::from_bytes_mod_order_wide(&wide))
     }
 
     /// Decodes a canonical scalar. Returns `None` for a number of ℓ or more.
     #[must_use]
     pub fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
-        Option::from(Scalar::from_canonical_bytes(*bytes)).map(Self)
+        Option::from(Scalar::from_canonical_bytes(*bytes)).map(Self::new)
+    }
+
+    /// Draws a uniform scalar of `group`.
+    pub fn random_in(group: Group, rng: &mut impl CryptoRng) -> Self {
+        match group.curve() {
+            Some(curve) => Self::from(&CurveSecret::random(curve, rng)),
+            None => Self::random(rng),
+        }
+    }
+
+    /// Decodes a canonical scalar of `group`, as [`Self::to_bytes`] returns it.
+    #[must_use]
+    pub fn from_bytes_in(group: Group, bytes: &[u8; 32]) -> Option<Self> {
+        with_scalars!(group, S => Some(Zeroizing::new(S::decode(bytes)?).to_secret()))
+    }
+
+    /// Decodes the bytes that [`Self::to_stored`] returned.
+    #[must_use]
+    pub fn from_stored(stored: &[u8]) -> Option<Self> {
+        let (tag, bytes) = stored.split_last_chunk()?;
+        let curve = Curve::ALL.into_iter().find(|curve| curve.oid() == tag);
+        match curve {
+            Some(curve) => Self::from_bytes_in(curve.group(), bytes),
+            None if tag.is_empty() => Self::from_bytes(bytes),
+            None => None,
+        }
     }
 
     /// Returns the scalar of an Ed25519 private key (RFC 8032, §5.1.5): the first half of the hash
@@ -49,7 +91,7 @@ impl SecretScalar {
         pruned[31] &= 0b0111_1111;
         pruned[31] |= 0b0100_0000;
         // 3. Interpret the buffer as the little-endian integer, forming a secret scalar s.
-        Self(Scalar::from_bytes_mod_order(*pruned))
+        Self::new(Scalar::from_bytes_mod_order(*pruned))
     }
 
     /// Wraps a scalar from an expanded Ed25519 key, mod ℓ. Returns `None` if the bits are not
@@ -58,32 +100,71 @@ impl SecretScalar {
     pub fn from_pruned(bytes: &[u8; 32]) -> Option<Self> {
         // The three lowest bits and bit 255 must be clear, and bit 254 set.
         let pruned = bytes[0] & 0b111 == 0 && bytes[31] & 0b1100_0000 == 0b0100_0000;
-        pruned.then(|| Self(Scalar::from_bytes_mod_order(*bytes)))
+        pruned.then(|| Self::new(Scalar::from_bytes_mod_order(*bytes)))
     }
 
     /// Returns whether the scalar is zero. Zero cannot be shared, since its public key would be the
     /// identity. Only the result of the comparison can show in the running time.
     #[must_use]
     pub fn is_zero(&self) -> bool {
-        self.0 == Scalar::ZERO
+        self.to_bytes()[..].ct_eq(&[0; 32]).into()
     }
 
-    /// Returns the canonical encoding, wiped on drop.
+    /// Returns the canonical encoding, wiped on drop: little-endian mod ℓ, big-endian on a curve.
     #[must_use]
     pub fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(self.0.to_bytes())
+        Zeroizing::new(match &self.0 {
+            AnyScalar::Curve25519(scalar) => scalar.to_bytes(),
+            AnyScalar::P256(scalar) => scalar.encode(),
+            AnyScalar::Secp256k1(scalar) => scalar.encode(),
+        })
     }
 
-    /// Returns `x·B`, in constant time.
+    /// Returns the encoding for storage: the object identifier of the curve, if any, then the scalar.
+    #[must_use]
+    pub fn to_stored(&self) -> Zeroizing<Vec<u8>> {
+        let tag = self.field().curve().map(Curve::oid).unwrap_or_default();
+        Zeroizing::new([tag, &self.to_bytes()[..]].concat())
+    }
+
+    /// Returns the scalar as ECDSA takes it, if it belongs to P-256 or secp256k1 and is not zero.
+    #[must_use]
+    pub fn curve_secret(&self) -> Option<CurveSecret> {
+        CurveSecret::from_bytes(self.field().curve()?, &self.to_bytes())
+    }
+
+    /// Returns `x·B` in ristretto255, in constant time. [`Group::mul_base`] serves all groups.
+    ///
+    /// # Panics
+    /// As [`Self::expose`].
     #[must_use]
     pub fn public(&self) -> RistrettoPoint {
-        RistrettoPoint::mul_base(&self.0)
+        RistrettoPoint::mul_base(self.expose())
     }
 
     /// Returns the scalar, only for arithmetic in the cryptography of this workspace.
+    ///
+    /// # Panics
+    /// For a scalar of P-256 or secp256k1. A key's suite decides its schemes, so that is a bug.
     #[must_use]
     pub fn expose(&self) -> &Scalar {
-        &self.0
+        Scalar::from_secret(self).expect("no scheme mod ℓ is given the share of an ECDSA key")
+    }
+
+    /// Returns a group that has this scalar's field; for a number mod ℓ, ristretto255.
+    pub(crate) const fn field(&self) -> Group {
+        match self.0 {
+            AnyScalar::Curve25519(_) => Group::Ristretto255,
+            AnyScalar::P256(_) => Group::P256,
+            AnyScalar::Secp256k1(_) => Group::Secp256k1,
+        }
+    }
+}
+
+impl From<&CurveSecret> for SecretScalar {
+    fn from(secret: &CurveSecret) -> Self {
+        Self::from_bytes_in(secret.curve().group(), &secret.to_bytes())
+            .expect("a curve's secret is below its order")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Feldman's secret sharing over ristretto255 or edwards25519.
+//! Feldman's secret sharing over ristretto255, edwards25519, P-256 or secp256k1.
 //!
 //! A sharing of `x` with threshold `t` is a polynomial `f` of degree `t − 1` with `f(0) = x`;
 //! holder `i` has `f(i)`. Public are the commitments `C_k = a_k·B` for `k < t`. The verifying key
@@ -13,15 +13,18 @@
 mod commitments;
 mod feldman;
 mod polynomial;
+mod words;
 
 pub use commitments::{Commitments, CommitmentsError, SumError};
 pub use polynomial::{Polynomial, PolynomialError};
 
 use crate::{
+    group::{Element, GroupPoint, GroupScalar, with_points, with_scalars},
     index::{MAX_COMMITTEE, ShareIndex, Threshold},
     secret::SecretScalar,
 };
 use curve25519_dalek::{ristretto::RistrettoPoint, scalar::Scalar, traits::VartimeMultiscalarMul};
+use group::ff::BatchInverter;
 
 /// The reason for which indices have no Lagrange coefficients, or shares cannot be combined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,25 +54,30 @@ pub enum CombineError {
 /// Returns the Lagrange coefficients at 0, `λ_i = Π_{j≠i} x_j / (x_j − x_i)`, in the sequence of
 /// the indices.
 ///
-/// The indices are public. All coefficients share one inversion.
+/// The coefficients are numbers mod ℓ. The indices are public. All coefficients share one inversion.
 ///
 /// # Errors
 /// [`CombineError::TooFew`] for an empty list, [`CombineError::TooMany`],
 /// [`CombineError::Duplicate`].
 pub fn lagrange_at_zero(indices: &[ShareIndex]) -> Result<Vec<Scalar>, CombineError> {
+    lagrange(indices)
+}
+
+/// Returns the coefficients of [`lagrange_at_zero`] in any field.
+pub(crate) fn lagrange<S: GroupScalar>(indices: &[ShareIndex]) -> Result<Vec<S>, CombineError> {
     // A repeated index would make a denominator zero.
     check_distinct(indices.iter().copied(), 1)?;
-    let x: Vec<Scalar> = indices.iter().map(|i| Scalar::from(i.get())).collect();
+    let x: Vec<S> = indices.iter().map(|i| S::from(u64::from(i.get()))).collect();
     // Collect all denominators, so that they share one inversion.
-    let mut inverse: Vec<Scalar> =
-        (0..x.len()).map(|i| except(&x, i).map(|x_j| x_j - x[i]).product()).collect();
-    Scalar::invert_batch_alloc(&mut inverse);
+    let mut inverse: Vec<S> =
+        (0..x.len()).map(|i| except(&x, i).map(|x_j| *x_j - x[i]).product()).collect();
+    BatchInverter::invert_with_external_scratch(&mut inverse, &mut vec![S::ONE; x.len()]);
     // λ_i = Π_{j≠i} x_j · (Π_{j≠i} (x_j − x_i))⁻¹
-    Ok(inverse.iter().enumerate().map(|(i, inv)| except(&x, i).product::<Scalar>() * inv).collect())
+    Ok(inverse.iter().enumerate().map(|(i, inv)| except(&x, i).product::<S>() * inv).collect())
 }
 
 /// Returns all values except the one at position `i`.
-fn except(x: &[Scalar], i: usize) -> impl Iterator<Item = &Scalar> {
+fn except<S>(x: &[S], i: usize) -> impl Iterator<Item = &S> {
     x.iter().enumerate().filter(move |(j, _)| *j != i).map(|(_, x_j)| x_j)
 }
 
@@ -97,6 +105,17 @@ pub fn combine_points(
     Ok(RistrettoPoint::vartime_multiscalar_mul(lambda, used.iter().map(|(_, p)| p)))
 }
 
+/// Returns `Σ λ_i·P_i` over all of these public points, in any group. The result is `None` without
+/// points, for a repeated index, and for points of different groups.
+#[must_use]
+pub fn interpolate(points: &[(ShareIndex, Element)]) -> Option<Element> {
+    let indices: Vec<ShareIndex> = points.iter().map(|(index, _)| *index).collect();
+    with_points!(points.first()?.1.group(), P => {
+        let points: Option<Vec<P>> = points.iter().map(|(_, p)| P::from_element(p)).collect();
+        Some(P::vartime_sum(&lagrange(&indices).ok()?, &points?).to_element())
+    })
+}
+
 /// Reconstructs the shared secret from at least `t` shares. Only exports need this.
 ///
 /// Every share is checked against the commitments, and the result against their constant, because
@@ -121,7 +140,8 @@ pub fn reconstruct(
         return Err(CombineError::WrongShares(wrong));
     }
     // All shares are valid, so any t of them give the secret.
-    let secret = feldman::combine(&shares[..t]).ok_or(CombineError::Mismatch)?;
+    let secret = with_scalars!(commitments.group(), S => feldman::combine::<S>(&shares[..t]))
+        .ok_or(CombineError::Mismatch)?;
     // x·B = C_0. The shares are verified, so only a faulty interpolation fails this.
     if commitments.group().mul_base(&secret) == commitments.constant() {
         Ok(secret)

@@ -1,7 +1,10 @@
 //! The cache of keys that are ready for use, verified and decoded once.
 
 use crate::sync::lock;
-use quorate_crypto::{EncodedPoint, SecretScalar, Threshold, frost::KeyShare, group::Group};
+use quorate_crypto::{
+    EncodedPoint, SecretScalar, Threshold, curve::CurveSecret, frost::KeyShare, group::Group,
+    sharing::Commitments,
+};
 use quorate_types::{
     CreateKey, Demands, EpochPublic, KeyName, KeyVersion, NodeIndex, Operation, RefusalReason,
     SetAccess,
@@ -44,6 +47,13 @@ pub(crate) enum ShareKind {
     },
     /// For Ed25519 signature shares.
     Edwards(KeyShare),
+    /// For ECDSA.
+    Curve {
+        /// The node's share.
+        secret: CurveSecret,
+        /// The source of the public key and of each signer's verifying key.
+        commitments: Commitments,
+    },
 }
 
 /// The public values do not match the share, or are not valid points.
@@ -67,6 +77,11 @@ impl Share {
                 let threshold = public.committee.threshold();
                 let key = KeyShare::new(node, &secret, threshold, &commitments);
                 ShareKind::Edwards(key.map_err(|_| BadShare)?)
+            }
+            Group::P256 | Group::Secp256k1 => {
+                let commitments = public.decode_commitments().map_err(|_| BadShare)?;
+                let own = secret.curve_secret().filter(|_| commitments.verify_share(node, &secret));
+                ShareKind::Curve { secret: own.ok_or(BadShare)?, commitments }
             }
         };
         Ok(Self { public, secret, kind })

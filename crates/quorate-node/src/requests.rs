@@ -292,7 +292,7 @@ fn answer_for_epoch(
             ShareKind::Ristretto { own, .. } => {
                 items.prove(&context, &share.secret, own, &partials, &mut rng)
             }
-            ShareKind::Edwards(_) => None,
+            ShareKind::Edwards(_) | ShareKind::Curve { .. } => None,
         };
         let proof = proof
             .ok_or_else(|| Fault::new(FaultKind::Internal, "the partials cannot be proved"))?;

@@ -13,7 +13,7 @@ use quorate_rpc::Fault;
 use quorate_store::{StoreError, Tree};
 use quorate_types::{
     Format, KeyName, KeyRecord,
-    share_proof::{GROUPS, MAX_BATCH, Presence, ShareId, ShareQuery, ShareReport},
+    share_proof::{MAX_BATCH, Presence, ShareId, ShareQuery, ShareReport, proven_groups},
 };
 use std::{collections::VecDeque, sync::Mutex};
 
@@ -116,7 +116,7 @@ fn prove(core: &Core, query: &ShareQuery, asked: &[ShareId]) -> Read<ShareReport
     // The context binds the query and this node, so an old or borrowed proof does not verify.
     let context = query.context(core.fingerprint(), core.index());
     // One proof covers all shares of a group.
-    let proofs = GROUPS.map(|group| {
+    let proofs = proven_groups(secrets.iter().map(|(group, _)| *group)).map(|group| {
         let held: Vec<_> =
             secrets.iter().filter(|(g, _)| *g == group).map(|(_, share)| share).collect();
         possession::prove(group, &context, &held, &mut entropy::rng())

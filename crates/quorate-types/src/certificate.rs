@@ -17,6 +17,8 @@ use crate::{
 };
 use quorate_crypto::{
     IdentityKey, MAX_COMMITTEE,
+    curve::CurvePoint,
+    group::Group,
     hash::{Label, hash32},
     sharing::{Commitments, CommitmentsError},
 };
@@ -73,16 +75,24 @@ pub struct EpochPublic {
     pub order: Hash,
     /// The nodes that hold shares, with the threshold `t`.
     pub committee: Committee,
-    /// The Feldman commitments `C_0 … C_{t−1}` as encoded points; `C_0` is the public key.
+    /// The Feldman commitments `C_0 … C_{t−1}` as in [`Commitments::bytes`]; `C_0` is the public key.
     pub commitments: Vec<[u8; 32]>,
 }
 
 impl EpochPublic {
-    /// Returns the public key `Y = C_0`, encoded.
+    /// Returns the public key `Y = C_0`, encoded. For an ECDSA key this is the
+    /// [digest](CurvePoint::digest) of [`Self::ecdsa_public_key`].
     #[must_use]
     pub fn public_key(&self) -> &[u8; 32] {
         // Decoding guarantees exactly `t` commitments, and `t` is at least 2.
         &self.commitments[0]
+    }
+
+    /// Returns the public key of an ECDSA key; `None` in other suites, and for invalid commitments.
+    #[must_use]
+    pub fn ecdsa_public_key(&self) -> Option<CurvePoint> {
+        self.suite.curve()?;
+        self.decode_commitments().ok()?.constant().curve_point()
     }
 
     /// Decodes the commitments in the suite's group.
@@ -169,13 +179,15 @@ impl Part for EpochPublic {
             context: Part::read(r)?,
             order: Part::read(r)?,
             committee: Part::read(r)?,
-            commitments: r.list(MAX_COMMITTEE, "commitments")?,
+            // No group takes more words than P-256.
+            commitments: r.list(Group::P256.commitment_words(MAX_COMMITTEE), "commitments")?,
         };
         // Exactly t: with another count the real threshold would differ from the stated one.
         let t = public.committee.threshold().as_usize();
         let count = public.commitments.len();
-        if count != t {
-            let rule = format!("expected exactly {t} for threshold {t}, got {count}");
+        let words = public.suite.group().commitment_words(t);
+        if count != words {
+            let rule = format!("expected exactly {words} for threshold {t}, got {count}");
             return Err(CodecError::invalid("commitments", rule));
         }
         // Epoch numbers only rise, so that an old epoch can never replace a newer one.

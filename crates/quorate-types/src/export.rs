@@ -9,6 +9,7 @@ use crate::{
 use quorate_crypto::{
     IdentityKey, PublicKey, RecipientKey, SecretScalar, Signature,
     export::{self, ExportError, SEALED_LEN},
+    group::Group,
     hash::Label,
 };
 use rand_core::CryptoRng;
@@ -206,14 +207,26 @@ impl SealedShare {
         identity.verify(Label::SIG_EXPORT, fingerprint, &self.body(), &self.signature).is_ok()
     }
 
-    /// Decrypts the share. The caller still has to compare it with the epoch's commitments.
+    /// Decrypts a share mod ℓ. The caller still has to compare it with the epoch's commitments.
     ///
     /// # Errors
     /// [`ExportError`].
     pub fn open(&self, recipient: &RecipientKey) -> Result<SecretScalar, ExportError> {
+        self.open_in(Group::Ristretto255, recipient)
+    }
+
+    /// Decrypts the share of a key over `group`, which the caller still has to verify.
+    ///
+    /// # Errors
+    /// [`ExportError`].
+    pub fn open_in(
+        &self,
+        group: Group,
+        recipient: &RecipientKey,
+    ) -> Result<SecretScalar, ExportError> {
         // The scope is HPKE's `info`, so a share relabelled for another node or epoch does not
         // open.
-        recipient.open(&self.encapsulated, &self.sealed, &self.scope.info())
+        recipient.open_in(group, &self.encapsulated, &self.sealed, &self.scope.info())
     }
 
     fn body(&self) -> Vec<u8> {

@@ -17,7 +17,7 @@ use quorate_crypto::PublicKey;
 pub struct ImportKey {
     /// The parameters of the key, as for a new one.
     pub create: CreateKey,
-    /// The public key `Y`, encoded. A dealing of another key is refused.
+    /// The public key `Y`, encoded; for ECDSA, its digest. A dealing of another key is refused.
     pub public_key: [u8; 32],
     /// The owner's client key, which signs the only dealing.
     pub dealer: PublicKey,
@@ -27,7 +27,10 @@ impl ImportKey {
     pub(crate) fn check(&self, issued_at: Millis, roster: &Roster) -> Result<(), OrderError> {
         self.create.check(issued_at)?;
         // No dealing could match an invalid point, so refuse the order before a ceremony starts.
-        if let Err(error) = self.create.suite.group().decode(&self.public_key) {
+        // The digest of an ECDSA key can only be compared with the dealing.
+        if self.create.suite.curve().is_none()
+            && let Err(error) = self.create.suite.group().decode(&self.public_key)
+        {
             return broken_rule(format!(
                 "the public key of an imported {} key: {error}",
                 self.create.suite

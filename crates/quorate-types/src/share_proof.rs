@@ -13,6 +13,12 @@ pub const MAX_BATCH: usize = 512;
 /// The groups, in the sequence of their proofs.
 pub const GROUPS: [Group; 2] = [Group::Ristretto255, Group::Edwards25519];
 
+/// Returns the groups of the two proofs about held shares of these groups: the curves of ECDSA if
+/// a share is on one, and otherwise [`GROUPS`]. A verifier asks for the two kinds separately.
+pub fn proven_groups(mut held: impl Iterator<Item = Group>) -> [Group; 2] {
+    if held.any(|group| group.curve().is_some()) { [Group::P256, Group::Secp256k1] } else { GROUPS }
+}
+
 /// One epoch of a key version, of which each member holds a share.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -75,7 +81,7 @@ pub enum ShareReport {
     Proved {
         /// One entry for each share in the query.
         shares: Vec<Presence>,
-        /// One proof for each of [`GROUPS`].
+        /// One proof for each of the [`proven_groups`].
         proofs: [KnowledgeProof; 2],
     },
     /// The node's disk would not open again, so its shares last only as long as its process.

@@ -5,7 +5,7 @@ use crate::{
     request::MAX_ITEM,
     signing::MAX_SIGN_ITEM,
 };
-use quorate_crypto::group::Group;
+use quorate_crypto::{curve::Curve, group::Group};
 use std::{fmt, str::FromStr};
 
 /// Defines an enum whose values have a fixed byte and a fixed name.
@@ -77,6 +77,10 @@ named_codes! {
         FrostEd25519 = 2, "frost-ed25519";
         /// Verifiable oblivious pseudorandom function (RFC 9497 over ristretto255, SHA-512).
         VoprfRistretto255 = 3, "voprf-ristretto255";
+        /// Threshold signatures that are ECDSA signatures over P-256, with SHA-256.
+        EcdsaP256 = 4, "ecdsa-p256";
+        /// Threshold signatures that are ECDSA signatures over secp256k1, with SHA-256.
+        EcdsaSecp256k1 = 5, "ecdsa-secp256k1";
     }
 }
 
@@ -120,7 +124,7 @@ impl Suite {
             (self, purpose),
             // A share that served two schemes could answer for one what the other must refuse.
             (Self::Tdh2Ristretto255, Purpose::Decrypt)
-                | (Self::FrostEd25519, Purpose::Sign)
+                | (Self::FrostEd25519 | Self::EcdsaP256 | Self::EcdsaSecp256k1, Purpose::Sign)
                 | (Self::VoprfRistretto255, Purpose::Derive | Purpose::Wrap)
         )
     }
@@ -130,7 +134,7 @@ impl Suite {
     pub const fn purpose(self) -> Purpose {
         match self {
             Self::Tdh2Ristretto255 => Purpose::Decrypt,
-            Self::FrostEd25519 => Purpose::Sign,
+            Self::FrostEd25519 | Self::EcdsaP256 | Self::EcdsaSecp256k1 => Purpose::Sign,
             Self::VoprfRistretto255 => Purpose::Derive,
         }
     }
@@ -141,7 +145,22 @@ impl Suite {
         match self {
             Self::Tdh2Ristretto255 | Self::VoprfRistretto255 => Group::Ristretto255,
             Self::FrostEd25519 => Group::Edwards25519,
+            Self::EcdsaP256 => Group::P256,
+            Self::EcdsaSecp256k1 => Group::Secp256k1,
         }
+    }
+
+    /// Returns the curve, if this is a suite of ECDSA.
+    #[must_use]
+    pub const fn curve(self) -> Option<Curve> {
+        self.group().curve()
+    }
+
+    /// Returns the suite of ECDSA over this curve.
+    #[must_use]
+    pub fn ecdsa(curve: Curve) -> Self {
+        let suite = Self::ALL.iter().find(|suite| suite.curve() == Some(curve));
+        *suite.expect("every curve has a suite")
     }
 }
 
@@ -160,7 +179,7 @@ impl Purpose {
         )
     }
 
-    /// Returns the suite of a new key with this purpose.
+    /// Returns the default suite of a new key with this purpose.
     #[must_use]
     pub const fn suite(self) -> Suite {
         match self {
@@ -194,7 +213,8 @@ mod tests {
     fn nothing_is_allowed_across_purposes() {
         for purpose in Purpose::ALL {
             for suite in Suite::ALL {
-                assert_eq!(suite.allows(*purpose), *suite == purpose.suite());
+                let is_ecdsa = suite.curve().is_some() && *purpose == Purpose::Sign;
+                assert_eq!(suite.allows(*purpose), *suite == purpose.suite() || is_ecdsa);
                 assert!(suite.allows(suite.purpose()));
             }
             for operation in Operation::ALL {

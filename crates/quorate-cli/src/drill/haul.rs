@@ -3,7 +3,7 @@
 //! For shares `s_i` and Lagrange coefficients `λ_i`, `Σ λ_i·s_i` is the private key exactly if
 //! `Σ λ_i·(s_i·B)` is the public key. The drill computes the second sum, which is no secret.
 
-use quorate_crypto::{group::Element, sharing::lagrange_at_zero};
+use quorate_crypto::{group::Element, sharing::interpolate};
 use quorate_node::node::SeizedShare;
 use quorate_types::{EpochPublic, NodeIndex};
 use std::collections::BTreeMap;
@@ -70,20 +70,4 @@ impl Haul {
     fn is_key(&self, points: &[(NodeIndex, Element)]) -> bool {
         interpolate(points).is_some_and(|point| point.encode() == *self.public.public_key())
     }
-}
-
-/// Returns `Σ λ_i·P_i`; `None` without points, or for points of different groups.
-fn interpolate(points: &[(NodeIndex, Element)]) -> Option<Element> {
-    let indices: Vec<NodeIndex> = points.iter().map(|(node, _)| *node).collect();
-    let lambdas = lagrange_at_zero(&indices).ok()?;
-    let mut terms = points.iter().zip(lambdas).map(|((_, point), lambda)| match point {
-        Element::Ristretto(point) => Element::Ristretto(point * lambda),
-        Element::Edwards(point) => Element::Edwards(point * lambda),
-    });
-    let first = terms.next()?;
-    terms.try_fold(first, |sum, term| match (sum, term) {
-        (Element::Ristretto(a), Element::Ristretto(b)) => Some(Element::Ristretto(a + b)),
-        (Element::Edwards(a), Element::Edwards(b)) => Some(Element::Edwards(a + b)),
-        _ => None,
-    })
 }

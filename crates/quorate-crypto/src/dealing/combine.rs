@@ -2,12 +2,12 @@
 
 use super::verified::VerifiedDealing;
 use crate::{
+    group::{Group, GroupScalar, with_points, with_scalars},
     index::ShareIndex,
     secret::SecretScalar,
-    sharing::{CombineError, Commitments, SumError, lagrange_at_zero},
+    sharing::{CombineError, Commitments, SumError, lagrange},
 };
-use curve25519_dalek::scalar::Scalar;
-use zeroize::Zeroize;
+use zeroize::Zeroizing;
 
 /// The weights of the dealings in a bundle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,43 +46,48 @@ pub fn combine_public(
         return Err(CombineDealingsError::Ceremonies);
     }
     let dealers: Vec<ShareIndex> = dealings.iter().map(VerifiedDealing::dealer).collect();
-    let weights = weights.over(&dealers)?;
-    let commitments = dealings.iter().map(VerifiedDealing::commitments);
-    let summands: Vec<_> = weights.into_iter().zip(commitments).collect();
+    let summands: Vec<_> = dealings.iter().map(VerifiedDealing::commitments).collect();
+    // Without dealings, the weights are refused in any group.
+    let group = summands.first().map_or(Group::Ristretto255, |first| first.group());
     // C'_k = Σ w_d·C_{d,k}
-    Ok(Commitments::weighted_sum(&summands)?)
+    Ok(with_points!(group, P => Commitments::sum::<P>(&weights.over(&dealers)?, &summands))?)
 }
 
 /// Returns a receiver's new share from the opened values, each given with its dealer. The caller
 /// checks it against the result of [`combine_public`].
 ///
 /// # Errors
-/// [`CombineDealingsError::Dealers`].
+/// [`CombineDealingsError::Dealers`]; [`SumError::Mismatch`] for values of different fields.
 pub fn combine_share(
     values: &[(ShareIndex, SecretScalar)],
     weights: Weights,
 ) -> Result<SecretScalar, CombineDealingsError> {
+    let field = values.first().map_or(Group::Ristretto255, |(_, first)| first.field());
+    with_scalars!(field, S => weighted_share::<S>(values, weights))
+}
+
+fn weighted_share<S: GroupScalar>(
+    values: &[(ShareIndex, SecretScalar)],
+    weights: Weights,
+) -> Result<SecretScalar, CombineDealingsError> {
     let dealers: Vec<ShareIndex> = values.iter().map(|(dealer, _)| *dealer).collect();
-    let weights = weights.over(&dealers)?;
+    let weights = weights.over::<S>(&dealers)?;
     // s'_j = Σ w_d·f_d(j)
-    let mut sum = Scalar::ZERO;
-    for (weight, (_, value)) in weights.iter().zip(values) {
-        sum += weight * value.expose();
+    let mut sum = Zeroizing::new(S::ZERO);
+    for (weight, (_, value)) in weights.into_iter().zip(values) {
+        *sum += weight * S::from_secret(value).ok_or(SumError::Mismatch)?;
     }
-    let share = SecretScalar::new(sum);
-    // `Scalar` is `Copy`, so the local still holds the share.
-    sum.zeroize();
-    Ok(share)
+    Ok(sum.to_secret())
 }
 
 impl Weights {
     /// Returns the weight of each dealer.
-    fn over(self, dealers: &[ShareIndex]) -> Result<Vec<Scalar>, CombineError> {
+    fn over<S: GroupScalar>(self, dealers: &[ShareIndex]) -> Result<Vec<S>, CombineError> {
         // Computed in both cases, because it also refuses repeated dealers.
-        let lambda = lagrange_at_zero(dealers)?;
+        let lambda = lagrange(dealers)?;
         Ok(match self {
             // The new key is the sum of the dealers' constants.
-            Self::Sum => vec![Scalar::ONE; dealers.len()],
+            Self::Sum => vec![S::ONE; dealers.len()],
             // Each constant is an old share, so interpolating them keeps the key.
             Self::LagrangeAtZero => lambda,
         })

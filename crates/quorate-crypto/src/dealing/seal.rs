@@ -23,7 +23,7 @@ pub enum BadValue {
     /// The value does not open under the receiver's key.
     #[error("the sealed value does not open: complain")]
     Sealed,
-    /// The value is not reduced mod ℓ.
+    /// The value is not below the order of the group.
     #[error("the sealed value is not a canonical scalar: complain")]
     Scalar,
     /// The value is not on the committed polynomial.
@@ -90,7 +90,7 @@ pub(super) fn open(
         .decrypt_inout_detached(&Nonce::default(), binding, value[..].as_mut().into(), &tag)
         .map_err(|_| BadValue::Sealed)?;
     // A value that opens may still be wrong. Each case can be proved by a complaint.
-    let value = SecretScalar::from_bytes(&value).ok_or(BadValue::Scalar)?;
+    let value = SecretScalar::from_bytes_in(commitments.group(), &value).ok_or(BadValue::Scalar)?;
     // Feldman's check: f_d(j)·B = Σ j^k·C_k
     if commitments.verify_share(receiver, &value) { Ok(value) } else { Err(BadValue::Mismatch) }
 }

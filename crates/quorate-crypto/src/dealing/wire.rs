@@ -5,11 +5,12 @@
 //! u16 t ‖ t × 32 commitments ‖ 64 proof of c_d ‖ 32 E
 //!   ‖ u16 n ‖ n × (u16 index ‖ 48 sealed) ‖ 64 proof of e
 //! ```
-//! Integers are big-endian, and receivers strictly ascending.
+//! Integers are big-endian, and receivers strictly ascending. Over P-256 and secp256k1, `t` counts
+//! the words of the commitments ([`Group::commitment_words`]).
 
 use super::seal::SEALED_LEN;
 use crate::{
-    group::PointBytes,
+    group::{Group, PointBytes},
     hash::{Label, hash32},
     index::{MAX_COMMITTEE, ShareIndex},
     schnorr::{KnowledgeProof, PROOF_LEN},
@@ -66,13 +67,21 @@ impl Dealing {
     /// # Errors
     /// [`WireError`] with the first rule that the bytes break.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
+        Self::from_bytes_in(Group::Ristretto255, bytes)
+    }
+
+    /// Decodes a dealing over `group`, whose commitments may take more words than there are members.
+    ///
+    /// # Errors
+    /// [`WireError`] with the first rule that the bytes break.
+    pub fn from_bytes_in(group: Group, bytes: &[u8]) -> Result<Self, WireError> {
         let mut r = Reader(bytes);
-        let t = r.count()?;
+        let t = r.count(group.commitment_words(MAX_COMMITTEE))?;
         // The points stay encoded, because only the ceremony knows their group.
         let commitments = (0..t).map(|_| r.array()).collect::<Result<_, _>>()?;
         let knowledge = KnowledgeProof(r.array::<PROOF_LEN>()?);
         let ephemeral = r.array()?;
-        let n = r.count()?;
+        let n = r.count(MAX_COMMITTEE)?;
         let values: Vec<SealedValue> = (0..n).map(|_| r.value()).collect::<Result<_, _>>()?;
         let ephemeral_knowledge = KnowledgeProof(r.array::<PROOF_LEN>()?);
         // A dealing is named by its hash, so neither trailing bytes nor another sequence of values
@@ -124,7 +133,7 @@ impl std::fmt::Debug for Dealing {
     }
 }
 
-/// Appends a count. Both counts are at most [`MAX_COMMITTEE`] by construction.
+/// Appends a count. Both counts are bounded by the size of a committee.
 fn push_count(out: &mut Vec<u8>, count: usize) {
     out.extend_from_slice(&u16::try_from(count).unwrap_or(u16::MAX).to_be_bytes());
 }
@@ -138,10 +147,10 @@ impl Reader<'_> {
         Ok(*head)
     }
 
-    fn count(&mut self) -> Result<usize, WireError> {
+    fn count(&mut self, max: usize) -> Result<usize, WireError> {
         let count = usize::from(u16::from_be_bytes(self.array()?));
         // The dealer chooses the count, so it is bounded before any element is read.
-        if (2..=MAX_COMMITTEE).contains(&count) { Ok(count) } else { Err(WireError::Count(count)) }
+        if (2..=max).contains(&count) { Ok(count) } else { Err(WireError::Count(count)) }
     }
 
     fn value(&mut self) -> Result<SealedValue, WireError> {

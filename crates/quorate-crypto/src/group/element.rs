@@ -1,17 +1,21 @@
 //! The group of a shared polynomial, which the suite selects at run time.
 //!
-//! Both groups have the same prime order ℓ and thus the same scalars, so one implementation of
-//! sharing serves both. They differ in the points and their encodings.
+//! ristretto255 and edwards25519 have the same prime order ℓ and thus the same scalars. P-256 and
+//! secp256k1 each have their own.
 
-use super::{DecodeError, PointBytes, decode_point, encode_point};
-use crate::secret::SecretScalar;
+use super::{
+    DecodeError, GroupPoint, GroupScalar, PointBytes, decode_point, encode_point, with_points,
+};
+use crate::{
+    curve::{Curve, CurvePoint},
+    secret::SecretScalar,
+};
 use curve25519_dalek::{
     edwards::{CompressedEdwardsY, EdwardsPoint, SubgroupPoint},
     ristretto::RistrettoPoint,
-    scalar::Scalar,
     traits::IsIdentity,
 };
-use group::cofactor::CofactorGroup;
+use group::{GroupEncoding, cofactor::CofactorGroup};
 use std::fmt;
 
 /// The group in which a polynomial is committed.
@@ -21,28 +25,44 @@ pub enum Group {
     Ristretto255,
     /// The subgroup of prime order of edwards25519, for Ed25519 signatures.
     Edwards25519,
+    /// NIST P-256, for ECDSA.
+    P256,
+    /// secp256k1, for ECDSA.
+    Secp256k1,
 }
 
 impl Group {
+    /// Returns the curve, if this is a group of ECDSA.
+    #[must_use]
+    pub const fn curve(self) -> Option<Curve> {
+        match self {
+            Self::Ristretto255 | Self::Edwards25519 => None,
+            Self::P256 => Some(Curve::P256),
+            Self::Secp256k1 => Some(Curve::Secp256k1),
+        }
+    }
+
     /// Decodes a point of this group. Only canonical encodings of points of prime order are
     /// accepted, so not the identity either.
     ///
     /// # Errors
-    /// [`DecodeError`] with the reason.
+    /// [`DecodeError`] with the reason. No point of P-256 or secp256k1 fits 32 bytes:
+    /// [`CurvePoint::from_sec1`] decodes those.
     pub fn decode(self, bytes: &PointBytes) -> Result<Element, DecodeError> {
         match self {
             Self::Ristretto255 => decode_point(bytes).map(Element::Ristretto),
             Self::Edwards25519 => decode_edwards(bytes).map(Element::Edwards),
+            Self::P256 | Self::Secp256k1 => Err(DecodeError::Point),
         }
     }
 
-    /// Returns `k·B` in constant time. The result is the identity if `k` is zero.
+    /// Returns `k·B` in constant time. The result is the identity, which every verifier refuses, if
+    /// `k` is zero or no scalar of this group.
     #[must_use]
     pub fn mul_base(self, k: &SecretScalar) -> Element {
-        match self {
-            Self::Ristretto255 => Element::Ristretto(k.public()),
-            Self::Edwards25519 => Element::Edwards(edwards_mul_base(k.expose())),
-        }
+        with_points!(self, P => {
+            GroupScalar::from_secret(k).map(P::times_generator).unwrap_or_default().to_element()
+        })
     }
 
     /// Returns the additional last part of a dealing's transcript over this group, if it has one.
@@ -53,6 +73,8 @@ impl Group {
         match self {
             Self::Ristretto255 => None,
             Self::Edwards25519 => Some(b"edwards25519"),
+            Self::P256 => Some(b"P-256"),
+            Self::Secp256k1 => Some(b"secp256k1"),
         }
     }
 }
@@ -62,17 +84,23 @@ impl fmt::Display for Group {
         f.write_str(match self {
             Self::Ristretto255 => "ristretto255",
             Self::Edwards25519 => "edwards25519",
+            Self::P256 => "P-256",
+            Self::Secp256k1 => "secp256k1",
         })
     }
 }
 
-/// A public element of either group. Elements of different groups are never equal.
+/// A public element of any group. Elements of different groups are never equal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Element {
     /// A point of ristretto255.
     Ristretto(RistrettoPoint),
     /// A point of the subgroup of prime order of edwards25519. The type excludes torsion.
     Edwards(SubgroupPoint),
+    /// A point of P-256.
+    P256(p256::ProjectivePoint),
+    /// A point of secp256k1.
+    Secp256k1(k256::ProjectivePoint),
 }
 
 impl Element {
@@ -82,16 +110,37 @@ impl Element {
         match self {
             Self::Ristretto(_) => Group::Ristretto255,
             Self::Edwards(_) => Group::Edwards25519,
+            Self::P256(_) => Group::P256,
+            Self::Secp256k1(_) => Group::Secp256k1,
         }
     }
 
-    /// Returns the canonical encoding.
+    /// Returns the 32 bytes that stand for the element in transcripts, orders and pins: its canonical
+    /// encoding, or [`CurvePoint::digest`] on P-256 and secp256k1.
     #[must_use]
     pub fn encode(&self) -> PointBytes {
         match self {
             Self::Ristretto(point) => encode_point(point),
             Self::Edwards(point) => EdwardsPoint::from(*point).compress().0,
+            Self::P256(point) => Curve::P256.digest(&point.to_bytes()),
+            Self::Secp256k1(point) => Curve::Secp256k1.digest(&point.to_bytes()),
         }
+    }
+
+    /// Returns the canonical encoding: 32 bytes, or a compressed point of 33 on P-256 and secp256k1.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            Self::Ristretto(_) | Self::Edwards(_) => self.encode().to_vec(),
+            Self::P256(point) => point.to_bytes().to_vec(),
+            Self::Secp256k1(point) => point.to_bytes().to_vec(),
+        }
+    }
+
+    /// Returns the point, if it is one of P-256 or secp256k1 and not the identity.
+    #[must_use]
+    pub fn curve_point(&self) -> Option<CurvePoint> {
+        CurvePoint::from_sec1(self.group().curve()?, &self.to_bytes()).ok()
     }
 
     /// Returns the point, if it is one of ristretto255.
@@ -99,31 +148,28 @@ impl Element {
     pub const fn ristretto(&self) -> Option<&RistrettoPoint> {
         match self {
             Self::Ristretto(point) => Some(point),
-            Self::Edwards(_) => None,
+            _ => None,
         }
     }
 
     /// Returns whether the element is the identity, which no public value may be.
     #[must_use]
     pub fn is_identity(&self) -> bool {
-        match self {
-            Self::Ristretto(point) => IsIdentity::is_identity(point),
-            Self::Edwards(point) => *point == SubgroupPoint::default(),
-        }
+        *self == with_points!(self.group(), P => P::default().to_element())
     }
+}
 
-    /// Returns the encoding of `s·B − c·P` for this `P`, as a verifier of a Schnorr proof computes
-    /// it.
-    pub(crate) fn vartime_schnorr(&self, c: &Scalar, s: &Scalar) -> PointBytes {
-        match self {
-            Self::Ristretto(p) => {
-                encode_point(&RistrettoPoint::vartime_double_scalar_mul_basepoint(&-c, p, s))
+impl From<CurvePoint> for Element {
+    fn from(point: CurvePoint) -> Self {
+        let bytes = point.to_uncompressed();
+        let element = match point.curve() {
+            Curve::P256 => {
+                p256::PublicKey::from_sec1_bytes(&bytes).map(|key| Self::P256(key.to_projective()))
             }
-            Self::Edwards(p) => {
-                let p = EdwardsPoint::from(*p);
-                EdwardsPoint::vartime_double_scalar_mul_basepoint(&-c, &p, s).compress().0
-            }
-        }
+            Curve::Secp256k1 => k256::PublicKey::from_sec1_bytes(&bytes)
+                .map(|key| Self::Secp256k1(key.to_projective())),
+        };
+        element.expect("the point was validated when it was decoded")
     }
 }
 
@@ -138,15 +184,6 @@ impl fmt::Debug for Element {
         let [a, b, ..] = self.encode();
         write!(f, "Element({}, {a:02x}{b:02x}…)", self.group())
     }
-}
-
-/// Returns `k·B` from the precomputed multiples of `B`, in constant time.
-///
-/// dalek has them only for points of the whole curve. Computing `8·(k/8)·B` gives the type without
-/// torsion for three doublings, where a test for torsion would cost a whole multiplication.
-pub(crate) fn edwards_mul_base(k: &Scalar) -> SubgroupPoint {
-    let eighth = SecretScalar::new(k.div_by_2().div_by_2().div_by_2());
-    EdwardsPoint::mul_base(eighth.expose()).clear_cofactor()
 }
 
 /// Decodes a point of edwards25519 more strictly than dalek.
@@ -171,7 +208,10 @@ fn decode_edwards(bytes: &PointBytes) -> Result<SubgroupPoint, DecodeError> {
 mod tests {
     use super::*;
     use crate::group::B;
-    use curve25519_dalek::constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION};
+    use curve25519_dalek::{
+        Scalar,
+        constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION},
+    };
 
     const ED: Group = Group::Edwards25519;
 

@@ -1,18 +1,15 @@
 //! Feldman commitments: the public counterpart of a dealer's polynomial.
 
-use super::feldman;
+use super::{feldman, words};
 use crate::{
     group::{
-        DecodeError, Element, EncodedPoint, Group, PointBytes, edwards_mul_base, encode_point,
+        DecodeError, Element, EncodedPoint, Group, GroupPoint, GroupScalar, PointBytes, with_points,
     },
     index::{ShareIndex, Threshold},
     secret::SecretScalar,
 };
-use curve25519_dalek::{
-    edwards::SubgroupPoint, ristretto::RistrettoPoint, scalar::Scalar,
-    traits::VartimeMultiscalarMul,
-};
-use std::ops::{Add, Neg};
+use curve25519_dalek::{edwards::SubgroupPoint, ristretto::RistrettoPoint, scalar::Scalar};
+use std::ops::Add;
 
 /// The reason for which points are not commitments to a polynomial of the expected degree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -54,15 +51,9 @@ pub enum SumError {
 /// of them the identity.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Commitments {
-    points: Points,
+    /// At least two points of one group.
+    points: Vec<Element>,
     bytes: Vec<PointBytes>,
-}
-
-/// At least two points of one group.
-#[derive(Clone, PartialEq, Eq)]
-enum Points {
-    Ristretto(Vec<RistrettoPoint>),
-    Edwards(Vec<SubgroupPoint>),
 }
 
 impl Commitments {
@@ -77,66 +68,33 @@ impl Commitments {
         t: Threshold,
         bytes: &[PointBytes],
     ) -> Result<Self, CommitmentsError> {
-        // The number of commitments is the real threshold, and shares verify under any number.
-        if bytes.len() != t.as_usize() {
-            return Err(CommitmentsError::Count { expected: t.as_usize(), got: bytes.len() });
-        }
-        let elements = bytes
-            .iter()
-            .enumerate()
-            .map(|(k, b)| group.decode(b).map_err(|error| CommitmentsError::Point { k, error }))
-            .collect::<Result<Vec<_>, _>>()?;
-        // All elements were decoded in `group`, so the filters drop none.
-        let points = match group {
-            Group::Ristretto255 => {
-                Points::Ristretto(elements.iter().filter_map(ristretto).collect())
-            }
-            Group::Edwards25519 => Points::Edwards(elements.iter().filter_map(edwards).collect()),
-        };
-        Ok(Self { points, bytes: bytes.to_vec() })
+        Ok(Self { points: words::decode(group, t.as_usize(), bytes)?, bytes: bytes.to_vec() })
     }
 
     /// Commits to coefficients in constant time. The caller knows that there are at least two, and
     /// that none is zero.
-    pub(super) fn from_nonzero<'a>(
-        group: Group,
-        coefficients: impl Iterator<Item = &'a Scalar>,
-    ) -> Self {
-        Self::from_points(match group {
-            Group::Ristretto255 => {
-                Points::Ristretto(coefficients.map(RistrettoPoint::mul_base).collect())
-            }
-            Group::Edwards25519 => Points::Edwards(coefficients.map(edwards_mul_base).collect()),
-        })
+    pub(super) fn from_nonzero(group: Group, coefficients: &[SecretScalar]) -> Self {
+        Self::from_points(coefficients.iter().map(|a| group.mul_base(a)).collect())
     }
 
     /// Wraps at least two points, none of which is the identity.
-    fn from_points(points: Points) -> Self {
-        let bytes = match &points {
-            Points::Ristretto(points) => points.iter().map(encode_point).collect(),
-            Points::Edwards(points) => {
-                points.iter().map(|p| Element::Edwards(*p).encode()).collect()
-            }
-        };
-        Self { points, bytes }
+    fn from_points(points: Vec<Element>) -> Self {
+        Self { bytes: words::encode(&points), points }
     }
 
     /// Returns the group of the points.
     #[must_use]
     pub const fn group(&self) -> Group {
-        match self.points {
-            Points::Ristretto(_) => Group::Ristretto255,
-            Points::Edwards(_) => Group::Edwards25519,
-        }
+        self.points.as_slice()[0].group()
     }
 
-    /// Returns the encodings, `C_0` first.
+    /// Returns the encoding, of [`Group::commitment_words`] words. The first one stands for `C_0`.
     #[must_use]
     pub fn bytes(&self) -> &[PointBytes] {
         &self.bytes
     }
 
-    /// Returns `C_0 ‖ … ‖ C_{t−1}`, as transcripts hash it.
+    /// Returns the encoding in one piece, as transcripts hash it.
     #[must_use]
     pub fn concat(&self) -> Vec<u8> {
         self.bytes.concat()
@@ -145,19 +103,16 @@ impl Commitments {
     /// Returns `t`, the number of commitments.
     #[must_use]
     pub fn threshold(&self) -> usize {
-        self.bytes.len()
+        self.points.len()
     }
 
     /// Returns `C_0`, the public key of the shared secret.
     #[must_use]
     pub fn constant(&self) -> Element {
-        match &self.points {
-            Points::Ristretto(points) => Element::Ristretto(points[0]),
-            Points::Edwards(points) => Element::Edwards(points[0]),
-        }
+        self.points[0]
     }
 
-    /// Returns the encoding of `C_0`.
+    /// Returns the 32 bytes that stand for `C_0` ([`Element::encode`]).
     #[must_use]
     pub fn constant_bytes(&self) -> &PointBytes {
         &self.bytes[0]
@@ -167,10 +122,7 @@ impl Commitments {
     /// public.
     #[must_use]
     pub fn verifying_key(&self, index: ShareIndex) -> Element {
-        match &self.points {
-            Points::Ristretto(points) => Element::Ristretto(horner(points, index)),
-            Points::Edwards(points) => Element::Edwards(horner(points, index)),
-        }
+        with_points!(self.group(), P => horner(&self.typed::<P>(), index).to_element())
     }
 
     /// The earlier name of [`Self::verifying_key`].
@@ -199,31 +151,46 @@ impl Commitments {
 
     /// Checks a share like [`Self::verify_share`], with vsss-rs and `t + 1` multiplications.
     pub(super) fn verify_share_slowly(&self, index: ShareIndex, share: &SecretScalar) -> bool {
-        match &self.points {
-            Points::Ristretto(points) => feldman::verify_share(points, index, share),
-            Points::Edwards(points) => feldman::verify_share(points, index, share),
+        with_points!(self.group(), P => feldman::verify_share(&self.typed::<P>(), index, share))
+    }
+
+    /// Returns `Σ w_d·C_d`, coefficient by coefficient, with public weights mod ℓ.
+    ///
+    /// # Errors
+    /// [`SumError::Cancels`]; [`SumError::Mismatch`], also over P-256 and secp256k1.
+    pub fn weighted_sum(summands: &[(Scalar, &Self)]) -> Result<Self, SumError> {
+        let (weights, summands): (Vec<Scalar>, Vec<&Self>) = summands.iter().copied().unzip();
+        match summands.first().map(|first| first.group()) {
+            Some(Group::Ristretto255) => Self::sum::<RistrettoPoint>(&weights, &summands),
+            Some(Group::Edwards25519) => Self::sum::<SubgroupPoint>(&weights, &summands),
+            _ => Err(SumError::Mismatch),
         }
     }
 
-    /// Returns `Σ w_d·C_d`, coefficient by coefficient, with public weights.
-    ///
-    /// # Errors
-    /// [`SumError::Mismatch`], [`SumError::Cancels`].
-    pub fn weighted_sum(summands: &[(Scalar, &Self)]) -> Result<Self, SumError> {
-        let first = summands.first().ok_or(SumError::Mismatch)?.1;
-        let group = first.group();
-        let t = first.threshold();
-        // `coefficient_sum` relies on this: it indexes every summand and skips the other group.
-        if summands.iter().any(|(_, c)| c.threshold() != t || c.group() != group) {
+    /// Returns `Σ w_d·C_d` in the group of `P`, with one public weight for each summand.
+    pub(crate) fn sum<P: GroupPoint>(
+        weights: &[P::Scalar],
+        summands: &[&Self],
+    ) -> Result<Self, SumError> {
+        let t = summands.first().ok_or(SumError::Mismatch)?.threshold();
+        let rows: Vec<Vec<P>> = summands.iter().map(|summand| summand.typed()).collect();
+        // A summand of another group has no points here.
+        if rows.iter().any(|row| row.len() != t) {
             return Err(SumError::Mismatch);
         }
-        let sums = (0..t)
-            .map(|k| coefficient_sum(group, k, summands))
-            .collect::<Result<Vec<Element>, _>>()?;
-        Ok(Self::from_points(match group {
-            Group::Ristretto255 => Points::Ristretto(sums.iter().filter_map(ristretto).collect()),
-            Group::Edwards25519 => Points::Edwards(sums.iter().filter_map(edwards).collect()),
-        }))
+        let sums = (0..t).map(|k| {
+            let points: Vec<P> = rows.iter().map(|row| row[k]).collect();
+            let sum =
+                small_sum(weights, &points).unwrap_or_else(|| P::vartime_sum(weights, &points));
+            // The identity would lower the degree, or be the public key.
+            if sum == P::default() { Err(SumError::Cancels { k }) } else { Ok(sum.to_element()) }
+        });
+        sums.collect::<Result<_, _>>().map(Self::from_points)
+    }
+
+    /// Returns all points if they are of type `P`, and otherwise none.
+    fn typed<P: GroupPoint>(&self) -> Vec<P> {
+        self.points.iter().filter_map(P::from_element).collect()
     }
 }
 
@@ -234,59 +201,25 @@ impl std::fmt::Debug for Commitments {
     }
 }
 
-/// Returns coefficient `k` of the sum. All summands are of this group.
-fn coefficient_sum(
-    group: Group,
-    k: usize,
-    summands: &[(Scalar, &Commitments)],
-) -> Result<Element, SumError> {
-    let weights: Vec<Scalar> = summands.iter().map(|(w, _)| *w).collect();
-    let sum = match group {
-        Group::Ristretto255 => {
-            let points = summands.iter().filter_map(|(_, c)| match &c.points {
-                Points::Ristretto(points) => Some(points[k]),
-                Points::Edwards(_) => None,
-            });
-            // dalek needs an iterator of known length.
-            let points: Vec<RistrettoPoint> = points.collect();
-            let general = || RistrettoPoint::vartime_multiscalar_mul(&weights, &points);
-            Element::Ristretto(small_sum(&weights, &points).unwrap_or_else(general))
-        }
-        Group::Edwards25519 => {
-            let points = summands.iter().filter_map(|(_, c)| match &c.points {
-                Points::Edwards(points) => Some(points[k]),
-                Points::Ristretto(_) => None,
-            });
-            let points: Vec<SubgroupPoint> = points.collect();
-            // Term by term, because only this keeps the type that excludes torsion.
-            let general = || weights.iter().zip(&points).map(|(w, p)| p * w).sum();
-            Element::Edwards(small_sum(&weights, &points).unwrap_or_else(general))
-        }
-    };
-    // The identity would lower the degree, or be the public key.
-    if sum.is_identity() { Err(SumError::Cancels { k }) } else { Ok(sum) }
-}
-
 /// Returns `Σ w·P` if all weights are small integers. They are in a genesis, and in a reshare whose
 /// dealers have consecutive indices: 3, −3 and 1 for the first three.
-fn small_sum<P>(weights: &[Scalar], points: &[P]) -> Option<P>
-where
-    P: Copy + Default + Add<Output = P> + Neg<Output = P>,
-{
+fn small_sum<P: GroupPoint>(weights: &[P::Scalar], points: &[P]) -> Option<P> {
     weights.iter().zip(points).try_fold(P::default(), |sum, (weight, point)| {
         let (factor, point) = match small(weight) {
             Some(factor) => (factor, *point),
             // A negative weight is a scalar just below ℓ, and w·P = (−w)·(−P).
-            None => (small(&-weight)?, -*point),
+            None => (small(&-*weight)?, -*point),
         };
         Some(sum + vartime_mul_small(point, factor))
     })
 }
 
 /// Returns a scalar that is in the range of share indices.
-fn small(scalar: &Scalar) -> Option<ShareIndex> {
-    let [low, high, rest @ ..] = scalar.to_bytes();
-    ShareIndex::new(u16::from_le_bytes([low, high])).ok().filter(|_| rest == [0; 30])
+fn small<S: GroupScalar>(scalar: &S) -> Option<ShareIndex> {
+    // The fields differ in byte order, so the low bytes are at one of the two ends.
+    let [a, b, .., y, z] = scalar.encode();
+    let ends = [u16::from_le_bytes([a, b]), u16::from_be_bytes([y, z])];
+    ShareIndex::new(ends.into_iter().find(|low| S::from(u64::from(*low)) == *scalar)?).ok()
 }
 
 /// Evaluates the polynomial with these coefficients at `index` by Horner's rule.
@@ -312,21 +245,13 @@ fn vartime_mul_small<P: Copy + Add<Output = P>>(point: P, index: ShareIndex) -> 
     acc
 }
 
-fn ristretto(element: &Element) -> Option<RistrettoPoint> {
-    element.ristretto().copied()
-}
-
-fn edwards(element: &Element) -> Option<SubgroupPoint> {
-    match element {
-        Element::Edwards(point) => Some(*point),
-        Element::Ristretto(_) => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{group::B, sharing::Polynomial};
+    use crate::{
+        group::{B, encode_point},
+        sharing::Polynomial,
+    };
     use curve25519_dalek::constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION};
 
     const GROUPS: [Group; 2] = [Group::Ristretto255, Group::Edwards25519];
@@ -443,8 +368,11 @@ mod tests {
         for i in [1, 2, 3, 255, 256, 0x8000, 65535] {
             let index = ShareIndex::new(i).unwrap();
             assert_eq!(vartime_mul_small(B, index), Scalar::from(i) * B);
-            let e = edwards_mul_base(&Scalar::ONE);
-            assert_eq!(vartime_mul_small(e, index), edwards_mul_base(&Scalar::from(i)));
+            let e = SubgroupPoint::times_generator(&Scalar::ONE);
+            assert_eq!(
+                vartime_mul_small(e, index),
+                SubgroupPoint::times_generator(&Scalar::from(i))
+            );
         }
     }
 
@@ -467,7 +395,8 @@ mod tests {
         // f(x) = x − 2
         let coefficients = [-Scalar::from(2_u8), Scalar::ONE];
         for group in GROUPS {
-            let commitments = Commitments::from_nonzero(group, coefficients.iter());
+            let commitments =
+                Commitments::from_nonzero(group, &coefficients.map(SecretScalar::new));
             for (index, value, valid) in
                 [(2, 0_u8, false), (3, 1, true), (3, 0, false), (4, 1, false)]
             {

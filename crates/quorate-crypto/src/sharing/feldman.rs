@@ -18,23 +18,23 @@
 //! multiples of the precomputed `B`, because vsss-rs multiplies a general point, which takes five
 //! times as long.
 
-use crate::{index::ShareIndex, secret::SecretScalar};
-use curve25519_dalek::scalar::Scalar;
-use group::{GroupEncoding, prime::PrimeGroup};
+use crate::{
+    group::{GroupPoint, GroupScalar},
+    index::ShareIndex,
+    secret::SecretScalar,
+};
 use vsss_rs::{
     DefaultShare, FeldmanVerifierSet, IdentifierPrimeField, Polynomial as _, ReadableShareSet as _,
     Share as _, ShareElement as _, ShareVerifierGroup,
 };
-use zeroize::Zeroize;
 
-type Field = IdentifierPrimeField<Scalar>;
-type Share = DefaultShare<Field, Field>;
+type Share<S> = DefaultShare<IdentifierPrimeField<S>, IdentifierPrimeField<S>>;
 
 /// Shares or coefficients of vsss-rs, wiped on drop. The vector never grows, which would leave
 /// copies in freed memory.
-pub(super) struct Wiped(Vec<Share>);
+struct Wiped<S: GroupScalar>(Vec<Share<S>>);
 
-impl Drop for Wiped {
+impl<S: GroupScalar> Drop for Wiped<S> {
     fn drop(&mut self) {
         for share in &mut self.0 {
             share.identifier.0.zeroize();
@@ -43,34 +43,22 @@ impl Drop for Wiped {
     }
 }
 
-impl Wiped {
-    /// Returns a polynomial in the layout of vsss-rs: the constant is the *value* of slot 0, and
-    /// every other coefficient the *identifier* of its slot.
-    pub(super) fn polynomial<'a>(coefficients: impl ExactSizeIterator<Item = &'a Scalar>) -> Self {
-        let mut slots = Self(Vec::<Share>::create(coefficients.len()));
-        for (k, (slot, a)) in slots.0.iter_mut().zip(coefficients).enumerate() {
-            if k == 0 { slot.value.0 = *a } else { slot.identifier.0 = *a }
-        }
-        slots
+/// Returns `f(index)` for at least one coefficient, or `None` if one is of another field.
+pub(super) fn evaluate<S: GroupScalar>(
+    coefficients: &[SecretScalar],
+    index: ShareIndex,
+) -> Option<SecretScalar> {
+    let mut slots = Wiped(Vec::<Share<S>>::create(coefficients.len()));
+    for (k, (slot, a)) in slots.0.iter_mut().zip(coefficients).enumerate() {
+        let a = S::from_secret(a)?;
+        // In vsss-rs the constant is the value of slot 0, and every other coefficient the
+        // identifier of its slot.
+        if k == 0 { slot.value.0 = *a } else { slot.identifier.0 = *a }
     }
-
-    /// Returns the coefficients `a_0 … a_{t−1}`.
-    pub(super) fn coefficients(&self) -> impl Iterator<Item = &Scalar> {
-        self.0.iter().enumerate().map(|(k, slot)| Self::slot(slot, k == 0))
-    }
-
-    /// Returns `f(index)`. The polynomial has at least one coefficient.
-    pub(super) fn evaluate(&self, index: ShareIndex) -> SecretScalar {
-        let mut value = self.0.evaluate(&identifier(index), self.0.len());
-        let out = SecretScalar::new(value.0);
-        // The field type of vsss-rs is not wiped on drop, and still holds the share.
-        value.0.zeroize();
-        out
-    }
-
-    fn slot(share: &Share, constant: bool) -> &Scalar {
-        if constant { &share.value.0 } else { &share.identifier.0 }
-    }
+    let mut value = slots.0.evaluate(&identifier(index), slots.0.len());
+    let out = value.0.to_secret();
+    value.0.zeroize();
+    Some(out)
 }
 
 /// Checks `s·B = Σ i^k·C_k` for at least one commitment.
@@ -80,39 +68,49 @@ impl Wiped {
 ///
 /// For edwards25519, `P` is the type of points *without torsion*. Over the whole curve, a
 /// commitment with a component of small order would verify for every index that is a multiple of 8.
-pub(super) fn verify_share<P>(commitments: &[P], index: ShareIndex, share: &SecretScalar) -> bool
-where
-    P: PrimeGroup<Scalar = Scalar> + GroupEncoding + Default,
-{
+pub(super) fn verify_share<P: GroupPoint>(
+    commitments: &[P],
+    index: ShareIndex,
+    share: &SecretScalar,
+) -> bool {
+    let Some(share) = P::Scalar::from_secret(share) else { return false };
     // Slot 0 holds the generator, which must be ours and never the dealer's (P7).
     let points = std::iter::once(P::generator()).chain(commitments.iter().copied());
     let set: Vec<ShareVerifierGroup<P>> = points.map(ShareVerifierGroup::from).collect();
     let candidate = share_of(index, share);
-    FeldmanVerifierSet::<Share, ShareVerifierGroup<P>>::verify_share(&set, &candidate.0[0]).is_ok()
+    FeldmanVerifierSet::<Share<P::Scalar>, ShareVerifierGroup<P>>::verify_share(
+        &set,
+        &candidate.0[0],
+    )
+    .is_ok()
 }
 
 /// Returns `Σ λ_i·s_i` over all shares, or `None` for fewer than two shares or a repeated index.
-pub(super) fn combine(shares: &[(ShareIndex, SecretScalar)]) -> Option<SecretScalar> {
-    let mut set = Wiped(Vec::<Share>::create(shares.len()));
+pub(super) fn combine<S: GroupScalar>(
+    shares: &[(ShareIndex, SecretScalar)],
+) -> Option<SecretScalar> {
+    let mut set = Wiped(Vec::<Share<S>>::create(shares.len()));
     for (slot, (index, share)) in set.0.iter_mut().zip(shares) {
         *slot.identifier_mut() = identifier(*index);
-        slot.value.0 = *share.expose();
+        slot.value.0 = *S::from_secret(share)?;
     }
-    let mut secret = Field::zero();
+    let mut secret = IdentifierPrimeField::<S>::zero();
     let combined = set.0.combine_in_place(&mut secret);
-    let out = SecretScalar::new(secret.0);
+    let out = secret.0.to_secret();
     // vsss-rs wipes nothing, so the result is wiped here even after an error.
     secret.0.zeroize();
     combined.ok().map(|()| out)
 }
 
-fn identifier(index: ShareIndex) -> Field {
-    IdentifierPrimeField(Scalar::from(index.get()))
+fn identifier<S: GroupScalar>(index: ShareIndex) -> IdentifierPrimeField<S> {
+    IdentifierPrimeField(S::from(u64::from(index.get())))
 }
 
-fn share_of(index: ShareIndex, share: &SecretScalar) -> Wiped {
-    let value = IdentifierPrimeField(*share.expose());
-    Wiped(vec![Share::with_identifier_and_value(identifier(index), value)])
+fn share_of<S: GroupScalar>(index: ShareIndex, share: &S) -> Wiped<S> {
+    Wiped(vec![Share::<S>::with_identifier_and_value(
+        identifier(index),
+        IdentifierPrimeField(*share),
+    )])
 }
 
 /// Each test first shows the pitfall in vsss-rs itself, so that a fixed version is noticed, and
@@ -126,10 +124,12 @@ mod tests {
         sharing::{CombineError, Commitments, CommitmentsError, Polynomial, reconstruct},
     };
     use curve25519_dalek::{
-        constants::EIGHT_TORSION, edwards::EdwardsPoint, ristretto::RistrettoPoint,
+        Scalar, constants::EIGHT_TORSION, edwards::EdwardsPoint, ristretto::RistrettoPoint,
     };
     use vsss_rs::feldman::{split_secret, split_secret_with_ids};
 
+    type Field = IdentifierPrimeField<Scalar>;
+    type Share = super::Share<Scalar>;
     type Verifier = ShareVerifierGroup<RistrettoPoint>;
 
     const R: Group = Group::Ristretto255;
@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn p8_p10_nothing_prints_or_outlives_a_share() {
         assert!(!std::mem::needs_drop::<Share>(), "vsss-rs wipes no share");
-        assert!(std::mem::needs_drop::<Wiped>());
+        assert!(std::mem::needs_drop::<Wiped<Scalar>>());
         let t = Threshold::new(2, 3).unwrap();
         let one = SecretScalar::new(Scalar::from(0xdead_beef_u64));
         let f = Polynomial::random(t, &one, &mut rand::rng()).unwrap();
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn p12_no_commitments_are_refused_without_a_panic() {
-        let candidate = share_of(index(1), &SecretScalar::new(Scalar::ONE));
+        let candidate = share_of(index(1), &Scalar::ONE);
         let empty: Vec<Verifier> = Vec::new();
         let panics = std::panic::catch_unwind(|| {
             FeldmanVerifierSet::<Share, Verifier>::verify_share(&empty, &candidate.0[0]).is_ok()

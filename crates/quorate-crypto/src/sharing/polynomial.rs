@@ -1,12 +1,11 @@
 //! The secret polynomial of a dealer.
 
-use super::{commitments::Commitments, feldman::Wiped};
+use super::{commitments::Commitments, feldman};
 use crate::{
-    group::Group,
+    group::{Group, with_scalars},
     index::{ShareIndex, Threshold},
     secret::SecretScalar,
 };
-use curve25519_dalek::scalar::Scalar;
 use rand_core::CryptoRng;
 use std::fmt;
 use zeroize::Zeroizing;
@@ -32,10 +31,10 @@ pub enum PolynomialError {
 
 /// The polynomial `f(x) = Σ a_k·x^k` of degree `t − 1`. `a_0` is the secret, and no coefficient is
 /// zero. It is wiped on drop and never printed.
-pub struct Polynomial(Wiped);
+pub struct Polynomial(Vec<SecretScalar>);
 
 impl Polynomial {
-    /// Draws a polynomial of degree `t − 1` with the given constant.
+    /// Draws a polynomial of degree `t − 1` with the given constant, over the constant's field.
     ///
     /// # Errors
     /// [`PolynomialError::ZeroConstant`].
@@ -45,50 +44,65 @@ impl Polynomial {
         rng: &mut impl CryptoRng,
     ) -> Result<Self, PolynomialError> {
         // The commitment to zero is the identity, which every receiver refuses.
-        if is_zero(constant.expose()) {
+        if constant.is_zero() {
             return Err(PolynomialError::ZeroConstant);
         }
         // a_1 … a_{t−1} are uniform, so fewer than t shares do not determine a_0.
-        let random: Vec<SecretScalar> = (1..t.get()).map(|_| random_nonzero(rng)).collect();
-        let coefficients: Vec<&Scalar> =
-            std::iter::once(constant).chain(&random).map(SecretScalar::expose).collect();
-        Ok(Self(Wiped::polynomial(coefficients.into_iter())))
+        // A growing vector would leave copies in freed memory.
+        let mut coefficients = Vec::with_capacity(t.as_usize());
+        coefficients.push(constant.clone());
+        coefficients.extend((1..t.get()).map(|_| random_nonzero(constant.field(), rng)));
+        Ok(Self(coefficients))
     }
 
-    /// Returns the commitments `C_k = a_k·B` in `group`, in constant time.
+    /// Returns the commitments `C_k = a_k·B` in `group`, in constant time. Over a group with other
+    /// scalars they are the identity, which can be neither dealt nor decoded.
     #[must_use]
     pub fn commit(&self, group: Group) -> Commitments {
-        Commitments::from_nonzero(group, self.0.coefficients())
+        Commitments::from_nonzero(group, &self.0)
     }
 
     /// Returns the share `f(index)`, in constant time.
     #[must_use]
     pub fn evaluate(&self, index: ShareIndex) -> SecretScalar {
-        self.0.evaluate(index)
+        with_scalars!(self.0[0].field(), S => feldman::evaluate::<S>(&self.0, index))
+            .expect("all coefficients are of one field")
     }
 
     /// Returns the constant term `a_0`.
     pub(crate) fn constant(&self) -> SecretScalar {
-        // A polynomial has t >= 2 coefficients; an empty one would have the constant 0.
-        SecretScalar::new(self.0.coefficients().next().copied().unwrap_or(Scalar::ZERO))
+        // A polynomial has t >= 2 coefficients.
+        self.0[0].clone()
     }
 
     /// Returns `a_0 ‖ … ‖ a_{t−1}`, 32 bytes each, so that a dealer can keep the polynomial.
     #[must_use]
     pub fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
         // The final capacity from the start: a growing vector would leave copies in freed memory.
-        let mut out = Zeroizing::new(Vec::with_capacity(32 * self.0.coefficients().count()));
-        for a in self.0.coefficients() {
-            out.extend_from_slice(a.as_bytes());
+        let mut out = Zeroizing::new(Vec::with_capacity(32 * self.0.len()));
+        for a in &self.0 {
+            out.extend_from_slice(&a.to_bytes()[..]);
         }
         out
     }
 
-    /// Decodes the bytes that [`Polynomial::to_bytes`] returned.
+    /// Decodes the bytes that [`Polynomial::to_bytes`] returned for a polynomial mod ℓ.
     ///
     /// # Errors
     /// [`PolynomialError::Length`], [`PolynomialError::Coefficient`].
     pub fn from_bytes(t: Threshold, bytes: &[u8]) -> Result<Self, PolynomialError> {
+        Self::from_bytes_in(Group::Ristretto255, t, bytes)
+    }
+
+    /// Decodes a polynomial over the scalars of `group`.
+    ///
+    /// # Errors
+    /// [`PolynomialError::Length`], [`PolynomialError::Coefficient`].
+    pub fn from_bytes_in(
+        group: Group,
+        t: Threshold,
+        bytes: &[u8],
+    ) -> Result<Self, PolynomialError> {
         let expected = 32 * t.as_usize();
         let (chunks, []) = bytes.as_chunks::<32>() else {
             return Err(PolynomialError::Length { expected, got: bytes.len() });
@@ -96,14 +110,13 @@ impl Polynomial {
         if chunks.len() != t.as_usize() {
             return Err(PolynomialError::Length { expected, got: bytes.len() });
         }
-        // `commit` relies on nonzero coefficients, and `random` never draws a zero.
-        let decoded: Option<Vec<SecretScalar>> = chunks
-            .iter()
-            .map(|c| SecretScalar::from_bytes(c).filter(|a| !is_zero(a.expose())))
-            .collect();
-        let decoded = decoded.ok_or(PolynomialError::Coefficient)?;
-        let coefficients: Vec<&Scalar> = decoded.iter().map(SecretScalar::expose).collect();
-        Ok(Self(Wiped::polynomial(coefficients.into_iter())))
+        let mut coefficients = Vec::with_capacity(chunks.len());
+        for chunk in chunks {
+            // `commit` relies on nonzero coefficients, and `random` never draws a zero.
+            let a = SecretScalar::from_bytes_in(group, chunk).filter(|a| !a.is_zero());
+            coefficients.push(a.ok_or(PolynomialError::Coefficient)?);
+        }
+        Ok(Self(coefficients))
     }
 }
 
@@ -115,22 +128,19 @@ impl fmt::Debug for Polynomial {
 
 /// Draws a scalar that is not zero, since its commitment would be the identity. Drawing again
 /// happens with probability 2⁻²⁵², so it causes no measurable bias.
-fn random_nonzero(rng: &mut impl CryptoRng) -> SecretScalar {
+fn random_nonzero(group: Group, rng: &mut impl CryptoRng) -> SecretScalar {
     loop {
-        let a = SecretScalar::random(rng);
-        if !is_zero(a.expose()) {
+        let a = SecretScalar::random_in(group, rng);
+        if !a.is_zero() {
             return a;
         }
     }
 }
 
-fn is_zero(a: &Scalar) -> bool {
-    a == &Scalar::ZERO // constant time: dalek compares with `ct_eq`
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use curve25519_dalek::Scalar;
 
     #[test]
     fn a_polynomial_survives_storage() {

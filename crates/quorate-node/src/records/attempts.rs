@@ -176,6 +176,5 @@ pub(super) fn share(
 ) -> Read<Option<SecretScalar>> {
     let key = attempt_key(SecretKind::Share as u8, name, version, number);
     let Some(bytes) = store.get(Tree::Secrets, &key)? else { return Ok(None) };
-    let scalar = <&[u8; 32]>::try_from(&bytes[..]).ok().and_then(SecretScalar::from_bytes);
-    scalar.map(Some).ok_or(RecordError::Damaged("share"))
+    SecretScalar::from_stored(&bytes).map(Some).ok_or(RecordError::Damaged("share"))
 }

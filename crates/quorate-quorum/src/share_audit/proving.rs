@@ -5,7 +5,7 @@ use quorate_crypto::{group::Element, possession};
 use quorate_rpc::Fault;
 use quorate_types::{
     EpochPublic, NodeIndex,
-    share_proof::{GROUPS, MAX_BATCH, Presence, ShareId, ShareQuery, ShareReport},
+    share_proof::{MAX_BATCH, Presence, ShareId, ShareQuery, ShareReport, proven_groups},
 };
 use std::collections::BTreeMap;
 use tokio::task::{JoinSet, yield_now};
@@ -50,7 +50,7 @@ impl ShareAuditor {
         let mut calls = JoinSet::new();
         for (node, owed) in owed {
             let asker = self.asker.clone();
-            calls.spawn(async move { (node, asker.examine(node, &owed).await) });
+            calls.spawn(async move { (node, asker.examine(node, owed).await) });
         }
         for (node, verdicts) in calls.join_all().await {
             match verdicts {
@@ -69,10 +69,14 @@ impl Asker {
     async fn examine(
         &self,
         node: NodeIndex,
-        owed: &[Owed],
+        owed: Vec<Owed>,
     ) -> Result<Vec<(usize, Option<Loss>)>, Fault> {
         let mut verdicts = Vec::new();
-        let mut batches: Vec<&[Owed]> = owed.chunks(MAX_BATCH).collect();
+        // A report has proofs for two groups, so a mixed batch would leave shares unproven.
+        let (ecdsa, others): (Vec<Owed>, Vec<Owed>) =
+            owed.into_iter().partition(|owed| owed.verifying_key.group().curve().is_some());
+        let mut batches: Vec<&[Owed]> =
+            ecdsa.chunks(MAX_BATCH).chain(others.chunks(MAX_BATCH)).collect();
         while let Some(batch) = batches.pop() {
             match (self.check(node, batch).await?, batch) {
                 (Some(losses), _) => verdicts.extend(batch.iter().map(|o| o.position).zip(losses)),
@@ -100,11 +104,11 @@ impl Asker {
             _ => return Err(invalid_answer()),
         };
         let context = query.context(self.cluster.fingerprint(), node);
-        let holds = GROUPS.into_iter().zip(&proofs).all(|(group, proof)| {
-            // The proof covers only the shares that the node claims. The others count as losses
-            // below.
-            let held = batch.iter().zip(&claims).filter(|(_, claim)| **claim == Presence::Held);
-            let keys = held.map(|(owed, _)| owed.verifying_key).filter(|key| key.group() == group);
+        let held = batch.iter().zip(&claims).filter(|(_, claim)| **claim == Presence::Held);
+        let held: Vec<Element> = held.map(|(owed, _)| owed.verifying_key).collect();
+        let groups = proven_groups(held.iter().map(Element::group));
+        let holds = groups.into_iter().zip(&proofs).all(|(group, proof)| {
+            let keys = held.iter().copied().filter(|key| key.group() == group);
             possession::verify(group, &context, &keys.collect::<Vec<_>>(), proof).is_ok()
         });
         let losses = claims.iter().map(|claim| match claim {
