@@ -82,6 +82,7 @@ impl Acceptor {
             // Without a limit, silent peers could hold all handshake slots indefinitely.
             handshake = timeout(self.limits.handshake_timeout, self.tls.accept(tcp)) => handshake,
         };
+        // Each early return drops `admitted`, which frees the connection's slot.
         let tls = match handshake {
             Ok(Ok(tls)) => tls,
             Ok(Err(error)) => {
@@ -94,6 +95,7 @@ impl Acceptor {
             }
         };
         let Some(shown) = shown_key(&tls) else { return };
+        // The limit by identity can apply only now that the handshake has proved a key.
         let admission = match shown {
             Some(key) => admitted.identify(key),
             None => admitted.anonymous(),
@@ -110,6 +112,7 @@ impl Acceptor {
             let connection = Connection::new(tls, peer, admitted, &self.limits, self.kill, never);
             let _ = self.ready.send(Ok(connection)).await;
         } else {
+            // Slots for anonymous peers are few, so a connection must earn its slot with a call.
             let activity = Arc::<Activity>::default();
             let idle = Arc::clone(&activity).until_idle(self.patience);
             let peer = Anonymous { addr, activity };
@@ -142,6 +145,7 @@ fn shown_key(tls: &TlsStream<TcpStream>) -> Option<Option<PublicKey>> {
     match session.peer_certificates() {
         None => Some(None),
         Some([certificate]) => key_of(certificate, &[]).ok().map(Some),
+        // The verifier has refused chains already. Still, a chain must never count as anonymous.
         Some(_) => None,
     }
 }

@@ -101,6 +101,7 @@ impl Admission {
         };
         // One address gets only a part of the handshake slots, so it cannot lock others out.
         let handshakes = (self.limits.max_handshakes / HANDSHAKE_ADDRESSES).max(1);
+        // Checks and counts share one lock, so concurrent connections cannot overshoot a limit.
         let mut counts = self.lock();
         let refused = if counts.stats.open >= self.limits.max_connections {
             Some(Refused::Total)
@@ -168,6 +169,7 @@ impl Admitted {
         let mut counts = self.admission.lock();
         if !add(&mut counts.identities, key, max) {
             counts.stats.refused_identity += 1;
+            // The handshake's slot stays taken until the drop, which frees it by this stage.
             self.stage = Stage::Refused;
             return Err(Refused::Identity);
         }

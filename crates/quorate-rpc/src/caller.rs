@@ -59,6 +59,7 @@ impl PassCheck {
         // A gRPC path is `/package.Service/Method`.
         let service = request.uri().path().split('/').nth(1).unwrap_or_default();
         let open = self.services.contains(&service);
+        // The service is checked before the pass: not even a valid pass opens the others.
         if !open && !DESCRIBING.contains(&service) {
             return Err(Fault::denied(
                 "this service is open to peers with a client certificate only",
@@ -145,6 +146,7 @@ where
                     Ok(response)
                 })
             }
+            // A refusal travels as a gRPC status in an ordinary response, and reaches no service.
             Err(fault) => Box::pin(async { Ok(Status::from(fault).into_http()) }),
         }
     }

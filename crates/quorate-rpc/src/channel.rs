@@ -223,6 +223,7 @@ impl Dial {
             _ => 1,
         };
         let reached = first_of(addresses, attempt, rank).await;
+        // `None` means that the name has resolved to no address at all.
         reached.unwrap_or_else(|| Err(unreachable(io::ErrorKind::NotFound.into())))
     }
 
@@ -258,6 +259,7 @@ impl Dial {
     /// Distinguishes a peer with another key from a broken connection.
     fn refused(&self, error: io::Error) -> DialError {
         let endpoint = self.target.authority();
+        // tokio-rustls wraps the errors of TLS in an I/O error.
         let tls = error.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
         match tls {
             Some(error @ rustls::Error::InvalidCertificate(_)) => {

@@ -62,6 +62,7 @@ impl<U: Message + Default> Decoder for ProtoDecoder<U> {
 
 /// Decodes a message within the limit on fields.
 pub(crate) fn decode<U: Message + Default>(bytes: &[u8]) -> Result<U, Status> {
+    // Count the fields before prost allocates anything for them.
     if exceeds(bytes, MAX_FIELDS) {
         return Err(malformed(&format!("more than {MAX_FIELDS} fields")));
     }
@@ -75,6 +76,7 @@ const MAX_FIELDS: usize = 8192;
 
 /// Whether a message has more than `max` top-level fields. Malformed input is left to prost.
 fn exceeds(mut bytes: &[u8], max: usize) -> bool {
+    // Each turn skips one field, so only a message with more than `max` reaches the end.
     for _ in 0..=max {
         if bytes.is_empty() {
             return false;

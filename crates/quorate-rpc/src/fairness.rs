@@ -67,6 +67,7 @@ impl Drop for Counted<'_> {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(connections.remove(&self.connection)),
         }
+        // Callers without calls must leave the map, since its size divides the capacity.
         if connections.is_empty() {
             state.calls.remove(&self.identity);
         }

@@ -68,6 +68,7 @@ where
             // sender cannot keep its permit.
             let call = async { inner.call(request).await.map_err(|never| match never {}) };
             let outcome = async {
+                // A caller of another version is refused before it takes a permit.
                 version?;
                 class.run(peer, limit, call).await
             };
@@ -93,11 +94,14 @@ impl Class {
         limit: Duration,
         call: impl Future<Output = Result<T, Fault>>,
     ) -> Result<T, Fault> {
+        // The call counts for its caller while it waits, as well as while it runs.
         let counted = self.fairness.as_ref().map(|fairness| fairness.count(peer));
+        // The limit covers the wait for a permit too.
         let served = timeout(limit, async {
             // A returned permit goes to the queue first, so this overtakes nobody.
             let _permit = match Arc::clone(&self.permits).try_acquire_owned() {
                 Ok(permit) => permit,
+                // This refusal does not prolong the congestion, which could otherwise never end.
                 Err(_) if counted.as_ref().is_some_and(|call| call.is_excess) => {
                     return Err(self.full());
                 }

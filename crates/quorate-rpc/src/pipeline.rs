@@ -109,6 +109,8 @@ impl Pipeline {
         let stream = lock(&self.0.state).stream.clone().filter(|_| is_small);
         if let Some(stream) = stream {
             let call = stream.call(request.encode_to_vec(), deadline.forward()?);
+            // `None` means that the server has not taken the call, so the unary one repeats
+            // nothing.
             if let Some(reply) = timeout_at(deadline.instant(), call).await.map_err(late)? {
                 return Ok(codec::decode(&reply?)?);
             }
@@ -133,6 +135,7 @@ impl Pipeline {
         if !is_busy || is_open || is_recent(state.tried_at) {
             return;
         }
+        // Set before the task starts, so that concurrent calls open only one stream.
         state.tried_at = Some(now);
         let shared = Arc::clone(&self.0);
         runtime.spawn(async move {

@@ -179,6 +179,7 @@ impl ServerBuilder {
         let (ready, connections) = mpsc::channel(READY_QUEUE);
         let (anonymous, anonymous_connections) = mpsc::channel(READY_QUEUE);
         let stop = self.stop;
+        // `stop` begins the drain, and `kill` cuts the connections that outlast it.
         let kill = CancellationToken::new();
         let acceptor = Acceptor {
             tls: TlsAcceptor::from(Arc::new(tls)),

@@ -157,6 +157,7 @@ impl Fault {
     /// Returns the constant text for `NodeFailure.reason`.
     #[must_use]
     pub fn reason(&self) -> &'static str {
+        // Only our own constants are passed on, never a text that a node has chosen.
         if self.message == NOT_COSIGNED { NOT_COSIGNED } else { self.kind.as_str() }
     }
 
@@ -275,6 +276,7 @@ impl From<&Status> for Fault {
         if let Some(dial) = source_of::<DialError>(status) {
             return Self::new(dial.kind(), dial.to_string());
         }
+        // In both cases the server has not begun the call, so any call may be repeated.
         if source_of::<h2::Error>(status).is_some_and(is_refused)
             || source_of::<hyper::Error>(status).is_some_and(hyper::Error::is_canceled)
         {

@@ -51,6 +51,7 @@ impl TlsRoot {
         // A path length of zero forbids intermediate authorities.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        // The root's key ignores the names, so a client's copy of the root survives their change.
         let root = derive_key(identity, Label::TLS_ROOT, &[])?;
         let certificate = params.self_signed(&root)?.der().to_vec();
         let issuer = Issuer::new(params, root);

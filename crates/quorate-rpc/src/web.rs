@@ -82,6 +82,7 @@ impl WebTarget {
     /// [`WebError::Url`], [`WebError::Roots`].
     pub fn new(url: &str, ca_file: Option<&Path>) -> Result<Self, WebError> {
         let uri: Uri = url.parse().map_err(|_| WebError::Url)?;
+        // Credentials in a URL would not be sent, but would be printed with the authority.
         let authority = uri.authority().filter(|a| !a.as_str().contains('@'));
         let authority = authority.ok_or(WebError::Url)?;
         let (tls, usual_port) = match uri.scheme_str() {
@@ -92,6 +93,7 @@ impl WebTarget {
         // A port that is out of range must not fall back to the usual one.
         let has_port = authority.as_str() != authority.host();
         let port = if has_port { authority.port_u16().ok_or(WebError::Url)? } else { usual_port };
+        // A URL puts an IPv6 address in brackets, which a server name does not have.
         let host = authority.host().trim_matches(['[', ']']).to_owned();
         let host = ServerName::try_from(host).map_err(|_| WebError::Url)?;
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
@@ -150,6 +152,7 @@ async fn exchange(
         let mut body = Vec::new();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut frames).poll_frame(cx)).await {
             body.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
+            // Count the bytes as they arrive, since a response need not state its length.
             if body.len() > MAX_RESPONSE {
                 return Err(WebError::TooLong);
             }
@@ -179,6 +182,7 @@ fn connector(ca_file: Option<&Path>) -> Result<TlsConnector, WebError> {
         .map_err(|error| WebError::Roots(format!("{}: {error}", path.display())))?;
     let mut roots = RootCertStore::empty();
     let certificates = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
+    // One certificate that rustls cannot use must not spoil a system's whole bundle.
     roots.add_parsable_certificates(certificates);
     if roots.is_empty() {
         return Err(WebError::Roots(format!("{} has no PEM certificate", path.display())));

@@ -112,6 +112,7 @@ impl<H: PipelineHandler> Session<H> {
             () = stop.cancelled() => Ok(()),
             ended = timeout(self.port.lifetime, self.take_calls(&mut calls)) => ended.unwrap_or(Ok(())),
         };
+        // The id tells the caller which calls were taken. It may safely send later ones again.
         let closing = PipelineReply { id: self.last_id, outcome: Some(Outcome::Closing(true)) };
         // The stream ends when the last running call has dropped its sender.
         let _ = self.replies.send(ended.map(|()| closing)).await;
@@ -120,12 +121,14 @@ impl<H: PipelineHandler> Session<H> {
     async fn take_calls(&mut self, calls: &mut Streaming<PipelineCall>) -> Result<(), Status> {
         while let Some(call) = calls.message().await? {
             if call.cancel {
+                // A cancellation can cross the reply, so an unknown id is no error.
                 if let Some((_, task)) = self.running.iter().find(|(id, _)| *id == call.id) {
                     task.abort();
                 }
             } else if call.id > self.last_id {
                 self.start(call).await?;
             } else {
+                // Only with ascending ids can a single one say which calls were taken.
                 return Err(Fault::invalid("the ids on a stream must ascend").into());
             }
         }
@@ -133,6 +136,7 @@ impl<H: PipelineHandler> Session<H> {
     }
 
     async fn start(&mut self, call: PipelineCall) -> Result<(), Fault> {
+        // A caller can shorten the time limit, but not extend it.
         let limit = Duration::from_micros(call.timeout_micros).min(self.port.class.time_limit);
         let deadline = Deadline::after(limit);
         // Without room for the reply nothing more is read, and HTTP/2 then stops the sender.
@@ -140,6 +144,7 @@ impl<H: PipelineHandler> Session<H> {
         let room = room.map_err(|_| Fault::unavailable("the caller has left"))?;
         let PipelineCall { id, request, .. } = call;
         let (port, peer, replies) = (Arc::clone(&self.port), self.peer, self.replies.clone());
+        // Each call has its own task, so a slow one delays no other on the stream.
         let task = tokio::spawn(async move {
             let outcome = tokio::select! {
                 biased;
@@ -148,6 +153,7 @@ impl<H: PipelineHandler> Session<H> {
             };
             room.send(Ok(PipelineReply { id, outcome: Some(outcome) }));
         });
+        // No await lies between the spawn and this line, so `Closing` never denies a running call.
         self.last_id = id;
         self.running.retain(|(_, task)| !task.is_finished());
         self.running.push((id, task.abort_handle()));
@@ -157,6 +163,7 @@ impl<H: PipelineHandler> Session<H> {
 
 impl<H: PipelineHandler> Port<H> {
     async fn answer(&self, peer: Peer, request: &[u8], deadline: Deadline) -> Outcome {
+        // Decoding is part of the call, so a call that the class refuses is never decoded.
         let call = Box::pin(async {
             let request = codec::decode(request).map_err(|bad| Fault::invalid(bad.message()))?;
             Ok(self.handler.call(peer, request, deadline).await?.encode_to_vec())

@@ -41,7 +41,7 @@ impl Stream {
         let retires_at = Instant::now() + timing::PIPELINE_USE;
         // There is room for each call of the window, and for its cancellation.
         let (outgoing, queued) = mpsc::channel(2 * WINDOW);
-        // This limit ends with the response's headers.
+        // This time limit covers only the wait for the response's headers, not the stream.
         let request = Deadline::after(timing::CONNECT_TIMEOUT).request(ReceiverStream::new(queued));
         let mut client = crate::bounded!(PipelineClient::new(channel), MAX_CEREMONY_BYTES);
         let replies = client.open(request?).await?.into_inner();
@@ -73,9 +73,11 @@ impl Stream {
         let mut calls = lock(&self.calls);
         let id = calls.last_id + 1;
         let call = PipelineCall { id, request, timeout_micros, cancel: false };
+        // If the stream is closed or its queue is full, the caller makes a unary call instead.
         calls.outgoing.as_ref()?.try_send(call).ok()?;
         calls.last_id = id;
         let (sender, reply) = oneshot::channel();
+        // The reply cannot overtake this line, since `receive` needs the same lock.
         calls.waiting.insert(id, sender);
         Some((id, reply))
     }
@@ -83,12 +85,14 @@ impl Stream {
 
 async fn receive(mut replies: Streaming<PipelineReply>, stream: Weak<Stream>) {
     while let Ok(Some(reply)) = replies.message().await {
+        // A strong reference between replies would keep a dropped stream open.
         let Some(stream) = stream.upgrade() else { return };
         lock(&stream.calls).deliver(reply);
     }
     if let Some(stream) = stream.upgrade() {
         let mut calls = lock(&stream.calls);
         calls.outgoing = None;
+        // Dropping the senders fails these calls, which the server may have taken.
         calls.waiting.clear();
     }
 }
@@ -109,6 +113,7 @@ impl Calls {
 
     fn close_after(&mut self, last_taken: u64) {
         self.outgoing = None;
+        // Calls up to `last_taken` still get their replies. Later ones are repeated as unary calls.
         for caller in self.waiting.split_off(&last_taken.saturating_add(1)).into_values() {
             let _ = caller.send(None);
         }
@@ -124,6 +129,7 @@ struct CancelOnDrop<'a> {
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         let mut calls = lock(&self.stream.calls);
+        // An answered call has left the map, and needs no cancellation.
         if calls.waiting.remove(&self.id).is_some()
             && let Some(outgoing) = &calls.outgoing
         {
