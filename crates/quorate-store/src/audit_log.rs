@@ -133,6 +133,7 @@ impl AuditLog {
         let mut out = Vec::new();
         while out.len() < limit {
             let durable = self.durable();
+            // The segment is looked up for each turn, since the newest one may be closed meanwhile.
             let Some((_, closed)) = durable.closed_with(from) else {
                 let newest = &durable.newest;
                 newest.frames.read(&newest.file, from, limit, &mut out)?;
@@ -179,6 +180,7 @@ impl AuditLog {
         let durable = self.durable();
         let closed = durable.closed.clone();
         let (before, end) = (durable.newest.before.clone(), durable.newest.frames.end);
+        // The checks read the disk, so they work on copies and do not block appends.
         drop(durable);
         for closed in closed.iter().filter(|closed| closed.entries().start >= *first) {
             closed.check_file(&self.dir, &self.owner)?;
@@ -206,6 +208,7 @@ impl AuditLog {
         // The last closed segment gets no closing record yet, so that a start always verifies at
         // least a whole segment of the newest entries.
         let due = durable.closed.len().saturating_sub(1).min(recorded + RECORDED_AT_ONCE);
+        // A damaged segment, and all after it, must be read by the next start.
         let due = due.min(self.trusted.load(Ordering::SeqCst));
         #[cfg(test)]
         let due = if self.disk.faults.closings_are_out() { recorded } else { due };
@@ -213,6 +216,7 @@ impl AuditLog {
             // Removing one record suffices: a start verifies everything after the first gap.
             Changes::from([(durable.closed[due].key(), None)])
         } else {
+            // A segment's tree records share the commit of its closing record: a start needs both.
             let due = durable.closed[recorded..due].iter().flat_map(|closed| {
                 let tree = durable.tree.records(closed.entries(), &closed.open_tile);
                 #[cfg(test)]
@@ -221,6 +225,7 @@ impl AuditLog {
             });
             due.map(|(key, value)| (key, Some(value))).collect()
         };
+        // Any commit may carry this record, whichever thread leads its group.
         if let first @ 1.. = self.removing.load(Ordering::SeqCst) {
             let (key, value) = archived_record(first);
             closings.insert(key, Some(value));
@@ -305,6 +310,7 @@ impl Durable {
 /// Closes a full segment, and moves its leaf hashes from memory to a file.
 fn close(room: &Room, dir: &Path, full: Segment, after: &Chain, tree: &mut LogTree) -> Arc<Closed> {
     let hashes = tree.close();
+    // A short segment may complete no tile. Its hashes then stay in the open one.
     if !hashes.is_empty() {
         Derived::hashes(dir, full.before.length()).save(room, hashes.as_flattened());
     }

@@ -54,6 +54,8 @@ impl Writer<'_> {
         batches: &[Batch],
         log: Progress,
     ) -> Result<(), StoreError> {
+        // Staging changes only memory. If anything fails from here on, the caller poisons the
+        // store.
         let mut step = Step::new(self, live);
         for change in batches.iter().flat_map(Batch::changes) {
             step.stage(change)?;
@@ -98,6 +100,7 @@ struct Step<'a, 'w> {
 
 impl<'a, 'w> Step<'a, 'w> {
     fn new(writer: &'a Writer<'w>, live: &'a mut Live) -> Self {
+        // Records carry the number of the manifest that this commit will sign.
         let sequence = live.manifest.sequence + 1;
         Self { writer, live, sequence, changes: Changes::new(), fresh: Vec::new(), erased: false }
     }
@@ -118,6 +121,7 @@ impl<'a, 'w> Step<'a, 'w> {
                 self.insert(*tree, key, None, value);
             }
             Change::Seal { tree, key, epoch, value } => {
+                // The old record may have more pieces, or belong to another epoch.
                 self.remove(&record::head_key(*tree, key))?;
                 self.seal(*tree, key, epoch, value);
             }
@@ -130,6 +134,7 @@ impl<'a, 'w> Step<'a, 'w> {
     fn seal(&mut self, tree: Tree, key: &[u8], epoch: &EpochId, value: &[u8]) {
         if self.live.keyring.get(epoch).is_none() {
             self.live.keyring.make(epoch.clone());
+            // A new key must reach the key file before sled has a record that needs it.
             self.fresh.push(epoch.clone());
         }
         let aad = record_aad(self.writer.owner, tree, key, epoch, self.sequence);
@@ -181,6 +186,7 @@ impl<'a, 'w> Step<'a, 'w> {
     fn old(&self, head_key: &[u8]) -> Result<Option<Head>, StoreError> {
         let parse = |value: &[u8]| read::parse(self.writer.engine, head_key, value);
         match self.changes.get(head_key) {
+            // An earlier change of this group has removed the record, which sled still shows.
             Some(None) => Ok(None),
             Some(Some(value)) => parse(value).map(Some),
             None => self.writer.engine.get(head_key)?.map(|v| parse(&v)).transpose(),

@@ -49,6 +49,7 @@ impl Engine {
     /// Opens sled's directory. Its files must exist, or sled would silently create empty ones.
     pub(crate) fn open(disk: Arc<Disk>, dir: &Path) -> Result<Self, StoreError> {
         for file in ["conf", "db"] {
+            // A killed process's writes may be in the page cache only.
             disk.sync(&open_existing(&dir.join(file))?)?;
         }
         // A kill while sled writes a snapshot at start leaves `snap.X.generating`, which sled
@@ -76,6 +77,7 @@ impl Engine {
         })?;
         // sled does not expose its descriptor. A sync through a second one covers the same file.
         let file = open_existing(&dir.join("db"))?;
+        // sled may have created or changed these files while it opened.
         for name in ["conf", "db"] {
             disk.sync_path(&dir.join(name))?;
         }
@@ -127,6 +129,7 @@ impl Engine {
             bytes += value.len();
             if bytes >= BYTES_PER_ACCESS {
                 bytes = 0;
+                // The result is not needed. This access only lets sled evict pages from its cache.
                 self.get(&key)?;
             }
             Ok((key, value))

@@ -62,6 +62,7 @@ impl<T> GroupCommit<T> {
             if let Some(error) = &state.failed {
                 return Err(error.clone());
             }
+            // Another thread is writing. Its group may or may not include this item.
             if state.leading {
                 state = self.turn.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
@@ -90,6 +91,7 @@ impl<T> Queue<T> {
         while let Some((item, weight)) = self.queue.pop_front() {
             // Always take the first item, so that the queue cannot stall.
             if !items.is_empty() && !fits(&items, &item) {
+                // Later items must not overtake this one, since tickets are done in order.
                 self.queue.push_front((item, weight));
                 break;
             }
@@ -113,6 +115,7 @@ impl<'a, T> Term<'a, T> {
         state.leading = false;
         match result {
             Ok(()) => state.done += tickets,
+            // The failure is permanent: the tickets after the lost ones could never be done.
             Err(error) => state.failed = Some(error),
         }
         // Wake all threads: some are done, and one of the others must lead the next group.
@@ -123,6 +126,7 @@ impl<'a, T> Term<'a, T> {
 
 impl<T> Drop for Term<'_, T> {
     fn drop(&mut self) {
+        // The turn ends without `end` only if the leader has panicked.
         if !self.over {
             let mut state = self.group.lock();
             state.leading = false;

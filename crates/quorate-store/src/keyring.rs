@@ -83,6 +83,7 @@ impl Keyring {
         let (header, epochs) =
             bytes.split_at_checked(Self::HEADER).ok_or_else(|| broken("its header is cut"))?;
         let header = checked(header).ok_or_else(|| broken("its header's check does not match"))?;
+        // Another version may have another layout, which must not be reported as corruption.
         if let Some(got) = version(header)
             && got != VERSION
         {
@@ -152,9 +153,11 @@ impl Keyring {
         }
         // The new root key opens none of the old file's blocks that remain on the medium.
         self.root = seal::random();
+        // Every seal in the file binds the generation, so parts of two files cannot be combined.
         self.generation += 1;
         let bytes = encode(&self.owner, &self.kek, &self.root, self.generation, &self.keys);
         let fresh = disk.replace(&self.file.path, &bytes)?;
+        // The old file stays open, since its descriptor is now the only way to overwrite it.
         let old = std::mem::replace(&mut self.file, fresh);
         self.entries = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
         self.length = bytes.len() as u64;
@@ -262,6 +265,7 @@ fn decode_epochs(
     while !rest.is_empty() {
         let mut r = Reader::new(rest);
         let Some((epoch, key)) = open_entry(&mut r, owner, root, generation, count) else {
+            // This is usually a torn append, whose key no committed record uses.
             return (keys, count, true);
         };
         keys.insert(epoch, key);

@@ -90,6 +90,7 @@ impl<'a> Page<'a> {
 
     /// The index to look at next; `None` once the page is full or nothing is left.
     pub(crate) fn next_index(&self) -> Option<u64> {
+        // Even with a limit of 0 a page takes one entry, so that its reader advances.
         let is_full = self.entries.len() >= self.search.limit.max(1)
             || self.bytes >= self.search.max_bytes.max(1);
         if is_full || self.left.is_empty() {
@@ -121,6 +122,7 @@ impl<'a> Page<'a> {
     pub(crate) fn finish(mut self) -> Found {
         let mut covered = self.search.indices.clone();
         match (self.left.is_empty(), self.search.newest_first) {
+            // With nothing left, the whole request is done, including indices that the log lacks.
             (true, _) => {}
             (false, true) => covered.start = self.left.end,
             (false, false) => covered.end = self.left.start,

@@ -36,6 +36,7 @@ impl LogTree {
     pub(crate) fn append(&mut self, leaves: &[Vec<u8>]) {
         for leaf in leaves {
             self.recent.push(leaf_hash(leaf));
+            // `recent` begins at a tile's start, so this length means that a tile is full.
             if self.recent.len().is_multiple_of(WIDTH) {
                 self.push_tile(tree_root(&self.recent[self.recent.len() - WIDTH..]));
             }
@@ -45,11 +46,13 @@ impl LogTree {
     fn push_tile(&mut self, mut root: TreeHash) {
         for level in &mut self.levels {
             level.push(root);
+            // As in binary addition, two subtrees of one level carry into the next.
             if !level.len().is_multiple_of(2) {
                 return;
             }
             root = node_hash(&level[level.len() - 2], &root);
         }
+        // The carry has passed the top, so the tree grows by a level.
         self.levels.push(vec![root]);
     }
 
@@ -74,6 +77,7 @@ impl LogTree {
         }
         let (roots, open_tile) = hashes.split_at(tiles as usize);
         roots.iter().for_each(|root| self.push_tile(*root));
+        // The open tile is replaced: its former hashes are in a full tile now, or listed again.
         self.recent = open_tile.to_vec();
         self.first_recent += tiles;
         true
@@ -85,6 +89,7 @@ impl LogTree {
         if !leaves.is_power_of_two() || !subtree.start.is_multiple_of(leaves) {
             return None;
         }
+        // A range below a tile gives 0 here, which has no logarithm.
         let level = self.levels.get((leaves / TILE_WIDTH).checked_ilog2()? as usize)?;
         level.get((subtree.start / leaves) as usize).copied()
     }
@@ -100,6 +105,7 @@ impl LogTree {
         entries: Range<u64>,
         open_tile: &[TreeHash],
     ) -> Vec<(Vec<u8>, Vec<u8>)> {
+        // Both ends round down: a tile belongs to the segment that completes it.
         let tiles = (entries.start / TILE_WIDTH) as usize..(entries.end / TILE_WIDTH) as usize;
         let roots = self.levels.first().map_or(&[][..], |roots| &roots[tiles]);
         let hashes = [roots, open_tile].concat();
@@ -139,6 +145,7 @@ impl LogRecords {
             self.closings.push(Closing::decode(dir, key, value)?);
         } else if let Some(position) = key.strip_prefix(TREE_PREFIX) {
             let first = Reader::new(position).u64().ok_or_else(changed)?;
+            // The part's number ends the key, so the parts arrive in their sequence.
             self.trees.entry(first).or_default().extend_from_slice(body()?.as_chunks().0);
         } else if key == ARCHIVED_KEY {
             self.first = Reader::new(body()?).u64().ok_or_else(changed)?;

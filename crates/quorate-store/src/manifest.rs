@@ -44,6 +44,7 @@ impl Manifest {
         owner: &Owner,
         identity: &IdentityKey,
     ) -> Self {
+        // The hash lets a start check that sled's manifest follows the one in the slots.
         let (sequence, before) = previous.map_or((0, [0; 32]), |p| (p.sequence + 1, p.hash()));
         let Claims { count, root, audit } = claims;
         let mut bytes = KIND.to_vec();
@@ -64,6 +65,7 @@ impl Manifest {
     /// Parses and verifies a manifest of this node.
     pub(crate) fn verify(bytes: &[u8], owner: &Owner, identity: &PublicKey) -> Option<Self> {
         let (body, signature) = bytes.split_last_chunk::<64>()?;
+        // The signature comes first, so that only this node's own bytes are parsed.
         identity.verify(Label::SIG_MANIFEST, &owner.cluster, body, &Signature(*signature)).ok()?;
         let mut r = Reader::new(body);
         let is_expected = r.array()? == *KIND

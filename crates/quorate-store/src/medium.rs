@@ -71,10 +71,12 @@ impl Rehearsal<'_> {
         let keyring = live.keyring.reopen(dir)?;
         let slots = Slots::open(dir)?;
         let expected = slots.newest(self.owner, &self.identity)?;
+        // Unlike at a start, no commit can be half done here, so the slot must match exactly.
         if expected != live.manifest {
             return Err(StoreError::corrupt(Slots::path(dir), "it lacks the newest manifest"));
         }
         self.copy_sled(scratch)?;
+        // The rest reads only the copy, so commits can go on.
         drop(live);
 
         // The copy has a `Disk` of its own, so that its failure does not stop the store.

@@ -112,6 +112,7 @@ impl Store for MemStore {
             }
         }
         state.commits += 1;
+        // This stands in for a manifest's hash. It depends only on the number of commits.
         let mut hash = Sha256::new();
         hash.update(state.manifest);
         hash.update(state.commits.to_be_bytes());

@@ -35,6 +35,7 @@ impl Index {
     pub(crate) fn with_capacity(count: u64) -> Self {
         let mut index = Self::new();
         let mean = usize::try_from(count).unwrap_or(0) / BUCKETS;
+        // Bucket sizes scatter by about the square root of their mean.
         index.buckets.iter_mut().for_each(|bucket| bucket.reserve_exact(mean + mean.isqrt()));
         index
     }

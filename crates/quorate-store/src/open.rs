@@ -70,6 +70,7 @@ pub(crate) fn create(disk: &Arc<Disk>, dir: &Path, opening: &Opening) -> Result<
     }
     // Build beside the target and rename, so that a crash leaves no partial store there.
     let scratch = scratch_path(dir);
+    // An interrupted creation has left this folder. No node has ever used it.
     if scratch.exists() {
         fs::remove_dir_all(&scratch).map_err(|e| unreadable(&scratch, "remove", &e))?;
     }
@@ -80,6 +81,7 @@ pub(crate) fn create(disk: &Arc<Disk>, dir: &Path, opening: &Opening) -> Result<
     builder.mode(0o700).create(&scratch).map_err(|e| unreadable(&scratch, "make", &e))?;
     fill(disk, &scratch, opening)?;
     disk.sync_dir(&scratch)?;
+    // With this rename the store exists, and all its files are durable by now.
     disk.rename(&scratch, dir)?;
     disk.sync_dir(parent)
 }
@@ -93,6 +95,7 @@ fn fill(disk: &Arc<Disk>, dir: &Path, opening: &Opening) -> Result<(), StoreErro
     disk.sync_path(&lock_file(dir)?.1)?;
     Keyring::create(disk, dir, owner, kek)?;
     AuditLog::create(disk, &audit_dir(dir), &owner)?;
+    // Even an empty store has a manifest, so a missing one always means damage.
     let claims = Claims { count: 0, root: Index::new().root(), audit: Chain::new() };
     let first = Manifest::next(None, claims, &owner, &opening.identity);
     let engine = Engine::create(Arc::clone(disk), &sled_dir(dir))?;
@@ -131,12 +134,14 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     }
     disk.sync_dir(dir)?;
 
+    // The KEK is checked before sled opens, so a wrong one leaves sled's files untouched.
     let kek = wrapping_key(dir, &opening, format.stretch.as_ref())?;
     let mut keyring = Keyring::open(dir, owner, kek, opening.kek.kind())?;
     let slots = Slots::open(dir)?;
     let newest = slots.newest(&owner, &public)?;
 
     let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir))?;
+    // Verification: the records against the manifest, then their keys, then the audit log.
     let mut census = census(&engine, newest.count)?;
     let manifest = verify_manifest(&engine, &mut census, &slots, &newest, |bytes| {
         Manifest::verify(bytes, &owner, &public)
@@ -154,6 +159,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
 
     // Everything is verified, so it is now safe to repair the effects of a crash.
     if manifest != newest {
+        // sled is one manifest ahead, so the crash came just before this write.
         slots.write(&disk, &manifest)?;
     }
     let Census { index, sealed, .. } = census;

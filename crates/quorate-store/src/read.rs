@@ -118,6 +118,7 @@ pub(crate) fn census(engine: &Engine, expected: u64) -> Result<Census, StoreErro
     thread::scope(|scope| {
         let checker = thread::Builder::new().spawn_scoped(scope, check);
         let checker = checker.map_err(|e| unreadable(engine.dir(), "start threads for it", &e))?;
+        // The closure owns the sender. Dropping it ends the checker's loop, even after an error.
         guarded(engine.dir(), move || send_entries(engine, &sender))?;
         checker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -145,6 +146,7 @@ impl Census {
         }
         let leaf = record::leaf(key, value).ok_or_else(|| changed(engine, key))?;
         self.log.add(engine.dir(), key, value)?;
+        // No stored list says which records an epoch has, so it is rebuilt for later erasures.
         if record::split_head_key(key).is_some()
             && let Some(epoch) =
                 record::decode_head(value).ok_or_else(|| changed(engine, key))?.epoch

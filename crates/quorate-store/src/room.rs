@@ -79,6 +79,7 @@ impl Room {
         if let Ok(file) = file
             && fallocate(&file, FallocateFlags::empty(), 0, wanted).is_err()
         {
+            // A failed allocation may still have taken some blocks.
             self.give_back();
         }
     }

@@ -82,6 +82,7 @@ pub(crate) fn aad(label: Label, owner: &Owner, parts: &[&[u8]]) -> Vec<u8> {
     out.extend_from_slice(&owner.node.get().to_be_bytes());
     out.extend_from_slice(&owner.cluster);
     for part in parts {
+        // Without the lengths, bytes could move from one part to the next unnoticed.
         out.extend_from_slice(&(part.len() as u64).to_be_bytes());
         out.extend_from_slice(part);
     }

@@ -98,6 +98,8 @@ impl Segment {
                     segment.frames.add_frame(entry, frame.len);
                     at_boundary(chain, &frame.leaves)?;
                 }
+                // Only the caller knows whether this is the last segment, where a torn end is
+                // allowed.
                 Err(why) => {
                     segment.check_torn(entry, &why, bytes)?;
                     return Ok((segment, Tail::Torn { why }));
@@ -156,6 +158,7 @@ impl Frames {
         let mark = self.marks.partition_point(|(entry, _)| *entry <= from);
         let mut at = mark.checked_sub(1).map_or(HEADER as u64, |m| self.marks[m].1);
         let mut window = Window::default();
+        // The file may already have a further frame, which is not durable yet.
         while at < self.end && out.len() < limit {
             let frame = window.frame(file, at)?;
             at += frame.len as u64;
@@ -228,6 +231,7 @@ fn header(owner: &Owner, chain: &Chain) -> Vec<u8> {
 /// Parses the first index from a segment's file name.
 pub(crate) fn first_index(path: &Path) -> Option<u64> {
     let digits = path.file_name()?.to_str()?.strip_prefix("audit-")?;
+    // Only names of one length sort as their numbers do.
     (digits.len() == 20).then(|| digits.parse().ok()).flatten()
 }
 
@@ -258,6 +262,7 @@ impl Window {
 
     /// The file's bytes from `at` on: at least [`MAX_FRAME`] of them unless the file ends before.
     fn at(&mut self, file: &DiskFile, at: u64) -> Result<&[u8], StoreError> {
+        // Callers only move forwards, so the difference is never negative.
         let skip = usize::try_from(at - self.start).unwrap_or(usize::MAX);
         let left = self.bytes.len().checked_sub(skip);
         if left.is_none_or(|left| left < MAX_FRAME && !self.is_last) {

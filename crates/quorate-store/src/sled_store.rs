@@ -53,6 +53,7 @@ impl SledStore {
     pub fn create(dir: &Path, mut opening: Opening) -> Result<Self, StoreError> {
         let disk = Arc::new(Disk::new(opening.on_poison.take()));
         open::create(&disk, dir, &opening)?;
+        // A new store passes the same checks as an old one.
         open::open(disk, dir, opening).map(Self::from_parts)
     }
 
@@ -103,6 +104,7 @@ impl SledStore {
             owner: &self.owner,
             identity: &self.identity,
         };
+        // Readers wait for this lock, because sled shows a batch before it is durable.
         let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
         // This is the durable head only, so a manifest never names entries that a crash can lose.
         let log = self.audit.progress();
@@ -173,11 +175,13 @@ impl SledStore {
     pub fn audit_remove_before(&self, end: u64) -> Result<(), StoreError> {
         self.disk.alive()?;
         self.room.give_back_if_full();
+        // This skips the check for room, since the removal is what makes room.
         self.audit.remove_before(end, || self.submit(Batch::new()))
     }
 
     /// Commits until all segments that are due have their records.
     fn record_segments(&self) -> Result<(), StoreError> {
+        // One commit records a bounded number of segments.
         while !self.audit.progress().closings.is_empty() {
             self.fold_audit_head()?;
         }

@@ -76,6 +76,7 @@ impl TileFolder {
         {
             return Err(failed(dir)(io::Error::other("another process is writing this archive")));
         }
+        // The folder's own name may be new, so the first sync covers its parent too.
         Ok(Self { dir: dir.to_owned(), unsynced: [dir.join("..")].into(), _lock: Some(lock) })
     }
 
@@ -99,6 +100,7 @@ impl TileFolder {
         let head = self.head(key)?.ok_or_else(|| self.invalid(CHECKPOINT, MISSING))?;
         // For each level, the roots of its tiles. Those of full tiles are the next level's hashes.
         let mut roots: [Vec<TreeHash>; 8] = Default::default();
+        // Tiles come level by level, so the roots below a tile are known when it is reached.
         for tile in Tile::added(0, head.size) {
             let level = usize::from(tile.level);
             let (hashes, source) = match level.checked_sub(1) {
@@ -110,11 +112,13 @@ impl TileFolder {
             };
             let (stored, bytes) = self.require(&tile, Tile::path)?;
             let is_whole = bytes.len() == usize::from(stored.width) * size_of::<TreeHash>();
+            // A full tile may stand in for a partial one, so only its beginning is compared.
             if !is_whole || !bytes.starts_with(hashes.as_flattened()) {
                 return Err(self.invalid(&stored.path(), format!("it does not match {source}")));
             }
             roots[level].push(tree_root(&hashes));
         }
+        // So far the files only agree with one another. This ties them to the signature.
         if tree_root(&roots[0]) != head.root {
             return Err(self.invalid(CHECKPOINT, "the entries are not those that it covers"));
         }
@@ -159,6 +163,7 @@ impl TileFolder {
     pub fn publish(&mut self, checkpoint: &Note, old_size: u64) -> Result<(), ArchiveError> {
         self.sync()?;
         self.write(CHECKPOINT, checkpoint.to_string().as_bytes())?;
+        // The new checkpoint must be durable before the tiles of the old one are removed.
         self.sync()?;
         let size = LogCheckpoint::parse(checkpoint.text()).map_or(0, |new| new.head.size);
         // Readers of older checkpoints fall back on the full tile, so its partial ones can go.

@@ -75,6 +75,7 @@ impl Shared {
     fn set(&self, since: Option<Instant>) {
         let mut state = self.lock();
         state.since = since;
+        // A watcher that is awake finds the call at its next tick.
         if since.is_some() && state.asleep {
             self.turn.notify_all();
         }

@@ -27,6 +27,7 @@ impl AuditLog {
     pub(crate) fn bytes(&self) -> u64 {
         let (removed, held) = self.split(self.first());
         let hashes = removed.iter().map(|closed| self.hash_file(closed).len());
+        // Derived files count at their full size, even those that are not written yet.
         let held = held.iter().map(|closed| closed.bytes + count(closed) * (ROW + HASH));
         hashes.chain(held).sum::<u64>() + self.durable().newest.frames.end
     }
@@ -39,6 +40,7 @@ impl AuditLog {
             if over == 0 {
                 break;
             }
+            // The file of hashes outlives its segment, so the removal does not free those bytes.
             over = over.saturating_sub(closed.bytes + count(&closed) * ROW);
             end = closed.entries().end;
         }
@@ -64,6 +66,7 @@ impl AuditLog {
         // 2. After a crash before this commit all segments are there. After a later one, the next
         // start removes the files.
         let mut first = self.first.write().unwrap_or_else(PoisonError::into_inner);
+        // Select again: a segment may have been found damaged while no lock was held.
         let segments = self.removable(*first, prepared);
         let Some(end) = segments.last().map(|closed| closed.entries().end) else { return Ok(()) };
         self.removing.store(end, Ordering::SeqCst);
@@ -87,6 +90,7 @@ impl AuditLog {
             return Ok(());
         }
         let file = self.hash_file(closed);
+        // Unlike `save`, this writes even if space is short, and reports a failure.
         let written = file.write(hashes.as_flattened()).and_then(|file| file.sync_data());
         written.map_err(|e| unreadable(&file.path, "write", &e))?;
         // The file's directory may be new as well.
@@ -107,6 +111,7 @@ impl AuditLog {
 
     /// The segments within `first..end` that a start does not read.
     fn removable(&self, first: u64, end: u64) -> Vec<Arc<Closed>> {
+        // A start reads every segment without a closing record, and a damaged one loses its own.
         let recorded =
             self.recorded.load(Ordering::SeqCst).min(self.trusted.load(Ordering::SeqCst));
         let mut segments = self.durable().closed[..recorded].to_vec();

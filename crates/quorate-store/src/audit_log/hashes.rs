@@ -24,12 +24,15 @@ impl AuditLog {
     fn tile(&self, tile: u64, first: u64) -> Result<Vec<TreeHash>, LogError> {
         let leaves = tile * TILE_WIDTH..(tile + 1) * TILE_WIDTH;
         let durable = self.durable();
+        // The sources, cheapest first: memory, the derived file, then the archive or the segment.
         if let Some(hashes) = durable.tree.recent_tile(tile) {
             return Ok(hashes.to_vec());
         }
         let outside = ProofError::Outside { position: leaves.start, size: durable.chain.length() };
+        // A tile can span segments. Its hashes belong to the segment with its last entry.
         let found = durable.tree.upper(&leaves).zip(durable.closed_with(leaves.end - 1));
         let (root, (_, closed)) = found.ok_or(outside)?;
+        // The rest reads the disk, which must not block appends.
         drop(durable);
 
         let checked = |bytes: &[u8]| {
@@ -42,6 +45,7 @@ impl AuditLog {
         if let Some(hashes) = file.read(at as u64, TILE_BYTES).and_then(|bytes| checked(&bytes)) {
             return Ok(hashes);
         }
+        // The segment is removed, so its hashes cannot be rebuilt.
         if start < first {
             let hashes = self.archived_tile(tile).and_then(|bytes| checked(&bytes));
             return hashes.ok_or(LogError::Archived { first });
@@ -54,6 +58,7 @@ impl AuditLog {
         *rebuilt = self.hash_segment(&closed)?;
         file.save(&self.room, rebuilt.as_flattened());
         let hashes = rebuilt.as_flattened().get(at..).and_then(checked);
+        // These hashes come from the entries themselves, so a mismatch means a damaged log.
         Ok(hashes.ok_or_else(|| self.changed(start, leaves.start))?)
     }
 
@@ -71,6 +76,7 @@ impl AuditLog {
         let previous = previous.and_then(|entry| self.durable().closed_with(entry));
         let mut hashes = previous.map_or_else(Vec::new, |(_, closed)| closed.open_tile.clone());
         closed.walk(&self.dir, &self.owner, |_, leaf| hashes.push(leaf_hash(leaf)))?;
+        // The last hashes belong to a tile that a later segment completes.
         hashes.truncate(hashes.len().saturating_sub(closed.open_tile.len()));
         Ok(hashes)
     }
@@ -95,12 +101,14 @@ impl<'a> Hasher<'a> {
         if subtree.is_empty() {
             return Ok(tree_root(&[]));
         }
+        // The lock ends with this statement, because the calls below take it again.
         let upper = self.log.durable().tree.upper(subtree);
         if let Some(root) = upper {
             return Ok(root);
         }
         let tile = subtree.start / TILE_WIDTH;
         let start = tile * TILE_WIDTH;
+        // Split a range that crosses tiles, until each part is in memory or within one tile.
         if let Some((left, right)) = children(subtree).filter(|_| subtree.end > start + TILE_WIDTH)
         {
             return Ok(node_hash(&self.root(&left)?, &self.root(&right)?));

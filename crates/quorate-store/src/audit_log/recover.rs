@@ -39,7 +39,9 @@ pub(super) fn recover(
         disk.sync_dir(dir)?;
     }
     let mut tree = LogTree::default();
+    // First restore the old segments from their records, without reading their entries.
     let mut closed = closed_by_record(dir, owner, &paths, records, &mut tree)?;
+    // Removed segments have records but no files, so fewer paths are skipped than are recorded.
     let skipped = closed.iter().filter(|closed| closed.entries().start >= records.first).count();
     let recorded = closed.len();
     let mut chain = closed.last().map_or_else(Chain::new, |last| last.after().clone());
@@ -50,6 +52,7 @@ pub(super) fn recover(
         let files = paths.len() - skipped;
         tracing::info!(files, "reading the audit log from entry {} on", chain.length());
     }
+    // Then verify the remaining segments frame by frame. Each one closes its predecessor.
     for (number, path) in paths.iter().enumerate().skip(skipped) {
         closed.extend(newest.take().map(|full| close(room, dir, full, &chain, &mut tree)));
         let check = |chain: &Chain, leaves: &[Vec<u8>]| {
@@ -110,6 +113,7 @@ fn closed_by_record(
             break;
         }
         let segment = Closed::from_closing(before, closing, tree.open_tile().to_vec());
+        // Only the signed record of a removal excuses a missing file.
         if closing.first() >= records.first {
             segment.check_file(dir, owner)?;
             // The caller skips as many files as there are records, so both lists must line up.
@@ -133,6 +137,7 @@ fn check_head(
     head_seen: &mut bool,
 ) -> Result<(), StoreError> {
     *head_seen |= chain == remembered;
+    // Entries beyond the manifest's head are normal, since most appends write no manifest.
     if *head_seen || chain.length() < remembered.length() {
         return Ok(());
     }

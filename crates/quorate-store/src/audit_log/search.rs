@@ -36,6 +36,7 @@ pub(super) struct NewestRows {
 impl AuditLog {
     pub(crate) fn search(&self, search: &Search, extract: Extractor) -> Result<Found, LogError> {
         let first = self.hold_files();
+        // The end is fixed before the hasher exists, which must know every entry that is searched.
         let mut page = Page::new(search, extract, *first..self.chain().length());
         let mut hasher = Hasher::new(self, *first);
         let begun = Instant::now();
@@ -70,6 +71,7 @@ impl AuditLog {
         }
         let rows = self.closed_rows(closed, page.extract)?;
         let times = || rows.iter().map(|row| row.time);
+        // Remember the span, so that later searches can skip the segment without reading its rows.
         closed.times.get_or_init(|| times().min().unwrap_or(0)..=times().max().unwrap_or(0));
         self.scan(closed.entries().start, &rows, page, hasher)
     }
@@ -105,6 +107,7 @@ impl AuditLog {
         hasher: &mut Hasher<'_>,
     ) -> Result<(), LogError> {
         let mut newest = self.newest_rows.lock().unwrap_or_else(PoisonError::into_inner);
+        // The cache holds one segment, so it starts over once the log has begun another.
         if newest.first != first {
             *newest = NewestRows { first, ..NewestRows::default() };
         }
@@ -131,6 +134,8 @@ impl AuditLog {
         let file = open_existing(&Segment::path(&self.dir, first))?;
         let key = page.search.key.as_deref().map(digest);
         while let Some(index) = page.next_index() {
+            // An index outside these rows lies in a neighbouring segment, where the caller
+            // continues.
             let Some(row) = index.checked_sub(first).and_then(|n| rows.get(n as usize)) else {
                 break;
             };
@@ -138,6 +143,7 @@ impl AuditLog {
                 page.skip(index..index + 1);
                 continue;
             }
+            // The length may come from a derived file, so it must not decide the allocation alone.
             let mut leaf = vec![0; (row.len as usize).min(crate::MAX_LEAF)];
             let read = file.file.read_exact_at(&mut leaf, row.offset.into());
             read.map_err(|e| unreadable(&file.path, "read", &e))?;
