@@ -36,6 +36,7 @@ impl LogCheckpoint {
     /// # Errors
     /// [`NoteError::Malformed`].
     pub fn parse(text: &str) -> Result<Self, NoteError> {
+        // A text without its last line feed becomes one empty line, and is refused with those.
         let lines: Vec<&str> = text.strip_suffix('\n').unwrap_or_default().split('\n').collect();
         let ([origin, digits, root, ..], false) = (&lines[..], lines.contains(&"")) else {
             return Err(NoteError::Malformed("a checkpoint must have origin, size and root lines"));

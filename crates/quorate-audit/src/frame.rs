@@ -114,6 +114,7 @@ impl Frame {
         let len = header.frame_len();
         let whole = bytes.get(..len).ok_or(FrameError::Short { needed: len, got: bytes.len() })?;
         let broken = FrameError::Broken("its check does not match its bytes");
+        // The trailer is taken from the end: first the check, then the head.
         let (body, check) = whole.split_last_chunk::<8>().ok_or(broken)?;
         if checksum(body) != *check {
             return Err(broken);
@@ -149,6 +150,7 @@ pub fn finds_frame(bytes: &[u8]) -> bool {
         let rest = &bytes[at..];
         let Ok(header) = Header::read(rest) else { continue };
         let len = header.frame_len();
+        // A frame that the end cuts off proves nothing, but a later one may still be whole.
         let Some(whole) = rest.get(..len) else { continue };
         if len > budget {
             return true; // No torn write looks like this, so let the caller refuse the log.

@@ -60,6 +60,7 @@ impl Note {
         let (text, lines) = parts
             .ok_or(NoteError::Malformed("a note must end with an empty line and signatures"))?;
         let signatures = lines.lines().map(NoteSignature::parse).collect::<Result<_, _>>()?;
+        // The split has taken the text's last line feed, which the signatures cover.
         Ok(Self { text: format!("{text}\n"), signatures })
     }
 
@@ -93,6 +94,7 @@ fn check_text(text: &str) -> Result<(), NoteError> {
     let rule = if text.len() > MAX_NOTE {
         "a note must have at most 256 KiB"
     } else if text.starts_with('\u{feff}') {
+        // Editors and shells add this mark and carriage returns, so both get their own advice.
         "the note begins with a byte order mark: copy signed text unchanged"
     } else if text.contains('\r') {
         "the note has carriage returns in its line endings: copy signed text unchanged"
@@ -128,6 +130,7 @@ impl NoteSignature {
         let (name, encoded) = fields.ok_or(malformed)?;
         check_name(name)?;
         let decoded = STANDARD.decode(encoded).map_err(|_| malformed)?;
+        // The first four bytes are the key's id. The length of the rest depends on its algorithm.
         let parts = decoded.split_first_chunk().filter(|(_, bytes)| !bytes.is_empty());
         let (id, bytes) = parts.ok_or(malformed)?;
         Ok(Self { name: name.to_owned(), id: *id, bytes: bytes.to_vec() })
@@ -219,6 +222,7 @@ impl VerifierKey {
     /// # Errors
     /// [`NoteError::Unsigned`], [`NoteError::Signature`].
     pub fn verify(&self, note: &Note) -> Result<(), NoteError> {
+        // A cosignature signs another message, so such a key verifies no plain note.
         let line = self.find(note).filter(|_| self.algorithm == Self::ED25519);
         self.verify_bytes(note.text.as_bytes(), &line.ok_or(NoteError::Unsigned)?.bytes)
     }
@@ -228,6 +232,7 @@ impl VerifierKey {
     /// # Errors
     /// [`NoteError::Signature`].
     pub fn verify_bytes(&self, message: &[u8], signature: &[u8]) -> Result<(), NoteError> {
+        // Strict verification refuses keys of small order, for which anybody can sign.
         VerifyingKey::from_bytes(&self.key)
             .and_then(|key| key.verify_strict(message, &Signature::from_slice(signature)?))
             .map_err(|_| NoteError::Signature)
@@ -245,6 +250,7 @@ impl FromStr for VerifierKey {
         let decoded = STANDARD.decode(encoded).map_err(|_| malformed)?;
         let (algorithm, key) = decoded.split_first().ok_or(malformed)?;
         let key = Self::new(name, *algorithm, key.try_into().map_err(|_| malformed)?)?;
+        // The id follows from name and key, so it reveals a mistake in copying either.
         if !hex::encode(key.id()).eq_ignore_ascii_case(id) {
             return Err(NoteError::Malformed(
                 "the verifier key's id does not match its name and key",
@@ -262,6 +268,7 @@ impl fmt::Display for VerifierKey {
 }
 
 fn check_name(name: &str) -> Result<(), NoteError> {
+    // A plus sign separates the fields of a key, and a space those of a signature line.
     if name.is_empty() || name.contains(|c: char| c == '+' || c.is_whitespace() || c.is_control()) {
         return Err(NoteError::Malformed("a key must have a name without spaces or plus signs"));
     }

@@ -44,6 +44,7 @@ pub fn inclusion_path(index: u64, size: u64) -> Result<Vec<Range<u64>>, ProofErr
         return Err(ProofError::Outside { position: index, size });
     }
     let (mut siblings, _) = descend(index, size, |_| false);
+    // The walk goes down from the root, and RFC 6962 lists a path from the leaf up.
     siblings.reverse();
     Ok(siblings)
 }
@@ -56,7 +57,9 @@ pub fn consistency_path(old: u64, new: u64) -> Result<Vec<Range<u64>>, ProofErro
     if old > new {
         return Err(ProofError::Outside { position: old, size: new });
     }
+    // Every tree extends the empty one, so that needs no proof.
     let Some(last) = old.checked_sub(1) else { return Ok(Vec::new()) };
+    // SUBPROOF of RFC 6962: descend to the largest subtree that ends where the old tree ends.
     let (mut path, shared) = descend(last, new, |subtree| subtree.end == old);
     // A subtree from leaf 0 is the whole old tree, whose root the verifier has.
     if shared.start > 0 {
@@ -88,6 +91,7 @@ fn descend(
 /// # Errors
 /// [`ProofError::Outside`], [`ProofError::Order`].
 pub fn batch_path(indices: &[u64], size: u64) -> Result<Vec<Range<u64>>, ProofError> {
+    // The split below is a binary search, and each leaf may be covered only once.
     if !indices.is_sorted_by(|a, b| a < b) {
         return Err(ProofError::Order);
     }
@@ -101,6 +105,7 @@ pub fn batch_path(indices: &[u64], size: u64) -> Result<Vec<Range<u64>>, ProofEr
             path.push(subtree);
         } else if let Some((left, right)) = children(&subtree) {
             let (in_left, in_right) = inside.split_at(inside.partition_point(|i| *i < left.end));
+            // The stack returns the left child first, which keeps the path in order.
             pending.extend([(right, in_right), (left, in_left)]);
         }
     }
@@ -112,10 +117,12 @@ pub fn batch_path(indices: &[u64], size: u64) -> Result<Vec<Range<u64>>, ProofEr
 /// # Errors
 /// [`ProofError::Outside`].
 pub fn tile_path(tile: &Tile, size: u64) -> Result<Vec<Range<u64>>, ProofError> {
+    // This checks the width too, and keeps the shifts in `subtrees` from overflowing.
     if Tile::in_tree(tile.level, tile.index, size) != Some(*tile) {
         return Err(ProofError::Outside { position: tile.index, size });
     }
     let subtrees = tile.subtrees();
+    // Prove one leaf under each hash of the tile, then drop the pieces that the tile covers.
     let first_leaves: Vec<u64> = subtrees.iter().map(|subtree| subtree.start).collect();
     let mut path = batch_path(&first_leaves, size)?;
     path.retain(|piece| !subtrees.iter().any(|subtree| subtree.contains(&piece.start)));
@@ -132,6 +139,7 @@ pub fn verify_inclusion(
     leaf: &TreeHash,
     proof: &[TreeHash],
 ) -> Result<(), ProofError> {
+    // The verifier computes the path itself, so a proof cannot choose its hashes' positions.
     let mut pieces = pieces(inclusion_path(index, head.size)?, proof)?;
     pieces.push((index..index + 1, *leaf));
     verify_cover(head, pieces)
@@ -152,9 +160,11 @@ pub fn verify_consistency(
         let is_valid = *old == TreeHead::empty() && (new.size > 0 || new == old);
         return if is_valid { Ok(()) } else { Err(ProofError::Root) };
     }
+    // In these cases the old tree is a subtree of the new one, and the proof omits its root.
     if old.size.is_power_of_two() || old.size == new.size {
         pieces.push((0..old.size, old.root));
     }
+    // The same hashes must lead to both roots, which shows that the old leaves are unchanged.
     let shared = pieces.iter().filter(|(subtree, _)| subtree.end <= old.size);
     verify_cover(old, shared.cloned().collect())?;
     verify_cover(new, pieces)
@@ -193,6 +203,7 @@ pub fn verify_tile(
 type Piece = (Range<u64>, TreeHash);
 
 fn pieces(path: Vec<Range<u64>>, proof: &[TreeHash]) -> Result<Vec<Piece>, ProofError> {
+    // `zip` would silently drop surplus hashes or subtrees.
     if path.len() != proof.len() {
         return Err(ProofError::Length { expected: path.len(), got: proof.len() });
     }
@@ -200,6 +211,7 @@ fn pieces(path: Vec<Range<u64>>, proof: &[TreeHash]) -> Result<Vec<Piece>, Proof
 }
 
 fn verify_cover(head: &TreeHead, mut pieces: Vec<Piece>) -> Result<(), ProofError> {
+    // `assemble` consumes the pieces from left to right.
     pieces.sort_by_key(|(subtree, _)| subtree.start);
     let mut unused = &pieces[..];
     let root = assemble(&(0..head.size), &mut unused);
@@ -214,6 +226,7 @@ fn assemble(subtree: &Range<u64>, pieces: &mut &[Piece]) -> Option<TreeHash> {
         *pieces = rest;
         return Some(*root);
     }
+    // A leaf without a piece ends the recursion, which is at most 64 levels deep.
     let (left, right) = children(subtree)?;
     Some(node_hash(&assemble(&left, pieces)?, &assemble(&right, pieces)?))
 }

@@ -20,7 +20,9 @@ impl Tile {
     /// Returns the tile as wide as a tree of `size` leaves has it; `None` if it would be empty.
     #[must_use]
     pub fn in_tree(level: u8, index: u64, size: u64) -> Option<Self> {
+        // A hash at this level covers 256^level leaves, and only complete ones are in a tile.
         let hashes = size.checked_shr(8 * u32::from(level))?;
+        // Level and index can come from a request, so no step may overflow.
         let width = hashes.checked_sub(index.checked_mul(TILE_WIDTH)?)?.min(TILE_WIDTH);
         (width > 0).then_some(Self { level, index, width: width as u16 })
     }
@@ -29,6 +31,7 @@ impl Tile {
     pub fn added(old: u64, new: u64) -> impl Iterator<Item = Self> {
         let grown = (0..8).filter(move |level| old >> (8 * level) < new >> (8 * level));
         grown.flat_map(move |level| {
+            // Begin with the first tile that was not full. One shift by 64 bits would overflow.
             (old >> (8 * level) >> 8..).map_while(move |index| Self::in_tree(level, index, new))
         })
     }
@@ -59,6 +62,7 @@ impl Tile {
     }
 
     fn name(&self) -> String {
+        // Groups of three digits bound the files in a folder. All but the last begin with `x`.
         let mut name = format!("{:03}", self.index % 1000);
         let mut rest = self.index / 1000;
         while rest > 0 {

@@ -26,6 +26,7 @@ impl TreeHead {
 /// Returns `SHA-256(0x00 ‖ leaf)`.
 #[must_use]
 pub fn leaf_hash(leaf: &[u8]) -> TreeHash {
+    // The prefix keeps a leaf from passing as an inner node.
     Sha256::new().chain_update([0]).chain_update(leaf).finalize().into()
 }
 
@@ -42,6 +43,7 @@ pub fn tree_root(hashes: &[TreeHash]) -> TreeHash {
         [] => Sha256::digest([]).into(),
         [only] => *only,
         _ => {
+            // The left part is the largest power of two below the length: `k` in the RFC.
             let (left, right) = hashes.split_at(1 << (hashes.len() - 1).ilog2());
             node_hash(&tree_root(left), &tree_root(right))
         }
@@ -102,6 +104,7 @@ impl Frontier {
     /// Computes the tree's head.
     #[must_use]
     pub fn head(&self) -> TreeHead {
+        // Smaller subtrees hang deeper on the right, so the fold begins with the smallest.
         let root = self.hashes.iter().copied().rev().reduce(|right, left| node_hash(&left, &right));
         root.map_or_else(TreeHead::empty, |root| TreeHead { size: self.size, root })
     }
