@@ -19,6 +19,7 @@ impl AuditedLog {
     /// Returns whether the node of `log` has signed all that this state holds against it.
     #[must_use]
     pub fn is_valid(&self, log: &NodeLog) -> bool {
+        // Only entries under an accepted checkpoint can have been checked.
         self.checked <= self.head.map_or(0, |head| head.tree.size)
             && self.head.is_none_or(|head| head.is_signed(log))
             && self.evidence.as_ref().is_none_or(|evidence| evidence.convicts(log))

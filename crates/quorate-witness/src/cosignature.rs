@@ -36,6 +36,7 @@ impl Cosignature {
     /// Returns whether another node of the newest roster made this signature of `head`.
     #[must_use]
     pub fn counts(&self, cluster: &Cluster, log: &NodeLog, head: &SignedHead) -> bool {
+        // A node is no witness of its own log.
         let witness = NodeLog::find(cluster, self.witness).filter(|w| w.node != log.node);
         witness
             .map(|witness| witness.witness_key())
@@ -57,6 +58,7 @@ pub fn cosigned_at(key: &VerifierKey, text: &str, line: &NoteSignature) -> Optio
     }
     let (seconds, signature) = line.bytes.split_first_chunk()?;
     let seconds = u64::from_be_bytes(*seconds);
+    // The time is part of the signed message, so a carrier cannot change it.
     key.verify_bytes(message(text, seconds).as_bytes(), signature).ok()?;
     Some(Millis(seconds.saturating_mul(1000)))
 }
@@ -89,6 +91,7 @@ impl CosignedHead {
     #[must_use]
     pub fn new(head: SignedHead, mut cosignatures: Vec<Cosignature>) -> Self {
         cosignatures.sort_by_key(|cosignature| cosignature.witness);
+        // `count` relies on this: a repeated witness must not count twice.
         cosignatures.dedup_by_key(|cosignature| cosignature.witness);
         Self { head, cosignatures }
     }

@@ -65,11 +65,14 @@ impl Timeline {
     /// `peers` support it, so a minority of liars or of wrong clocks accuses nobody.
     #[must_use]
     pub fn new(witnesses: &[&[Mark]], peers: usize) -> Self {
+        // The bounds change only where some witness has a mark, so periods begin at those sizes.
         let sizes = witnesses.iter().copied().flatten().map(|mark| mark.size);
         let period = |first_index: u64| {
             let mut earliest = Vec::new();
             let mut latest = Vec::new();
             for marks in witnesses {
+                // An entry was written after the last mark without it, and before the first one
+                // with it.
                 let (without, with) =
                     marks.split_at(marks.partition_point(|mark| mark.size <= first_index));
                 earliest.extend(without.last().map(|mark| mark.kept_until));
@@ -78,6 +81,7 @@ impl Timeline {
             // The strictest bounds come first, and half of the peers are skipped.
             earliest.sort_by(|a, b| b.cmp(a));
             latest.sort();
+            // If too few witnesses support a bound, that side of the period stays open.
             Period {
                 first_index,
                 earliest: earliest.get(peers / 2).copied().unwrap_or(Millis(0)),
@@ -113,6 +117,7 @@ impl Timeline {
                 check_time(at, head.issued_at, head.expires_at())?;
             }
         }
+        // The first period begins at index 0, so every index has one.
         let period = self.periods[self.periods.partition_point(|p| p.first_index <= index) - 1];
         check_time(at, period.earliest, period.latest)
     }

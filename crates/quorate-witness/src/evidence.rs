@@ -25,6 +25,7 @@ impl Evidence {
     /// Returns whether the node of `log` has signed both statements.
     #[must_use]
     pub fn convicts(&self, log: &NodeLog) -> bool {
+        // The contradiction needs no check here: only `find` creates evidence, also in decoding.
         self.offer.is_signed(log) && self.known.is_signed(log)
     }
 

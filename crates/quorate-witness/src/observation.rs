@@ -53,11 +53,13 @@ impl Observation {
         }
         match self.head() {
             Some(known) if offer.compare(&known) != Verdict::Extends => {
+                // An undecided offer leaves no evidence, and is only not cosigned.
                 self.evidence = Evidence::find(&known, offer);
                 return false;
             }
             // An unchanged log costs neither a signature nor a write.
             Some(known) if known.tree == offer.head.tree => {}
+            // The offer extends the known log, or is the first one and has nothing to contradict.
             _ => self.cosigned = Some((offer.head, cosign())),
         }
         true
@@ -70,6 +72,7 @@ impl Observation {
     pub fn confirm(&mut self, asked_at: Millis) {
         let Some((head, cosignature)) = self.cosigned else { return };
         let size = head.tree.size;
+        // A log that has not grown keeps one mark, whose time is extended.
         self.marks.retain(|mark| mark.size < size);
         self.marks.push(Mark { size, reached_by: cosignature.at(), kept_until: asked_at });
         if self.marks.len() > MAX_MARKS {
@@ -77,8 +80,10 @@ impl Observation {
             let cost = |at: &usize| {
                 let before = self.marks[at - 1].kept_until.0;
                 let gap = self.marks[at + 1].kept_until.0.abs_diff(before);
+                // The shift keeps the fraction that an integer division would lose.
                 (u128::from(gap) << 32) / u128::from(asked_at.0.abs_diff(before).max(1))
             };
+            // The range leaves out the oldest and the newest mark, which always stay.
             let cheapest = (1..MAX_MARKS).min_by_key(cost).expect("the range is not empty");
             self.marks.remove(cheapest);
         }
@@ -114,6 +119,7 @@ impl Part for Observation {
         let is_cosigned = r.bool("cosigned")?;
         let cosigned = if is_cosigned { Some((Part::read(r)?, Part::read(r)?)) } else { None };
         let marks: Vec<Mark> = r.list(MAX_MARKS, "marks")?;
+        // `Timeline` searches the marks by size.
         ascending(&marks, "marks", |mark| mark.size)?;
         Ok(Self { node, cosigned, marks, evidence: r.option("evidence")? })
     }

@@ -64,6 +64,7 @@ impl Offer {
     #[must_use]
     pub fn sign(log: &NodeLog, tree: TreeHead, nonce: Nonce, identity: &IdentityKey) -> Self {
         let head = SignedHead::sign(log, tree, identity);
+        // Anyone can replay a checkpoint. This second signature ties it to the nonce.
         let body = body(log.node, &nonce, &head);
         let signature = identity.sign(Label::SIG_LOG_OFFER, log.cluster.as_bytes(), &body);
         Self { node: log.node, nonce, head, signature, links: Vec::new() }
@@ -82,11 +83,13 @@ impl Offer {
     /// Compares the offer with a known checkpoint. The caller verifies the signatures of both.
     #[must_use]
     pub fn compare(&self, known: &SignedHead) -> Verdict {
+        // A shorter log may just be an old offer. Only this nonce proves that it came later.
         if self.head.tree.size < known.tree.size && self.nonce == known.later_nonce() {
             return Verdict::Rewound;
         }
         match self.tree_at(known.tree.size) {
             Some(tree) if tree == known.tree => Verdict::Extends,
+            // The node has signed two logs that have different roots at this size.
             Some(_) => Verdict::Forked,
             None => Verdict::Undecided,
         }
@@ -102,6 +105,7 @@ impl Offer {
             return Some(self.head.tree);
         }
         let link = self.link(size)?;
+        // A carrier can forge a link, so one that fails says nothing against the node.
         verify_consistency(&link.tree, &self.head.tree, &link.proof).is_ok().then_some(link.tree)
     }
 

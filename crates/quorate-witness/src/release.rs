@@ -30,6 +30,7 @@ impl Release {
             return 0;
         };
         let tree = &self.cosigned.head.tree;
+        // The entry must be this very request, or one cosigned use could cover for any other.
         let is_logged = RequestHead::hash(&log.cluster, &head) == *request
             && verify_inclusion(tree, self.index, &leaf_hash(&self.entry), &self.proof).is_ok();
         if is_logged { self.cosigned.count(cluster, log) } else { 0 }

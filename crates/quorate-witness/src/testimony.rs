@@ -72,7 +72,7 @@ impl Part for SignedTestimony {
             observations: r.list(MAX_NODES, "observations")?,
             overdue: r.list(MAX_NODES, "overdue logs")?,
         };
-        // A witness has one voice about each log.
+        // A witness may state only one observation of each log, so that it counts once.
         ascending(&testimony.observations, "observations", |observation| observation.node)?;
         ascending(&testimony.overdue, "overdue logs", |node| *node)?;
         Ok(Self { testimony, signature: Part::read(r)? })
