@@ -22,6 +22,7 @@ const ALIASES: [(&str, &str); 8] = [
 pub fn log_filter(text: &str) -> Result<String, String> {
     let parts: Vec<String> = text.split(',').map(|part| translated(part.trim())).collect();
     let is_level = |part: &String| level(part).is_some();
+    // A directive with `=` or a span names its target on purpose, and is no misspelt level.
     let mut bare_words = parts.iter().filter(|part| !part.is_empty() && !part.contains(['=', '[']));
     match bare_words.find(|part| !is_level(part) && !part.starts_with("quorate")) {
         // `tracing_subscriber` would take a misspelt level for a module, and log nothing else.

@@ -106,6 +106,7 @@ impl Access {
         let handed_over = self.read_only || (self.root_owned && self.mode & 0o333 == 0);
         // The access list of a systemd credential shows as group rights.
         let by_list = self.root_owned && self.mode & 0o020 == 0;
+        // Another owner may share the file with a group, but never with everybody.
         let shared = !self.own && self.mode & 0o007 == 0 && (self.own_group || by_list);
         no_one_else || handed_over || shared
     }
