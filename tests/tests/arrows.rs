@@ -131,6 +131,7 @@ const FENCED: &[(&str, &str)] = &[
     ("sled", "quorate-store"),
     ("vsss-rs", "quorate-crypto"),
     ("frost-ed25519", "quorate-crypto"),
+    ("dkls23-core", "quorate-crypto"),
 ];
 
 #[test]

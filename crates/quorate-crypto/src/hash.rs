@@ -56,6 +56,18 @@ labels! {
     VOPRF_NONCE = "voprf/nonce.";
     /// FROST: the randomness of a nonce, from fresh bytes and data unique to the nonce.
     FROST_NONCE = "frost/nonce.";
+    /// ECDSA: hash of a signer's cluster, key and epoch.
+    ECDSA_EPOCH = "ecdsa/epoch.";
+    /// ECDSA: hash of an attempt's epoch, request, signers and task.
+    ECDSA_ATTEMPT = "ecdsa/attempt.";
+    /// ECDSA: key of the letters from one signer to another.
+    ECDSA_LETTER = "ecdsa/letter.";
+    /// ECDSA: seed of two signers' shares of zero.
+    ECDSA_ZERO = "ecdsa/zero.";
+    /// ECDSA: session identifier of one direction of a pair's set-up.
+    ECDSA_PAIR = "ecdsa/pair.";
+    /// ECDSA: hash of the two offers that set up a pair.
+    ECDSA_OFFERS = "ecdsa/offers.";
     /// Wrap: the input of the hash to the group.
     WRAP_INPUT = "wrap/input.";
     /// Wrap: a nonce, from fresh bytes and the wrapped data.
@@ -208,6 +220,8 @@ labels! {
     SIG_PASS = "sig/pass.";
     /// Signature: an answer key, by a node.
     SIG_ANSWER_KEY = "sig/answer-key.";
+    /// Signature: the first letter of an ECDSA attempt, by a node.
+    SIG_ECDSA_HELLO = "sig/ecdsa-hello.";
     /// Signature: a prepare answer, by a receiver.
     SIG_PREPARE = "sig/prepare.";
     /// Signature: a dealing, by its dealer.

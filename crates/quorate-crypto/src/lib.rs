@@ -2,7 +2,7 @@
 //!
 //! The crate is pure: it has no clock, no I/O and no async code, and takes randomness as an
 //! argument. It knows no nodes, key names or network. Callers pass the byte strings that proofs and
-//! seals bind.
+//! seals bind. Only [`ecdsa`] also draws randomness from the operating system.
 //!
 //! Most schemes use the group ristretto255 (RFC 9496); [`frost`] signs over edwards25519. `B` is
 //! the generator, and `B2` a second generator hashed to ristretto255. All hashes that Quorate
@@ -13,6 +13,7 @@ pub mod complaint;
 pub mod curve;
 pub mod dealing;
 pub mod dleq;
+pub mod ecdsa;
 pub mod envelope;
 pub mod export;
 pub mod frost;

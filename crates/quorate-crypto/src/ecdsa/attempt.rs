@@ -1,0 +1,121 @@
+//! One signer's side of an attempt: letters in, letters out.
+
+use super::{
+    AttemptError, Letter, Partial, Presignature,
+    letter::{Channel, Handshake},
+    rounds::{Engine, Progress, Rounds},
+    signer::Plan,
+    wire::Body,
+};
+use dkls23_core::utilities::rng::get_rng;
+use std::{fmt, sync::Arc};
+
+/// The number of times that an attempt advances: on hellos, offers, commitments and multiplications.
+pub const ROUNDS: usize = 4;
+
+/// An attempt that awaits one letter from each other signer. Dropping it is always safe.
+pub struct Attempt {
+    plan: Plan,
+    pub(super) stage: Stage,
+}
+
+pub(super) enum Stage {
+    ExpectHellos { engine: Arc<dyn Engine>, handshakes: Vec<Handshake> },
+    ExpectSealed { round: u8, channels: Vec<Channel>, rounds: Box<dyn Rounds> },
+}
+
+/// The outcome of a round.
+#[derive(Debug)]
+pub enum Step {
+    /// The attempt goes on, with one letter for each other signer.
+    Continue(Attempt, Vec<Letter>),
+    /// The presignatures, in the same order on all signers.
+    Presigned(Vec<Presignature>),
+    /// This signer's part of the signature.
+    Signed(Partial),
+}
+
+impl Attempt {
+    pub(super) fn new(plan: Plan, engine: Arc<dyn Engine>, handshakes: Vec<Handshake>) -> Self {
+        Self { plan, stage: Stage::ExpectHellos { engine, handshakes } }
+    }
+
+    /// Runs a round on one letter from each other signer, in any order.
+    ///
+    /// The call blocks for milliseconds, or for the set-up of pairs in the first two rounds. It
+    /// consumes the attempt, so no nonce ever answers two sets of letters.
+    ///
+    /// # Errors
+    /// [`AttemptError`]. A lie also erases the set-up with its culprit.
+    pub fn advance(self, letters: &[Letter]) -> Result<Step, AttemptError> {
+        let letters = self.by_peer(letters)?;
+        // The crate's generator belongs to the thread. A restored snapshot would repeat its output.
+        reseed()?;
+        let step = self.run(&letters);
+        // Its state would also reveal this round's nonces to a later intruder.
+        reseed()?;
+        step
+    }
+
+    fn by_peer<'a>(&self, letters: &'a [Letter]) -> Result<Vec<&'a [u8]>, AttemptError> {
+        if letters.len() + 1 != self.plan.signers.len() {
+            return Err(AttemptError::Delivery);
+        }
+        let own = self.plan.own();
+        self.plan
+            .peers()
+            .map(|peer| letters.iter().find(|letter| letter.from == peer && letter.to == own))
+            .map(|letter| letter.map(|letter| &letter.bytes[..]).ok_or(AttemptError::Delivery))
+            .collect()
+    }
+
+    fn run(self, letters: &[&[u8]]) -> Result<Step, AttemptError> {
+        match self.stage {
+            Stage::ExpectHellos { engine, handshakes } => {
+                let mut channels = Vec::with_capacity(letters.len());
+                let mut links = Vec::with_capacity(letters.len());
+                for (handshake, letter) in handshakes.iter().zip(letters) {
+                    let (channel, link) = handshake.finish(letter)?;
+                    channels.push(channel);
+                    links.push(link);
+                }
+                let progress = engine.start(self.plan.clone(), links)?;
+                Ok(next_step(self.plan, 2, channels, progress))
+            }
+            Stage::ExpectSealed { round, channels, rounds } => {
+                // All letters are authentic before any of them meets a secret.
+                let bodies = channels
+                    .iter()
+                    .zip(letters)
+                    .map(|(channel, letter)| channel.open(round, letter));
+                let bodies = bodies.collect::<Result<Vec<Body>, _>>()?;
+                Ok(next_step(self.plan, round + 1, channels, rounds.advance(&bodies)?))
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Attempt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Attempt({} among {:?}, [redacted])", self.plan.own(), self.plan.signers)
+    }
+}
+
+fn next_step(plan: Plan, round: u8, channels: Vec<Channel>, progress: Progress) -> Step {
+    match progress {
+        Progress::Send(rounds, bodies) => {
+            let letters = channels
+                .iter()
+                .zip(&bodies)
+                .map(|(channel, body)| channel.seal(round, body))
+                .collect();
+            let stage = Stage::ExpectSealed { round, channels, rounds };
+            Step::Continue(Attempt { plan, stage }, letters)
+        }
+        Progress::Done(step) => step,
+    }
+}
+
+fn reseed() -> Result<(), AttemptError> {
+    get_rng().reseed().map_err(|_| AttemptError::Internal)
+}
