@@ -31,3 +31,6 @@ pub use letter::{Letter, MAX_LETTER_LEN};
 pub use partial::{CombineError, PARTIAL_LEN, Partial, Presignature, combine};
 pub use signature::{Signature, SignatureError, digest, verify, verify_digest};
 pub use signer::{Signer, Task, max_batch};
+
+#[cfg(test)]
+mod tests;

@@ -104,6 +104,7 @@ pub(super) struct Pair<C: Arithmetic> {
     state: Mutex<State<C>>,
 }
 
+#[cfg_attr(test, derive(Clone))]
 enum State<C: Arithmetic> {
     Empty,
     Offered {
@@ -211,6 +212,7 @@ impl<C: Arithmetic> LockedPair<'_, C> {
 }
 
 /// The secrets behind an offer.
+#[cfg_attr(test, derive(Clone))]
 struct OfferSecrets<C: Arithmetic> {
     ot_sender: OTSender<C>,
     gadget_nonce: C::Scalar,
@@ -262,5 +264,22 @@ impl<C: Arithmetic> Drop for OfferSecrets<C> {
     fn drop(&mut self) {
         // The crate does not wipe this type.
         self.ot_sender.s.zeroize();
+    }
+}
+
+#[cfg(test)]
+impl<C: Arithmetic> Pairs<C> {
+    pub(super) fn fork(&self) -> Self {
+        let fork = Self::new(self.epoch, self.own);
+        for (peer, slot) in self.slots().iter() {
+            let pair = slot.pair.as_deref().map(|pair| Pair {
+                offers: pair.offers.clone(),
+                erased: AtomicBool::new(pair.is_erased()),
+                state: Mutex::new(pair.state.lock().unwrap().clone()),
+                ..*pair
+            });
+            fork.slots().insert(*peer, Slot { tag: slot.tag, pair: pair.map(Arc::new) });
+        }
+        fork
     }
 }

@@ -59,7 +59,7 @@ impl fmt::Debug for Partial {
 pub struct Presignature {
     curve: Curve,
     // Boxes keep the secrets in one place while a pool moves the presignature around.
-    for_zero: Box<Partial>,
+    pub(super) for_zero: Box<Partial>,
     mask: Box<SecretBytes<32>>,
 }
 

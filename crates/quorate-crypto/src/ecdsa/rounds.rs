@@ -32,6 +32,8 @@ pub(super) trait Engine: Send + Sync {
     fn is_paired(&self, peer: ShareIndex) -> bool;
     /// Returns the offers of an attempt whose hellos have arrived.
     fn start(self: Arc<Self>, plan: Plan, links: Vec<Link>) -> Result<Progress, AttemptError>;
+    #[cfg(test)]
+    fn fork(&self, share: Option<&[u8; 32]>) -> Arc<dyn Engine>;
 }
 
 /// The state of an attempt between two rounds.
@@ -78,6 +80,12 @@ impl<C: Arithmetic> Engine for CurveEngine<C> {
         let offers = pairs.iter().map(|pair| pair.lock()?.offer()).collect::<Result<_, _>>()?;
         let session = Session { engine: self, plan, links, pairs };
         Ok(Progress::Send(Box::new(ExpectOffers { session }), offers))
+    }
+
+    #[cfg(test)]
+    fn fork(&self, share: Option<&[u8; 32]>) -> Arc<dyn Engine> {
+        let share = Zeroizing::new(share.map_or(*self.share, reduce::<C>));
+        Arc::new(Self { share, pairs: self.pairs.fork(), ..*self })
     }
 }
 

@@ -189,3 +189,11 @@ impl Plan {
 
 /// The multiplications that a signer answers in a batch. Their letters stay below 1 MiB together.
 const BATCH_MULTIPLICATIONS: usize = 16;
+
+#[cfg(test)]
+impl Signer {
+    /// Returns an independent copy, perhaps with another share, so that tests can share a set-up.
+    pub(super) fn fork(&self, share: Option<&[u8; 32]>) -> Self {
+        Self { engine: self.engine.fork(share), ..self.clone() }
+    }
+}
