@@ -21,7 +21,10 @@ use quorate_types::{
 };
 use round::Round;
 use stage::Stage;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Conducts the genesis of one key version, or a reshare.
 pub struct Conductor {
@@ -46,6 +49,8 @@ pub struct Conductor {
     excluded: BTreeSet<NodeIndex>,
     /// Members that did not answer the survey. They are still asked, but not waited for.
     absent: BTreeSet<NodeIndex>,
+    /// How often each member has reported that a number is used.
+    reported_used: BTreeMap<NodeIndex, u32>,
     /// The number of surveys after the first.
     surveys: u32,
     /// Under a schedule: the epoch number that the new epoch must exceed.
@@ -132,6 +137,7 @@ impl Conductor {
             culprits: Vec::new(),
             next: 0,
             revisited: BTreeSet::new(),
+            reported_used: BTreeMap::new(),
             descent: None,
             excluded: BTreeSet::new(),
             absent: BTreeSet::new(),

@@ -10,6 +10,10 @@ use crate::{
 use quorate_crypto::complaint::Verdict;
 use quorate_types::{EpochPublic, Format, KeyRecord, NodeIndex, VerifiedOrder};
 
+/// How many numbers a reshare gives up on one member's word alone. The word is unproven, and a liar
+/// could otherwise use up the order that removes it.
+const NUMBERS_ON_TRUST: u32 = 8;
+
 /// The meaning of a valid answer for the conductor.
 pub(super) enum Taken {
     /// The answer counts towards the step.
@@ -81,7 +85,20 @@ impl Conductor {
 
     /// Handles a member that has used this epoch number for another attempt.
     pub(super) fn number_used(&mut self, node: NodeIndex) {
+        let reports = self.reported_used.entry(node).or_default();
+        *reports += 1;
+        // A genesis needs every member, so it has no choice but to believe each.
+        let is_doubted = *reports > NUMBERS_ON_TRUST && self.descent.is_some();
         match &mut self.stage {
+            // `advance` takes the next number if the others cannot do without this member.
+            Stage::ExpectPrepared { .. } if is_doubted => {
+                self.round.number_disputed = true;
+                self.round.out(node);
+            }
+            Stage::ExpectDealings { .. } if is_doubted => {
+                self.excluded.insert(node);
+                self.next_number();
+            }
             // This attempt has made no share yet, so abandoning it costs only a number.
             Stage::ExpectPrepared { .. } | Stage::ExpectDealings { .. } => self.next_number(),
             // The other members may still give `q` receipts, so keep the attempt for now.

@@ -15,6 +15,8 @@ pub(super) struct Round {
     asks: BTreeMap<NodeIndex, Ask>,
     /// The first refusal in this round.
     pub(super) refusal: Option<FailReason>,
+    /// Whether a member is out because it reports the number as used.
+    pub(super) number_disputed: bool,
 }
 
 /// The state of the request to one member.
@@ -40,7 +42,16 @@ impl Round {
         members: impl Iterator<Item = NodeIndex>,
     ) -> Self {
         let asks = members.map(|m| (m, Ask::Idle)).collect();
-        Self { id, step, number, request: request.into(), started: None, asks, refusal: None }
+        Self {
+            id,
+            step,
+            number,
+            request: request.into(),
+            started: None,
+            asks,
+            refusal: None,
+            number_disputed: false,
+        }
     }
 
     /// Returns the requests that are due, and marks them as sent.

@@ -176,6 +176,9 @@ impl Conductor {
         if waited && self.stage.is_ready(answered, &self.excluded) {
             return self.next_stage();
         }
+        if waited && self.round.number_disputed {
+            return self.next_number();
+        }
         // A reshare can choose other dealers, which is quicker than waiting for the time limit.
         if !patient && self.exclude_slow_dealers() {
             return;

@@ -348,3 +348,39 @@ fn false_bundle_does_not_stop_a_late_member() {
         key.is_whole(&world, &[2, 3, 5]);
     }
 }
+
+fn number_used() -> Meddled {
+    assert_eq!(Advice::from_code(6), Advice::NextNumber);
+    Some(Err(Failure::Fault { code: 6, message: "the number is used".into() }))
+}
+
+#[test]
+fn member_cannot_use_up_its_own_removal() {
+    for step in [StepKind::Prepare, StepKind::Deal] {
+        let mut world = World::new();
+        let mut key = Key::born(&mut world);
+        let order = key.order(&world, &To { nodes: &[1, 3, 4, 5], t: 3, q: 4 });
+        let first = order.terms().unwrap().first_number;
+        let mut conductor = key.conductor(&world, &order);
+        let outcome = world.run(&mut conductor, |_, ticket, _| {
+            (ticket.step == step && ticket.node == index(2)).then(number_used).flatten()
+        });
+        key.moved(order, outcome);
+        assert!((8..=9).contains(&(key.number() - first)), "{step:?}: {}", key.number());
+        key.is_whole(&world, &[1, 3, 4]);
+    }
+}
+
+#[test]
+fn reshare_passes_many_numbers_that_are_used() {
+    let mut world = World::new();
+    let mut key = Key::born(&mut world);
+    let order = key.order(&world, &SAME);
+    let free = order.terms().unwrap().first_number + 60;
+    let mut conductor = key.conductor(&world, &order);
+    let outcome = world.run(&mut conductor, |_, ticket, _| {
+        (ticket.step == StepKind::Prepare && ticket.number < free).then(number_used).flatten()
+    });
+    assert!(key.moved(order, outcome).absent.is_empty());
+    assert_eq!(key.number(), free);
+}
