@@ -269,7 +269,9 @@ pub(crate) async fn serve(
     .fair();
     let searches = Class::new("uses", 128, timing::ORDER_QUEUE_WAIT, timing::REQUEST_TIMEOUT);
     let uses = UsesServer::new(UsesService(Arc::clone(state)));
-    let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
+    let current = Arc::clone(state);
+    let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT)
+        .reserved_for(move |key| current.cluster().roster().is_operator(key));
     let status = Class::status();
     // An auditor asks about all nodes at once.
     let audits = Class::new("witnesses", 256, timing::ORDER_QUEUE_WAIT, timing::SWEEP_CALL_TIMEOUT);

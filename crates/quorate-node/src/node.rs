@@ -261,7 +261,8 @@ async fn serve(
     let ceremony = Class::ceremony();
     // Answers wait for these calls, so the two must not compete for room.
     let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
-    let status = Class::status();
+    let [requests, ceremony, cosigning, status] =
+        [requests, ceremony, cosigning, Class::status()].map(|class| for_conductors(class, &core));
     let api = Api::new(Arc::clone(&core), config.requests_in_flight);
     let (builder, reporter) = Server::builder(&core.identity)?.limits(limits).described(&status);
     let stop = CancellationToken::new();
@@ -293,7 +294,7 @@ async fn serve(
     let address = server.local_addr();
     let server = Arc::new(RwLock::new(Some(server)));
     if let Some(listener) = metrics_listener {
-        let classes = vec![requests, cosigning, ceremony, status];
+        let classes = vec![requests, searches, cosigning, ceremony, status];
         let observed =
             Observed { core: Arc::downgrade(&core), server: Arc::clone(&server), classes };
         tokio::spawn(http::serve(listener, Arc::new(observed), stop.clone()));
@@ -442,4 +443,11 @@ impl Pages for Observed {
     fn healthy(&self) -> bool {
         self.core.upgrade().is_some_and(|core| core.is_well())
     }
+}
+
+/// Reserves a class for the coordinators and operators of the newest roster.
+fn for_conductors(class: Class, core: &Arc<Core>) -> Class {
+    // The metrics port keeps the class, and must not keep the store open.
+    let core = Arc::downgrade(core);
+    class.reserved_for(move |key| core.upgrade().is_some_and(|core| core.conducts(key)))
 }

@@ -57,7 +57,7 @@ where
         // The instance that was polled ready is the one to call.
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
-        let class = self.class.clone();
+        let class = self.class.for_caller(request.extensions().get()).clone();
         Box::pin(async move {
             let stated = Deadline::stated(request.headers());
             // A caller can shorten the time limit, but not extend it.

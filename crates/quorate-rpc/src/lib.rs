@@ -30,6 +30,7 @@ mod limits;
 mod listen;
 mod pipeline;
 mod reach;
+mod reservation;
 mod server;
 mod statements;
 mod status;

@@ -1,7 +1,7 @@
 //! The limits of a server on connections, calls and messages. tonic's defaults leave most of them
 //! open.
 
-use crate::{fairness::Fairness, timing};
+use crate::{fairness::Fairness, reservation::Reservation, timing};
 use std::{
     sync::{Arc, atomic::AtomicU64},
     time::Duration,
@@ -116,6 +116,7 @@ pub struct Class {
     pub(crate) time_limit: Duration,
     pub(crate) shed: Arc<AtomicU64>,
     pub(crate) fairness: Option<Arc<Fairness>>,
+    pub(crate) reservation: Option<Arc<Reservation>>,
 }
 
 impl Class {
@@ -140,6 +141,7 @@ impl Class {
             time_limit,
             shed: Arc::default(),
             fairness: None,
+            reservation: None,
         }
     }
 
