@@ -142,6 +142,10 @@ pub(crate) const QUICK_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(9);
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between background catch-ups, so that a passing fault does not use up all rounds.
 pub(crate) const CATCH_UP_PAUSE: Duration = Duration::from_secs(2);
+
+/// The pause before a node that has left the roster is offered the newer epochs again. It is long,
+/// since a node that stalls holds up the exchange of rosters for each attempt.
+pub(crate) const FORMER_NODE_PAUSE: Duration = Duration::from_secs(600);
 /// The longest that failing catch-ups prolong a quarantine. Without a limit, one undeliverable
 /// order would take the node away from all keys.
 pub(crate) const MAX_QUARANTINE_HOLD: Duration = Duration::from_secs(30);

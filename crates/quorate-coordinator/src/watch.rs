@@ -3,14 +3,16 @@
 
 use crate::{state::State, timing};
 use quorate_rpc::Deadline;
-use quorate_types::NodeEntry;
-use std::{collections::BTreeSet, sync::Arc};
+use quorate_types::{NodeEntry, NodeIndex};
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Watches until `stop` is cancelled.
 pub(crate) async fn watch(state: Arc<State>, stop: CancellationToken) {
     let mut cluster = state.cluster();
-    let mut former = BTreeSet::new();
+    // When each reachable former node gets the epochs next; never, once it has all.
+    let mut due: BTreeMap<NodeIndex, Option<Instant>> = BTreeMap::new();
     // The roster file may be outdated, so ask the nodes before anything else.
     state.learn_rosters(Deadline::after(timing::ROSTER_INTERVAL)).await;
     loop {
@@ -25,11 +27,16 @@ pub(crate) async fn watch(state: Arc<State>, stop: CancellationToken) {
         let away = state.away().clone();
         state.exchange_rosters(&away, Deadline::after(timing::ROSTER_INTERVAL)).await;
         let reachable = state.update_former_nodes(Deadline::after(timing::ROSTER_INTERVAL)).await;
-        for node in reachable.difference(&former) {
-            // A node that has left erases its shares once it sees the newer epochs.
-            state.bring_epochs(*node, Deadline::after(timing::CATCH_UP_TIMEOUT)).await;
+        due.retain(|node, _| reachable.contains(node));
+        for node in reachable {
+            let at = due.entry(node).or_insert_with(|| Some(Instant::now()));
+            if at.is_some_and(|at| at <= Instant::now()) {
+                // A node that has left erases its shares once it sees the newer epochs.
+                let deadline = Deadline::after(timing::CATCH_UP_TIMEOUT);
+                let is_complete = state.bring_epochs(node, deadline).await;
+                *at = (!is_complete).then(|| Instant::now() + timing::FORMER_NODE_PAUSE);
+            }
         }
-        former = reachable;
         tokio::select! {
             () = tokio::time::sleep(timing::ROSTER_INTERVAL) => {}
             () = stop.cancelled() => return,

@@ -9,12 +9,15 @@ use quorate_rpc::{
         node_client::NodeClient, orders_client::OrdersClient,
     },
 };
-use quorate_types::{Format, NodeIndex, SignedPeerReport};
+use quorate_types::{Format, NodeIndex, SignedPeerReport, inquiry::MAX_DUE};
 use std::collections::BTreeSet;
 use tokio::{task::JoinSet, time::timeout_at};
 
 /// The number of reports that fit into one message.
 const REPORTS: usize = 8;
+
+/// The orders that are delivered at once: half of what a node admits.
+const ORDERS_AT_ONCE: usize = 8;
 
 impl Pool {
     /// Sends a node's inquiry to all its peers, and delivers their newer orders and their reports
@@ -45,7 +48,8 @@ impl Pool {
         let mut reports = Vec::new();
         while let Ok(Some(answer)) = timeout_at(until, calls.join_next()).await {
             if let Ok(Ok(answer)) = answer {
-                orders.extend(answer.orders);
+                // An honest peer sends at most one order for each key. More could only use up the time.
+                orders.extend(answer.orders.into_iter().take(MAX_DUE));
                 // A malformed report could be so large that no other fits into its message.
                 if SignedPeerReport::from_bytes(&answer.report).is_ok() {
                     reports.push(answer.report);
@@ -53,15 +57,7 @@ impl Pool {
             }
         }
         // Orders go first: one may cancel the deletion that the reports would otherwise permit.
-        for order in orders {
-            match submit(channel.clone(), order, deadline).await {
-                // After an outage, the node may lack the order and must not get the reports.
-                Err(fault) if !fault.kind.is_decision() => return Err(fault),
-                // A refusal is no obstacle: the node itself notes a signed key state that it cannot
-                // apply.
-                _ => {}
-            }
-        }
+        submit_all(&channel, orders, deadline).await?;
         let mut checkpoint = None;
         for reports in reports.chunks(REPORTS) {
             checkpoint = Some(bring(channel.clone(), reports.to_vec(), deadline).await?);
@@ -78,6 +74,27 @@ async fn report(
 ) -> Result<ReportResponse, Fault> {
     let mut peer = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
     Ok(peer.report(deadline.request(request)?).await?.into_inner())
+}
+
+async fn submit_all(
+    channel: &Channel,
+    orders: BTreeSet<Vec<u8>>,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    for orders in Vec::from_iter(orders).chunks(ORDERS_AT_ONCE) {
+        let calls = orders.iter().map(|order| submit(channel.clone(), order.clone(), deadline));
+        let mut calls = JoinSet::from_iter(calls);
+        while let Some(outcome) = calls.join_next().await {
+            match outcome.map_err(|_| Fault::unavailable("the delivery was cancelled"))? {
+                // After an outage, the node may lack the order and must not get the reports.
+                Err(fault) if !fault.kind.is_decision() => return Err(fault),
+                // A refusal is no obstacle: the node itself notes a signed key state that it cannot
+                // apply.
+                _ => {}
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn submit(channel: Channel, order: Vec<u8>, deadline: Deadline) -> Result<(), Fault> {
