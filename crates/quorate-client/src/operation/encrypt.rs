@@ -156,8 +156,12 @@ impl Client {
             let opened = self.decrypt_stream(reader, inlet, context).await?;
             // Without this mark no last chunk is sealed, so a truncated input cannot become a
             // valid, shorter ciphertext.
-            let ended = opened.writer.end();
-            ended.map_err(|error| Error::Io { what: "writing the plaintext", error })?;
+            let inlet = opened.writer;
+            // The pipe may be full while the other side still awaits its quorum in this same task.
+            blocking(|| {
+                inlet.end().map_err(|error| Error::Io { what: "writing the plaintext", error })
+            })
+            .await?;
             Ok(opened.report)
         };
         // Both sides must run at once, since the pipe holds only a few pieces.
