@@ -119,6 +119,7 @@ fn replaced_node_identity_is_refused() {
     let shown = String::from_utf8_lossy(&out.stderr).into_owned();
     assert!(shown.contains("IS REPLACED node-3 at"), "{shown}");
     assert!(shown.contains("node-3b at"), "{shown}");
+    assert!(shown.contains("PLACE NOW   node-3b ("), "{shown}");
     ok(&out);
     assert_eq!(ok(&cluster.decrypt(&ciphertext)).as_bytes(), PLAINTEXT);
     cluster.give_roster("node-3b");

@@ -336,7 +336,7 @@ fn read(result: Option<StepResult>) -> StepAnswer {
         Some(step_result::Outcome::Fault(fault)) => StepAnswer::Fault {
             code: u16::try_from(fault.code).unwrap_or(u16::MAX),
             // The text comes from a node and ends up in logs.
-            message: fault.message.chars().take(512).collect(),
+            message: quorate_types::text::one_line(&fault.message).chars().take(512).collect(),
         },
         None => StepAnswer::Unreachable(Fault::new(
             quorate_rpc::FaultKind::Internal,

@@ -65,8 +65,7 @@ mod tests {
 
     #[tokio::test]
     async fn strangers_cannot_fill_a_reserved_class() {
-        let [operator, stranger] =
-            [(); 2].map(|()| IdentityKey::generate(&mut rand::rng()).public());
+        let [operator, stranger] = [1, 2].map(|seed| IdentityKey::from_seed(&[seed; 32]).public());
         let class = Class::new("orders", 1, Duration::ZERO, Duration::from_secs(60))
             .reserved_for(move |key| *key == operator);
         assert!(is_served(&class, stranger).await);

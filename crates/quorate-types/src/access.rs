@@ -14,6 +14,7 @@ use crate::{
     order::{Action, CreateKey, Grant, OrderError, VerifiedOrder, broken_rule},
     request::{EncryptionContext, MAX_PAIR_TEXT},
     suite::Operation,
+    text::one_line,
 };
 use quorate_crypto::PublicKey;
 use std::fmt;
@@ -117,8 +118,9 @@ impl Required {
 impl fmt::Display for Required {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.value {
-            Some(value) => write!(f, "{}={value}", self.name),
-            None => write!(f, "{}", self.name),
+            // Operators read this before they sign, so the order's author must not control the screen.
+            Some(value) => write!(f, "{}={}", one_line(&self.name), one_line(value)),
+            None => f.write_str(&one_line(&self.name)),
         }
     }
 }

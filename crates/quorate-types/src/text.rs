@@ -1,5 +1,5 @@
 //! Decoding of text files as editors, Windows and mail programs save them: with a byte-order mark,
-//! or in UTF-16.
+//! or in UTF-16. Also makes a stranger's text safe to print.
 
 use thiserror::Error;
 
@@ -55,6 +55,29 @@ impl Encoding {
             Self::Utf16Le | Self::Utf8 => u16::from_le_bytes(pair),
         }
     }
+}
+
+/// Escapes the characters that move the cursor, break the line or change the direction of writing.
+///
+/// ```
+/// let shown = quorate_types::text::one_line("größe\n\u{1b}[2K");
+/// assert_eq!(shown, r"größe\n\u{1b}[2K");
+/// ```
+#[must_use]
+pub fn one_line(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    for c in text.chars() {
+        if controls_display(c) {
+            line.extend(c.escape_default());
+        } else {
+            line.push(c);
+        }
+    }
+    line
+}
+
+pub(crate) fn controls_display(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Decodes a whole file, without its byte-order mark.

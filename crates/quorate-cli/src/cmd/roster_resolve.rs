@@ -53,7 +53,17 @@ impl<'a> Sides<'a> {
         });
         let Some(stays) = stays else { return Ok(forks.next()) };
         let prefix = stays.to_lowercase();
-        let found = forks.find(|sides| sides.fork.here.to_string().starts_with(&prefix));
+        let mut matching = forks.filter(|sides| sides.fork.here.to_string().starts_with(&prefix));
+        let found = matching.next();
+        // What was ordered under the other side falls, so the choice must not be a guess.
+        if found
+            .as_ref()
+            .is_some_and(|first| matching.any(|next| next.fork.here != first.fork.here))
+        {
+            return Err(Failure::usage(format!(
+                "several sides begin with {stays:?}; give more digits"
+            )));
+        }
         found.map(Some).ok_or_else(|| {
             Failure::usage(format!(
                 "no side of a fork begins with {stays}; see `quorate cluster resolve`"

@@ -2,7 +2,7 @@
 
 use super::parties::node;
 use crate::output::count;
-use quorate_types::{Cluster, NodeEntry, Roster};
+use quorate_types::{Cluster, Jurisdiction, NodeEntry, ProviderName, Roster};
 
 /// Lists every party that joins, leaves or changes.
 #[must_use]
@@ -57,12 +57,24 @@ fn nodes(before: &Roster, after: &Roster) -> Vec<String> {
             }
             Some(_) => {}
         }
+        // Provider and countries decide who could compel a quorum.
+        if after
+            .node(n.index)
+            .is_some_and(|new| new.identity != n.identity || place(new) != place(n))
+        {
+            lines.push(format!("            place was   {}", node(before, n.index)));
+            lines.push(format!("            PLACE NOW   {}", node(after, n.index)));
+        }
     }
     for n in after.nodes.iter().filter(|n| before.node(n.index).is_none()) {
         lines.push(format!("  node {:<4} JOINS       {}", n.index, node_details(n)));
         lines.push(format!("            from        {}", node(after, n.index)));
     }
     lines
+}
+
+fn place(n: &NodeEntry) -> (&ProviderName, &Jurisdiction, &Jurisdiction) {
+    (&n.provider, &n.location, &n.home)
 }
 
 fn node_details(n: &NodeEntry) -> String {

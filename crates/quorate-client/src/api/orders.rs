@@ -82,7 +82,7 @@ impl From<v1::OrderProgress> for Progress {
             done: p.done,
             of: p.of,
             waiting_for: indices(p.waiting_for),
-            message: p.message,
+            message: quorate_types::text::one_line(&p.message),
             culprits: indices(p.culprits),
             blames: p.blames.into_iter().take(MAX_NODES).filter_map(blame).collect(),
             number: p.number,

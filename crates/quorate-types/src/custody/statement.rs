@@ -5,6 +5,7 @@ use crate::{
     Attested, Canaries, Canary, CertificateError, Cluster, CodecError, Fingerprint, Format,
     KeyRecord, Millis, OrderError, Part, Reader, RosterChain, RosterError, SignedOrder,
     VerifiedOrder, Writer, canary::CanaryReport, order::MAX_VERSIONS, roster::MAX_NODES,
+    text::controls_display,
 };
 use quorate_crypto::{IdentityKey, PublicKey, Signature, hash::Label};
 use thiserror::Error;
@@ -215,11 +216,6 @@ impl Part for Line {
         }
         Ok(Self(text.to_owned()))
     }
-}
-
-/// Whether a character moves the cursor, breaks the line, or changes the direction of writing.
-fn controls_display(c: char) -> bool {
-    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// The most characters in a line: room for the longest authority and reference.

@@ -171,7 +171,12 @@ fn describe_version(version: &Key, newest: KeyVersion, disabled: bool) -> (Strin
 
 /// Lists the grants of the newest access order, or else of the order that created the version.
 async fn granted(client: &Client, key: &Key, json: &mut Value) -> Result<Vec<String>, Failure> {
-    let access = match client.access(key.name().as_str()).await {
+    let current = client.access(key.name().as_str()).await;
+    json["grants_current"] = json!(current.is_ok());
+    let caveat = current.is_err().then(|| {
+        "grants      as at the key's creation: later changes could not be read".to_owned()
+    });
+    let access = match current {
         Ok(current) if current.order.is_some() => current.access,
         Ok(_) | Err(Error::Party { .. }) => {
             let issued_at = key.verified().order().order().issued_at;
@@ -191,7 +196,7 @@ async fn granted(client: &Client, key: &Key, json: &mut Value) -> Result<Vec<Str
         json["grants"] = json!(access.grants.iter().filter_map(client).collect::<Vec<_>>());
     }
     json["access"] = render::access::json_of(&access);
-    Ok(access.grants.iter().map(grant_line).collect())
+    Ok(caveat.into_iter().chain(access.grants.iter().map(grant_line)).collect())
 }
 
 fn grant_line(g: &KeyGrant) -> String {
