@@ -135,7 +135,8 @@ pub(crate) fn read_text(path: &Path, max: u64) -> Result<String, HomeError> {
 }
 
 fn read_from(file: File, path: &Path, max: u64) -> Result<Vec<u8>, HomeError> {
-    let mut bytes = Vec::new();
+    // A secret fits without growth, which would leave copies of it in freed memory.
+    let mut bytes = Vec::with_capacity(64 * 1024);
     // One extra byte distinguishes a file at the limit from a larger one.
     file.take(max + 1).read_to_end(&mut bytes).map_err(HomeError::io("read", path))?;
     if bytes.len() as u64 > max {

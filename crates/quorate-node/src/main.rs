@@ -175,6 +175,10 @@ fn main() -> ExitCode {
             return if error.use_stderr() { USAGE.into() } else { ExitCode::SUCCESS };
         }
     };
+    // Other commands than `run` read the KEK too.
+    if let Err(error) = harden() {
+        return Failure(format!("cannot harden the process: {error}").into(), CONFIG).report();
+    }
     let result = match cli.command {
         Command::Init(args) => create_home(*args),
         Command::Enrol(args) => join(&args),
@@ -296,7 +300,7 @@ fn is_healthy(state: &str, quarantine: &str) -> bool {
     matches!(state, "serving" | "wrong clock") || quarantine == "waiting"
 }
 
-/// Sets up configuration, hardening, tracing and the runtime, and then serves.
+/// Sets up configuration, tracing and the runtime, and then serves.
 fn run(args: RunArgs) -> ExitCode {
     let config = match Config::load(&args.home.home) {
         Ok(mut config) => {
@@ -306,10 +310,6 @@ fn run(args: RunArgs) -> ExitCode {
         }
         Err(error) => return Failure::from_config(error).report(),
     };
-    // Harden before any secret is read.
-    if let Err(error) = harden() {
-        return Failure(format!("cannot harden the process: {error}").into(), CONFIG).report();
-    }
     abort_on_panic();
     if let Err(error) = trace(&config) {
         return Failure(error, CONFIG).report();

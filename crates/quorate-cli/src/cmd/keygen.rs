@@ -26,12 +26,25 @@ use zeroize::Zeroizing;
 /// # Errors
 /// Fails if the home exists, or the roster does not verify.
 pub fn run(args: &Keygen, role: Role) -> Result<Report, Failure> {
+    make_home(args, role, &IdentityKey::generate(&mut rand::rng()))
+}
+
+/// Does the same for an identity that was made earlier. The folder must not hold one.
+pub(super) fn restore(args: &Keygen, role: Role, key: &IdentityKey) -> Result<Report, Failure> {
+    let path = args.dir.join(IDENTITY);
+    if path.exists() {
+        return Err(Failure::io(path.display(), &std::io::ErrorKind::AlreadyExists.into()));
+    }
+    make_home(args, role, key)
+}
+
+/// Stores `key` unless the folder has an identity. A passphrase is asked before anything is written.
+fn make_home(args: &Keygen, role: Role, key: &IdentityKey) -> Result<Report, Failure> {
     let name = PartyName::new(&args.name).map_err(Failure::usage)?;
     let passphrase = args.passphrase.then(passphrase::ask_new).transpose()?;
     let Some(roster) = &args.roster else {
-        let key = IdentityKey::generate(&mut rand::rng());
-        write_key(&args.dir, &key, passphrase.as_ref().map(|p| p.as_slice()))?;
-        return report(args, role, &name, &key, None);
+        write_key(&args.dir, key, passphrase.as_ref().map(|p| p.as_slice()))?;
+        return report(args, role, &name, key, None);
     };
     let chain: RosterChain = text_file::read_armored(Title::ROSTER, roster)?;
     let cluster = match &args.fingerprint {
@@ -44,14 +57,12 @@ pub fn run(args: &Keygen, role: Role) -> Result<Report, Failure> {
         return Err(Failure::new(format!("{} is a home already", args.dir.display())));
     }
     // A roster or an order may already name the existing key, so it must be kept.
-    let key = if args.dir.join(IDENTITY).exists() {
-        take_over(args, role, &cluster, passphrase.as_ref().map(|p| p.as_slice()))?
-    } else {
-        let key = IdentityKey::generate(&mut rand::rng());
-        create(args, role, &cluster, &key, passphrase.as_ref().map(|p| p.as_slice()))?;
-        key
-    };
-    report(args, role, &name, &key, Some(&cluster))
+    if args.dir.join(IDENTITY).exists() {
+        let kept = take_over(args, role, &cluster, passphrase.as_ref().map(|p| p.as_slice()))?;
+        return report(args, role, &name, &kept, Some(&cluster));
+    }
+    create(args, role, &cluster, key, passphrase.as_ref().map(|p| p.as_slice()))?;
+    report(args, role, &name, key, Some(&cluster))
 }
 
 /// Completes a home whose identity exists. The identity file changes only to add a new passphrase.

@@ -2,7 +2,7 @@
 
 use super::keygen;
 use crate::{
-    args::{Global, Keygen, Restore},
+    args::{Global, Restore},
     failure::Failure,
     output::Report,
     render, session, text_file,
@@ -127,23 +127,9 @@ pub fn restore(args: &Restore, role: Role) -> Result<Report, Failure> {
         None => (read_typed_lines()?, role),
     };
     let key = paper::read(&lines).map_err(Failure::usage)?;
-    let Keygen { dir, name, roster, passphrase, .. } = &args.home;
-    if roster.is_none() {
-        let name = name.parse().map_err(Failure::usage)?;
-        let passphrase = passphrase.then(crate::passphrase::ask_new).transpose()?;
-        keygen::write_key(dir, &key, passphrase.as_ref().map(|p| p.as_slice()))?;
-        return keygen::report(&args.home, role, &name, &key, None);
-    }
-    // `keygen` completes the home around this file, and seals it if a passphrase is wanted.
-    keygen::write_key(dir, &key, None)?;
-    let completed = keygen::run(&args.home, role);
-    let home = Home::open(dir);
-    if home.is_err() {
-        // Do not leave the unsealed key behind.
-        let left = dir.join("identity.key");
-        std::fs::remove_file(&left).map_err(|e| Failure::io(left.display(), &e))?;
-    }
-    let mut report = completed?;
+    let mut report = keygen::restore(&args.home, role, &key)?;
+    // Without a roster there is no home yet, and nothing to compare the role with.
+    let home = Home::open(&args.home.dir);
     if let Some(doubt) = home.ok().and_then(|home| doubt(home.cluster(), &key, role)) {
         report.text = format!("{}\n{doubt}", report.text);
     }

@@ -36,8 +36,11 @@ impl Batch {
             return Err(BlindError::Count(inputs.len()));
         }
         // Each input gets its own blind, or nodes could see that two inputs are equal.
-        let blindings =
-            inputs.iter().map(|i| Blinding::new(i.as_ref(), rng)).collect::<Result<Vec<_>, _>>()?;
+        // The vector must not grow, which would leave blinds in freed memory.
+        let mut blindings = Vec::with_capacity(inputs.len());
+        for input in inputs {
+            blindings.push(Blinding::new(input.as_ref(), rng)?);
+        }
         let mut weights = Zeroizing::new(Vec::with_capacity(inputs.len()));
         if inputs.len() > 1 {
             // A single input needs no check element, since its error has no other to cancel with.
