@@ -95,7 +95,9 @@ async fn ensure_key(dir: &Path, name: &str, purpose: Purpose) -> Result<(), Fail
 
 /// Counts the node homes in a directory.
 fn nodes_in(dir: &Path) -> Result<u16, Failure> {
-    let count = (1..=64u16).take_while(|i| dir.join(format!("node-{i}")).exists()).count();
+    let count = (1..=quorate_types::roster::MAX_NODES)
+        .take_while(|i| dir.join(format!("node-{i}")).exists())
+        .count();
     match u16::try_from(count) {
         Ok(count) if count > 0 => Ok(count),
         _ => Err(Failure::new(format!("{} holds no nodes: name another --home", dir.display()))),

@@ -14,7 +14,7 @@ type Passphrase = Zeroizing<Vec<u8>>;
 
 /// Obtains the passphrase of a sealed key. If a file has two readings, `opens` decides between them.
 pub(crate) fn ask(prompt: &str, opens: impl FnOnce(&[u8]) -> bool) -> Result<Passphrase, Failure> {
-    match env::var_os(FILE_VARIABLE) {
+    match env::var_os(FILE_VARIABLE).filter(|path| !path.is_empty()) {
         Some(path) => from_file(path.as_ref(), opens).map_err(|e| Failure::io(path.display(), &e)),
         None => from_terminal(prompt),
     }
@@ -22,7 +22,7 @@ pub(crate) fn ask(prompt: &str, opens: impl FnOnce(&[u8]) -> bool) -> Result<Pas
 
 /// Obtains a passphrase to seal a key with. A terminal asks twice, since a typo would lose the key.
 pub(crate) fn ask_new() -> Result<Passphrase, Failure> {
-    match env::var_os(FILE_VARIABLE) {
+    match env::var_os(FILE_VARIABLE).filter(|path| !path.is_empty()) {
         Some(path) => {
             // A new seal always uses the decoded line. The raw one exists only to open old keys.
             from_file(path.as_ref(), |_| false).map_err(|e| Failure::io(path.display(), &e))

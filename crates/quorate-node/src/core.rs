@@ -261,11 +261,20 @@ impl Core {
         *cached.get_or_insert_with(|| count(self).unwrap_or(0))
     }
 
-    /// Returns the cached greatest threshold of a served key. An unreadable store gives `None`;
-    /// other calls report that error.
+    /// Returns the cached greatest threshold of a served key. An unreadable store gives the
+    /// greatest possible one; other calls report that error.
     pub(crate) fn greatest_threshold(&self) -> Option<Threshold> {
         let mut cached = lock(&self.threshold);
-        *cached.get_or_insert_with(|| records::greatest_threshold(&*self.store).unwrap_or(None))
+        if cached.is_none() {
+            *cached = records::greatest_threshold(&*self.store).ok();
+        }
+        let known = *cached;
+        drop(cached);
+        // The threshold says how many peers must agree, so in doubt all of them must.
+        known.unwrap_or_else(|| {
+            let nodes = self.cluster().roster().nodes.len();
+            Threshold::new(u16::try_from(nodes).ok()?, nodes).ok()
+        })
     }
 
     /// Drops a key's cached shares and nonces, and the figures derived from them.

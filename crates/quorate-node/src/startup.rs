@@ -192,7 +192,9 @@ fn order_files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 fn read_order_file(path: PathBuf) -> Option<(PathBuf, Vec<u8>)> {
-    let text = home::read_text(&path, MAX_ORDER).ok()?;
+    let text = home::read_text(&path, MAX_ORDER)
+        .inspect_err(|error| tracing::warn!(%error, "an order file is skipped"))
+        .ok()?;
     match armor::decode(Title::ORDER, &text) {
         Ok(bytes) => Some((path, bytes)),
         Err(error) => {

@@ -336,5 +336,6 @@ const KIND: &[u8; 4] = b"QSKY";
 const VERSION: u16 = 2;
 const KEY: usize = 32;
 const SEALED_KEY: usize = KEY + SEAL_OVERHEAD;
-/// 300,000 epochs of the longest id: far above what a node may hold, far below its memory.
-const MAX_FILE: u64 = 64 << 20;
+/// Five million epochs of the longest id. Only reading checks this, so it must lie beyond what a
+/// node can reach: each erasure rewrites the whole file.
+const MAX_FILE: u64 = 1 << 30;

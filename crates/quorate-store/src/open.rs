@@ -268,7 +268,8 @@ fn remove_temporaries(disk: &Disk, dir: &Path) -> Result<(), StoreError> {
 }
 
 fn scratch_path(dir: &Path) -> PathBuf {
-    let mut name = dir.as_os_str().to_owned();
+    // With a trailing slash, the scratch folder would be inside the folder that it becomes.
+    let mut name = dir.components().as_path().as_os_str().to_owned();
     name.push(".creating");
     name.into()
 }

@@ -386,10 +386,6 @@ impl Cluster {
             }
             // Work on a copy, so that an invalid roster leaves the known chain unchanged.
             let chain = longer.get_or_insert_with(|| self.clone());
-            // Verification takes time in proportion to the chain, and every party repeats it.
-            if chain.signed.len() >= MAX_CHAIN {
-                return Err(RosterError::Rule(format!("the chain is longer than {MAX_CHAIN}")));
-            }
             chain.extend(next)?;
         }
         Ok(longer)
@@ -428,6 +424,10 @@ impl Cluster {
 
     /// Verifies the next roster under the newest known one and appends it.
     pub(crate) fn extend(&mut self, next: &SignedRoster) -> Result<(), RosterError> {
+        // Verification takes time in proportion to the chain, and every party repeats it.
+        if self.signed.len() >= MAX_CHAIN {
+            return Err(RosterError::Rule(format!("the chain is longer than {MAX_CHAIN}")));
+        }
         let (current, current_hash) = self.newest();
         let roster = Roster::from_bytes(&next.0.body)?;
         let version = roster.version;
