@@ -298,6 +298,8 @@ pub(crate) struct Coordinator {
     pub(crate) details: Option<Tamper<Details>>,
     /// The number of questions that it relays before it times out.
     pub(crate) most: usize,
+    /// Whether it takes a moment to carry a request for one-time keys.
+    pub(crate) wraps_slowly: bool,
     /// The number of relayed questions.
     pub(crate) asked: AtomicUsize,
     /// The number of requests for a key's record.
@@ -323,6 +325,7 @@ impl Coordinator {
             replies: None,
             details: None,
             most: usize::MAX,
+            wraps_slowly: false,
             asked: AtomicUsize::new(0),
             keys_asked: AtomicUsize::new(0),
         }
@@ -337,8 +340,17 @@ impl Coordinator {
         if self.down { Err(Fault::unavailable("connection refused")) } else { Ok(()) }
     }
 
-    fn carry(&self, mut question: Question, divisor: Divisor) -> Result<(Replies, Details), Fault> {
+    async fn carry(
+        &self,
+        mut question: Question,
+        divisor: Divisor,
+    ) -> Result<(Replies, Details), Fault> {
         self.up()?;
+        if self.wraps_slowly
+            && HeadWithClaims::from_bytes(&question.head).unwrap().head.operation == Operation::Wrap
+        {
+            tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        }
         if self.asked.fetch_add(1, Ordering::Relaxed) >= self.most {
             return Err(Fault::new(FaultKind::DeadlineExceeded, "too little is left"));
         }
@@ -437,7 +449,7 @@ impl Transport for Coordinator {
     }
 
     fn evaluate(&self, question: Question, _: Deadline) -> BoxFuture<'_, Result<Replies, Fault>> {
-        Box::pin(async move { Ok(self.carry(question, Divisor::ONE)?.0) })
+        Box::pin(async move { Ok(self.carry(question, Divisor::ONE).await?.0) })
     }
 
     fn evaluate_divided(
@@ -447,7 +459,7 @@ impl Transport for Coordinator {
         divisor: Divisor,
         _: Deadline,
     ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
-        Box::pin(async move { self.carry(question, divisor) })
+        Box::pin(self.carry(question, divisor))
     }
 }
 

@@ -308,6 +308,20 @@ async fn streams_are_reencrypted_under_another_key() {
 }
 
 #[tokio::test]
+async fn reencryption_waits_with_a_full_pipe() {
+    let fake = fake();
+    let mut coordinator = Arc::into_inner(fake.coordinator("slow")).unwrap();
+    coordinator.wraps_slowly = true;
+    let client = fake.client(&[Arc::new(coordinator)]);
+    let vault = client.key("vault").await.unwrap();
+    // Sixteen chunks fill the pipe exactly, before the quorum has answered for the new ciphertext.
+    let plain = vec![7; 1 << 20];
+    let from = Cursor::new(client.key("demo").await.unwrap().encrypt(&plain, &context()).unwrap());
+    let again = client.reencrypt_stream(from, Vec::new(), &context(), &vault, &context()).await;
+    assert!(client.decrypt(&again.unwrap().writer, &context()).await.unwrap()[..] == plain);
+}
+
+#[tokio::test]
 async fn data_keys_come_back_and_nothing_else_does() {
     let (_, client, vault) = client().await;
     let demo = client.key("demo").await.unwrap();
