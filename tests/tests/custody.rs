@@ -2,7 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use quorate_crypto::{IdentityKey, frost};
+use quorate_crypto::{
+    IdentityKey,
+    curve::{Curve, CurveSecret},
+    frost,
+};
 use quorate_tests::{Cluster, json, ok, stderr};
 use std::{
     fs,
@@ -387,4 +391,49 @@ fn export_names_wrong_share_and_succeeds_without_it() {
     }
     assert!(!wrong.contains("node-1") && !wrong.contains("node-4"), "{wrong}");
     assert!(out.stdout.is_empty() && !Path::new(&none).exists());
+}
+
+#[test]
+fn ecdsa_keys_leave_as_they_were_imported() {
+    let cluster = Cluster::of(5).threshold(3).start();
+    let key_file = path(&cluster, "operator-1", "recipient.key");
+    let keygen = ["--output", "json", "key", "export-keygen", "--out", &key_file];
+    let recipient = json(&cluster.operator(&keygen))["recipient"].as_str().unwrap().to_owned();
+    for (name, curve) in [("ecdsa-p256", Curve::P256), ("ecdsa-secp256k1", Curve::Secp256k1)] {
+        let der = CurveSecret::from_bytes(curve, &SEED).unwrap().to_pkcs8_der();
+        let from = file(&cluster, "operator-1", "old.der", &der);
+        let import = ["key", "import", name, "--from", &from, "--exportable", "--purpose", "sign"];
+        let refusal = stderr(&cluster.operator(&import[..6]));
+        assert!(refusal.contains(&format!("say --suite {name}")), "{refusal}");
+        ok(&cluster.operator(&import));
+        ok(&cluster.operator(&["share", "refresh", name]));
+        ok(&cluster.operator(&[
+            "key",
+            "export",
+            name,
+            "--recipient",
+            &recipient,
+            "--danger-no-cooling-off",
+        ]));
+        let out = path(&cluster, "operator-1", name);
+        ok(&cluster.operator(&[
+            "key",
+            "combine",
+            name,
+            "--recipient-key",
+            &key_file,
+            "--out",
+            &out,
+        ]));
+        let pem = fs::read_to_string(out).unwrap();
+        assert_eq!(
+            pem.lines().filter(|line| !line.starts_with('-')).collect::<String>(),
+            base64(&der)
+        );
+    }
+    ok(&cluster.operator(&["key", "create", "own", "--purpose", "sign", "--suite", "ecdsa-p256"]));
+    ok(&cluster.operator(&["key", "rotate", "own"]));
+    let shown = json(&cluster.operator(&["--output", "json", "key", "show", "own"]));
+    assert_eq!(shown["suite"], "ecdsa-p256");
+    assert_eq!(shown["version"], 2);
 }

@@ -5,7 +5,7 @@ use quorate_client::Heads;
 use quorate_crypto::{MAX_COMMITTEE, PublicKey};
 use quorate_types::{
     Action, Cluster, Committee, CreateKey, Format, Grant, Hash, KeyName, KeyVersion, Member,
-    Millis, NodeIndex, Order, PartyName, Rights, Roster, RotateKey, Suite, VerifiedOrder,
+    Millis, NodeIndex, Order, PartyName, Rights, Roster, RotateKey, VerifiedOrder,
     order::{MAX_GRANT_LIFE, check_rules},
 };
 use rand::Rng;
@@ -102,12 +102,13 @@ pub(crate) fn create_key_on(
     let q = q(&committee, args.allow_absent)?;
     let version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;
-    // `--suite` is another way to state the purpose, and takes precedence.
-    let purpose = args.suite.map_or(args.purpose, Suite::purpose);
+    let suite = args.suite.unwrap_or(args.purpose.suite());
+    // `--suite` alone states the purpose too. The parser has refused a contradiction.
+    let purpose = if suite.allows(args.purpose) { args.purpose } else { suite.purpose() };
     Ok(CreateKey {
         name: KeyName::new(&args.name).map_err(Failure::usage)?,
         version,
-        suite: purpose.suite(),
+        suite,
         purpose,
         committee,
         q,

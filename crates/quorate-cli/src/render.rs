@@ -17,3 +17,9 @@ pub(crate) use parties::ownership_in_brief;
 pub use parties::{former, node, nodes, ownership};
 pub use roster::differences;
 pub use times::{span, time, until};
+
+/// Formats the 32 bytes that an order or a certificate has for a public key.
+pub(crate) fn stated_key(suite: quorate_types::Suite, public_key: &[u8; 32]) -> String {
+    let note = if suite.curve().is_some() { "digest " } else { "" };
+    format!("{note}{}", hex::encode(public_key))
+}

@@ -2,6 +2,7 @@
 
 pub use quorate_crypto::{
     RecipientKey, SecretScalar, Signature,
+    curve::{Curve, CurvePoint, CurveSecret},
     dealing::{DealError, ParamsError},
     sharing::{CombineError, CommitmentsError},
 };

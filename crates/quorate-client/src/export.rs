@@ -83,8 +83,10 @@ pub enum CombineFailure {
     /// The shares are sealed to another recipient's key.
     #[error("the order names another recipient: this private key's public half is {0}")]
     Recipient(String),
-    /// The order is about another key than the epoch.
-    #[error("the order is about another key or version")]
+    /// The order is about another key than the epoch, or [`combine`] was given an ECDSA key.
+    #[error(
+        "the order is about another key or version, or a suite that this program cannot export"
+    )]
     Key,
     /// Fewer than `t` shares are valid.
     #[error("{got} right shares of epoch {epoch} are here, {needed} are needed")]
@@ -110,8 +112,26 @@ pub enum CombineFailure {
 /// Shares of other epochs are left out, since a mix would give a wrong key.
 ///
 /// # Errors
-/// [`CombineFailure`].
+/// [`CombineFailure`]; [`CombineFailure::Key`] for an ECDSA key, which needs [`combine_any`].
 pub fn combine(
+    order: &VerifiedOrder,
+    epoch: &VerifiedEpoch,
+    shares: &[SealedShare],
+    recipient: &RecipientKey,
+) -> Result<Combined, CombineFailure> {
+    // Callers of this function take the result for a little-endian number mod ℓ.
+    if epoch.public().suite.curve().is_some() {
+        return Err(CombineFailure::Key);
+    }
+    combine_any(order, epoch, shares, recipient)
+}
+
+/// Reconstructs a key of any suite, as [`combine`] does. [`SecretScalar::curve_secret`] returns an
+/// ECDSA key from the result.
+///
+/// # Errors
+/// [`CombineFailure`].
+pub fn combine_any(
     order: &VerifiedOrder,
     epoch: &VerifiedEpoch,
     shares: &[SealedShare],
@@ -138,7 +158,9 @@ pub fn combine(
         }
         let opened = belongs(sealed, order, epoch).map_err(Reason::NotUsed).and_then(|()| {
             // The node signed these bytes, so it is to blame for any defect from here on.
-            let share = sealed.open(recipient).map_err(|e| Reason::Wrong(e.to_string()))?;
+            let share = sealed
+                .open_in(commitments.group(), recipient)
+                .map_err(|e| Reason::Wrong(e.to_string()))?;
             // Feldman's check, s_i·B = Σ i^k·C_k, shows a wrong share before it spoils the key.
             if !commitments.verify_share(node, &share) {
                 return Err(Reason::Wrong("it is not on the committed polynomial".into()));

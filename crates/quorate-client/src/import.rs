@@ -7,6 +7,7 @@ pub use file::{ImportFileError, KeyFile, KeyFileFault, KeyForm, KeySource, Readi
 
 use quorate_crypto::{
     EncodedPoint, IdentityKey, SecretScalar,
+    curve::CurvePoint,
     dealing::{DealError, DealingParams, ParamsError, Receivers, deal_owned},
 };
 use quorate_types::{
@@ -62,16 +63,30 @@ pub enum ImportError {
 }
 
 impl OwnedKey {
-    /// Returns the public key in the group of `suite`.
+    /// Returns the public key in the group of `suite`, as an order states it: for ECDSA, its digest.
     ///
     /// # Errors
-    /// [`ImportError::Form`] for an Ed25519 key in a suite that does not sign.
+    /// [`ImportError::Form`] for an Ed25519 key in a suite that does not sign;
+    /// [`ImportError::PublicKey`] if key and suite differ in their ECDSA curve.
     pub fn public_key(&self, suite: Suite) -> Result<[u8; 32], ImportError> {
+        let point = self.ecdsa_public_key();
+        if point.map(|point| point.curve()) != suite.curve() {
+            return Err(ImportError::PublicKey);
+        }
+        if let Some(point) = point {
+            return Ok(point.digest());
+        }
         // The owner expects the key's Ed25519 public key to stay, which no other suite preserves.
         if self.source != KeySource::Scalar && suite != Suite::FrostEd25519 {
             return Err(ImportError::Form);
         }
         Ok(suite.group().mul_base(&self.secret).encode())
+    }
+
+    /// Returns the public key, if this is an ECDSA key.
+    #[must_use]
+    pub fn ecdsa_public_key(&self) -> Option<CurvePoint> {
+        self.secret.curve_secret().map(|secret| secret.public())
     }
 
     /// Returns the format from which the key was read.

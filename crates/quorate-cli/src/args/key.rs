@@ -75,14 +75,14 @@ pub enum Key {
 pub struct KeyImport {
     #[command(flatten)]
     pub create: KeyCreate,
-    /// The unencrypted key: an Ed25519 private key (PKCS#8, OpenSSH, minisign, signify), or 32
-    /// bytes (raw, hex or base64). It never leaves this machine
+    /// The unencrypted key: an Ed25519 or ECDSA private key (PKCS#8, SEC 1, OpenSSH, minisign,
+    /// signify), or 32 bytes (raw, hex or base64). It never leaves this machine
     #[arg(long, value_name = "FILE")]
     pub from: PathBuf,
     /// The 32 bytes are an Ed25519 seed, which most programs call the private key
     #[arg(long, conflicts_with = "scalar")]
     pub seed: bool,
-    /// The 32 bytes are a scalar (little-endian), as `key combine` writes it
+    /// The 32 bytes are a scalar (little-endian, as `key combine` writes it; big-endian for ECDSA)
     #[arg(long)]
     pub scalar: bool,
     /// Keep the id of a published minisign public key, so that it verifies new signatures: 16
@@ -172,8 +172,9 @@ pub struct KeyCreate {
     /// The key's permanent purpose: decrypt, sign, derive or wrap
     #[arg(long, default_value_t = Purpose::Decrypt)]
     pub purpose: Purpose,
-    /// Choose the purpose by suite: tdh2-ristretto255, frost-ed25519 or voprf-ristretto255 (derive)
-    #[arg(long, conflicts_with = "purpose")]
+    /// The scheme, which implies a purpose: frost-ed25519, ecdsa-p256 or ecdsa-secp256k1 (sign),
+    /// tdh2-ristretto255 (decrypt), voprf-ristretto255 (derive)
+    #[arg(long)]
     pub suite: Option<Suite>,
     /// Number of nodes needed to use the key (default: the operator's setting)
     #[arg(long)]

@@ -3,10 +3,12 @@
 use super::{Cli, Global, elsewhere, examples, ineffective::ineffective, scale};
 use crate::{legal, session, timing};
 use clap::{
-    Arg, Command, CommandFactory, Error, FromArgMatches,
+    Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
     builder::{PathBufValueParser, TypedValueParser, ValueParser},
+    error::ErrorKind,
+    parser::ValueSource,
 };
-use quorate_types::{LegalProcess, Roster};
+use quorate_types::{LegalProcess, Purpose, Roster, Suite};
 use std::{
     ffi::OsString,
     path::PathBuf,
@@ -73,6 +75,9 @@ pub(super) fn parse(
     let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
     let parsed = command.try_get_matches_from_mut(words);
     let mut matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
+    if let Some(text) = suite_conflict(&matches) {
+        return Err(command.error(ErrorKind::ArgumentConflict, text));
+    }
     // Read the matches first: `from_arg_matches_mut` takes the values out of them.
     let ineffective = ineffective(&matches);
     session::set_journal(matches.get_one("journal").cloned());
@@ -82,6 +87,18 @@ pub(super) fn parse(
         Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
     cli.command = scale::apply(cli.command, scale);
     Ok((CommandLine { cli, ineffective }, process))
+}
+
+/// Describes a contradiction between `--suite` and a stated `--purpose`, if there is one.
+fn suite_conflict(matches: &ArgMatches) -> Option<String> {
+    if let Some((_, inner)) = matches.subcommand() {
+        return suite_conflict(inner);
+    }
+    let suite: &Suite = matches.try_get_one("suite").ok()??;
+    let purpose: &Purpose = matches.try_get_one("purpose").ok()??;
+    let is_stated = matches.value_source("purpose") == Some(ValueSource::CommandLine);
+    (is_stated && !suite.allows(*purpose))
+        .then(|| format!("--suite {suite} cannot be used with --purpose {purpose}"))
 }
 
 fn with_parser(command: Command, node: &ValueParser) -> Command {

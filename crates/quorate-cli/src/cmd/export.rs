@@ -9,13 +9,14 @@ use crate::{
     session::up_to_date,
     text_file,
 };
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_client::{
     Client, CombineFailure, Key, Operator,
-    export::{LeftOut, combine, liars},
+    export::{LeftOut, combine_any, liars},
 };
-use quorate_crypto::RecipientKey;
+use quorate_crypto::{RecipientKey, SecretScalar};
 use quorate_types::{
-    Action, ExportKey, ExportStep, KeyName, KeyVersion, Purpose, Roster, VerifiedOrder,
+    Action, ExportKey, ExportStep, KeyName, KeyVersion, Roster, Suite, VerifiedOrder,
     armor::{self, Title},
 };
 use serde_json::{Value, json};
@@ -123,7 +124,7 @@ pub async fn run_combine(global: &Global, args: &KeyCombine) -> Result<Report, F
     // The epoch's verified public values let `combine` check each share and name a wrong one.
     let key = operator.version_in_force(&export.name, export.version).await?;
     let sealed = operator.sealed_shares(verified.signed()).await?;
-    let result = combine(&verified, key.epoch(), &sealed.shares, &recipient);
+    let result = combine_any(&verified, key.epoch(), &sealed.shares, &recipient);
     // Bad shares are reported whether or not enough good ones remain.
     let left_out = match &result {
         Ok(combined) => combined.left_out.clone(),
@@ -142,22 +143,17 @@ pub async fn run_combine(global: &Global, args: &KeyCombine) -> Result<Report, F
             return Err(Failure::verification(text));
         }
     };
-    let digits = combined.secret.to_bytes();
-    // Room for 64 digits and a newline, so that no reallocation leaves a copy of the key.
-    let mut text = Zeroizing::new(String::with_capacity(65));
-    digits.iter().for_each(|byte| push_hex(&mut text, *byte));
-    text.push('\n');
+    let (text, form) = key_file(&combined.secret);
     text_file::write_secret(&args.out, text.as_bytes())?;
     let mut lines = vec![format!(
-        "{} version {}: the key is in {}, as a scalar of 64 hexadecimal digits (little-endian); put \
-         together from the shares of nodes {}",
+        "{} version {}: the key is in {}, as {form}; put together from the shares of nodes {}",
         export.name,
         export.version,
         args.out.display(),
         combined.used.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     )];
     // An Ed25519 scalar is derived by hashing the seed, so the seed cannot be recovered from it.
-    if key.public().purpose == Purpose::Sign {
+    if key.public().suite == Suite::FrostEd25519 {
         lines.push(
             "it signs as a scalar: it is no seed, and programs that expect an Ed25519 private key \
              cannot take it; `quorate key import --scalar` can"
@@ -172,6 +168,25 @@ pub async fn run_combine(global: &Global, args: &KeyCombine) -> Result<Report, F
         "wrong": indices(&wrong),
     });
     Ok(Report::new(lines.join("\n"), json))
+}
+
+/// Returns the text of a key's file, and the name of its format.
+fn key_file(secret: &SecretScalar) -> (Zeroizing<String>, &'static str) {
+    // Room for either format, so that no reallocation leaves a copy of the key.
+    let mut text = Zeroizing::new(String::with_capacity(512));
+    let Some(key) = secret.curve_secret() else {
+        secret.to_bytes().iter().for_each(|byte| push_hex(&mut text, *byte));
+        text.push('\n');
+        return (text, "a scalar of 64 hexadecimal digits (little-endian)");
+    };
+    text.push_str("-----BEGIN PRIVATE KEY-----\n");
+    // 48 bytes make a line of 64 characters (RFC 7468).
+    for line in key.to_pkcs8_der().chunks(48) {
+        text.push_str(&Zeroizing::new(STANDARD.encode(line)));
+        text.push('\n');
+    }
+    text.push_str("-----END PRIVATE KEY-----\n");
+    (text, "PKCS#8 in PEM")
 }
 
 fn indices(refs: &[quorate_client::NodeRef]) -> Vec<u16> {

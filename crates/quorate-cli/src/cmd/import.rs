@@ -46,8 +46,10 @@ pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
         return keep_id(global, &operator, args, id, report).await;
     }
     // The first run composes the order, which contains only the public key.
-    let (order, owned) =
-        compose(global, &operator, args, |suite| file.key(suite, reading).map_err(bad)).await?;
+    let (order, owned) = compose(global, &operator, args, file.suite(), |suite| {
+        file.key(suite, reading).map_err(bad)
+    })
+    .await?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
     let cluster = operator.cluster();
     let identity = operator.identity().public();
@@ -88,6 +90,7 @@ async fn compose(
     global: &Global,
     operator: &Operator,
     args: &KeyImport,
+    declared: Option<Suite>,
     read: impl FnOnce(Suite) -> Result<OwnedKey, Failure>,
 ) -> Result<((Order, SignedOrder), OwnedKey), Failure> {
     let cluster = operator.cluster();
@@ -100,17 +103,30 @@ async fn compose(
         heads => heads?,
     };
     let first = compose::first_number(&heads);
-    let create =
+    let mut create =
         compose::create_key(cluster.roster(), &args.create, default, &known, first, now())?;
+    // `--purpose sign` leaves the choice among the signing suites to the file.
+    if let Some(suite) =
+        declared.filter(|suite| args.create.suite.is_none() && suite.allows(create.purpose))
+    {
+        create.suite = suite;
+    }
+    if create.suite.curve().is_some() && args.minisign_key_id.is_some() {
+        return Err(Failure::usage("minisign has no ECDSA keys: omit --minisign-key-id"));
+    }
     let owned = read(create.suite)?;
     let public_key = owned.public_key(create.suite).map_err(Failure::usage)?;
+    let shown = match owned.ecdsa_public_key() {
+        Some(point) => format!(
+            "{} on {} (digest {})",
+            hex::encode(point.to_compressed()),
+            point.curve(),
+            hex::encode(public_key)
+        ),
+        None => hex_and_base64(&public_key),
+    };
     // Printed first, so that the owner can notice a misread key.
-    eprintln!(
-        "{}: {}; public key {}",
-        args.from.display(),
-        owned.source(),
-        hex_and_base64(&public_key)
-    );
+    eprintln!("{}: {}; public key {shown}", args.from.display(), owned.source());
     // The order names the dealer, so nodes accept the dealing only from this home's identity.
     let dealer = operator.identity().public();
     let action = Action::ImportKey(ImportKey { create, public_key, dealer });

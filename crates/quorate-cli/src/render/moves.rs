@@ -110,7 +110,7 @@ pub(super) fn describe(
     let leaves = current.map_or_else(Vec::new, |current| members_not_in(current, &to.committee));
     let mut key_lines = vec![
         format!("MOVE THE SHARES of key {} version {}", to.name, to.version),
-        format!("  public key    {} (stays)", hex::encode(to.public_key)),
+        format!("  public key    {} (stays)", super::stated_key(to.suite, &to.public_key)),
     ];
     let mut shared = Vec::new();
     match before {

@@ -237,7 +237,10 @@ fn import_key(import: &ImportKey, roster: &Roster, issued_at: Millis) -> (Vec<St
     let version = import.create.version;
     lines[0] = format!("IMPORT KEY {name} version {version}, which its owner has already");
     let public_key = hex::encode(import.public_key);
-    lines.insert(1, format!("  public key    {public_key}"));
+    lines.insert(
+        1,
+        format!("  public key    {}", super::stated_key(import.create.suite, &import.public_key)),
+    );
     lines.insert(2, format!("  dealer        {}", import.dealer));
     json["action"] = json!("import-key");
     json["public_key"] = json!(public_key);

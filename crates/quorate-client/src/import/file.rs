@@ -3,14 +3,17 @@
 //! * an Ed25519 private key as PKCS#8 (RFC 8410 and RFC 5958), PEM or DER, as `openssl genpkey` and
 //!   ring write it;
 //! * an Ed25519 private key of OpenSSH (PROTOCOL.key), as `ssh-keygen -N ''` and `PuTTYgen` do;
+//! * an ECDSA private key on P-256 or secp256k1 as PKCS#8 or SEC 1, PEM or DER, or of OpenSSH;
 //! * a secret key of minisign or signify, with its key id;
 //! * 64 bytes: an Ed25519 seed and its public key, as libsodium and Go keep them;
-//! * 32 bytes, which can be an Ed25519 seed or a scalar (little-endian, below the group order).
+//! * 32 bytes, which can be an Ed25519 seed or a scalar (little-endian, below the group order),
+//!   or in a suite of ECDSA the private key (big-endian).
 //!
 //! Bytes may be written as hexadecimal digits or base64. Encrypted keys are refused with the command
 //! that decrypts them. If a file also has the public key, that must match.
 
 mod der;
+mod ecdsa;
 mod fault;
 mod minisign;
 mod openssh;
@@ -20,7 +23,7 @@ pub use fault::{ImportFileError, KeyFileFault};
 
 use super::OwnedKey;
 use ::base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_crypto::{SecretBytes, SecretScalar, group::Group};
+use quorate_crypto::{SecretBytes, SecretScalar, curve::CurvePoint, group::Group};
 use quorate_types::{Suite, text};
 use std::{fmt, io::Read, path::Path};
 use zeroize::Zeroizing;
@@ -63,6 +66,14 @@ pub enum KeySource {
     Minisign,
     /// A secret key of signify.
     Signify,
+    /// An ECDSA private key as PKCS#8.
+    EcdsaPkcs8,
+    /// An ECDSA private key as SEC 1.
+    EcdsaSec1,
+    /// An ECDSA private key of OpenSSH.
+    EcdsaOpenSsh,
+    /// An ECDSA private key as 32 big-endian bytes.
+    EcdsaNumber,
 }
 
 impl fmt::Display for KeySource {
@@ -74,6 +85,10 @@ impl fmt::Display for KeySource {
             Self::OpenSsh => "an Ed25519 key (OpenSSH)",
             Self::Minisign => "an Ed25519 key (minisign)",
             Self::Signify => "an Ed25519 key (signify)",
+            Self::EcdsaPkcs8 => "an ECDSA key (PKCS#8)",
+            Self::EcdsaSec1 => "an ECDSA key (SEC 1)",
+            Self::EcdsaOpenSsh => "an ECDSA key (OpenSSH)",
+            Self::EcdsaNumber => "an ECDSA key (a big-endian number)",
         })
     }
 }
@@ -83,7 +98,7 @@ impl fmt::Display for KeySource {
 pub enum Reading {
     /// The seed of an Ed25519 key, which RFC 8032 calls the private key.
     Seed,
-    /// The secret scalar, little-endian.
+    /// The secret scalar: little-endian, but big-endian for ECDSA.
     Scalar,
 }
 
@@ -97,8 +112,15 @@ pub struct KeyFile {
 #[derive(Debug)]
 enum Held {
     Ed25519(OwnedKey),
+    Ecdsa(OwnedKey),
     /// 32 bytes without a format.
     Bytes(SecretBytes<32>),
+}
+
+impl Held {
+    fn ecdsa_public_key(&self) -> Option<CurvePoint> {
+        if let Self::Ecdsa(key) = self { key.ecdsa_public_key() } else { None }
+    }
 }
 
 impl KeyFile {
@@ -145,7 +167,11 @@ impl KeyFile {
             return Err(fault);
         }
         let digits = digits(text).ok_or(KeyFileFault::Form)?;
-        raw(&digits)?.map(held).ok_or(KeyFileFault::Form)
+        if matches!(digits.len(), 32 | 64) {
+            raw(&digits)?.map(held).ok_or(KeyFileFault::Form)
+        } else {
+            der::read(&digits).map(held)
+        }
     }
 
     /// Returns the key for a suite. Raw bytes need a `reading` if they could be two different keys.
@@ -154,12 +180,27 @@ impl KeyFile {
     /// [`KeyFileFault::Ambiguous`] with both public keys, or another fault if the bytes do not fit
     /// `reading`.
     pub fn key(self, suite: Suite, reading: Option<Reading>) -> Result<OwnedKey, KeyFileFault> {
+        // For an Ed25519 key and another purpose, `OwnedKey::public_key` has the advice.
+        if let Some(declared) = self.suite().filter(|own| own.curve() != suite.curve()) {
+            return Err(KeyFileFault::OtherSuite(declared));
+        }
+        if suite.curve().is_some() && reading == Some(Reading::Seed) {
+            return Err(KeyFileFault::NoSeed);
+        }
         let bytes = match (self.held, reading) {
             (Held::Ed25519(_), Some(Reading::Scalar)) => return Err(KeyFileFault::NoScalar),
-            (Held::Ed25519(key), _) => return Ok(key),
+            (Held::Ed25519(key) | Held::Ecdsa(key), _) => return Ok(key),
             (Held::Bytes(bytes), _) => bytes,
         };
         let bytes = bytes.expose();
+        if let Some(curve) = suite.curve() {
+            // Any password of this length would be a valid number, and a weak key.
+            let is_text = bytes.iter().all(|b| b.is_ascii_graphic() || b.is_ascii_whitespace());
+            if is_text && reading.is_none() {
+                return Err(KeyFileFault::Form);
+            }
+            return ecdsa::key(curve, bytes, None, KeySource::EcdsaNumber);
+        }
         match reading {
             Some(Reading::Seed) => Ok(seed(bytes)),
             Some(Reading::Scalar) => scalar(bytes),
@@ -192,10 +233,22 @@ impl KeyFile {
     pub fn key_of(self, suite: Suite, public_key: &[u8; 32]) -> Result<OwnedKey, KeyFileFault> {
         let Held::Bytes(bytes) = &self.held else { return self.key(suite, None) };
         // Only one reading can give the stated public key, so the owner need not choose.
-        let readings = [scalar(bytes.expose()).ok(), Some(seed(bytes.expose()))];
+        let number = suite
+            .curve()
+            .and_then(|curve| ecdsa::key(curve, bytes.expose(), None, KeySource::EcdsaNumber).ok());
+        let readings = [scalar(bytes.expose()).ok(), number, Some(seed(bytes.expose()))];
         (readings.into_iter().flatten())
             .find(|key| key.public_key(suite).is_ok_and(|public| public == *public_key))
             .ok_or(KeyFileFault::OtherKey)
+    }
+
+    /// Returns the suite that the file's format declares; `None` for 32 bytes without a format.
+    #[must_use]
+    pub fn suite(&self) -> Option<Suite> {
+        match &self.held {
+            Held::Ed25519(_) => Some(Suite::FrostEd25519),
+            other => other.ecdsa_public_key().map(|point| Suite::ecdsa(point.curve())),
+        }
     }
 
     /// Returns the id under which minisign and signify know the key.
@@ -227,6 +280,7 @@ impl KeyFile {
     fn scalar_or_key(self) -> Result<OwnedKey, ImportFileError> {
         match self.held {
             Held::Ed25519(key) => Ok(key),
+            Held::Ecdsa(_) => Err(ImportFileError::Algorithm),
             Held::Bytes(bytes) => {
                 let bytes = bytes.expose();
                 let secret =
@@ -244,6 +298,10 @@ impl KeyFile {
 fn raw(bytes: &[u8]) -> Result<Option<Held>, KeyFileFault> {
     if let Ok(bytes) = <[u8; 32]>::try_from(bytes) {
         return Ok(Some(Held::Bytes(SecretBytes::new(bytes))));
+    }
+    // PKCS#8 of a secp256k1 key without its public key has exactly 64 bytes.
+    if let Ok(held) = der::read(bytes) {
+        return Ok(Some(held));
     }
     let Some((first, stated)) = bytes.split_first_chunk::<32>() else { return Ok(None) };
     // 64 characters of text may be the hexadecimal digits of 32 bytes.
@@ -296,6 +354,13 @@ fn foreign_format(text: &str) -> Option<KeyFileFault> {
         return convert("a key of PuTTY", "puttygen FILE -O private-openssh-new -o KEY");
     }
     if text.starts_with('{') && text.contains("\"kty\"") {
+        // The bare number no longer shows that it is no Ed25519 seed.
+        if text.contains("\"EC\"") {
+            return convert(
+                "a JSON Web Key for ECDSA, whose number needs --suite",
+                "jq -r .d FILE | tr _- /+ | sed 's/$/=/' > NUMBER",
+            );
+        }
         return convert("a JSON Web Key", "jq -r .d FILE | tr _- /+ | sed 's/$/=/' > SEED");
     }
     if text.starts_with("AGE-SECRET-KEY-") {
@@ -305,17 +370,17 @@ fn foreign_format(text: &str) -> Option<KeyFileFault> {
     public.then_some(KeyFileFault::NoPrivateKey("a public key of SSH"))
 }
 
-/// Decodes 32 or 64 bytes from hexadecimal digits or base64, ignoring whitespace and colons.
+/// Decodes DER, or 32 or 64 bytes, from hexadecimal digits or base64, ignoring whitespace and colons.
 fn digits(text: &str) -> Option<Zeroizing<Vec<u8>>> {
     let mut packed = Zeroizing::new(String::with_capacity(text.len()));
     packed.extend(text.chars().filter(|c| !c.is_whitespace() && *c != ':'));
     let digits = packed.strip_prefix("0x").unwrap_or(&packed);
     let bytes = match digits.len() {
         // Hexadecimal digits are valid base64 too, so the length decides.
-        64 | 128 => hexadecimal(digits)?,
+        64 | 128 if digits.bytes().all(|digit| digit.is_ascii_hexdigit()) => hexadecimal(digits)?,
         _ => base64(&packed)?,
     };
-    matches!(bytes.len(), 32 | 64).then_some(bytes)
+    (matches!(bytes.len(), 32 | 64) || der::is_format(&bytes)).then_some(bytes)
 }
 
 /// Decodes hexadecimal digits of either case.

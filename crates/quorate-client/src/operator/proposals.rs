@@ -6,7 +6,7 @@ use super::{Operator, Parties, Selection};
 use crate::{Client, Error, Heads, client::key_name};
 use quorate_types::{
     Action, Committee, CreateKey, Grant, KeyName, KeyVersion, Member, Order, Purpose, Rights,
-    RotateKey, VerifiedOrder, order::check_rules,
+    RotateKey, Suite, VerifiedOrder, order::check_rules,
 };
 use std::time::Duration;
 
@@ -20,6 +20,19 @@ impl Client {
     /// [`Error::Party`] if no party answers; [`Error::Order`] if the order would break a
     /// rule, such as the one against too many shares in one jurisdiction.
     pub async fn propose_key(&self, name: &str, purpose: Purpose) -> Result<Order, Error> {
+        self.propose_key_in(name, purpose.suite(), purpose).await
+    }
+
+    /// Returns an unsigned order like [`Client::propose_key`], for a key of this suite.
+    ///
+    /// # Errors
+    /// As [`Client::propose_key`]; also if the suite does not allow the purpose.
+    pub async fn propose_key_in(
+        &self,
+        name: &str,
+        suite: Suite,
+        purpose: Purpose,
+    ) -> Result<Order, Error> {
         let name = key_name(name)?;
         let reader = self.chain_reader()?;
         let heads = reader.heads(Some(&name)).await?;
@@ -32,7 +45,7 @@ impl Client {
         let create = CreateKey {
             name,
             version: KeyVersion::FIRST,
-            suite: purpose.suite(),
+            suite,
             purpose,
             q: all_members(&committee),
             committee,

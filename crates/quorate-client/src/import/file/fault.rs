@@ -1,6 +1,8 @@
 //! The errors of key files. They reveal only a file's kind and public keys.
 
 use super::MAX_FILE;
+use quorate_crypto::curve::Curve;
+use quorate_types::Suite;
 use thiserror::Error;
 
 /// The reason for which no key can be imported from a file.
@@ -15,7 +17,8 @@ pub enum KeyFileFault {
     TooLong,
     /// The file has none of the supported formats.
     #[error(
-        "expected an Ed25519 private key (PKCS#8, OpenSSH, minisign or signify), or 32 bytes, raw, in \
+        "expected an Ed25519 private key (PKCS#8, OpenSSH, minisign or signify), an ECDSA private \
+         key (PKCS#8, SEC 1 or OpenSSH), or 32 bytes, raw, in \
          hexadecimal digits or in base64: an Ed25519 seed or a scalar"
     )]
     Form,
@@ -42,6 +45,15 @@ pub enum KeyFileFault {
     /// The scalar is zero.
     #[error("the scalar is zero, which is no key")]
     Zero,
+    /// The number is not a private key on this curve.
+    #[error("no key on {0}: as a big-endian number it must be above 0 and below the curve's order")]
+    OutOfRange(Curve),
+    /// The file's format declares another suite than the caller has asked for.
+    #[error("the file holds a key of another suite: say --suite {0}")]
+    OtherSuite(Suite),
+    /// The caller expected a seed, but the suite is one of ECDSA.
+    #[error("an ECDSA key has no seed: omit --seed")]
+    NoSeed,
     /// The caller expected a scalar, but the file's format declares an Ed25519 key.
     #[error(
         "the file says itself that it holds an Ed25519 private key, which is no scalar: omit --scalar"
@@ -85,8 +97,8 @@ pub enum KeyFileFault {
         /// The command that converts the file.
         command: &'static str,
     },
-    /// The key belongs to another algorithm than Ed25519.
-    #[error("the file holds {0}; of private keys only Ed25519 is imported")]
+    /// The key belongs to an algorithm or a curve that no suite has.
+    #[error("the file holds {0}; only Ed25519, P-256 and secp256k1 keys are imported")]
     Algorithm(&'static str),
     /// The file has no private key, only this.
     #[error("the file holds {0}, and no private key")]
@@ -135,7 +147,7 @@ pub enum ImportFileError {
     #[error("{}", KeyFileFault::EncryptedOpenSsh)]
     EncryptedOpenSsh,
     /// The file does not have exactly one Ed25519 private key.
-    #[error("the file has no Ed25519 key; of private keys only Ed25519 is imported")]
+    #[error("the file has no Ed25519 key; `KeyFile` also reads ECDSA keys")]
     Algorithm,
     /// The file violates its format.
     #[error("the file is damaged: {0}")]
@@ -159,6 +171,9 @@ impl From<KeyFileFault> for ImportFileError {
             | KeyFileFault::Ambiguous { .. }
             | KeyFileFault::NoScalar
             | KeyFileFault::NoPair
+            | KeyFileFault::OutOfRange(_)
+            | KeyFileFault::OtherSuite(_)
+            | KeyFileFault::NoSeed
             | KeyFileFault::OtherKey
             | KeyFileFault::SealedSignify
             | KeyFileFault::Convert { .. } => Self::Form,

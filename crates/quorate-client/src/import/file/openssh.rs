@@ -1,9 +1,10 @@
 //! Private keys of OpenSSH (PROTOCOL.key), as `ssh-keygen` and `PuTTYgen` write them.
 
-use super::{Held, KeyFileFault, KeySource, array, ed25519};
+use super::{Held, KeyFileFault, KeySource, array, ecdsa, ed25519};
+use quorate_crypto::curve::Curve;
 use zeroize::Zeroizing;
 
-/// Parses "openssh-key-v1" with one Ed25519 key.
+/// Parses "openssh-key-v1" with one Ed25519 or P-256 key.
 pub(super) fn read(blob: &[u8]) -> Result<Held, KeyFileFault> {
     let mut outer = Strings(blob.strip_prefix(b"openssh-key-v1\0").ok_or(DAMAGED)?);
     let cipher = outer.string()?;
@@ -16,13 +17,12 @@ pub(super) fn read(blob: &[u8]) -> Result<Held, KeyFileFault> {
     // The public part is never encrypted. Check the algorithm first, so that users do not remove
     // the passphrase from a key that cannot be imported anyway.
     let mut public = Strings(outer.string()?);
-    match public.string()? {
-        b"ssh-ed25519" => {}
+    let algorithm = public.string()?;
+    match algorithm {
+        b"ssh-ed25519" | P256 => {}
         b"ssh-rsa" => return Err(KeyFileFault::Algorithm("an RSA key")),
         b"ssh-dss" => return Err(KeyFileFault::Algorithm("a DSA key")),
-        other if other.starts_with(b"ecdsa-") => {
-            return Err(KeyFileFault::Algorithm("an ECDSA key"));
-        }
+        other if other.starts_with(b"ecdsa-") => return Err(ecdsa::OTHER_CURVE),
         other if other.starts_with(b"sk-") => {
             return Err(KeyFileFault::NoPrivateKey("a reference to a security token's key"));
         }
@@ -34,14 +34,32 @@ pub(super) fn read(blob: &[u8]) -> Result<Held, KeyFileFault> {
     if !options.is_empty() {
         return Err(DAMAGED);
     }
-    let stated: [u8; 32] = array(public.string()?)?;
-    public.end()?;
     let mut private = Strings(outer.string()?);
     outer.end()?;
     // OpenSSH writes one number twice, to detect a wrong passphrase.
-    if private.number()? != private.number()? || private.string()? != b"ssh-ed25519" {
+    if private.number()? != private.number()? || private.string()? != algorithm {
         return Err(DAMAGED);
     }
+    let held = if algorithm == P256 {
+        p256_fields(public, &mut private)?
+    } else {
+        ed25519_fields(public, &mut private)?
+    };
+    private.string()?; // a comment
+    // The padding fills a block, which has 8 bytes in OpenSSH and 16 in PuTTYgen.
+    let padded = private.0.iter().zip(1..=u8::MAX).all(|(byte, i)| *byte == i);
+    if !padded || private.0.len() > 16 {
+        return Err(DAMAGED);
+    }
+    Ok(held)
+}
+
+fn ed25519_fields(
+    mut public: Strings<'_>,
+    private: &mut Strings<'_>,
+) -> Result<Held, KeyFileFault> {
+    let stated: [u8; 32] = array(public.string()?)?;
+    public.end()?;
     let again = private.string()?;
     let pair = private.string()?;
     // OpenSSH's private key is the seed followed by the public key.
@@ -51,13 +69,19 @@ pub(super) fn read(blob: &[u8]) -> Result<Held, KeyFileFault> {
         return Err(DAMAGED);
     }
     let seed: Zeroizing<[u8; 32]> = Zeroizing::new(array(seed)?);
-    private.string()?; // a comment
-    // The padding fills a block, which has 8 bytes in OpenSSH and 16 in PuTTYgen.
-    let padded = private.0.iter().zip(1..=u8::MAX).all(|(byte, i)| *byte == i);
-    if !padded || private.0.len() > 16 {
+    ed25519(&seed, Some(stated), KeySource::OpenSsh)
+}
+
+fn p256_fields(mut public: Strings<'_>, private: &mut Strings<'_>) -> Result<Held, KeyFileFault> {
+    let curve = public.string()?;
+    let stated = public.string()?;
+    public.end()?;
+    // The private part repeats the public one before the secret number.
+    if curve != b"nistp256" || private.string()? != curve || private.string()? != stated {
         return Err(DAMAGED);
     }
-    ed25519(&seed, Some(stated), KeySource::OpenSsh)
+    ecdsa::key(Curve::P256, private.string()?, Some(stated), KeySource::EcdsaOpenSsh)
+        .map(Held::Ecdsa)
 }
 
 /// A reader of SSH's strings: each has its length before it, big-endian.
@@ -82,4 +106,5 @@ impl<'a> Strings<'a> {
     }
 }
 
+const P256: &[u8] = b"ecdsa-sha2-nistp256";
 const DAMAGED: KeyFileFault = KeyFileFault::Damaged("it is no openssh-key-v1 with one key");

@@ -15,6 +15,7 @@ pub(super) fn read(text: &str) -> Result<Option<Held>, KeyFileFault> {
             return Err(KeyFileFault::NoPrivateKey(match first.label {
                 "CERTIFICATE" | "TRUSTED CERTIFICATE" => "a certificate",
                 "PUBLIC KEY" | "RSA PUBLIC KEY" => "a public key",
+                "EC PARAMETERS" => "the parameters of a curve",
                 _ => "something else",
             }));
         }
@@ -22,11 +23,12 @@ pub(super) fn read(text: &str) -> Result<Option<Held>, KeyFileFault> {
         _ => return Err(KeyFileFault::Several),
     };
     match block.label {
-        "PRIVATE KEY" => der::read(&block.bytes()?).map(Some),
+        // OpenSSL's older encryption keeps the label, and announces itself in a header.
+        "EC PRIVATE KEY" if block.body.contains("Proc-Type:") => Err(KeyFileFault::EncryptedPkcs8),
+        "PRIVATE KEY" | "EC PRIVATE KEY" => der::read(&block.bytes()?).map(Some),
         "OPENSSH PRIVATE KEY" => openssh::read(&block.bytes()?).map(Some),
         "ENCRYPTED PRIVATE KEY" => Err(KeyFileFault::EncryptedPkcs8),
         "RSA PRIVATE KEY" => Err(KeyFileFault::Algorithm("an RSA key")),
-        "EC PRIVATE KEY" => Err(KeyFileFault::Algorithm("an ECDSA key")),
         "DSA PRIVATE KEY" => Err(KeyFileFault::Algorithm("a DSA key")),
         "PGP PRIVATE KEY BLOCK" => Err(KeyFileFault::Algorithm("an OpenPGP key")),
         "SSH2 ENCRYPTED PRIVATE KEY" => Err(KeyFileFault::Convert {

@@ -271,7 +271,7 @@ fn other_keys_are_refused_as_what_they_are() {
     let minisign = format!("untrusted comment: x\n{MINISIGN_PUBLIC}\n");
     for (text, says) in [
         (RSA, "an RSA key"),
-        ("-----BEGIN EC PRIVATE KEY-----\nAAAA\n-----END EC PRIVATE KEY-----", "an ECDSA key"),
+        ("-----BEGIN DSA PRIVATE KEY-----\nAAAA\n-----END DSA PRIVATE KEY-----", "a DSA key"),
         ("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----", "a certificate"),
         ("PuTTY-User-Key-File-3: ssh-ed25519\n", "puttygen FILE -O private-openssh-new"),
         ("{\"kty\": \"OKP\"}", "jq -r .d FILE"),
