@@ -16,7 +16,7 @@ use crate::{
 };
 use quorate_ceremony::message::MAX_DEALING;
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, array32,
+    Deadline, Fault, FaultKind, KnownSuites, array32,
     v1::{
         ExportRequest, ExportResponse, HeadsRequest, HeadsResponse, ListOrdersRequest,
         ListOrdersResponse, OrderProgress, OwnerDealingRequest, OwnerDealingResponse,
@@ -97,6 +97,7 @@ impl Orders for OrdersService {
         let deadline =
             Deadline::from_metadata(request.metadata(), timing::ORDER_TIMEOUT).for_collecting();
         let reader = self.0.reader(Caller::new(&request), deadline).await?;
+        let suites = KnownSuites::from_metadata(request.metadata());
         let page = request.into_inner();
         let size = page_size(page.page_size) as usize;
         // A node that hangs must leave time to ask the others what a client may read.
@@ -112,6 +113,7 @@ impl Orders for OrdersService {
         // last.
         let next = if end < list.len() { end as u64 } else { 0 };
         let mut orders = list[begin..end].to_vec();
+        suites.retain_orders(&mut orders);
         self.0.keep_readable(&reader, &mut orders, |o| About::order(o), deadline).await?;
         Ok(Response::new(ListOrdersResponse { orders, next }))
     }

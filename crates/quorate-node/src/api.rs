@@ -25,7 +25,7 @@ use crate::{
 use quorate_ceremony::StepKind;
 use quorate_crypto::PublicKey;
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, Peer, stated_memberships,
+    Deadline, Fault, FaultKind, KnownSuites, Peer, stated_memberships,
     v1::{
         CheckpointRequest, CheckpointResponse, ExportRequest, ExportResponse, GetKeyRequest,
         GetKeyResponse, HeadsRequest, HeadsResponse, KeyStateRequest, KeyStateResponse,
@@ -324,13 +324,15 @@ impl Orders for Api {
         request: Request<ListOrdersRequest>,
     ) -> Result<Response<ListOrdersResponse>, Status> {
         let reader = self.reader("list_orders", &request)?;
+        let suites = KnownSuites::from_metadata(request.metadata());
         let request = request.into_inner();
         let page = self.run("list_orders", move |core| match reader {
             Reader::Party => orders::list_filtered(core, &request),
             // A client's list is filtered by its grants, and ignores the request's own filters.
             _ => readers::list_orders(core, &reader, request.after, request.page_size),
         });
-        let (orders, next) = page.await?;
+        let (mut orders, next) = page.await?;
+        suites.retain_orders(&mut orders);
         Ok(Response::new(ListOrdersResponse { orders, next }))
     }
 

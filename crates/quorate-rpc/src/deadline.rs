@@ -95,6 +95,7 @@ impl Deadline {
         let mut request = Request::new(message);
         request.set_timeout(self.forward()?);
         version::state(request.metadata_mut());
+        crate::suites::state(request.metadata_mut());
         Ok(request)
     }
 }

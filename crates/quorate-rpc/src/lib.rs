@@ -34,6 +34,7 @@ mod reservation;
 mod server;
 mod statements;
 mod status;
+mod suites;
 mod timing;
 mod tls;
 mod tls_root;
@@ -56,11 +57,12 @@ pub use pipeline::{Pipeline, PipelineHandler};
 pub use server::{OpenPort, ServeError, Server, ServerBuilder, ServerHandle};
 pub use statements::{state_memberships, stated_memberships};
 pub use status::{Fault, FaultKind, Retry};
+#[doc(hidden)]
+pub use suites::KnownSuites;
 pub use timing::{HOP_MARGIN, LEAST_USEFUL};
 pub use tls::{TlsError, TlsIdentity};
 pub use tls_root::TlsRoot;
 pub use verify::Allow;
-#[doc(hidden)]
 pub use version::danger_speak;
 
 pub use tonic::transport::Channel;

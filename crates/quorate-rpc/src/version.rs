@@ -42,7 +42,7 @@ pub fn danger_speak(version: ProtocolVersion) {
 }
 
 /// The name of the header, in lower case as HTTP/2 requires.
-const HEADER: &str = "quorate-protocol";
+pub(crate) const HEADER: &str = "quorate-protocol";
 
 /// Adds the version of this process to a call.
 pub(crate) fn state(metadata: &mut MetadataMap) {

@@ -13,6 +13,7 @@ use crate::{
     reshare::Reshare,
     rights::Rights,
     rotate::RotateKey,
+    suite::Suite,
 };
 use quorate_crypto::PublicKey;
 
@@ -94,6 +95,18 @@ impl Action {
             // Only the fork of a key's chain affects a key; the policy chain has none.
             Self::ResolveFork(fork) => fork.chain.key(),
             Self::AddClient { .. } | Self::RevokeClient { .. } | Self::SetGroup(_) => None,
+        }
+    }
+
+    /// Returns the suite, if the action states one.
+    #[must_use]
+    pub fn suite(&self) -> Option<Suite> {
+        match self {
+            Self::CreateKey(create)
+            | Self::ImportKey(ImportKey { create, .. })
+            | Self::RotateKey(RotateKey { create, .. }) => Some(create.suite),
+            Self::Reshare(reshare) => Some(reshare.suite),
+            _ => None,
         }
     }
 

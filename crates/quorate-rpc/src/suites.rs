@@ -1,0 +1,59 @@
+//! The suites that a caller knows. A client rejects a whole list for one order that it cannot
+//! parse, so servers leave the orders of later suites out.
+
+use crate::version;
+use quorate_types::{Format, Order, SignedOrder, Suite};
+use tonic::metadata::{MetadataMap, MetadataValue};
+
+/// The highest code of a suite that the caller can parse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownSuites(u8);
+
+impl KnownSuites {
+    const ALL: Self = Self(Suite::ALL[Suite::ALL.len() - 1].code());
+
+    /// Reads the statement of a call.
+    #[must_use]
+    pub fn from_metadata(metadata: &MetadataMap) -> Self {
+        match metadata.get(HEADER).and_then(|value| value.to_str().ok()?.parse().ok()) {
+            Some(code) => Self(code),
+            // The releases before ECDSA state only their protocol.
+            None if metadata.contains_key(version::HEADER) => Self(Suite::VoprfRistretto255.code()),
+            // Generic gRPC tools state nothing, and parse no orders.
+            None => Self::ALL,
+        }
+    }
+
+    /// Removes the encoded orders that name a suite which the caller does not know.
+    pub fn retain_orders(self, orders: &mut Vec<Vec<u8>>) {
+        if self.0 < Self::ALL.0 {
+            orders.retain(|order| suite_of(order).is_none_or(|suite| suite.code() <= self.0));
+        }
+    }
+}
+
+/// Adds the suites of this build to a call.
+pub(crate) fn state(metadata: &mut MetadataMap) {
+    metadata.insert(HEADER, MetadataValue::from(u16::from(KnownSuites::ALL.0)));
+}
+
+fn suite_of(order: &[u8]) -> Option<Suite> {
+    Order::from_bytes(&SignedOrder::from_bytes(order).ok()?.0.body).ok()?.action.suite()
+}
+
+const HEADER: &str = "quorate-suites";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_earlier_releases_lack_the_ecdsa_suites() {
+        let mut metadata = MetadataMap::new();
+        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(5));
+        version::state(&mut metadata);
+        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(3));
+        state(&mut metadata);
+        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(5));
+    }
+}
