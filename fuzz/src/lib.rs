@@ -26,6 +26,7 @@ use quorate_crypto::{
     EncodedPoint, PublicKey, SecretBytes, ShareIndex, Threshold,
     answer::{OpeningSession, ReplyKey},
     complaint::Complaint,
+    curve::{Curve, CurvePoint},
     dealing::Dealing,
     dleq,
     envelope::{self as sealed, Cost},
@@ -162,6 +163,23 @@ pub fn points(data: &[u8]) {
 pub fn dealing(data: &[u8]) {
     if let Ok(dealing) = Dealing::from_bytes(data) {
         assert_eq!(dealing.to_bytes(), data);
+    }
+    for curve in Curve::ALL {
+        if let Ok(point) = CurvePoint::from_sec1(curve, data) {
+            assert!(data == point.to_compressed() || data == point.to_uncompressed());
+        }
+        let Ok(dealing) = Dealing::from_bytes_in(curve.group(), data) else { continue };
+        assert_eq!(dealing.to_bytes(), data);
+        // The fuzzer cannot guess the digest in the first word.
+        let mut words = dealing.commitments().to_vec();
+        let Some(first) = words.as_flattened().get(32..65) else { continue };
+        let Ok(first) = CurvePoint::from_sec1(curve, first) else { continue };
+        words[0] = first.digest();
+        for t in (2..=64).filter_map(|t| Threshold::new(t, 64).ok()) {
+            if let Ok(commitments) = Commitments::from_bytes(curve.group(), t, &words) {
+                assert_eq!(commitments.constant().curve_point(), Some(first));
+            }
+        }
     }
 }
 

@@ -3,6 +3,8 @@
 
 #[path = "committee/lib.rs"]
 mod committee;
+#[path = "curves/lib.rs"]
+mod curves;
 
 use committee::{
     CTX, Committee, ORDER, Refused, coefficients, fault, identity, index, model, random,

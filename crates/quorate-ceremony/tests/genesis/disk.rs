@@ -44,7 +44,7 @@ impl Disk {
     pub(crate) fn share(&self, s: &Subject, number: u64) -> Option<SecretScalar> {
         let subject = Subject { number, ..s.clone() };
         let bytes = self.secret(&subject, SecretKind::Share)?;
-        SecretScalar::from_bytes(bytes.try_into().unwrap())
+        SecretScalar::from_stored(bytes)
     }
 
     pub(crate) fn secret(&self, s: &Subject, kind: SecretKind) -> Option<&[u8]> {

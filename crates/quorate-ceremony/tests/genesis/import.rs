@@ -11,8 +11,6 @@ use quorate_crypto::{
 };
 use quorate_types::*;
 
-const SUITES: [Suite; 3] = [Suite::Tdh2Ristretto255, Suite::FrostEd25519, Suite::VoprfRistretto255];
-
 fn tdh2(world: &mut World) -> Owner {
     Owner::of(world, Suite::Tdh2Ristretto255)
 }
@@ -30,7 +28,7 @@ fn receive_request(request: &DealRequest, dealing: SignedDealing) -> ReceiveRequ
 
 #[test]
 fn imported_shares_give_owners_key_in_each_suite() {
-    for suite in SUITES {
+    for &suite in Suite::ALL {
         let mut world = World::new();
         let owner = Owner::of(&mut world, suite);
         let order = owner.order(&world);
@@ -100,6 +98,17 @@ fn owner_dealing_another_key_is_refused() {
         known.deal(world, &other, 3, known.list.receivers())
     });
     assert_eq!(lie, DealingLie::Dealing(DealingFault::Constant));
+}
+
+#[test]
+fn owner_dealing_another_ecdsa_key_is_refused() {
+    for suite in [Suite::EcdsaP256, Suite::EcdsaSecp256k1] {
+        let mut world = World::new();
+        let order = Owner::of(&mut world, suite).order(&world);
+        let cheat = Owner::of(&mut world, suite);
+        let (_, blame) = culprit(cheat.conduct(&mut world, &order));
+        assert_eq!(blame, Blame::Dealing(DealingLie::Dealing(DealingFault::Constant)));
+    }
 }
 
 #[test]

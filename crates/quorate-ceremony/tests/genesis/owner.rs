@@ -19,7 +19,7 @@ pub(crate) struct Owner {
 
 impl Owner {
     pub(crate) fn of(world: &mut World, suite: Suite) -> Self {
-        Self { key: key(77), secret: SecretScalar::random(&mut world.rng), suite }
+        Self { key: key(77), secret: SecretScalar::random_in(suite.group(), &mut world.rng), suite }
     }
 
     pub(crate) fn public_key(&self) -> [u8; 32] {

@@ -129,7 +129,9 @@ pub(crate) fn weighted_key(key: Element, list: &PrepareList, dealer: ShareIndex)
     let weight = weight(list, dealer);
     match key {
         Element::Ristretto(point) => Element::Ristretto(point * weight.expose()),
-        Element::Edwards(point) => Element::Edwards(point * weight.expose()), other => other,
+        Element::Edwards(point) => Element::Edwards(point * weight.expose()),
+        // The hunt runs no seed over the curves of ECDSA.
+        other => other,
     }
 }
 

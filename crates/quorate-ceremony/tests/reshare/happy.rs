@@ -33,7 +33,9 @@ fn refresh_keeps_key_and_changes_every_share() {
 
 #[test]
 fn imported_shares_are_refreshed_and_moved() {
-    for suite in [Suite::Tdh2Ristretto255, Suite::FrostEd25519] {
+    for suite in
+        [Suite::Tdh2Ristretto255, Suite::FrostEd25519, Suite::EcdsaP256, Suite::EcdsaSecp256k1]
+    {
         let mut world = World::of(9, 3);
         let owner = Owner::of(&mut world, suite);
         let mut key = Key::imported(&mut world, &owner);

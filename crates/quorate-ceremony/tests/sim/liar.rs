@@ -62,7 +62,7 @@ impl Sim {
         let t = plan.committee().threshold().get();
         let how = self.dice.random_range(0..5);
         let (secret, t) = match how {
-            0 => (SecretScalar::random(&mut self.dice), t),
+            0 => (SecretScalar::random_in(plan.group(), &mut self.dice), t),
             1 => (share?, t + 1),
             2 => (share?, (t - 1).max(2)),
             _ => (share?, t),

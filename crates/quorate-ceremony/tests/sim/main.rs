@@ -41,6 +41,8 @@ const SEEDS: u64 = 150;
 const IMPORTS: u64 = 24;
 /// Seeds in which a version is ordered by hand and on a schedule.
 const SCHEDULES: u64 = 24;
+/// Seeds with a key on P-256 or secp256k1.
+const CURVES: u64 = 12;
 
 #[test]
 fn no_disorder_breaks_an_invariant() {
@@ -133,6 +135,20 @@ fn scheduled_versions_keep_the_invariants() {
     assert!(seen.lies >= 1 && seen.evil >= 10 * seen.seeds, "{seen:?}");
     let some = SCHEDULES as usize / 5;
     assert!((some..=4 * some).contains(&by_schedule), "{by_schedule} by the schedule");
+}
+
+#[test]
+fn ecdsa_keys_keep_the_invariants() {
+    let mut seen = Seen::default();
+    for seed in 0..std::env::var("QUORATE_SEEDS").map_or(CURVES, |seeds| seeds.parse().unwrap()) {
+        let mut sim = Sim::ecdsa(seed);
+        if let Err(broken) = sim.run() {
+            panic!("ECDSA seed {seed} breaks {}: {}", broken.rule, broken.how);
+        }
+        seen.add(&sim.seen);
+    }
+    assert!(seen.moved >= seen.seeds && seen.kills >= 10 * seen.seeds, "{seen:?}");
+    assert!(seen.lies >= 1 && seen.evil >= 10 * seen.seeds, "{seen:?}");
 }
 
 #[test]

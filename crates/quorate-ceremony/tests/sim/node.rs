@@ -187,7 +187,8 @@ impl Sim {
     }
 
     fn gives_no_secret_away(&self, node: NodeIndex, answer: &[u8], before: &View) -> Held {
-        for secret in before.secrets.iter().flat_map(|s| s.chunks_exact(32)) {
+        // From the end, since the stored share of an ECDSA key begins with its curve.
+        for secret in before.secrets.iter().flat_map(|s| s.rchunks_exact(32)) {
             let shown = answer.windows(32).any(|w| w[0] == secret[0] && w == secret);
             holds!("secrecy", !shown, "node {node} gives a secret away");
         }

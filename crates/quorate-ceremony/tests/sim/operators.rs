@@ -11,6 +11,7 @@ pub(crate) struct Operators {
     size: u16,
     /// What the key is for.
     pub(crate) purpose: Purpose,
+    pub(crate) suite: Suite,
     /// Set if the key is imported.
     pub(crate) owner: Option<Owner>,
     /// The key's chain, oldest first.
@@ -30,7 +31,15 @@ struct Terms {
 
 impl Operators {
     pub(crate) fn of(size: u16, purpose: Purpose) -> Self {
-        Self { size, purpose, owner: None, orders: Vec::new(), schedule: None, records: Vec::new() }
+        Self {
+            size,
+            purpose,
+            suite: purpose.suite(),
+            owner: None,
+            orders: Vec::new(),
+            schedule: None,
+            records: Vec::new(),
+        }
     }
 
     pub(crate) fn head(&self) -> &VerifiedOrder {
@@ -64,7 +73,7 @@ impl Operators {
             q: terms.q,
             first_number: self.next_number(),
             acknowledge_fragile: true,
-            ..create_key_of(self.purpose.suite())
+            ..create_key_of(self.suite)
         };
         let (from, until) = (world.now, world.now.plus(Millis::DAY));
         let rotate = RotateKey { create, from, every: 3600, times: 3, until };
@@ -98,7 +107,7 @@ impl Operators {
         let draft = world.draft(self.orders.last(), |c| {
             c.version = version;
             c.first_number = self.next_number();
-            (c.suite, c.purpose) = (self.purpose.suite(), self.purpose);
+            (c.suite, c.purpose) = (self.suite, self.purpose);
             c.committee = committee(&terms.nodes, terms.t);
             c.q = terms.q;
             c.acknowledge_fragile = true;

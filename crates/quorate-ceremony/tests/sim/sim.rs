@@ -204,10 +204,20 @@ impl Sim {
         }
     }
 
+    /// Sets up a run with an ECDSA key. The seeds take turns at curves and at ways to make the key.
+    pub(crate) fn ecdsa(seed: u64) -> Self {
+        let mut sim = Self { scheduling: seed % 3 == 2, ..Self::new(seed) };
+        let suite = [Suite::EcdsaP256, Suite::EcdsaSecp256k1][seed as usize % 2];
+        sim.operators.purpose = Purpose::Sign;
+        sim.operators.suite = suite;
+        sim.operators.owner = (seed % 3 == 1).then(|| Owner::of(&mut sim.world, suite));
+        sim
+    }
+
     /// Sets up a run with an imported key.
     pub(crate) fn importing(seed: u64) -> Self {
         let mut sim = Self::new(seed);
-        let suite = sim.operators.purpose.suite();
+        let suite = sim.operators.suite;
         sim.operators.owner = Some(Owner::of(&mut sim.world, suite));
         sim
     }
@@ -519,7 +529,7 @@ impl Sim {
         let shares: Vec<(NodeIndex, SecretScalar)> =
             nodes.iter().take(t(epoch)).map(|n| (*n, self.partial(*n, epoch))).collect();
         let key = combine_share(&shares, Weights::LagrangeAtZero).unwrap();
-        let key = self.operators.purpose.suite().group().mul_base(&key).encode();
+        let key = self.operators.suite.group().mul_base(&key).encode();
         holds!("I4", key == *born, "shares of {epoch} are another key");
         let epoch = *epoch;
         self.use_key(&epoch, &shares)

@@ -7,7 +7,7 @@ use quorate_crypto::{
     dleq::Proof,
     frost::{self, AggregateError, KeyShare, SigningSet},
     group::{B, decode_point, encode_point},
-    sharing::Commitments,
+    sharing::{Commitments, reconstruct},
     tdh2::{self, Binding, Combiner, OpenError},
     voprf::{self, Batch},
     wrap::{self, Scope, Wrapping},
@@ -33,6 +33,12 @@ pub(crate) fn of(
 ) -> Result<Option<Vec<u8>>, String> {
     match purpose {
         Purpose::Decrypt => quorum.decrypt(rng).map(|()| None),
+        // Signing with ECDSA takes messages between nodes. All it needs of a ceremony is valid shares.
+        Purpose::Sign if quorum.commitments.group().curve().is_some() => {
+            reconstruct(quorum.commitments, quorum.shares)
+                .map(|key| Some(key.to_bytes().to_vec()))
+                .map_err(|error| error.to_string())
+        }
         Purpose::Sign => quorum.sign(rng).map(|()| None),
         Purpose::Derive => quorum.derive(rng).map(Some),
         Purpose::Wrap => quorum.wrap(rng).map(Some),

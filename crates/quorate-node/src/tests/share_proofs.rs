@@ -65,6 +65,32 @@ async fn proofs_name_exactly_the_lost_shares() {
 }
 
 #[tokio::test]
+async fn proofs_cover_shares_of_all_four_groups() {
+    let world = Arc::new(World::with_key());
+    for suite in [Suite::EcdsaP256, Suite::EcdsaSecp256k1, Suite::FrostEd25519] {
+        let draft = world.create_to(Purpose::Sign, 2, suite.as_str(), 1, Hash::default());
+        let mut order = Order::from_bytes(&draft.0.body).unwrap();
+        if let Action::CreateKey(create) = &mut order.action {
+            create.suite = suite;
+        }
+        world.give_birth(&world.signed(order, &[101, 103]));
+    }
+    let sound = audit(&world, |_, _, _| {}).await;
+    assert_eq!((sound.versions, losses(&sound)), (4, vec![]));
+
+    // The spoiled share is a scalar of P-256: of the right field for one key, and not for the others.
+    let share = [quorate_crypto::curve::Curve::P256.oid(), &[1; 32]].concat();
+    let names = ["ecdsa-p256", "ecdsa-secp256k1", "frost-ed25519"];
+    let epoch = EpochId::new(vec![1]).unwrap();
+    for name in names {
+        let spoiled = Batch::new().seal(Tree::Secrets, place(name), &epoch, share.clone());
+        world.nodes[2].store.commit(spoiled).unwrap();
+    }
+    let found = audit(&world, |_, _, _| {}).await;
+    assert_eq!(losses(&found), names.map(|name| (name, 3, Loss::Wrong)));
+}
+
+#[tokio::test]
 async fn refresh_during_a_proof_raises_no_alarm() {
     let once = Once::new();
     let refresh = move |world: &World, node: u16, query: &mut ShareQuery| {
