@@ -198,6 +198,16 @@ pub fn dleq_proof(data: &[u8]) {
     }
 }
 
+/// An ECDSA signature in both encodings.
+pub fn ecdsa_signature(data: &[u8]) {
+    if let Ok(signature) = quorate_crypto::ecdsa::Signature::from_der(data) {
+        assert_eq!(signature.to_der(), data);
+    }
+    if let Ok(signature) = quorate_crypto::ecdsa::Signature::from_bytes(data) {
+        assert_eq!(signature.to_bytes(), data);
+    }
+}
+
 /// The encapsulation in a ciphertext, with the proof that nodes check. None that was not made
 /// for the key verifies, so the fuzzer must not find one.
 pub fn tdh2_ciphertext(data: &[u8]) {

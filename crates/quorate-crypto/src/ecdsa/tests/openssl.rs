@@ -16,14 +16,17 @@ fn openssl_verifies_threshold_signatures() {
         let quorums: Vec<_> =
             sets.map(|set| committee.subset((0..5).filter(|i| (set >> i) & 1 == 1))).collect();
         let mut nonces = BTreeSet::new();
+        let mut costs = Vec::new();
         for number in 0..count {
             // The signers change after every hundred signatures.
             let quorum = &quorums[number / 100 % quorums.len()];
             let message = format!("message {number}").into_bytes();
+            let start = processor_ms();
             let signature = match number % 2 {
                 0 => quorum.sign(digest(&message)),
                 _ => quorum.sign_with(quorum.presign(1).remove(0), &message),
             };
+            costs.push(processor_ms() - start);
             assert!(nonces.insert(signature.to_bytes()[..32].to_vec()));
             assert!(
                 openssl_accepts(folder.path(), &message, &signature),
@@ -34,7 +37,16 @@ fn openssl_verifies_threshold_signatures() {
             }
         }
         println!("{curve}: OpenSSL verified {count} signatures by {t} of 5");
+        let cold = costs[0];
+        costs.sort_unstable();
+        println!("processor time of all signers: first {cold} ms, median {} ms", costs[count / 2]);
     }
+}
+
+/// Returns the processor time of this thread, or zero on systems other than Linux.
+fn processor_ms() -> u64 {
+    let text = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    text.split_once(' ').map_or(0, |(ns, _)| ns.parse::<u64>().unwrap() / 1_000_000)
 }
 
 fn openssl_accepts(folder: &Path, message: &[u8], signature: &Signature) -> bool {
