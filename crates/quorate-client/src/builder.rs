@@ -7,7 +7,7 @@ use crate::{
     error::{Error, kind},
     home::Home,
     journal::Journal,
-    operation::sign::NoncePool,
+    operation::{ecdsa::Stocks, sign::NoncePool},
     pins::Pins,
     queue::{self, Queue},
     report::GrantEnds,
@@ -165,6 +165,7 @@ impl ClientBuilder {
         let shared = Inner {
             answers: AnswerOpener::new(identity.public()),
             nonces: NoncePool::default(),
+            stocks: Stocks::default(),
             queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH)),
             canary_demands: CanaryDemands::default(),
             statements,

@@ -9,6 +9,8 @@
 //! | process async streams | [`Client::encrypt_async_stream`], [`Client::decrypt_async_stream`] |
 //! | get keys for your own cipher | [`Client::data_key`], [`DataKeyCache`] |
 //! | sign with Ed25519 | [`Client::sign`], [`Key::verify_signature`] |
+//! | sign with ECDSA | [`Client::sign_ecdsa`], [`Key::verifying_key`] |
+//! | issue JSON web tokens | [`Client::sign_jwt`] |
 //! | derive secrets from inputs that no node sees | [`Client::derive`] |
 //! | encrypt with only 32 bytes of overhead | [`Client::wrap`] |
 //! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
@@ -31,6 +33,7 @@ mod cores;
 pub mod crypto;
 pub mod custody;
 mod datakey;
+pub mod ecdsa;
 mod encryption_key;
 mod error;
 pub mod export;
@@ -40,6 +43,7 @@ pub mod founding;
 pub mod home;
 pub mod import;
 mod journal;
+pub mod jws;
 mod key;
 mod key_state;
 pub mod log;
@@ -60,6 +64,7 @@ mod tls_root;
 #[doc(hidden)] // tests replace the network through it
 pub mod transport;
 mod trust;
+mod verifying_key;
 pub mod witnesses;
 
 pub use access::{GrantStatus, KeyAccess};
@@ -94,6 +99,7 @@ pub use quorate_types::{Claims, EncryptionContext, RequiredClaim, Why, Window};
 pub use report::Report;
 pub use state_folder::STATE_VARIABLE;
 pub use statements::StatementError;
+pub use verifying_key::VerifyingKey;
 
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_crypto::{IdentityKey, PublicKey, SecretBytes, wrap::Nonce};

@@ -3,6 +3,7 @@
 
 pub(crate) mod decrypt;
 pub(crate) mod derive;
+pub(crate) mod ecdsa;
 pub(crate) mod encrypt;
 pub(crate) mod sign;
 pub(crate) mod wrap;

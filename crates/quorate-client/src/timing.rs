@@ -27,9 +27,19 @@ pub(crate) const MAX_QUEUE_RETRY: Duration = Duration::from_secs(10);
 /// The tolerance for the validity of a node's answer key, which the node dates by its own clock.
 pub(crate) const CLOCK_SLACK_MILLIS: u64 = 5 * 60 * 1000;
 
-/// The time for which pooled nonce commitments are used. Nodes forget them after ten minutes, and
-/// the requests that fetch and use them can take a minute each.
+/// The time for which pooled nonces and presignatures are used. Nodes forget them after ten
+/// minutes, and the requests that fetch and use them can take a minute each.
 pub(crate) const NONCE_LIFETIME: Duration = Duration::from_secs(8 * 60);
+
+/// The multiple of its time limit that an ECDSA call may last while all signers keep answering.
+/// Each new set of signers needs seconds to pair up, and a liar can spoil several sets.
+pub(crate) const ECDSA_PATIENCE: u32 = 6;
+
+/// The least time in which ECDSA's rounds have a prospect of finishing.
+pub(crate) const LEAST_ROUNDS_TIME: Duration = Duration::from_millis(500);
+
+/// The pause that a call asks for if it got no turn for ECDSA's rounds. Dozens finish in this time.
+pub(crate) const ROUNDS_RETRY: Duration = Duration::from_secs(1);
 
 /// The milliseconds that a node may need from its check of a request's time to the durable entry.
 pub(crate) const LOG_FLUSH_MILLIS: u64 = 5000;

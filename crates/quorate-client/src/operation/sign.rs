@@ -65,7 +65,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does not sign, [`Error::Invalid`] for a message that
-    /// is too long, otherwise as for [`Client::decrypt`].
+    /// is too long or an ECDSA key, otherwise as for [`Client::decrypt`].
     pub async fn sign(&self, key: &str, message: &[u8]) -> Result<Signature, Error> {
         let mut key = self.key(key).await?;
         let context = EncryptionContext::default();
@@ -98,18 +98,22 @@ impl Client {
         messages: &[impl AsRef<[u8]>],
         context: &EncryptionContext,
     ) -> Result<(Vec<Signature>, Report), Error> {
-        let older = match self.sign_with_report(key, messages, context).await {
-            Err(error @ Error::Refused { reason: RefusalReason::OlderVersion, .. }) => error,
-            other => return other,
+        *key = match self.sign_with_report(key, messages, context).await {
+            Ok(signed) => return Ok(signed),
+            Err(error) => self.rotated_key(key, error).await?,
         };
+        self.sign_with_report(key, messages, context).await
+    }
+
+    /// Returns the newer version of a key if a rotation has caused `error`, and else the error.
+    pub(crate) async fn rotated_key(&self, key: &Key, error: Error) -> Result<Key, Error> {
+        if !matches!(error, Error::Refused { reason: RefusalReason::OlderVersion, .. }) {
+            return Err(error);
+        }
         // Bypass the coordinator's cache, which may still have the older version.
         let newest = self.0.newest_key(key.name(), true).await?;
         // The refusal alone proves no newer version. Without a record, a retry would fail again.
-        if newest.version() <= key.version() {
-            return Err(older);
-        }
-        *key = newest;
-        self.sign_with_report(key, messages, context).await
+        if newest.version() > key.version() { Ok(newest) } else { Err(error) }
     }
 
     /// Signs like [`Client::sign_batch`] with a given version, which must be the newest, and
@@ -124,7 +128,7 @@ impl Client {
         messages: &[impl AsRef<[u8]>],
         context: &EncryptionContext,
     ) -> Result<(Vec<Signature>, Report), Error> {
-        key.must_allow(Operation::Sign)?;
+        key.must_be_ed25519()?;
         // Check all messages first, so that no batch is signed and logged for a call that fails.
         if let Some(long) = messages.iter().map(|m| m.as_ref().len()).find(|l| *l > MAX_MESSAGE) {
             return Err(Error::Invalid(format!(
@@ -154,13 +158,17 @@ impl Client {
     }
 
     /// Requests nonces in advance, so that the next `count` signatures take one round trip each.
-    /// Nodes keep them for ten minutes.
+    /// Nodes keep them for ten minutes. For an ECDSA key this pairs the signers, and fills the stock
+    /// of presignatures up to `count`, at most 1,024.
     ///
     /// # Errors
     /// The same as for [`Client::sign`].
     pub async fn prepare_signing(&self, key: &Key, count: usize) -> Result<(), Error> {
         key.must_allow(Operation::Sign)?;
         let context = &EncryptionContext::default();
+        if key.ecdsa_public_key().is_some() {
+            return self.presign(key, count, context).await;
+        }
         let _turn = self.0.nonces.turn(self.0.timeout).await;
         // A node creates at most `MAX_NONCES` pairs for one request.
         for from in (0..count).step_by(usize::from(MAX_NONCES)) {

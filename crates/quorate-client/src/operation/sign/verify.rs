@@ -2,7 +2,7 @@
 
 use super::Signature;
 use crate::{error::Error, key::Key};
-use quorate_crypto::frost::{StreamVerifier, VerifyError, verify};
+use quorate_crypto::frost::{StreamVerifier, verify};
 use quorate_types::Operation;
 use std::io::{ErrorKind, Read};
 
@@ -12,7 +12,7 @@ impl Key {
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does not sign; [`Error::Signature`].
     pub fn verify_signature(&self, message: &[u8], signature: &Signature) -> Result<(), Error> {
-        self.must_allow(Operation::Sign)?;
+        self.must_be_ed25519()?;
         verify(self.public_key(), message, signature).map_err(|e| self.mismatch(&e))
     }
 
@@ -25,7 +25,7 @@ impl Key {
         mut message: impl Read,
         signature: &Signature,
     ) -> Result<(), Error> {
-        self.must_allow(Operation::Sign)?;
+        self.must_be_ed25519()?;
         let verifier = StreamVerifier::new(self.public_key(), signature);
         let mut verifier = verifier.map_err(|e| self.mismatch(&e))?;
         let mut buffer = vec![0; 64 * 1024];
@@ -39,7 +39,19 @@ impl Key {
         }
     }
 
-    fn mismatch(&self, error: &VerifyError) -> Error {
+    /// Refuses a key of another suite, before any node is asked.
+    pub(super) fn must_be_ed25519(&self) -> Result<(), Error> {
+        self.must_allow(Operation::Sign)?;
+        if self.ecdsa_public_key().is_none() {
+            return Ok(());
+        }
+        Err(Error::Invalid(format!(
+            "key {} signs with ECDSA, not Ed25519: use sign_ecdsa and verify_ecdsa",
+            self.name()
+        )))
+    }
+
+    pub(crate) fn mismatch(&self, error: &impl std::fmt::Display) -> Error {
         Error::Signature {
             name: self.name().clone(),
             version: self.version(),

@@ -1,0 +1,190 @@
+//! ECDSA signatures by quorum.
+//!
+//! A request names exactly `t` signers. With a presignature they answer at once; without one they
+//! first run four rounds among themselves. Two nodes need a costly set-up before they first sign
+//! together, so the client keeps a set of signers for as long as it works.
+
+mod answers;
+mod attempt;
+mod job;
+mod search;
+mod stock;
+
+pub(crate) use stock::Stocks;
+
+use crate::{
+    client::Client,
+    ecdsa::{Input, Signature},
+    error::{Error, NodeRef},
+    key::Key,
+    report::Report,
+    request::Failed,
+};
+use job::{Goal, Job};
+use quorate_types::{EncryptionContext, Operation, ecdsa::MAX_PRESIGNATURES, signing::MAX_MESSAGE};
+use std::sync::PoisonError;
+
+impl Client {
+    /// Signs a message of at most [`MAX_SIGN_MESSAGE`](crate::MAX_SIGN_MESSAGE) bytes with ECDSA
+    /// and SHA-256, under the newest version of a key. The signature is verified and has a low `s`.
+    ///
+    /// The first signature of an epoch takes seconds, in which the signers pair up. While they do,
+    /// or while the client narrows down a liar, a call may last six times its time limit.
+    ///
+    /// ```no_run
+    /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
+    /// let signature = client.sign_ecdsa("firmware", b"v1.2.3 is good").await?;
+    /// let for_openssl = signature.to_der();
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for an Ed25519 key, otherwise as for [`Client::sign`].
+    pub async fn sign_ecdsa(&self, key: &str, message: &[u8]) -> Result<Signature, Error> {
+        Ok(self.sign_ecdsa_batch(key, &[Input::Message(message)]).await?[0])
+    }
+
+    /// Signs like [`Client::sign_ecdsa`], but nodes get only the digest of the message.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] unless the grant names `sign-digest`, otherwise as for
+    /// [`Client::sign_ecdsa`].
+    pub async fn sign_ecdsa_digest(
+        &self,
+        key: &str,
+        digest: &[u8; 32],
+    ) -> Result<Signature, Error> {
+        Ok(self.sign_ecdsa_batch(key, &[Input::Digest(digest)]).await?[0])
+    }
+
+    /// Signs many messages and digests, in order, all or none.
+    ///
+    /// # Errors
+    /// The same as for [`Client::sign_ecdsa_digest`].
+    pub async fn sign_ecdsa_batch(
+        &self,
+        key: &str,
+        inputs: &[Input<'_>],
+    ) -> Result<Vec<Signature>, Error> {
+        let mut key = self.key(key).await?;
+        let context = EncryptionContext::default();
+        self.sign_ecdsa_newest(&mut key, inputs, &context).await.map(|(signatures, _)| signatures)
+    }
+
+    /// Signs like [`Client::sign_ecdsa_with_report`], and follows rotations: if the nodes report a
+    /// newer version, replaces `key` with it and signs again.
+    ///
+    /// # Errors
+    /// The same as for [`Client::sign_ecdsa_digest`].
+    pub async fn sign_ecdsa_newest(
+        &self,
+        key: &mut Key,
+        inputs: &[Input<'_>],
+        context: &EncryptionContext,
+    ) -> Result<(Vec<Signature>, Report), Error> {
+        *key = match self.sign_ecdsa_with_report(key, inputs, context).await {
+            Ok(signed) => return Ok(signed),
+            Err(error) => self.rotated_key(key, error).await?,
+        };
+        self.sign_ecdsa_with_report(key, inputs, context).await
+    }
+
+    /// Signs like [`Client::sign_ecdsa_batch`] with a given version, which must be the newest. The
+    /// report names only proved liars; see also [`Client::ecdsa_suspects`]. Nodes see and log the
+    /// context; the signature does not cover it.
+    ///
+    /// # Errors
+    /// The same as for [`Client::sign_ecdsa_digest`].
+    pub async fn sign_ecdsa_with_report(
+        &self,
+        key: &Key,
+        inputs: &[Input<'_>],
+        context: &EncryptionContext,
+    ) -> Result<(Vec<Signature>, Report), Error> {
+        key.must_be_ecdsa()?;
+        // Check all messages first, so that nothing is signed and logged for a call that fails.
+        if let Some(long) = inputs.iter().map(|i| i.as_bytes().len()).find(|l| *l > MAX_MESSAGE) {
+            return Err(Error::Invalid(format!(
+                "a message to sign has at most {MAX_MESSAGE} bytes, got {long}: sign its digest"
+            )));
+        }
+        let mut signatures = Vec::with_capacity(inputs.len());
+        let mut report = Report::default();
+        // Each job signs as many inputs as fit into one request, and at least one.
+        while signatures.len() < inputs.len() {
+            let job = Job { goal: Goal::Sign(&inputs[signatures.len()..]), context };
+            let done =
+                self.work(&self.in_newest_epoch(key), &job).await.map_err(Failed::into_error)?;
+            signatures.extend(done.signatures);
+            report.merge(done.report);
+        }
+        // Digests use no presignatures, and a refused client causes no background requests.
+        if inputs.iter().any(|input| input.operation() == Operation::Sign) {
+            self.refill_presignatures(key, context);
+        }
+        Ok((signatures, report))
+    }
+
+    /// Returns the nodes that this client last left out because signatures of a key were spoiled.
+    ///
+    /// This is a lead and no proof: ECDSA does not show which signer lied, and a liar can cast
+    /// suspicion on others by lying only in their company.
+    #[must_use]
+    pub fn ecdsa_suspects(&self, key: &Key) -> Vec<NodeRef> {
+        let cluster = self.cluster();
+        let suspects = self.0.stocks.for_key(key).suspects();
+        suspects.into_iter().map(|node| NodeRef::from_roster(cluster.roster(), node)).collect()
+    }
+
+    /// Draws as many presignatures as the key's stock now lacks of `count`.
+    pub(super) async fn presign(
+        &self,
+        key: &Key,
+        count: usize,
+        context: &EncryptionContext,
+    ) -> Result<(), Error> {
+        if count > MAX_PRESIGNATURES {
+            return Err(Error::Invalid(format!(
+                "nodes keep at most {MAX_PRESIGNATURES} presignatures for a client, got {count}"
+            )));
+        }
+        let epoch = self.in_newest_epoch(key).public().epoch;
+        // Counted once, or concurrent signatures could keep this loop running for ever.
+        let mut lacking = count.saturating_sub(self.0.stocks.for_key(key).available(epoch));
+        while lacking > 0 {
+            let job = Job { goal: Goal::Presign(lacking), context };
+            // In the queue this request would wait behind the signatures that it is for.
+            let done = self.work_now(&self.in_newest_epoch(key), &job).await;
+            lacking -= done.map_err(Failed::into_error)?.handles.len();
+        }
+        Ok(())
+    }
+
+    /// Counts a use of the key, and draws presignatures in the background if its stock runs low.
+    fn refill_presignatures(&self, key: &Key, context: &EncryptionContext) {
+        let stock = self.0.stocks.for_key(key);
+        let Some(refill) = stock.note_use() else { return };
+        let client = self.clone();
+        let key = key.clone();
+        let context = context.clone();
+        tokio::spawn(async move {
+            if let Err(error) = client.presign(&key, refill.target, &context).await {
+                // The next signature runs its own rounds, and reports any error.
+                tracing::debug!(%error, "cannot draw presignatures in advance");
+                stock.forget_uses();
+            }
+            drop(refill);
+        });
+    }
+
+    /// Returns the key in the newest epoch that the client has verified. Callers may keep a [`Key`]
+    /// over many reshares.
+    fn in_newest_epoch(&self, key: &Key) -> Key {
+        let keys = self.0.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let newer = keys.get(&(key.name().clone(), key.version())).filter(|known| {
+            known.public().epoch > key.public().epoch && known.public_key() == key.public_key()
+        });
+        newer.unwrap_or(key).clone()
+    }
+}

@@ -1,0 +1,264 @@
+//! The client's memory of each ECDSA key: the signers that work, and their presignatures.
+//!
+//! The client holds only handles. They are useless to other clients, and never reach a disk.
+
+use super::search::Nodes;
+use crate::{
+    error::Error,
+    key::Key,
+    timing::{NONCE_LIFETIME, ROUNDS_RETRY},
+};
+use quorate_rpc::Fault;
+use quorate_types::{
+    EpochName, KeyName, KeyVersion, NodeIndex,
+    ecdsa::{MAX_OPEN, MAX_PRESIGNATURES, PresignatureHandle},
+};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::{OwnedMutexGuard, Semaphore, SemaphorePermit},
+    time::{Instant, timeout},
+};
+
+/// The most signatures whose rounds run at once. All processes of a client share a node's limit.
+const MAX_RUNNING: usize = MAX_OPEN / 2;
+/// The largest stock that refills aim at.
+const MAX_AHEAD: usize = 64;
+/// The number of recent calls from which a key gets a stock, so a single call leaves none behind.
+const MIN_USES: usize = 3;
+/// The most key versions that are remembered. A full map is emptied.
+const MAX_KEYS: usize = 1024;
+
+/// The stocks of all keys.
+pub(crate) struct Stocks {
+    keys: Mutex<HashMap<(KeyName, KeyVersion), Arc<Stock>>>,
+    rounds: Semaphore,
+}
+
+impl Default for Stocks {
+    fn default() -> Self {
+        Self { keys: Mutex::default(), rounds: Semaphore::new(MAX_RUNNING) }
+    }
+}
+
+impl Stocks {
+    pub(super) fn for_key(&self, key: &Key) -> Arc<Stock> {
+        let id = (key.name().clone(), key.version());
+        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        if keys.len() >= MAX_KEYS && !keys.contains_key(&id) {
+            keys.clear();
+        }
+        Arc::clone(keys.entry(id).or_default())
+    }
+
+    /// Waits for the right to run the rounds of `count` signatures. With too many at once, all of
+    /// them would miss their deadlines.
+    pub(super) async fn turn(
+        &self,
+        count: u16,
+        limit: Duration,
+    ) -> Result<SemaphorePermit<'_>, Error> {
+        let permit = timeout(limit, self.rounds.acquire_many(count.into())).await;
+        permit.ok().and_then(Result::ok).ok_or_else(|| {
+            let text = "more ECDSA signatures wait than the nodes can compute; try again";
+            Error::party("this client's queue", Fault::overloaded(text, ROUNDS_RETRY))
+        })
+    }
+}
+
+/// The signers and presignatures of one key version.
+#[derive(Default)]
+pub(super) struct Stock {
+    state: Mutex<State>,
+    refilling: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Default)]
+struct State {
+    preference: Preference,
+    /// The epoch in which the preferred signers last succeeded.
+    epoch: Option<EpochName>,
+    /// The presignatures of these signers in this epoch, oldest first.
+    handles: VecDeque<(Instant, PresignatureHandle)>,
+    /// The times of the latest calls that signed messages.
+    uses: VecDeque<Instant>,
+}
+
+/// The experience of earlier calls. It orders the nodes and excludes none.
+#[derive(Clone, Default)]
+pub(super) struct Preference {
+    /// The set that last worked, and so is paired.
+    pub(super) signers: Nodes,
+    /// Nodes that failed, and have not signed since.
+    pub(super) unreliable: Nodes,
+    /// Nodes that may have spoiled signatures.
+    pub(super) suspects: Nodes,
+}
+
+/// The exclusive right to refill a stock.
+pub(super) struct Refill {
+    pub(super) target: usize,
+    _turn: OwnedMutexGuard<()>,
+}
+
+impl Stock {
+    pub(super) fn preference(&self) -> Preference {
+        self.lock().preference.clone()
+    }
+
+    pub(super) fn suspects(&self) -> Nodes {
+        self.preference().suspects
+    }
+
+    pub(super) fn available(&self, epoch: EpochName) -> usize {
+        let state = self.lock();
+        if state.epoch == Some(epoch) { state.handles.len() } else { 0 }
+    }
+
+    /// Returns whether these signers were the last to succeed, and in this epoch.
+    pub(super) fn has_worked(&self, epoch: EpochName, signers: &Nodes) -> bool {
+        self.lock().is_for(epoch, signers)
+    }
+
+    /// Removes up to `count` presignatures of these signers. None of them ever returns.
+    pub(super) fn take(
+        &self,
+        epoch: EpochName,
+        signers: &Nodes,
+        count: usize,
+    ) -> Vec<PresignatureHandle> {
+        let mut state = self.lock();
+        let available = if state.is_for(epoch, signers) { state.handles.len() } else { 0 };
+        state.handles.drain(..count.min(available)).map(|(_, handle)| handle).collect()
+    }
+
+    /// Adds presignatures, unless other signers or another epoch have taken over meanwhile.
+    pub(super) fn put(&self, epoch: EpochName, signers: &Nodes, handles: &[PresignatureHandle]) {
+        let mut state = self.lock();
+        if state.is_for(epoch, signers) {
+            let room = MAX_PRESIGNATURES - state.handles.len();
+            state.handles.extend(handles.iter().take(room).map(|handle| (Instant::now(), *handle)));
+        }
+    }
+
+    /// Discards the presignatures, after a signer has lost its parts of them.
+    pub(super) fn discard(&self) {
+        self.lock().handles.clear();
+    }
+
+    /// Records the success of `signers`, which a call chose while `preferred` were preferred.
+    pub(super) fn note_success(&self, epoch: EpochName, signers: &Nodes, preferred: &Nodes) {
+        let mut state = self.lock();
+        state.preference.unreliable.retain(|node| !signers.contains(node));
+        // The first call that finds a new set wins, so concurrent calls settle on one.
+        let is_current = state.preference.signers == *preferred && state.epoch <= Some(epoch);
+        if is_current && !state.is_for(epoch, signers) {
+            state.handles.clear();
+            state.epoch = Some(epoch);
+            state.preference.signers.clone_from(signers);
+        }
+    }
+
+    pub(super) fn note_failure(&self, node: NodeIndex) {
+        self.lock().preference.unreliable.insert(node);
+    }
+
+    pub(super) fn note_suspects(&self, suspects: Nodes) {
+        self.lock().preference.suspects = suspects;
+    }
+
+    /// Counts a call. Returns a refill if the key signs often and half of its stock is gone.
+    pub(super) fn note_use(&self) -> Option<Refill> {
+        let mut state = self.lock();
+        if state.uses.len() == MAX_AHEAD {
+            state.uses.pop_front();
+        }
+        state.uses.push_back(Instant::now());
+        // At the same pace, a stock of this size is used before it expires.
+        let target = state.uses.len();
+        if target < MIN_USES || state.handles.len() > target / 2 {
+            return None;
+        }
+        Some(Refill { target, _turn: Arc::clone(&self.refilling).try_lock_owned().ok()? })
+    }
+
+    /// Stops refills until new calls show a need, so that a failing one is not repeated at once.
+    pub(super) fn forget_uses(&self) {
+        self.lock().uses.clear();
+    }
+
+    /// Locks the state and drops what has expired.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        while state.handles.front().is_some_and(|(at, _)| at.elapsed() > NONCE_LIFETIME) {
+            state.handles.pop_front();
+        }
+        while state.uses.front().is_some_and(|at| at.elapsed() > NONCE_LIFETIME) {
+            state.uses.pop_front();
+        }
+        state
+    }
+}
+
+impl State {
+    fn is_for(&self, epoch: EpochName, signers: &Nodes) -> bool {
+        self.epoch == Some(epoch) && self.preference.signers == *signers
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::search::tests::nodes, *};
+    use quorate_types::Hash;
+
+    const HANDLES: [PresignatureHandle; 2] =
+        [PresignatureHandle([1; 32]), PresignatureHandle([2; 32])];
+
+    fn epoch(number: u64) -> EpochName {
+        EpochName { number, bundle: Hash::default() }
+    }
+
+    fn filled() -> Stock {
+        let stock = Stock::default();
+        stock.note_success(epoch(2), &nodes([1, 2]), &Nodes::new());
+        stock.put(epoch(2), &nodes([1, 2]), &HANDLES);
+        stock
+    }
+
+    #[test]
+    fn presignature_is_taken_once_by_its_signers() {
+        let stock = filled();
+        assert_eq!(stock.take(epoch(2), &nodes([1, 3]), 1), []);
+        assert_eq!(stock.take(epoch(3), &nodes([1, 2]), 1), []);
+        assert_eq!(stock.take(epoch(2), &nodes([1, 2]), 1), HANDLES[..1]);
+        assert_eq!(stock.take(epoch(2), &nodes([1, 2]), 5), HANDLES[1..]);
+        assert_eq!(stock.available(epoch(2)), 0);
+    }
+
+    #[test]
+    fn late_calls_do_not_displace_the_stock() {
+        let stock = filled();
+        stock.note_success(epoch(2), &nodes([2, 3]), &Nodes::new());
+        stock.note_success(epoch(1), &nodes([1, 2]), &nodes([1, 2]));
+        assert_eq!(stock.available(epoch(2)), 2);
+        stock.note_success(epoch(3), &nodes([1, 2]), &nodes([1, 2]));
+        assert_eq!(stock.available(epoch(2)) + stock.available(epoch(3)), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stock_follows_demand_and_expires() {
+        let stock = filled();
+        assert!((0..3).all(|_| stock.note_use().is_none()));
+        let refill = stock.note_use().unwrap();
+        assert_eq!(refill.target, 4);
+        assert!((0..100).all(|_| stock.note_use().is_none()), "one refill runs at a time");
+        drop(refill);
+        assert_eq!(stock.note_use().unwrap().target, MAX_AHEAD);
+        tokio::time::advance(NONCE_LIFETIME * 2).await;
+        assert_eq!(stock.available(epoch(2)), 0);
+        assert!(stock.note_use().is_none());
+    }
+}
