@@ -176,8 +176,14 @@ impl Object {
             State::Active => self.enter(State::Deactivated, tag::DEACTIVATION_DATE, now),
             state => return Err(wrong_state(state, "it cannot be revoked for this reason")),
         }
-        self.set(reason.clone());
-        if let Some(date) = payload.optional(tag::COMPROMISE_OCCURRENCE_DATE) {
+        // A revocation must not fail for lack of room. So it is exempt from the limit on
+        // attributes, and keeps only parts of a bounded size.
+        let message = reason.optional(tag::REVOCATION_MESSAGE).and_then(shortened_message);
+        let code = tag::REVOCATION_REASON_CODE.enumeration(code);
+        self.set(tag::REVOCATION_REASON.structure([code].into_iter().chain(message)));
+        if let Some(date) = payload.optional(tag::COMPROMISE_OCCURRENCE_DATE)
+            && matches!(date.value, Value::DateTime(_) | Value::DateTimeExtended(_))
+        {
             self.set(date.clone());
         }
         Ok(())
@@ -271,6 +277,11 @@ impl Object {
     }
 }
 
+fn shortened_message(message: &Item) -> Option<Item> {
+    let text: String = message.to_text().ok()?.chars().take(MAX_REVOCATION_MESSAGE).collect();
+    Some(message.tag.text(text))
+}
+
 fn wrong_state(state: State, consequence: &str) -> Error {
     Error::new(Reason::PermissionDenied, format!("the object is {state:?}: {consequence}"))
 }
@@ -281,3 +292,5 @@ const CA_COMPROMISE: u32 = 3;
 
 /// Bytes of one object's attributes, all of which the server keeps in memory.
 const MAX_ATTRIBUTES: usize = 8 * 1024;
+/// Characters that are kept of a Revocation Message: room for a sentence and a ticket's address.
+const MAX_REVOCATION_MESSAGE: usize = 256;

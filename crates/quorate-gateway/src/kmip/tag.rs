@@ -85,6 +85,7 @@ tags! {
     0x42007d RESULT_MESSAGE "Result Message"
     0x42007e RESULT_REASON "Result Reason"
     0x42007f RESULT_STATUS "Result Status"
+    0x420080 REVOCATION_MESSAGE "Revocation Message"
     0x420081 REVOCATION_REASON "Revocation Reason"
     0x420082 REVOCATION_REASON_CODE "Revocation Reason Code"
     0x420085 SECRET_DATA "Secret Data"

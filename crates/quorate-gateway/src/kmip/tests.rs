@@ -115,6 +115,23 @@ fn activation_outlasts_a_clock_set_back() {
 }
 
 #[test]
+fn revocation_keeps_a_bounded_reason() {
+    let long = "é".repeat(10_000);
+    let code = tag::REVOCATION_REASON_CODE.enumeration(2);
+    let reason = [code.clone(), tag::REVOCATION_MESSAGE.text(&long), Tag(1).text(&long)];
+    let payload = tag::REQUEST_PAYLOAD.structure([
+        tag::REVOCATION_REASON.structure(reason),
+        tag::COMPROMISE_OCCURRENCE_DATE.text(&long),
+    ]);
+    let mut key = object([]);
+    key.revoke(&payload, 10).unwrap();
+    assert_eq!(key.state(10), State::Compromised);
+    let kept = Value::Structure(vec![code, tag::REVOCATION_MESSAGE.text("é".repeat(256))]);
+    assert_eq!(key.value(tag::REVOCATION_REASON), Some(&kept));
+    assert_eq!(key.value(tag::COMPROMISE_OCCURRENCE_DATE), None);
+}
+
+#[test]
 fn locate_understands_masks_and_date_ranges() {
     let key = object([tag::CRYPTOGRAPHIC_USAGE_MASK.count(12)]);
     let finds = |criteria: &[Item]| {
