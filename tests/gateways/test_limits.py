@@ -7,11 +7,13 @@ import http.client
 import json
 import socket
 
+import boto3
 import grpc
 import pytest
 import requests
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
+from botocore.config import Config
 from botocore.credentials import Credentials
 
 from harness import PATIENCE, Cluster, Launcher, eventually, free_port
@@ -60,6 +62,40 @@ def test_xks_retry_may_take_another_proxy(cluster: Cluster, launch: Launcher) ->
             assert "authenticationTag" in post(connection, f"{aws.path}/{operation}", data, **headers)
 
 
+def test_xks_repeat_reaches_no_node(cluster: Cluster, launch: Launcher) -> None:
+    key = cluster.create_key("wrap")
+    operation = f"keys/{key}/encrypt"
+    data = json.dumps(body(plaintext=b64(b"secret"))).encode()
+    aws = start_aws(launch, "xks", "--repeat-window-ms=600000")
+    headers = aws.headers(operation, data)
+    answers = [aws.send("POST", operation, data, headers) for _ in range(12)]
+    assert answers == [answers[0]] * 12
+    assert 2 <= len(cluster.requests(key)) <= len(cluster.nodes)
+    assert aws.decrypt(key, answers[0]) == b"secret"
+
+
+@pytest.mark.parametrize(
+    ("flags", "elsewhere"), [((), "Plaintext"), (("--unshared-credentials",), "has been used")]
+)
+def test_copies_are_told_from_equal_calls(launch: Launcher, flags: tuple[str, ...], elsewhere: str) -> None:
+    aws = start_aws(launch, "aws-kms", "--allow-plaintext", "--repeat-window-ms=600000", *flags)
+    session = boto3.Session(aws.access_key_id, aws.secret, region_name="eu-west-1")
+    no_retries = Config(retries={"total_max_attempts": 1})
+    kms = session.client("kms", endpoint_url=f"http://127.0.0.1:{aws.port}", config=no_retries)
+    sent = []
+    kms.meta.events.register("before-send", lambda request, **_: sent.append(request))
+    # Call until two calls fall into one second, and so have one signature.
+    while len({request.headers["Authorization"] for request in sent}) == len(sent):
+        kms.generate_random(NumberOfBytes=16)
+    request = sent[-1]
+    with connect(aws.port) as same_host, connect(aws.port, "127.0.0.2") as other_host:
+        assert "has been used" in post(same_host, "/", request.body, **request.headers)
+        retry = {**request.headers, "amz-sdk-request": "attempt=2"}
+        assert "Plaintext" in post(same_host, "/", request.body, **retry)
+        equal_call = {**request.headers, "amz-sdk-invocation-id": "another"}
+        assert elsewhere in post(other_host, "/", request.body, **equal_call)
+
+
 def test_equal_kms_calls_pass_only_briefly(launch: Launcher) -> None:
     aws = start_aws(launch, "aws-kms")
     data = b'{"NumberOfBytes": 16}'
@@ -75,7 +111,8 @@ def test_equal_kms_calls_pass_only_briefly(launch: Launcher) -> None:
     with connect(aws.port) as first, connect(aws.port, "127.0.0.2") as second:
         assert len({json.loads(post(host, "/", data, **plain))["Plaintext"] for host in (first, second)}) == 2
         assert "Plaintext" in post(first, "/", data, **with_id)
-        assert "ThrottlingException" in post(second, "/", data, **with_id)
+        for host in (first, second):
+            assert "ThrottlingException" in post(host, "/", data, **with_id)
         eventually(lambda: "ThrottlingException" in post(first, "/", data, **plain))
         assert "Plaintext" in post(first, "/", data, **sign({}))
 

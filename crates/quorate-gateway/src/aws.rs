@@ -8,14 +8,14 @@ pub(crate) mod new_credential;
 mod replay;
 pub(crate) mod sigv4;
 
-pub(crate) use replay::RepeatWindow;
+pub(crate) use replay::{RepeatWindow, used_signature};
 
 use crate::base::{self, Backend, Door, Failure, FailureKind, Peer, SecretFile, StartError};
 use axum::body::Body;
 use credentials::Credentials;
 use http::request::Parts;
 use quorate_client::{Key, KeyName, Report};
-use replay::{Arrival, Replays};
+use replay::{Arrival, CallId, Replays};
 use sigv4::{Authorization, Rejection};
 use std::{
     path::Path,
@@ -38,6 +38,9 @@ pub(crate) struct SignedRequest {
     /// The region in the signature's scope. The caller chooses it freely.
     pub(crate) region: String,
     pub(crate) body: Zeroizing<Vec<u8>>,
+    pub(crate) signature: [u8; 32],
+    /// Whether the signature has arrived before.
+    pub(crate) is_repeat: bool,
 }
 
 impl Authenticator {
@@ -68,19 +71,38 @@ impl Authenticator {
         // The body is read only now, so that a stranger cannot make the gateway buffer one.
         let body = base::read_body(body, MAX_BODY).await?;
         authorization.verify(&credential.secret, &body)?;
-        // The body of every XKS request has a `kmsRequestId`.
-        let has_id = self.service == XKS_SERVICE || authorization.covers("amz-sdk-invocation-id");
         let arrival = Arrival {
             credential: authorization.access_key_id,
             signature: authorization.signature,
             signed_at: authorization.signed_at,
-            only_sender: head.extensions.get::<Peer>().filter(|_| has_id),
+            sender: head.extensions.get::<Peer>(),
+            id: self.call_id(head, &authorization),
         };
         // Only verified signatures are recorded, so a stranger cannot fill this memory.
         let mut replays = self.replays.lock().unwrap_or_else(PoisonError::into_inner);
-        replays.admit(&arrival, SystemTime::now(), Instant::now())?;
-        let region = authorization.region.to_owned();
-        Ok(SignedRequest { credential: credential.name.clone(), region, body })
+        let is_repeat = replays.admit(&arrival, SystemTime::now(), Instant::now())?;
+        Ok(SignedRequest {
+            credential: credential.name.clone(),
+            region: authorization.region.to_owned(),
+            body,
+            signature: authorization.signature,
+            is_repeat,
+        })
+    }
+
+    fn call_id<'a>(&self, head: &'a Parts, authorization: &Authorization<'_>) -> CallId<'a> {
+        // The body of every XKS request has a `kmsRequestId`.
+        if self.service == XKS_SERVICE {
+            return CallId::SignedCall;
+        }
+        // AWS's libraries draw an id for each call, and count its attempts in a second header.
+        if authorization.covers(INVOCATION_ID) {
+            return CallId::SignedAttempt;
+        }
+        match (head.headers.get(INVOCATION_ID), head.headers.get("amz-sdk-request")) {
+            (Some(id), Some(attempt)) => CallId::UnsignedAttempt(id.as_bytes(), attempt.as_bytes()),
+            _ => CallId::Missing,
+        }
     }
 }
 
@@ -101,5 +123,6 @@ pub(crate) fn log_liars(report: &Report) {
 
 /// The service in the scope of an XKS request's signature.
 pub(crate) const XKS_SERVICE: &str = "kms-xks-proxy";
+const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 /// The largest body in bytes. The largest that AWS sends has about 22 KiB.
 const MAX_BODY: usize = 128 * 1024;

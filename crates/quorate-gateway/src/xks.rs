@@ -4,6 +4,7 @@
 //! An external key is a key that wraps, so AWS needs a quorum both to encrypt and to decrypt. The
 //! metadata of each request reaches the nodes as claims.
 
+mod answers;
 mod ciphertext;
 mod console;
 mod error;
@@ -18,6 +19,7 @@ use crate::{
     aws::{Authenticator, RepeatWindow, SignedRequest, XKS_SERVICE},
     base::{Access, Door, Failure, FailureKind, Listen, Outcome, Peer, StartError},
 };
+use answers::Answers;
 use axum::{
     Extension, Router,
     extract::{Request, State},
@@ -74,6 +76,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
             &settings.credentials_file,
             &settings.repeats,
         )?,
+        answers: Answers::new(settings.repeats.window()),
         fleet: Fleet::watch(&door, &settings),
         in_flight: Semaphore::new(MAX_IN_FLIGHT),
         door: door.clone(),
@@ -88,6 +91,7 @@ struct Proxy {
     door: Door,
     path: UriPath,
     authenticator: Authenticator,
+    answers: Answers,
     fleet: Fleet,
     in_flight: Semaphore,
 }
@@ -132,12 +136,15 @@ impl Proxy {
         let Ok(_permit) = self.in_flight.try_acquire() else {
             return Err(Failure::new(FailureKind::Throttled, "too many requests wait for nodes"));
         };
-        let outcome = match route {
-            Route::Health => self.fleet.health(call).await,
-            Route::Metadata(key) => keys::describe(call, key).await,
-            Route::Encrypt(key) => keys::encrypt(call, key).await,
-            Route::Decrypt(key) => keys::decrypt(call, key).await,
+        let work = async {
+            match route {
+                Route::Health => self.fleet.health(call).await,
+                Route::Metadata(key) => keys::describe(call, key).await,
+                Route::Encrypt(key) => keys::encrypt(call, key).await,
+                Route::Decrypt(key) => keys::decrypt(call, key).await,
+            }
         };
+        let outcome = self.answers.once(&call.request, work).await;
         outcome.map_err(|failure| metadata::with_request_id(failure, call))
     }
 }
