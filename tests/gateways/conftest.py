@@ -38,6 +38,13 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         cluster.kill()
 
 
+@pytest.fixture(scope="session")
+def curve_keys(cluster: Cluster) -> None:
+    """Creates the ECDSA keys `p256` and `secp256k1`. Tests share them: a first signature takes seconds."""
+    for curve in ("p256", "secp256k1"):
+        cluster.grant_digests(cluster.create_curve_key(curve, curve))
+
+
 def _launcher(cluster: Cluster) -> Iterator[Launcher]:
     # pytest's own folders can be too long for the path of a Unix socket.
     with tempfile.TemporaryDirectory(prefix="quorate-") as folder:

@@ -215,6 +215,23 @@ class Cluster:
         self.operator("key", "create", name, "--purpose", purpose, "--client", "client")
         return name
 
+    def create_curve_key(self, curve: str, name: str | None = None) -> str:
+        """Creates an ECDSA key with which the client may sign messages, but no digests."""
+        name = name or f"{curve}-{next(self._numbers)}"
+        self.operator("key", "create", name, "--purpose=sign", f"--suite=ecdsa-{curve}", "--client=client")
+        return name
+
+    def grant_digests(self, key: str) -> None:
+        self.grant(key, "--operations=sign,sign-digest")
+
+    @contextlib.contextmanager
+    def digests_withdrawn(self, key: str) -> Iterator[None]:
+        self.grant(key)
+        try:
+            yield
+        finally:
+            self.grant_digests(key)
+
     def rotate(self, key: str) -> None:
         self.operator("key", "rotate", key)
 

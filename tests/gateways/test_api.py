@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import importlib
 import json
 import os
@@ -14,7 +15,11 @@ from typing import Any
 
 import grpc
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import load_der_public_key, load_pem_public_key
 from google.protobuf import json_format
 from grpc import StatusCode
 from grpc_health.v1 import health_pb2, health_pb2_grpc
@@ -52,10 +57,12 @@ class Api:
         self.channel = grpc.insecure_channel(address, options=[("grpc.max_reconnect_backoff_ms", 200)])
         self.messages = importlib.import_module("gateway_pb2")
         self.stub = importlib.import_module("gateway_pb2_grpc").GatewayStub(self.channel)
+        self.signing = importlib.import_module("gateway_pb2_grpc").SigningStub(self.channel)
 
     def grpc(self, method: str, **fields: Any) -> Any:
         request = getattr(self.messages, f"{method}Request")(**fields)
-        return getattr(self.stub, method)(request, timeout=PATIENCE)
+        stub = self.stub if hasattr(self.stub, method) else self.signing
+        return getattr(stub, method)(request, timeout=PATIENCE)
 
     def json(self, method: str, **fields: Any) -> Any:
         """Makes the same call as `grpc`, in the JSON that protobuf's own library writes and reads."""
@@ -63,7 +70,8 @@ class Api:
         request = json_format.MessageToJson(getattr(self.messages, f"{method}Request")(**fields))
         status, body = self.post(path, request.encode())
         assert status == 200, body
-        output = self.messages.DESCRIPTOR.services_by_name["Gateway"].methods_by_name[method].output_type
+        service = "Gateway" if hasattr(self.stub, method) else "Signing"
+        output = self.messages.DESCRIPTOR.services_by_name[service].methods_by_name[method].output_type
         return json_format.Parse(body, getattr(self.messages, output.name)())
 
     def post(self, path: str, body: bytes = b"", *headers: str) -> tuple[int, bytes]:
@@ -155,6 +163,60 @@ def test_signatures_are_plain_ed25519(call: Any, keys: dict[str, str]) -> None:
     signatures = call("SignBatch", key=key, messages=[b"", b"two"]).signatures
     public.verify(signatures[0], b"")
     assert call("Verify", key=key, message=b"two", signature=signatures[1]).version == 1
+
+
+@pytest.mark.usefixtures("curve_keys")
+@pytest.mark.parametrize("key", ["p256", "secp256k1"])
+def test_ecdsa_signatures_verify_elsewhere(call: Any, key: str) -> None:
+    described = call("GetSigningKey", key=key).key
+    public = load_der_public_key(described.spki)
+    assert described.algorithm == f"ecdsa-{key}" and described in call("ListSigningKeys").keys
+    assert public == load_pem_public_key(described.pem.encode())
+    assert described.public_key == call("GetKey", key=key).public_key == described.spki[-65:]
+    digest = hashlib.sha256(b"one").digest()
+    for method, data in (("Message", {"message": b"one"}), ("Digest", {"digest": digest})):
+        signature = call(f"Sign{method}", key=key, format="der", **data).signature
+        public.verify(signature, b"one", ECDSA(SHA256()))
+        assert call(f"Verify{method}", key=key, format="der", signature=signature, **data).version == 1
+    raw = call("SignBatch", key=key, messages=[b"", b"two"]).signatures[1]
+    public.verify(
+        encode_dss_signature(int.from_bytes(raw[:32]), int.from_bytes(raw[32:])), b"two", ECDSA(SHA256())
+    )
+    assert call("Verify", key=key, message=b"two", signature=raw).version == 1
+
+
+@pytest.mark.usefixtures("curve_keys")
+def test_mistakes_in_signing_are_named(api: Api, keys: dict[str, str], cluster: Cluster) -> None:
+    for method, request, text in [
+        ("SignDigest", {"key": "p256", "digest": bytes(31)}, "32 bytes"),
+        ("SignDigest", {"key": keys["sign"], "digest": bytes(32)}, "only an ECDSA key"),
+        ("SignMessage", {"key": keys["sign"], "format": "der"}, "format"),
+        ("SignMessage", {"key": "p256", "message": bytes(MIB)}, "bytes"),
+        ("VerifyMessage", {"key": "p256", "signature": b"\1" * 64}, "version 1"),
+        ("VerifyMessage", {"key": "p256", "signature": b"\1" * 64, "format": "der"}, "not DER"),
+    ]:
+        with fails(StatusCode.INVALID_ARGUMENT, text):
+            api.grpc(method, **request)
+    for method, key in (("GetSigningKey", keys["wrap"]), ("Encrypt", "p256"), ("Wrap", "p256")):
+        with fails(StatusCode.FAILED_PRECONDITION, key):
+            api.grpc(method, key=key)
+    with cluster.digests_withdrawn("p256"), fails(StatusCode.PERMISSION_DENIED, "sign-digest"):
+        api.grpc("SignDigest", key="p256", digest=b"\1" * 32)
+
+
+def test_disabled_versions_verify_nothing(api: Api, cluster: Cluster) -> None:
+    key = cluster.create_key("sign")
+    old = api.grpc("SignMessage", key=key, version=1).signature
+    cluster.rotate(key)
+    with fails(StatusCode.FAILED_PRECONDITION, "version"):
+        api.grpc("SignMessage", key=key, version=1)
+    assert {entry.name: entry.version for entry in api.grpc("ListSigningKeys").keys}[key] == 2
+    new = api.grpc("SignMessage", key=key).signature
+    cluster.operator("key", "disable", key, "--version=2")
+    request = json_format.MessageToJson(api.messages.VerifyRequest(key=key, signature=new)).encode()
+    eventually(lambda: b'"disabled"' in api.post("verify", request)[1])
+    assert key not in [entry.name for entry in api.grpc("ListSigningKeys").keys]
+    assert api.grpc("Verify", key=key, signature=old).version == 1
 
 
 def test_derivation_depends_on_input_and_context(call: Any, keys: dict[str, str]) -> None:
@@ -291,8 +353,9 @@ def test_tokens_are_required_and_replaceable(launch: Launcher) -> None:
     new = "new-token-0123456789"
     tokens = write_secret(launch.path / "tokens", old)
     api = Api(launch, "--token-file", tokens)
-    with fails(StatusCode.UNAUTHENTICATED, "token"):
-        api.grpc("ListKeys")
+    for method in ("ListKeys", "ListSigningKeys"):
+        with fails(StatusCode.UNAUTHENTICATED, "token"):
+            api.grpc(method)
     api.stub.ListKeys(api.messages.ListKeysRequest(), metadata=[("authorization", f"Bearer {old}")])
     write_secret(tokens, f"# from Notepad\r\n{new}\r\n".encode("utf-16"))
     eventually(lambda: api.post("list-keys", b"", f"Authorization: Bearer {new}")[0] == 200)

@@ -1,11 +1,13 @@
 //! Quorate's own API for any language: gRPC and HTTP/JSON on one socket.
 //!
-//! `operations.rs` and `streams.rs` do the work; `routes.rs` connects both protocols to them.
+//! `operations.rs`, `signing.rs` and `streams.rs` do the work; `routes.rs` connects both protocols
+//! to them.
 
 mod guard;
 mod json;
 mod operations;
 mod routes;
+mod signing;
 mod streams;
 
 #[allow(unreachable_pub)] // generated code
@@ -20,7 +22,10 @@ use crate::{
     timing::HEALTH_PAUSE,
 };
 use guard::Guard;
-use proto::gateway_server::{GatewayServer, SERVICE_NAME};
+use proto::{
+    gateway_server::{GatewayServer, SERVICE_NAME as GATEWAY},
+    signing_server::{SERVICE_NAME as SIGNING, SigningServer},
+};
 use std::{path::PathBuf, sync::Arc};
 use tonic::service::Routes;
 use tonic_health::{ServingStatus, server::HealthReporter};
@@ -46,10 +51,12 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     let watched = Arc::clone(&guard);
     door.watch_files("credentials", move || watched.reload_fails());
 
-    let grpc = GatewayServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
-    // The gRPC service is one more route, so a single guard covers both protocols.
+    let gateway = GatewayServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
+    let signing = SigningServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
+    // A gRPC service is one more route, so a single guard covers both protocols.
     let guarded = routes::http()
-        .route_service(&format!("/{SERVICE_NAME}/{{method}}"), grpc)
+        .route_service(&format!("/{GATEWAY}/{{method}}"), gateway)
+        .route_service(&format!("/{SIGNING}/{{method}}"), signing)
         .route_layer(axum::middleware::from_fn_with_state(guard, guard::admit));
 
     let (reporter, health) = tonic_health::server::health_reporter();
@@ -91,7 +98,7 @@ async fn follow_health(reporter: HealthReporter, backend: Backend) {
 async fn set_health(reporter: &HealthReporter, is_ready: bool) {
     let status = if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     // In gRPC's health protocol, the empty name stands for the whole server.
-    for service in ["", SERVICE_NAME] {
+    for service in ["", GATEWAY, SIGNING] {
         reporter.set_service_status(service, status).await;
     }
 }

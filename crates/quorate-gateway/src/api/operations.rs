@@ -1,9 +1,9 @@
 //! The calls that take one message and return one. The proto file documents them.
 
-use super::proto::*;
+use super::{proto::*, signing::public_key};
 use crate::base::{Backend, Door, Failure, FailureKind, caller_context, refuse_alias};
 use prost::bytes::Bytes;
-use quorate_client::{Client, Key, Signature, ToUnwrap, ToWrap, Wrapped};
+use quorate_client::{Client, Key, ToUnwrap, ToWrap, Wrapped};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
@@ -28,7 +28,7 @@ impl Caller {
             name: key.name().to_string(),
             version: key.version().get(),
             purpose: public.purpose.to_string(),
-            public_key: Bytes::copy_from_slice(public.public_key()),
+            public_key: public_key(&key),
             threshold: public.committee.threshold().get().into(),
             nodes: public.committee.indices().map(|index| index.get().into()).collect(),
         })
@@ -127,42 +127,6 @@ impl Caller {
         })
     }
 
-    pub(super) async fn sign(&self, request: SignRequest) -> Result<SignResponse> {
-        let SignRequest { key, message, context } = request;
-        let batch = SignBatchRequest { key, messages: vec![message], context };
-        let SignBatchResponse { signatures, version } = self.sign_batch(batch).await?;
-        Ok(SignResponse { signature: single(signatures), version })
-    }
-
-    pub(super) async fn sign_batch(&self, request: SignBatchRequest) -> Result<SignBatchResponse> {
-        check_batch(&request.messages)?;
-        let context = caller_context(request.context)?;
-        let mut key = self.backend().key(&request.key).await?;
-        // After a rotation this replaces `key`, so the response names the version that has signed.
-        let (signatures, _) =
-            self.client.sign_newest(&mut key, &request.messages, &context).await?;
-        let signatures = signatures.into_iter().map(Bytes::from_owner).collect();
-        Ok(SignBatchResponse { signatures, version: key.version().get() })
-    }
-
-    pub(super) async fn verify(&self, request: VerifyRequest) -> Result<VerifyResponse> {
-        let signature = Signature::try_from(&request.signature[..])
-            .map_err(|_| Failure::new(FailureKind::BadSignature, "a signature has 64 bytes"))?;
-        let verify = |key: &Key| -> Result<VerifyResponse> {
-            key.verify_signature(&request.message, &signature)?;
-            Ok(VerifyResponse { version: key.version().get() })
-        };
-        match verify(&self.backend().key_version(&request.key, request.version).await?) {
-            Err(failure) if failure.kind == FailureKind::BadSignature && request.version == 0 => {
-                // The signer may be an older version, or one that is newer than the cache.
-                let newest = self.backend().fresh_key(&request.key).await?;
-                let versions = self.client.versions(&newest).await?;
-                versions.iter().rev().find_map(|key| verify(key).ok()).ok_or(failure)
-            }
-            result => result,
-        }
-    }
-
     pub(super) async fn derive(&self, request: DeriveRequest) -> Result<DeriveResponse> {
         let DeriveRequest { key, input, context, version } = request;
         // proto3 cannot tell it from a forgotten field, which would give all users one secret.
@@ -231,7 +195,7 @@ impl Caller {
         refuse_alias(name, self.backend().key_version(name, version).await?)
     }
 
-    fn backend(&self) -> &Backend {
+    pub(super) fn backend(&self) -> &Backend {
         self.door.backend()
     }
 }
@@ -241,7 +205,7 @@ pub(super) fn wiped(secret: impl Into<Zeroizing<Vec<u8>>>) -> Bytes {
     Bytes::from_owner(secret.into())
 }
 
-fn check_batch(items: &[Bytes]) -> Result<()> {
+pub(super) fn check_batch(items: &[Bytes]) -> Result<()> {
     if items.len() > MAX_BATCH {
         let message = format!("a batch has at most {MAX_BATCH} items, got {}", items.len());
         return Err(Failure::new(FailureKind::TooLarge, message));
@@ -249,7 +213,7 @@ fn check_batch(items: &[Bytes]) -> Result<()> {
     Ok(())
 }
 
-fn single<T>(mut results: Vec<T>) -> T {
+pub(super) fn single<T>(mut results: Vec<T>) -> T {
     results.pop().expect(ONE_EACH)
 }
 

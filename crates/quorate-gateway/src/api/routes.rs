@@ -3,7 +3,7 @@
 use super::{
     MAX_MESSAGE, json,
     operations::Caller,
-    proto::{gateway_server::Gateway, *},
+    proto::{gateway_server::Gateway, signing_server::Signing, *},
     streams::{Direction, Job, stalled},
 };
 use crate::{
@@ -22,35 +22,31 @@ use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
 
-/// The gRPC service. Its state is the [`Caller`] that the guard attaches to each request.
+/// The gRPC services. Their state is the [`Caller`] that the guard attaches to each request.
 pub(super) struct Grpc;
 
 type GrpcResult<T> = Result<Response<T>, Status>;
 
 /// Serves each listed method of [`Caller`] as the gRPC method of the same name and at an HTTP path.
+/// `$routes` names the function that returns the paths. Methods with streams follow in braces.
 macro_rules! calls {
-    ($($path:literal => $method:ident($request:ty) -> $response:ty,)*) => {
+    (
+        $service:ident, $routes:ident;
+        $($path:literal => $method:ident($request:ty) -> $response:ty,)*
+        $({ $($streams:tt)* })?
+    ) => {
         #[tonic::async_trait]
-        impl Gateway for Grpc {
+        impl $service for Grpc {
             $(async fn $method(&self, request: Request<$request>) -> GrpcResult<$response> {
                 let caller = caller(&request);
                 let call = caller.$method(request.into_inner());
                 Ok(caller.door.observe(stringify!($method), call).await?.into())
             })*
 
-            type EncryptStreamStream = BoxStream<StreamResponse>;
-            type DecryptStreamStream = BoxStream<StreamResponse>;
-
-            async fn encrypt_stream(&self, request: GrpcInput) -> GrpcOutput {
-                grpc_stream(Direction::Encrypt, request).await
-            }
-
-            async fn decrypt_stream(&self, request: GrpcInput) -> GrpcOutput {
-                grpc_stream(Direction::Decrypt, request).await
-            }
+            $($($streams)*)?
         }
 
-        fn json_calls() -> Router {
+        fn $routes() -> Router {
             Router::new()$(.route($path, post(async |caller: Extension<Caller>, body: Body| {
                 let call = async {
                     caller.$method(json::parse(&read_body(body, MAX_MESSAGE).await?)?).await
@@ -63,6 +59,7 @@ macro_rules! calls {
 }
 
 calls! {
+    Gateway, gateway_routes;
     "/v1/get-key" => get_key(GetKeyRequest) -> GetKeyResponse,
     "/v1/list-keys" => list_keys(ListKeysRequest) -> ListKeysResponse,
     "/v1/encrypt" => encrypt(EncryptRequest) -> EncryptResponse,
@@ -78,12 +75,35 @@ calls! {
     "/v1/decrypt-batch" => decrypt_batch(DecryptBatchRequest) -> DecryptBatchResponse,
     "/v1/sign-batch" => sign_batch(SignBatchRequest) -> SignBatchResponse,
     "/v1/derive-batch" => derive_batch(DeriveBatchRequest) -> DeriveBatchResponse,
+    {
+        type EncryptStreamStream = BoxStream<StreamResponse>;
+        type DecryptStreamStream = BoxStream<StreamResponse>;
+
+        async fn encrypt_stream(&self, request: GrpcInput) -> GrpcOutput {
+            grpc_stream(Direction::Encrypt, request).await
+        }
+
+        async fn decrypt_stream(&self, request: GrpcInput) -> GrpcOutput {
+            grpc_stream(Direction::Decrypt, request).await
+        }
+    }
+}
+
+calls! {
+    Signing, signing_routes;
+    "/v1/list-signing-keys" => list_signing_keys(ListSigningKeysRequest) -> ListSigningKeysResponse,
+    "/v1/get-signing-key" => get_signing_key(GetSigningKeyRequest) -> GetSigningKeyResponse,
+    "/v1/sign-message" => sign_message(SignMessageRequest) -> SignatureResponse,
+    "/v1/sign-digest" => sign_digest(SignDigestRequest) -> SignatureResponse,
+    "/v1/verify-message" => verify_message(VerifyMessageRequest) -> VerifyResponse,
+    "/v1/verify-digest" => verify_digest(VerifyDigestRequest) -> VerifyResponse,
 }
 
 /// Returns the routes of plain HTTP.
 pub(super) fn http() -> Router {
     let stream = |direction| post(move |caller, request| http_stream(direction, caller, request));
-    json_calls()
+    gateway_routes()
+        .merge(signing_routes())
         .route("/v1/encrypt-stream", stream(Direction::Encrypt))
         .route("/v1/decrypt-stream", stream(Direction::Decrypt))
 }

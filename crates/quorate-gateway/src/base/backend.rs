@@ -99,7 +99,15 @@ impl Backend {
 
     /// Refuses a public key whose ciphertexts may be lost. For other keys the nodes decide.
     pub(crate) async fn check_encryption(&self, key: &Key) -> Result<(), Failure> {
-        if key.public().purpose != Purpose::Decrypt || self.may_use_public_key(key).await? {
+        if key.public().purpose != Purpose::Decrypt {
+            return Ok(());
+        }
+        self.require_enabled(key).await
+    }
+
+    /// Refuses a version that does not pass [`Backend::may_use_public_key`].
+    pub(crate) async fn require_enabled(&self, key: &Key) -> Result<(), Failure> {
+        if self.may_use_public_key(key).await? {
             return Ok(());
         }
         let message = format!(

@@ -1,0 +1,221 @@
+//! The calls that sign and verify. The proto file documents them.
+
+use super::{
+    operations::{Caller, check_batch, single},
+    proto::*,
+};
+use crate::base::{Encoding, Failure, FailureKind, Scheme, ToSign, ToVerify, caller_context};
+use futures_util::future::try_join_all;
+use prost::bytes::Bytes;
+use quorate_client::{Key, KeySummary, Purpose, ecdsa::Input};
+use std::collections::HashMap;
+
+type Result<T> = std::result::Result<T, Failure>;
+
+/// The fields that all requests about one signature have.
+struct Target {
+    key: String,
+    version: u32,
+    format: String,
+}
+
+impl Caller {
+    pub(super) async fn list_signing_keys(
+        &self,
+        _: ListSigningKeysRequest,
+    ) -> Result<ListSigningKeysResponse> {
+        let mut listed = self.backend().keys().await?;
+        // The lifecycle is empty unless the key is disabled, awaits deletion or is destroyed.
+        listed.retain(|key| {
+            key.purpose == Purpose::Sign.as_str()
+                && key.state == "active"
+                && key.lifecycle.is_empty()
+        });
+        let mut keys = Vec::new();
+        for batch in listed.chunks(PARALLEL_LOOKUPS) {
+            let lookups: Vec<_> = batch.iter().map(|key| self.describe_if_usable(key)).collect();
+            keys.extend(try_join_all(lookups).await?.into_iter().flatten());
+        }
+        Ok(ListSigningKeysResponse { keys })
+    }
+
+    async fn describe_if_usable(&self, listed: &KeySummary) -> Result<Option<SigningKey>> {
+        let lookup = async {
+            let mut key = self.backend().key(&listed.name).await?;
+            // The listing is not verified, so its version only hints that the cache is stale.
+            if key.version().get() < listed.version {
+                key = self.backend().fresh_key(&listed.name).await?;
+            }
+            self.backend().require_enabled(&key).await?;
+            describe(&key)
+        };
+        match lookup.await {
+            Ok(key) => Ok(Some(key)),
+            Err(failure) => match failure.kind {
+                // One unusable key must not hide the others.
+                FailureKind::Disabled | FailureKind::Denied | FailureKind::NotFound => Ok(None),
+                // After an outage, callers would take a partial list for the whole one.
+                _ => Err(failure),
+            },
+        }
+    }
+
+    pub(super) async fn get_signing_key(
+        &self,
+        request: GetSigningKeyRequest,
+    ) -> Result<GetSigningKeyResponse> {
+        let key = match request.version {
+            // Callers keep the answer, so it must be the version that signs now.
+            0 => self.backend().fresh_key(&request.key).await?,
+            version => self.backend().key_version(&request.key, version).await?,
+        };
+        Ok(GetSigningKeyResponse { key: Some(describe(&key)?) })
+    }
+
+    pub(super) async fn sign(&self, request: SignRequest) -> Result<SignResponse> {
+        let SignRequest { key, message, context } = request;
+        let batch = SignBatchRequest { key, messages: vec![message], context };
+        let SignBatchResponse { signatures, version } = self.sign_batch(batch).await?;
+        Ok(SignResponse { signature: single(signatures), version })
+    }
+
+    pub(super) async fn sign_batch(&self, request: SignBatchRequest) -> Result<SignBatchResponse> {
+        check_batch(&request.messages)?;
+        let inputs: Vec<_> = request.messages.iter().map(|bytes| Input::Message(bytes)).collect();
+        let batch = ToSign {
+            inputs: &inputs,
+            context: &caller_context(request.context)?,
+            encoding: Encoding::Raw,
+            follows_rotation: true,
+        };
+        let mut key = self.backend().key(&request.key).await?;
+        // After a rotation this replaces `key`, so the response names the version that has signed.
+        let (signatures, _) = batch.sign(&self.client, &mut key).await?;
+        let signatures = signatures.into_iter().map(Bytes::from).collect();
+        Ok(SignBatchResponse { signatures, version: key.version().get() })
+    }
+
+    pub(super) async fn sign_message(
+        &self,
+        request: SignMessageRequest,
+    ) -> Result<SignatureResponse> {
+        let SignMessageRequest { key, message, context, version, format } = request;
+        self.sign_input(Target { key, version, format }, Input::Message(&message), context).await
+    }
+
+    pub(super) async fn sign_digest(
+        &self,
+        request: SignDigestRequest,
+    ) -> Result<SignatureResponse> {
+        let SignDigestRequest { key, digest, context, version, format } = request;
+        self.sign_input(Target { key, version, format }, digest_input(&digest)?, context).await
+    }
+
+    async fn sign_input(
+        &self,
+        target: Target,
+        input: Input<'_>,
+        context: HashMap<String, String>,
+    ) -> Result<SignatureResponse> {
+        let (mut key, encoding) = self.resolve(&target).await?;
+        let request = ToSign {
+            inputs: &[input],
+            context: &caller_context(context)?,
+            encoding,
+            follows_rotation: target.version == 0,
+        };
+        let (signatures, _) = request.sign(&self.client, &mut key).await?;
+        let signature = single(signatures);
+        // Finding the id costs as much as a verification, and only wallets need it.
+        let recovery_id = match (Scheme::from_key(&key)?, key.ecdsa_public_key()) {
+            (Scheme::Secp256k1, Some(point)) => encoding
+                .decode(&signature)?
+                .recovery_id(&point, &input.digest())
+                .map_err(|error| Failure::new(FailureKind::Internal, error))?,
+            _ => 0,
+        };
+        Ok(SignatureResponse {
+            signature: signature.into(),
+            version: key.version().get(),
+            recovery_id: recovery_id.into(),
+        })
+    }
+
+    pub(super) async fn verify(&self, request: VerifyRequest) -> Result<VerifyResponse> {
+        let VerifyRequest { key, message, signature, version } = request;
+        let target = Target { key, version, format: String::new() };
+        self.verify_input(target, Input::Message(&message), &signature).await
+    }
+
+    pub(super) async fn verify_message(
+        &self,
+        request: VerifyMessageRequest,
+    ) -> Result<VerifyResponse> {
+        let VerifyMessageRequest { key, message, signature, version, format } = request;
+        self.verify_input(Target { key, version, format }, Input::Message(&message), &signature)
+            .await
+    }
+
+    pub(super) async fn verify_digest(
+        &self,
+        request: VerifyDigestRequest,
+    ) -> Result<VerifyResponse> {
+        let VerifyDigestRequest { key, digest, signature, version, format } = request;
+        self.verify_input(Target { key, version, format }, digest_input(&digest)?, &signature).await
+    }
+
+    async fn verify_input(
+        &self,
+        target: Target,
+        input: Input<'_>,
+        signature: &[u8],
+    ) -> Result<VerifyResponse> {
+        let (key, encoding) = self.resolve(&target).await?;
+        let signed = ToVerify { input, signature, encoding };
+        let signer = match target.version {
+            0 => signed.find_signer(self.backend(), &key).await?,
+            _ => signed.verify(&key).map(|()| key)?,
+        };
+        // Operators disable a version when its signatures can no longer be trusted.
+        self.backend().require_enabled(&signer).await?;
+        Ok(VerifyResponse { version: signer.version().get() })
+    }
+
+    async fn resolve(&self, target: &Target) -> Result<(Key, Encoding)> {
+        let key = self.backend().key_version(&target.key, target.version).await?;
+        let scheme = Scheme::from_key(&key)?;
+        match target.format.as_str() {
+            "" | "raw" => Ok((key, Encoding::Raw)),
+            "der" if scheme.is_ecdsa() => Ok((key, Encoding::Der)),
+            _ => Err(Failure::invalid("format must be raw, or der with an ECDSA key")),
+        }
+    }
+}
+
+/// Returns a key's public point. For a curve, the 32 bytes of its certificate are only a hash.
+pub(super) fn public_key(key: &Key) -> Bytes {
+    match key.ecdsa_public_key() {
+        Some(point) => Bytes::from_owner(point.to_uncompressed()),
+        None => Bytes::copy_from_slice(key.public().public_key()),
+    }
+}
+
+fn describe(key: &Key) -> Result<SigningKey> {
+    let verifying_key = key.verifying_key()?;
+    Ok(SigningKey {
+        name: key.name().to_string(),
+        version: key.version().get(),
+        algorithm: Scheme::from_key(key)?.as_str().into(),
+        public_key: public_key(key),
+        spki: verifying_key.to_spki_der().into(),
+        pem: verifying_key.to_pem(),
+    })
+}
+
+fn digest_input(bytes: &[u8]) -> Result<Input<'_>> {
+    let digest = bytes.try_into().map(Input::Digest);
+    digest.map_err(|_| Failure::invalid(format!("a digest has 32 bytes, got {}", bytes.len())))
+}
+
+/// Lookups at a time for one listing, which must leave the coordinator to other requests.
+const PARALLEL_LOOKUPS: usize = 8;
