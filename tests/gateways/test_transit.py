@@ -12,7 +12,10 @@ from collections.abc import Callable
 import hvac
 import pytest
 import requests
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from harness import (
     PATIENCE,
@@ -189,6 +192,33 @@ def test_create_and_rotate_wait_for_operators(cluster: Cluster, launch: Launcher
         assert transit.write("keys/team/asked")["latest_version"] == version
         assert transit.write("encrypt/team/asked", plaintext="")["key_version"] == version
         cluster.refresh("team/asked")
+
+
+def test_ordered_curve_key_through_its_life(cluster: Cluster, launch: Launcher, transit: Transit) -> None:
+    engine = hvac.Client(transit.url, TOKEN, timeout=PATIENCE).secrets.transit
+    signatures = []
+    for version, path in enumerate(("keys/tokens", "keys/tokens/rotate"), start=1):
+        order = launch.path / "orders" / transit.write(path, type="ecdsa-p256")["order"]
+        assert transit.request("POST", "keys/tokens", {"type": "ed25519"}).status_code == 400
+        cluster.operator("order", "sign", "--yes", order)
+        cluster.operator("order", "submit", order)
+        signatures.append(engine.sign_data("tokens", b64(b"hello"))["data"]["signature"])
+        described = engine.read_key("tokens")["data"]
+        assert described["type"] == "ecdsa-p256"
+        public = load_pem_public_key(described["keys"][str(version)]["public_key"].encode())
+        public.verify(payload(signatures[-1]), b"hello", ECDSA(SHA256()))
+    with pytest.raises(hvac.exceptions.Forbidden, match="sign-digest"):
+        engine.sign_data("tokens", b64(b"\1" * 32), prehashed=True)
+
+    def verdicts() -> list[bool]:
+        items = [{"input": b64(b"hello"), "signature": signature} for signature in signatures]
+        return [row["valid"] for row in transit.write("verify/tokens", batch_input=items)["batch_results"]]
+
+    with cluster.quorum_lost():
+        assert transit.request("PUT", "sign/tokens", {"input": ""}).status_code == 503
+        assert verdicts() == [True, True]
+    cluster.operator("key", "disable", "tokens", "--version=1")
+    eventually(lambda: verdicts() == [False, True])
 
 
 def test_grants_tell_callers_apart(cluster: Cluster, transit: Transit) -> None:

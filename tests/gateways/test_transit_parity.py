@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import json
 from typing import Any
 
 import pytest
 import requests
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
+from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from harness import Cluster, Launcher, eventually, free_port, program
-from transit_client import ROLE, TOKEN, Transit, start_gateway
+from transit_client import ROLE, TOKEN, Transit, b64, payload, start_gateway
 
 PLAINTEXT = {"plaintext": "YQ=="}
 INPUT = {"input": "YQ=="}
@@ -17,6 +23,7 @@ INPUT = {"input": "YQ=="}
 CIPHERTEXT = {"ciphertext": "vault:v1:CIPHERTEXT"}
 SIGNED = {**INPUT, "signature": "vault:v1:SIGNATURE"}
 MACED = {**INPUT, "hmac": "vault:v1:HMAC"}
+JWS = {"marshaling_algorithm": "jws"}
 
 SAME = [
     ("GET", "/sys/health", None),
@@ -32,7 +39,7 @@ SAME = [
     ("GET", "keys?list=true", None),
     ("GET", "keys?list=true&after=zzz", None),
     ("GET", "keys", None),
-    *[("GET", f"keys/{name}", None) for name in ("cipher", "mac", "missing")],
+    *[("GET", f"keys/{name}", None) for name in ("cipher", "mac", "p256", "missing")],
     ("POST", "keys/cipher", {}),
     ("POST", "keys/missing", {"type": "rot13"}),
     ("POST", "keys/missing/rotate", None),
@@ -71,6 +78,13 @@ SAME = [
     *[("PUT", "verify/signer", body) for body in (SIGNED, {**SIGNED, "input": ""})],
     *[("PUT", "verify/signer", {**INPUT, "signature": s}) for s in ("x", "vault:v1:YQ==", "vault:v9:YQ==")],
     ("PUT", "verify/signer", {"batch_input": [SIGNED, {**INPUT, "signature": "x"}]}),
+    ("POST", "keys/p256", {"type": "ecdsa-p256", "exportable": "false"}),
+    ("PUT", "encrypt/p256", PLAINTEXT),
+    ("PUT", "sign/p256", {**JWS, "batch_input": [INPUT, {"input": "!"}, INPUT]}),
+    ("PUT", "sign/p256/none", INPUT),
+    *[("PUT", "sign/p256", {**INPUT, option: "x"}) for option in ("hash_algorithm", "marshaling_algorithm")],
+    ("PUT", "verify/p256", {**INPUT, "signature": "vault:v1:YQ=="}),
+    ("PUT", "verify/p256", {**INPUT, **JWS, "signature": "vault:v1:YQ"}),
     *[("PUT", f"hmac/{name}", INPUT) for name in ("mac", "mac/sha2-384", "mac/md5")],
     *[("PUT", "hmac/mac", body) for body in (None, {"batch_input": [INPUT, {"input": "!"}]})],
     *[
@@ -91,7 +105,11 @@ DIFFERENT = [
     ("keys/new", {}, 403, "quorate key create new --purpose wrap"),
     ("keys/other/rotate", {}, 403, "quorate key rotate other"),
     ("keys/other/config", {"deletion_allowed": True}, 400, "only operators"),
-    ("keys/nist", {"type": "ecdsa-p256"}, 400, "neither RSA nor ECDSA"),
+    ("keys/nist", {"type": "ecdsa-p256"}, 403, "--purpose sign --suite ecdsa-p256"),
+    ("keys/large", {"type": "ecdsa-p384"}, 400, "neither RSA nor larger curves"),
+    ("keys/p256", {"type": "ed25519"}, 400, "exists with the type ecdsa-p256"),
+    ("sign/p256", {**INPUT, "prehashed": True}, 400, "prehashed input has"),
+    ("sign/p256", {**INPUT, "hash_algorithm": "sha1"}, 400, "unsupported algorithm"),
     ("keys/same", {"derived": True, "convergent_encryption": True}, 400, "convergent_encryption"),
     ("decrypt/cipher", {**CIPHERTEXT, "context": "YQ=="}, 400, "message authentication failed"),
     ("hmac/cipher", INPUT, 400, "does not support HMAC"),
@@ -134,12 +152,13 @@ def openbao(module_launch: Launcher) -> Side:
     bao.write("keys/cipher")
     bao.write("keys/other")
     bao.write("keys/signer", type="ed25519")
+    bao.write("keys/p256", type="ecdsa-p256")
     bao.write("keys/mac", type="hmac", key_size=32)
     return Side(bao)
 
 
 @pytest.fixture(scope="module")
-def gateway(cluster: Cluster, module_launch: Launcher) -> Side:
+def gateway(cluster: Cluster, module_launch: Launcher, curve_keys: None) -> Side:
     for name, purpose in {"cipher": "wrap", "other": "wrap", "signer": "sign", "mac": "derive"}.items():
         cluster.create_key(purpose, name)
     return Side(start_gateway(module_launch))
@@ -166,6 +185,49 @@ def test_status_and_shape_match_openbao(
     actual = gateway.request(method, path, body)
     assert actual.status_code == expected.status_code, (actual.text, expected.text)
     assert shape(actual.json()) == shape(expected.json())
+
+
+@pytest.mark.parametrize(
+    ("suffix", "options", "algorithm", "size"),
+    [
+        ("", {}, hashes.SHA256(), 5),
+        ("", {}, hashes.SHA256(), 100_000),
+        ("", JWS, hashes.SHA256(), 5),
+        ("", {"algorithm": "sha2-512"}, hashes.SHA512(), 5),
+        ("", {"hash_algorithm": "sha2-224", "algorithm": "sha2-512"}, hashes.SHA224(), 5),
+        ("/sha2-512", {"hash_algorithm": "sha2-224"}, hashes.SHA512(), 5),
+        ("/sha2-384", {"prehashed": True}, hashes.SHA384(), 5),
+        # The request of SPIRE's key manager.
+        (
+            "/none",
+            {"prehashed": "true", "signature_algorithm": "pkcs1v15", "marshalling_algorithm": "asn1"},
+            hashes.SHA256(),
+            5,
+        ),
+    ],
+)
+def test_ecdsa_options_mean_the_same(
+    openbao: Side,
+    gateway: Side,
+    suffix: str,
+    options: dict[str, Any],
+    algorithm: hashes.HashAlgorithm,
+    size: int,
+) -> None:
+    message = b"m" * size
+    data = hashlib.new(algorithm.name, message).digest() if "prehashed" in options else message
+    for transit in (openbao.transit, gateway.transit):
+        text = transit.write(f"sign/p256{suffix}", input=b64(data), **options)["signature"]
+        if options is JWS:
+            raw = base64.urlsafe_b64decode(text.removeprefix("vault:v1:") + "==")
+            signature = encode_dss_signature(int.from_bytes(raw[:32]), int.from_bytes(raw[32:]))
+        else:
+            signature = payload(text)
+        pem = transit.request("GET", "keys/p256").json()["data"]["keys"]["1"]["public_key"]
+        load_pem_public_key(pem.encode()).verify(signature, message, ECDSA(algorithm))
+        items = [{"input": b64(signed), "signature": text} for signed in (data, b"x" * len(data))]
+        rows = transit.write(f"verify/p256{suffix}", batch_input=items, **options)["batch_results"]
+        assert [row["valid"] for row in rows] == [True, False]
 
 
 def test_signing_keys_differ_only_in_derivation(openbao: Side, gateway: Side) -> None:

@@ -15,6 +15,7 @@ mod kv;
 mod orders;
 mod reply;
 mod route;
+mod signature_options;
 mod signing;
 mod system;
 mod tools;
@@ -175,7 +176,10 @@ impl Transit {
         let fields = Fields::new(&body.0)?;
         let backend = self.door.backend();
         match route {
-            Protected::Key(operation, name) => {
+            Protected::Key(operation, mut name) => {
+                if matches!(operation, KeyOperation::Sign(None) | KeyOperation::Verify(None)) {
+                    name = signature_options::key_name(name, fields);
+                }
                 let client = self.door.client(peer, [caller.claim()])?;
                 self.use_key(operation, &KeyRequest { backend, client, name, fields }).await
             }
@@ -211,7 +215,7 @@ impl Transit {
             KeyOperation::Decrypt => cipher::decrypt(request).await,
             KeyOperation::Rewrap => cipher::rewrap(request).await,
             KeyOperation::DataKey { reveal } => cipher::data_key(request, reveal).await,
-            KeyOperation::Sign => signing::sign(request).await,
+            KeyOperation::Sign(algorithm) => signing::sign(request, algorithm).await,
             KeyOperation::Hmac(algorithm) => signing::hmac(request, algorithm).await,
             KeyOperation::Verify(algorithm) => signing::verify(request, algorithm).await,
             KeyOperation::Read => keys::read(request).await,

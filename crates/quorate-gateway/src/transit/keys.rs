@@ -8,9 +8,9 @@ use super::{
     route::{normalize, parameter},
     unsupported,
 };
-use crate::base::{Backend, Failure, FailureKind, refuse_alias};
+use crate::base::{Backend, Failure, FailureKind, Scheme, refuse_alias};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::{Key, Purpose};
+use quorate_client::{Key, Purpose, Suite, types::Action};
 use serde_json::{Value, json};
 
 /// The family of Transit routes that a key supports.
@@ -27,15 +27,6 @@ impl Usage {
             Purpose::Decrypt | Purpose::Wrap => Self::Encryption,
             Purpose::Sign => Self::Signing,
             Purpose::Derive => Self::Hmac,
-        }
-    }
-
-    /// Returns the key type that clients associate with this usage.
-    fn key_type(self) -> &'static str {
-        match self {
-            Self::Encryption => "aes256-gcm96",
-            Self::Signing => "ed25519",
-            Self::Hmac => "hmac",
         }
     }
 
@@ -108,14 +99,28 @@ pub(super) async fn create(
     request: &KeyRequest<'_>,
     orders: Option<&OrderFolder>,
 ) -> Result<Reply, Failure> {
-    let purpose = requested_purpose(request.fields)?;
+    let (purpose, suite) = requested_type(request.fields)?;
     // Many applications create their key at each start, and expect success if it exists.
     if let Some(key) = optional(request.backend.fresh_key(request.name).await)? {
-        return describe(request, &Usage::from_purpose(purpose).check(Ok(key))?).await;
+        let key = Usage::from_purpose(purpose).check(Ok(key))?;
+        // The caller's verifiers would reject the signatures of another scheme.
+        if purpose == Purpose::Sign && key.public().suite != suite {
+            let reason = format!("key {} exists with the type {}", key.name(), key_type(&key)?);
+            return Err(Failure::invalid(reason));
+        }
+        return describe(request, &key).await;
     }
-    let command = format!("create {} --purpose {purpose}", request.name);
+    let mut command = format!("create {} --purpose {purpose}", request.name);
+    if suite != purpose.suite() {
+        command += &format!(" --suite {suite}");
+    }
     let orders = orders.ok_or_else(|| for_operators(&command))?;
-    orders.file(request.client.propose_key(request.name, purpose).await?).await
+    let mut order = request.client.propose_key(request.name, purpose).await?;
+    // The proposal has the purpose's default suite, on which none of its other terms depend.
+    if let Action::CreateKey(create) = &mut order.action {
+        create.suite = suite;
+    }
+    orders.file(order).await
 }
 
 pub(super) async fn rotate(
@@ -134,17 +139,19 @@ fn for_operators(command: &str) -> Failure {
     Failure::new(FailureKind::Denied, reason)
 }
 
-/// Returns the purpose of a new key, and refuses options that the key would not honour.
-fn requested_purpose(fields: Fields<'_>) -> Result<Purpose, Failure> {
-    let purpose = match fields.text("type")? {
+/// Returns purpose and suite of a new key, and refuses options that it would not honour.
+fn requested_type(fields: Fields<'_>) -> Result<(Purpose, Suite), Failure> {
+    let (purpose, suite) = match fields.text("type")? {
         // As with a symmetric key, only permitted callers can make ciphertexts of a key that wraps.
-        None | Some("" | "aes256-gcm96") => Purpose::Wrap,
-        Some("ed25519") => Purpose::Sign,
-        Some("hmac") => Purpose::Derive,
+        None | Some("" | "aes256-gcm96") => (Purpose::Wrap, Purpose::Wrap.suite()),
+        Some("ed25519") => (Purpose::Sign, Suite::FrostEd25519),
+        Some("ecdsa-p256") => (Purpose::Sign, Suite::EcdsaP256),
+        Some("ecdsa-secp256k1") => (Purpose::Sign, Suite::EcdsaSecp256k1),
+        Some("hmac") => (Purpose::Derive, Purpose::Derive.suite()),
         Some(_) => {
             return Err(unsupported(
-                "unknown key type: a quorum serves aes256-gcm96, ed25519 and hmac, and neither \
-                 RSA nor ECDSA",
+                "unknown key type: a quorum serves aes256-gcm96, ed25519, ecdsa-p256, \
+                 ecdsa-secp256k1 and hmac, and neither RSA nor larger curves",
             ));
         }
     };
@@ -155,7 +162,16 @@ fn requested_purpose(fields: Fields<'_>) -> Result<Purpose, Failure> {
     if fields.is_set("derived") && purpose != Purpose::Wrap {
         return Err(unsupported("derived is supported for encryption keys only"));
     }
-    Ok(purpose)
+    Ok((purpose, suite))
+}
+
+/// Returns the type that clients associate with the routes of a key.
+fn key_type(key: &Key) -> Result<&'static str, Failure> {
+    Ok(match Usage::from_purpose(key.public().purpose) {
+        Usage::Encryption => "aes256-gcm96",
+        Usage::Signing => Scheme::from_key(key)?.as_str(),
+        Usage::Hmac => "hmac",
+    })
 }
 
 async fn describe(request: &KeyRequest<'_>, key: &Key) -> Result<Reply, Failure> {
@@ -164,7 +180,7 @@ async fn describe(request: &KeyRequest<'_>, key: &Key) -> Result<Reply, Failure>
     let versions = request.client.versions(key).await?;
     let mut data = json!({
         "name": request.name,
-        "type": usage.key_type(),
+        "type": key_type(key)?,
         "latest_version": key.version().get(),
         "imported_key": versions.iter().any(|key| key.verified().order().import().is_some()),
         "supports_encryption": encrypts,
@@ -195,12 +211,17 @@ fn describe_version(key: &Key) -> Value {
     // A certificate states no time, so this reports the time of the order.
     let ordered_at = key.verified().order().order().issued_at;
     // OpenBao gives Unix seconds for a symmetric version, and an object for an asymmetric one.
-    if key.public().purpose != Purpose::Sign {
+    let Ok(verifying_key) = key.verifying_key() else {
         return (ordered_at.0 / 1000).into();
-    }
+    };
+    // Clients choose their parser by this name.
+    let (name, public_key) = match key.public().suite.curve() {
+        Some(curve) => (curve.as_str(), verifying_key.to_pem()),
+        None => ("ed25519", BASE64_STANDARD.encode(key.public().public_key())),
+    };
     json!({
-        "name": "ed25519",
-        "public_key": BASE64_STANDARD.encode(key.public().public_key()),
+        "name": name,
+        "public_key": public_key,
         "creation_time": timestamp(ordered_at),
         "certificate_chain": "",
     })

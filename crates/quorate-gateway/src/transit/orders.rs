@@ -56,7 +56,11 @@ fn store(folder: &Path, order: Order) -> Result<(String, Order), Failure> {
     // Operators sign the file in place, so a repeated request must not replace it.
     if let Some(waiting) = read(&path).filter(|waiting| is_current(waiting, &order)) {
         return match &waiting.action {
-            Action::CreateKey(other) if other.purpose == create.purpose => Ok((name, waiting)),
+            Action::CreateKey(other)
+                if other.purpose == create.purpose && other.suite == create.suite =>
+            {
+                Ok((name, waiting))
+            }
             _ => Err(Failure::invalid("an order for this key with another type is waiting")),
         };
     }

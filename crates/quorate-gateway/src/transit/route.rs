@@ -38,7 +38,7 @@ pub(super) enum KeyOperation {
     Decrypt,
     Rewrap,
     DataKey { reveal: bool },
-    Sign,
+    Sign(Option<Algorithm>),
     Hmac(Option<Algorithm>),
     Verify(Option<Algorithm>),
     Read,
@@ -96,7 +96,7 @@ impl Protected<'_> {
             Self::Key(KeyOperation::Decrypt, _) => "decrypt",
             Self::Key(KeyOperation::Rewrap, _) => "rewrap",
             Self::Key(KeyOperation::DataKey { .. }, _) => "datakey",
-            Self::Key(KeyOperation::Sign, _) => "sign",
+            Self::Key(KeyOperation::Sign(_), _) => "sign",
             Self::Key(KeyOperation::Hmac(_), _) => "hmac",
             Self::Key(KeyOperation::Verify(_), _) => "verify",
             Self::Key(KeyOperation::Read, _) => "read_key",
@@ -155,8 +155,7 @@ fn engine_route(verb: Verb, path: &str) -> Protected<'_> {
             }
             _ => Protected::Refused("invalid path, must be 'plaintext' or 'wrapped'"),
         },
-        // Ed25519 fixes its hash function, so OpenBao ignores the one in the path as well.
-        "sign" => Protected::Key(KeyOperation::Sign, name),
+        "sign" => Protected::Key(KeyOperation::Sign(algorithm), name),
         "hmac" => Protected::Key(KeyOperation::Hmac(algorithm), name),
         "verify" => Protected::Key(KeyOperation::Verify(algorithm), name),
         _ => return Protected::Unknown,

@@ -9,15 +9,13 @@ use super::{
     fields::{Bytes, Fields},
     keys::Usage,
     reply::Reply,
+    signature_options::{Options, Prepared},
     tools::Algorithm,
     versioned,
 };
-use crate::base::{Failure, secrets_equal};
-use base64::{
-    engine::GeneralPurpose,
-    prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD},
-};
-use quorate_client::{EncryptionContext, Key, MAX_SIGN_MESSAGE, Signature};
+use crate::base::{Encoding, Failure, Scheme, ToSign, ToVerify, secrets_equal};
+use base64::{engine::GeneralPurpose, prelude::BASE64_STANDARD};
+use quorate_client::{EncryptionContext, Key, MAX_SIGN_MESSAGE};
 use serde_json::{Value, json};
 
 /// An input with the signature or MAC that is to be verified.
@@ -26,21 +24,24 @@ struct Tagged {
     tag: Bytes,
 }
 
-pub(super) async fn sign(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
+pub(super) async fn sign(
+    request: &KeyRequest<'_>,
+    algorithm: Option<Algorithm>,
+) -> Result<Reply, Failure> {
     let batch = Batch::lenient(request.fields)?;
-    let encoding = signature_encoding(request.fields)?;
     let key = request.key(Usage::Signing).await?;
+    let options = Options::read(request.fields, algorithm, Scheme::from_key(&key)?)?;
     let items = batch.read(|item| {
-        let message = input(item)?;
+        let prepared = options.prepare(input(item)?)?;
         // The SDK would refuse the other messages of the batch as well.
-        if message.len() > MAX_SIGN_MESSAGE {
+        if matches!(&prepared, Prepared::Message(message) if message.len() > MAX_SIGN_MESSAGE) {
             let reason = format!("input has more than {MAX_SIGN_MESSAGE} bytes: sign its hash");
             return Err(Failure::invalid(reason));
         }
-        Ok((request.requested_version(item)?, message))
+        Ok((request.requested_version(item)?, prepared))
     });
     let results =
-        in_groups(items, |version, group| sign_group(request, &key, version, group, encoding));
+        in_groups(items, |version, group| sign_group(request, &key, version, group, options));
     batch.reply(results.await?, &json!({ "key_version": 0 }))
 }
 
@@ -48,18 +49,21 @@ async fn sign_group(
     request: &KeyRequest<'_>,
     newest: &Key,
     version: u32,
-    messages: Vec<Bytes>,
-    encoding: &GeneralPurpose,
+    group: Vec<Prepared>,
+    options: Options,
 ) -> Result<Results<Value>, Failure> {
     let mut key = request.key_version(newest, version).await?;
-    let context = EncryptionContext::default();
-    // Nodes sign only with the newest version. Follow a rotation unless the caller named a version.
-    let (signatures, _) = match version {
-        0 => request.client.sign_newest(&mut key, &messages, &context).await?,
-        _ => request.client.sign_with_report(&key, &messages, &context).await?,
+    let inputs: Vec<_> = group.iter().map(Prepared::as_input).collect();
+    let batch = ToSign {
+        inputs: &inputs,
+        context: &EncryptionContext::default(),
+        encoding: options.encoding,
+        // Nodes sign only with the newest version, so a named one fails after a rotation.
+        follows_rotation: version == 0,
     };
+    let (signatures, _) = batch.sign(&request.client, &mut key).await?;
     let rows = signatures.iter().map(|signature| {
-        let signature = versioned::format(encoding, key.version(), signature);
+        let signature = versioned::format(options.base64, key.version(), signature);
         Ok(json!({ "signature": signature, "key_version": key.version().get() }))
     });
     Ok(rows.collect())
@@ -90,7 +94,7 @@ pub(super) async fn verify(
     // One route verifies both kinds. A key has one purpose, so a batch cannot mix them.
     let is_present = |field| batch.items.iter().any(|item| item.is_set(field));
     if !is_present("hmac") {
-        return verify_signatures(request, &batch).await;
+        return verify_signatures(request, &batch, algorithm).await;
     }
     if is_present("signature") {
         return Err(Failure::invalid("provide one of 'signature' or 'hmac'"));
@@ -98,17 +102,28 @@ pub(super) async fn verify(
     verify_macs(request, &batch, Algorithm::requested(algorithm, request.fields)?).await
 }
 
-async fn verify_signatures(request: &KeyRequest<'_>, batch: &Batch<'_>) -> Result<Reply, Failure> {
-    let encoding = signature_encoding(request.fields)?;
+async fn verify_signatures(
+    request: &KeyRequest<'_>,
+    batch: &Batch<'_>,
+    algorithm: Option<Algorithm>,
+) -> Result<Reply, Failure> {
     let newest = &request.key(Usage::Signing).await?;
-    let items = batch.read(|item| read_tagged(item, "signature", encoding));
+    let scheme = Scheme::from_key(newest)?;
+    let options = Options::read(request.fields, algorithm, scheme)?;
+    let items = batch.read(|item| read_tagged(item, "signature", options.base64));
     let results = in_groups(items, |version, group: Vec<Tagged>| async move {
         let key = request.key_version(newest, version).await?;
-        let rows = group.iter().map(|Tagged { input, tag }| {
-            // This needs only the public key. A wrong signature is a result, not an error.
-            let valid = Signature::try_from(&tag[..])
-                .is_ok_and(|signature| key.verify_signature(input, &signature).is_ok());
-            Ok(json!({ "valid": valid }))
+        // No node is asked that could refuse a disabled version.
+        request.backend.require_enabled(&key).await?;
+        let rows = group.into_iter().map(|Tagged { input, tag }| {
+            let encoding = options.encoding;
+            // To OpenBao, malformed ASN.1 is an error. Any other wrong signature is a result.
+            if scheme.is_ecdsa() && encoding == Encoding::Der {
+                encoding.decode(&tag)?;
+            }
+            let prepared = options.prepare(input)?;
+            let signed = ToVerify { input: prepared.as_input(), signature: &tag, encoding };
+            Ok(json!({ "valid": signed.verify(&key).is_ok() }))
         });
         Ok(rows.collect())
     });
@@ -162,13 +177,4 @@ fn read_tagged(
 
 fn input(item: Fields<'_>) -> Result<Bytes, Failure> {
     item.bytes("input")?.ok_or_else(|| Failure::invalid("missing input"))
-}
-
-fn signature_encoding(fields: Fields<'_>) -> Result<&'static GeneralPurpose, Failure> {
-    // An Ed25519 signature has no ASN.1 form, so the option only selects the kind of base64.
-    match fields.text("marshaling_algorithm")? {
-        None | Some("" | "asn1") => Ok(&BASE64_STANDARD),
-        Some("jws") => Ok(&BASE64_URL_SAFE_NO_PAD),
-        Some(_) => Err(Failure::invalid("invalid marshaling type: use asn1 or jws")),
-    }
 }
