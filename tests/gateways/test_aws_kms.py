@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import json
 import os
 from collections.abc import Callable, Iterator
@@ -15,6 +16,8 @@ import boto3
 import pytest
 from aws_encryption_sdk.exceptions import AWSEncryptionSDKClientError
 from botocore.exceptions import ClientError
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
+from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import load_der_public_key
 
 from harness import BIN, Cluster, Launcher, Server, eventually, free_port, program, restart_under_load, run
@@ -240,6 +243,33 @@ def test_signatures_verify_elsewhere_and_after_rotation(kms: Any, cluster: Clust
     assert kms.describe_key(KeyId=key)["KeyMetadata"]["SigningAlgorithms"] == ["ED25519_SHA_512"]
     cluster.operator("key", "disable", key, "--version", "1")
     eventually(lambda: outcome(kms.verify, **request, Signature=old) == "DisabledException")
+
+
+@pytest.mark.usefixtures("curve_keys")
+@pytest.mark.parametrize(
+    ("name", "spec", "curve"),
+    [("p256", "ECC_NIST_P256", "secp256r1"), ("secp256k1", "ECC_SECG_P256K1", "secp256k1")],
+)
+def test_ecdsa_signs_messages_and_digests(
+    kms: Any, cluster: Cluster, name: str, spec: str, curve: str
+) -> None:
+    answer = kms.get_public_key(KeyId=name)
+    for described in (answer, kms.describe_key(KeyId=name)["KeyMetadata"]):
+        assert (described["KeySpec"], described["SigningAlgorithms"]) == (spec, ["ECDSA_SHA_256"])
+    public = load_der_public_key(answer["PublicKey"])
+    assert public.curve.name == curve
+    raw = {"KeyId": name, "SigningAlgorithm": "ECDSA_SHA_256", "Message": SECRET}
+    digest = raw | {"Message": hashlib.sha256(SECRET).digest(), "MessageType": "DIGEST"}
+    for signed, verified in ((raw, digest), (digest, raw)):
+        signature = kms.sign(**signed)["Signature"]
+        public.verify(signature, SECRET, ECDSA(SHA256()))
+        assert kms.verify(**verified, Signature=signature)["SignatureValid"]
+    for change in ({"Message": b"x", "Signature": signature}, {"Signature": signature[:-1]}):
+        assert outcome(kms.verify, **raw | change) == "KMSInvalidSignatureException"
+    assert outcome(kms.sign, **raw, MessageType="DIGEST") == "ValidationException"
+    assert outcome(kms.sign, **raw | ED25519) == "InvalidKeyUsageException"
+    with cluster.digests_withdrawn(name):
+        assert (outcome(kms.sign, **raw), outcome(kms.sign, **digest)) == ("ok", "AccessDeniedException")
 
 
 def test_nodes_decide_by_credential_also_dry_runs(kms: Any, cluster: Cluster) -> None:

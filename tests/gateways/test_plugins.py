@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import json
 import os
 import socket
@@ -10,9 +11,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
+from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
-from harness import BIN, ROOT, Cluster, program, run
+from harness import BIN, ROOT, Cluster, Launcher, program, run
+from transit_client import b64, start_gateway
 
 TOFU = """
 terraform {
@@ -140,6 +144,48 @@ def test_cosign_signs_with_a_quorum(cluster: Cluster) -> None:
     run(*verify, "--bundle=first.json", f"{reference}@1")
     with pytest.raises(RuntimeError, match="verification failed"):
         run(*verify, "--bundle=first.json", reference)
+
+
+@pytest.mark.usefixtures("curve_keys")
+@pytest.mark.parametrize(("provider", "size"), [("quorate", 7), ("quorate", 200_000), ("hashivault", 7)])
+def test_cosign_signs_with_ecdsa(launch: Launcher, provider: str, size: int) -> None:
+    cosign = program("cosign")
+    env = start_gateway(launch).env if provider == "hashivault" else {}
+    reference = f"--key={provider}://p256"
+    blob = os.urandom(size)
+    Path("blob").write_bytes(blob)
+    run(cosign, "signing-config", "create", "--out=no-log.json")
+    run(cosign, "trusted-root", "create", "--out=no-roots.json")
+    files = ("--trusted-root=no-roots.json", "--bundle=bundle.json", "blob")
+    run(cosign, "sign-blob", reference, "--signing-config=no-log.json", *files, env=env)
+    signature = json.loads(Path("bundle.json").read_text())["messageSignature"]["signature"]
+    public = load_pem_public_key(run(cosign, "public-key", reference, env=env).stdout)
+    public.verify(base64.b64decode(signature), blob, ECDSA(SHA256()))
+    run(cosign, "verify-blob", reference, "--insecure-ignore-tlog", *files, env=env)
+
+
+@pytest.mark.usefixtures("curve_keys")
+def test_sigstore_plugin_prefers_message_to_digest(cluster: Cluster) -> None:
+    options = {"messageOptions": {"digest": b64(hashlib.sha256(b"release").digest())}}
+
+    def call(method: str, message: bytes, key: str = "p256", hash_func: int = 5, **arguments: object) -> str:
+        request = {
+            "initOptions": {"keyResourceID": key, "hashFunc": hash_func},
+            "methodName": method,
+            method: arguments,
+        }
+        return run(
+            "sigstore-kms-quorate", "v1", json.dumps(request), stdin=message, check=False
+        ).stdout.decode()
+
+    with cluster.digests_withdrawn("p256"):
+        assert '"signature"' in call("signMessage", b"release", signOptions=options)
+        assert "sign-digest" in call("signMessage", b"", signOptions=options)
+    signed = json.loads(call("signMessage", b"", signOptions=options))["signMessage"]
+    assert json.loads(call("verifySignature", b"release", **signed)) == {"verifySignature": {}}
+    assert "errorMessage" in call("verifySignature", b"", **signed)
+    assert "SHA-256 only" in call("signMessage", b"release", hash_func=7)
+    assert "needs P-256" in call("publicKey", b"", key="secp256k1")
 
 
 def test_sigstore_plugin_refuses_a_bare_digest(cluster: Cluster) -> None:

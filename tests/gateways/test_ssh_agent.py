@@ -24,12 +24,12 @@ from harness import (
 
 
 class Agent:
-    """A gateway with a new signing key, whose public key is in `key.pub` and `signers`."""
+    """A gateway with a signing key, by default a new one, whose public key is in `key.pub` and `signers`."""
 
-    def __init__(self, launch: Launcher, offer_all: bool = False) -> None:
+    def __init__(self, launch: Launcher, offer_all: bool = False, key: str | None = None) -> None:
         self.cluster = launch.cluster
         self.path = launch.path
-        self.key = self.cluster.create_key("sign")
+        self.key = key or self.cluster.create_key("sign")
         self.socket = self.path / "agent.sock"
         options = [f"--socket={self.socket}", "--refresh-ms=500"]
         options += [] if offer_all else [f"--key={self.key}"]
@@ -112,6 +112,23 @@ def test_nodes_log_each_issued_certificate(cluster: Cluster, launch: Launcher, k
         "ssh.serial": "7",
     }
     assert any(expected.items() <= request["claims"].items() for request in cluster.requests(agent.key))
+
+
+@pytest.mark.usefixtures("curve_keys")
+def test_p256_signs_files_and_certificates(cluster: Cluster, launch: Launcher) -> None:
+    agent = Agent(launch, offer_all=True, key="p256")
+    listed = agent.run("ssh-add", "-L")
+    assert agent.public_key.startswith(b"ecdsa-sha2-nistp256 ") and agent.public_key in listed
+    assert b"secp256k1" not in listed
+    subject = agent.generate_key("ed25519")
+    with cluster.digests_withdrawn("p256"):
+        # In half of all signatures, r needs a leading zero.
+        for _ in range(6):
+            agent.sign_and_verify()
+        agent.run("ssh-keygen", "-U", "-skey.pub", "-Ilaptop", "-nalice", f"{subject}.pub")
+    certificate = load_ssh_public_identity(Path(f"{subject}-cert.pub").read_bytes())
+    certificate.verify_cert_signature()
+    assert certificate.signature_key() == load_ssh_public_identity(agent.public_key)
 
 
 def test_unlisted_keys_do_not_sign(cluster: Cluster, launch: Launcher) -> None:

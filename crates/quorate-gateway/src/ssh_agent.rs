@@ -12,7 +12,7 @@ use crate::{
     base::{Door, Failure, FailureKind, Peer, Socket, StartError, Stream},
     timing::AGENT_TRANSFER,
 };
-use quorate_client::{EncryptionContext, Key, KeyName, Purpose};
+use quorate_client::{EncryptionContext, Key, KeyName, Purpose, Suite, ecdsa::Input};
 use std::{
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -54,7 +54,21 @@ struct Agent {
     door: Door,
     configured: Vec<String>,
     /// The keys of the last listing. A request to sign names a key only by its public key.
-    offered: Mutex<Vec<Key>>,
+    offered: Mutex<Vec<Identity>>,
+}
+
+/// A key that the agent offers.
+struct Identity {
+    key: Key,
+    /// The public key in SSH's encoding.
+    blob: Vec<u8>,
+}
+
+impl Identity {
+    /// Returns `None` for a key that does not sign, or whose curve OpenSSH lacks.
+    fn new(key: Key) -> Option<Self> {
+        Some(Self { blob: key.verifying_key().ok()?.to_ssh_blob()?, key })
+    }
 }
 
 impl Agent {
@@ -101,18 +115,16 @@ impl Agent {
         self.update_offered().await?;
         let offered = self.offered();
         Ok(wire::identities(
-            offered.iter().map(|key| (key.public().public_key(), key.name().as_str())),
+            offered.iter().map(|Identity { key, blob }| (blob.as_slice(), key.name().as_str())),
         ))
     }
 
     async fn sign(&self, public_key: &[u8], data: &[u8], peer: &Peer) -> Result<Vec<u8>, Failure> {
-        let find =
-            || self.offered().iter().find(|key| key.public().public_key() == public_key).cloned();
         // A client may remember a key from before the gateway's start, and not list keys again.
-        if find().is_none() {
+        if self.find(public_key).is_none() {
             self.update_offered().await?;
         }
-        let key = find().ok_or_else(|| {
+        let key = self.find(public_key).ok_or_else(|| {
             Failure::new(FailureKind::Denied, "the agent does not offer this key; was it rotated?")
         })?;
         // The claims come from the data itself, so a caller cannot misstate its purpose.
@@ -122,8 +134,19 @@ impl Agent {
         let client = client.map_err(|failure| Failure::new(FailureKind::Denied, failure))?;
         // This must not follow a rotation: the caller expects the public key that it has named.
         let context = EncryptionContext::default();
+        if key.public().suite == Suite::EcdsaP256 {
+            // SSH hashes with SHA-256 on this curve, as the nodes do, so they get the data itself.
+            let (signatures, _) =
+                client.sign_ecdsa_with_report(&key, &[Input::Message(data)], &context).await?;
+            return Ok(wire::p256_signature(&signatures[0]));
+        }
         let (signatures, _) = client.sign_with_report(&key, &[data], &context).await?;
-        Ok(wire::signature(&signatures[0]))
+        Ok(wire::ed25519_signature(&signatures[0]))
+    }
+
+    fn find(&self, public_key: &[u8]) -> Option<Key> {
+        let offered = self.offered();
+        Some(offered.iter().find(|identity| identity.blob == public_key)?.key.clone())
     }
 
     async fn update_offered(&self) -> Result<(), Failure> {
@@ -138,12 +161,14 @@ impl Agent {
     }
 
     /// Returns the newest version of each key, since nodes sign with no other.
-    async fn current_keys(&self) -> Result<Vec<Key>, Failure> {
+    async fn current_keys(&self) -> Result<Vec<Identity>, Failure> {
         let mut keys = Vec::new();
         for name in self.key_names().await? {
-            match self.door.backend().key(&name).await {
-                Ok(key) if key.public().purpose == Purpose::Sign => keys.push(key),
-                Ok(_) => tracing::warn!(key = name, "the key is not offered: it cannot sign"),
+            match self.door.backend().key(&name).await.map(Identity::new) {
+                Ok(Some(identity)) => keys.push(identity),
+                Ok(None) => {
+                    tracing::warn!(key = name, "the key is not offered: it cannot sign for SSH")
+                }
                 // In an outage, a partial list must not replace the last complete one.
                 Err(failure) if failure.kind == FailureKind::Unavailable => return Err(failure),
                 // One unusable key must not hide the others.
@@ -159,14 +184,16 @@ impl Agent {
         }
         let mut keys = self.door.backend().keys().await?;
         // The lifecycle is empty unless the key is disabled, awaits deletion or is destroyed.
-        keys.retain(|key| key.purpose == Purpose::Sign.as_str() && key.lifecycle.is_empty());
+        keys.retain(|key| SUITES.contains(&key.suite.as_str()) && key.lifecycle.is_empty());
         Ok(keys.into_iter().map(|key| key.name).collect())
     }
 
-    fn offered(&self) -> MutexGuard<'_, Vec<Key>> {
+    fn offered(&self) -> MutexGuard<'_, Vec<Identity>> {
         self.offered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+/// The suites whose signatures OpenSSH verifies.
+const SUITES: [&str; 2] = [Suite::FrostEd25519.as_str(), Suite::EcdsaP256.as_str()];
 /// The longest message in bytes, as in OpenSSH's agent.
 const MAX_MESSAGE: usize = 256 * 1024;

@@ -6,7 +6,7 @@ use super::{
     error::KmsError,
     sign,
 };
-use crate::base::FailureKind;
+use crate::base::{FailureKind, Scheme};
 use axum::response::Response;
 use quorate_client::{KeySummary, KeyVersion, Purpose};
 use serde::Deserialize;
@@ -21,7 +21,10 @@ pub(super) async fn describe(call: &Call) -> Result<Response, KmsError> {
         Purpose::Decrypt | Purpose::Wrap => {
             (SYMMETRIC_DEFAULT, "ENCRYPT_DECRYPT", "EncryptionAlgorithms", SYMMETRIC_DEFAULT)
         }
-        Purpose::Sign => (sign::KEY_SPEC, "SIGN_VERIFY", "SigningAlgorithms", sign::ALGORITHM),
+        Purpose::Sign => {
+            let scheme = Scheme::from_key(&named.key)?;
+            (sign::key_spec(scheme), "SIGN_VERIFY", "SigningAlgorithms", sign::algorithm(scheme))
+        }
         Purpose::Derive => {
             let text = format!("key {name} derives, and AWS KMS has no such kind of key");
             return Err(KmsError::new(FailureKind::NotFound, text));

@@ -1,11 +1,14 @@
 //! Sigstore's KMS plugin protocol: the call is JSON in an argument, the message comes on stdin, and
 //! the result or the error is JSON on stdout.
 
-use super::{Result, read_stdin, with_backend};
-use crate::base::{Backend, ClientSettings};
+mod payload;
+
+use super::{Result, with_backend};
+use crate::base::{Backend, ClientSettings, Encoding, Scheme, ToSign, ToVerify};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::Parser;
-use quorate_client::{Claims, EncryptionContext, Key, MAX_SIGN_MESSAGE, Purpose, Signature};
+use payload::Payload;
+use quorate_client::{Claims, EncryptionContext, Key, Purpose, Suite};
 use serde_json::{Value, json};
 use std::{
     io::{self, Write},
@@ -42,8 +45,10 @@ fn respond(arguments: &Arguments) -> Result<Value> {
     let method = text(&call, "/methodName")?;
     let result = match method {
         // These two need no key, and so work without a home or a cluster.
-        "defaultAlgorithm" => json!({ method: ALGORITHM }),
-        "supportedAlgorithms" => json!({ method: [ALGORITHM] }),
+        "defaultAlgorithm" => json!({ method: Scheme::Ed25519.as_str() }),
+        "supportedAlgorithms" => {
+            json!({ method: [Scheme::Ed25519.as_str(), Scheme::P256.as_str()] })
+        }
         _ => {
             with_backend(&arguments.client, async |backend| use_key(&backend, method, &call).await)?
         }
@@ -52,26 +57,33 @@ fn respond(arguments: &Arguments) -> Result<Value> {
 }
 
 async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value> {
-    let key = signing_key(backend, text(call, "/initOptions/keyResourceID")?).await?;
+    let mut key = signing_key(backend, text(call, "/initOptions/keyResourceID")?).await?;
     match method {
         // Only operators create keys. Like other key services, we return the existing one.
         "publicKey" | "createKey" => {
             // Go's JSON has bytes in base64, so even the PEM text is encoded.
-            Ok(json!({ "publicKeyPEM": BASE64_STANDARD.encode(pem(&key)) }))
+            Ok(json!({ "publicKeyPEM": BASE64_STANDARD.encode(key.verifying_key()?.to_pem()) }))
         }
         "signMessage" => {
-            let message = read_message(&call[method]["signOptions"])?;
+            let payload =
+                Payload::read(Scheme::from_key(&key)?, call, &call[method]["signOptions"])?;
+            let request = ToSign {
+                inputs: &[payload.as_input()],
+                context: &EncryptionContext::default(),
+                encoding: Encoding::Der,
+                follows_rotation: false,
+            };
             let client =
                 backend.client().with_claims(Claims::from_pairs([("gateway", "sigstore")])?);
-            let (signatures, _) =
-                client.sign_with_report(&key, &[message], &EncryptionContext::default()).await?;
-            Ok(json!({ "signature": BASE64_STANDARD.encode(signatures[0]) }))
+            let (signatures, _) = request.sign(&client, &mut key).await?;
+            Ok(json!({ "signature": BASE64_STANDARD.encode(&signatures[0]) }))
         }
         "verifySignature" => {
             let signature = BASE64_STANDARD.decode(text(call, "/verifySignature/signature")?)?;
-            let signature =
-                Signature::try_from(signature).map_err(|_| "a signature has 64 bytes")?;
-            key.verify_signature(&read_message(&call[method]["verifyOptions"])?, &signature)?;
+            let payload =
+                Payload::read(Scheme::from_key(&key)?, call, &call[method]["verifyOptions"])?;
+            let input = payload.as_input();
+            ToVerify { input, signature: &signature, encoding: Encoding::Der }.verify(&key)?;
             Ok(json!({}))
         }
         _ => Err(format!("the method {method} is not supported").into()),
@@ -88,28 +100,14 @@ async fn signing_key(backend: &Backend, reference: &str) -> Result<Key> {
     if key.public().purpose != Purpose::Sign {
         return Err(format!("key {name} does not have the purpose sign").into());
     }
-    Ok(key)
-}
-
-fn read_message(options: &Value) -> Result<Vec<u8>> {
-    let message = read_stdin(MAX_SIGN_MESSAGE)?;
-    // With a digest, stdin may be empty. A signature of the empty message must not pass for any file.
-    if message.is_empty() && !options["messageOptions"]["digest"].is_null() {
-        return Err("Quorate needs the message: it makes no Ed25519ph signature of a digest".into());
+    // Go's parser would reject the public key without naming the key or its curve.
+    if key.public().suite == Suite::EcdsaSecp256k1 {
+        return Err(format!("key {name} is on secp256k1: Sigstore needs P-256 or Ed25519").into());
     }
-    Ok(message)
-}
-
-fn pem(key: &Key) -> String {
-    let der = BASE64_STANDARD.encode([SPKI_PREFIX, key.public().public_key()].concat());
-    format!("-----BEGIN PUBLIC KEY-----\n{der}\n-----END PUBLIC KEY-----\n")
+    Ok(key)
 }
 
 fn text<'a>(call: &'a Value, pointer: &str) -> Result<&'a str> {
     let text = call.pointer(pointer).and_then(Value::as_str);
     text.ok_or_else(|| format!("the call lacks {pointer}").into())
 }
-
-const ALGORITHM: &str = "ed25519";
-/// The DER before an Ed25519 public key (RFC 8410, section 4).
-const SPKI_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";

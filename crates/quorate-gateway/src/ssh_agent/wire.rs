@@ -1,6 +1,7 @@
-//! The agent's messages, in the encoding of RFC 4251, with Ed25519 as in RFC 8709.
+//! The agent's messages, in the encoding of RFC 4251, with Ed25519 as in RFC 8709 and ECDSA as in
+//! RFC 5656.
 
-use quorate_client::Signature;
+use quorate_client::{Signature, ecdsa};
 
 /// A request that the agent serves.
 #[derive(Debug, PartialEq, Eq)]
@@ -28,29 +29,30 @@ impl<'a> Request<'a> {
     }
 }
 
+/// Passes the blob of a public key on, unless no key of the agent can have its algorithm.
 fn public_key(blob: &[u8]) -> Option<&[u8]> {
-    let mut reader = Reader(blob);
-    let algorithm = reader.string()?;
-    let key = reader.string()?;
-    (algorithm == ED25519 && reader.0.is_empty()).then_some(key)
+    matches!(Reader(blob).string()?, ED25519 | P256).then_some(blob)
 }
 
 /// Returns the message that lists public keys with their comments.
-pub(super) fn identities<'a>(
-    keys: impl ExactSizeIterator<Item = (&'a [u8; 32], &'a str)>,
-) -> Vec<u8> {
+pub(super) fn identities<'a>(keys: impl ExactSizeIterator<Item = (&'a [u8], &'a str)>) -> Vec<u8> {
     let mut message = vec![IDENTITIES_ANSWER];
     message.extend(length(keys.len()));
     for (public_key, comment) in keys {
-        message.extend(ed25519_blob(public_key));
+        message.extend(string(public_key));
         message.extend(string(comment.as_bytes()));
     }
     string(&message)
 }
 
-/// Returns the message that carries a signature.
-pub(super) fn signature(signature: &Signature) -> Vec<u8> {
-    string(&[vec![SIGN_RESPONSE], ed25519_blob(signature)].concat())
+/// Returns the message that carries an Ed25519 signature.
+pub(super) fn ed25519_signature(signature: &Signature) -> Vec<u8> {
+    sign_response(ED25519, signature)
+}
+
+/// Returns the message that carries an ECDSA signature.
+pub(super) fn p256_signature(signature: &ecdsa::Signature) -> Vec<u8> {
+    sign_response(P256, &ecdsa::ssh_signature(signature))
 }
 
 /// Returns the message that refuses a request.
@@ -58,8 +60,12 @@ pub(super) fn failure() -> Vec<u8> {
     string(&[FAILURE])
 }
 
-fn ed25519_blob(bytes: &[u8]) -> Vec<u8> {
-    string(&[string(ED25519), string(bytes)].concat())
+fn sign_response(algorithm: &[u8], signature: &[u8]) -> Vec<u8> {
+    string(&[vec![SIGN_RESPONSE], string(&blob(algorithm, signature))].concat())
+}
+
+fn blob(algorithm: &[u8], bytes: &[u8]) -> Vec<u8> {
+    [string(algorithm), string(bytes)].concat()
 }
 
 /// Prefixes bytes with their length. Strings and whole messages both have this form.
@@ -86,6 +92,7 @@ impl<'a> Reader<'a> {
 }
 
 const ED25519: &[u8] = b"ssh-ed25519";
+const P256: &[u8] = b"ecdsa-sha2-nistp256";
 const FAILURE: u8 = 5;
 const REQUEST_IDENTITIES: u8 = 11;
 const IDENTITIES_ANSWER: u8 = 12;
@@ -103,7 +110,8 @@ mod tests {
 
         #[test]
         fn only_whole_requests_parse(key: [u8; 32], data: Vec<u8>, flags: [u8; 4]) {
-            let mut message = [vec![13], ed25519_blob(&key), string(&data), flags.into()].concat();
+            let key = blob(ED25519, &key);
+            let mut message = [vec![13], string(&key), string(&data), flags.into()].concat();
             let expected = Request::Sign { public_key: &key, data: &data };
             prop_assert_eq!(Request::parse(&message), Some(expected));
             prop_assert!((0..message.len()).all(|end| Request::parse(&message[..end]).is_none()));
@@ -114,8 +122,8 @@ mod tests {
 
     #[test]
     fn mutated_requests_fail_or_round_trip() {
-        let encode = |key: &[u8], data: &[u8]| [vec![13], ed25519_blob(key), string(data)].concat();
-        for bytes in mutants(&[encode(&[7; 32], b"data"), vec![0; 4]].concat()) {
+        let encode = |key: &[u8], data: &[u8]| [vec![13], string(key), string(data)].concat();
+        for bytes in mutants(&[encode(&blob(P256, &[7; 32]), b"data"), vec![0; 4]].concat()) {
             if let Some(Request::Sign { public_key, data }) = Request::parse(&bytes) {
                 assert_eq!(encode(public_key, data), bytes[..bytes.len() - 4]);
             }

@@ -26,6 +26,7 @@ pub(super) async fn describe(call: &Call, id: &str) -> Result<Response, Failure>
     let (spec, usage): (_, &[_]) = match key.public().purpose {
         Purpose::Wrap => ("AES_256", &["ENCRYPT", "DECRYPT"]),
         Purpose::Decrypt => ("TDH2_RISTRETTO255", &["DECRYPT"]),
+        Purpose::Sign if key.public().suite.curve().is_some() => ("ECDSA_256", &["SIGN", "VERIFY"]),
         Purpose::Sign => ("ED25519", &["SIGN", "VERIFY"]),
         Purpose::Derive => ("VOPRF_RISTRETTO255", &["DERIVE"]),
     };
