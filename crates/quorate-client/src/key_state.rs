@@ -9,7 +9,7 @@ use crate::{
     error::Error,
     failover::Failures,
     pins::StatePin,
-    transport::{KeyStates, Transport},
+    transport::{BoxFuture, KeyStates, Transport},
 };
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
@@ -80,44 +80,49 @@ impl Inner {
     }
 
     /// Returns the key that has this alias, if there is one.
-    pub(crate) async fn resolve(&self, alias: &KeyName) -> Result<Option<KeyName>, Error> {
-        let mut orders = self.fetch_states(alias).await?.orders;
-        let now = (self.clock)();
-        let is_not_due = |state: &SetKeyState| state.deletion.is_none_or(|at| now < at);
-        let before = self.pinned_alias(alias)?;
-        let mut destroyed = 0;
-        if let Some(before) = &before {
-            // Fetch the current state of the alias's previous key. Otherwise a coordinator could
-            // redirect the alias by showing only an old order about another key.
-            let known = orders.get(before).and_then(|o| o.key_state());
-            if !known.is_some_and(is_not_due) {
-                let VerifiedStates { orders: previous_orders, nodes } =
-                    self.fetch_states(before).await?;
-                orders.extend(previous_orders);
-                destroyed = nodes.iter().filter(|node| node.destroyed.is_some()).count();
+    pub(crate) fn resolve<'a>(
+        &'a self,
+        alias: &'a KeyName,
+    ) -> BoxFuture<'a, Result<Option<KeyName>, Error>> {
+        Box::pin(async move {
+            let mut orders = self.fetch_states(alias).await?.orders;
+            let now = (self.clock)();
+            let is_not_due = |state: &SetKeyState| state.deletion.is_none_or(|at| now < at);
+            let before = self.pinned_alias(alias)?;
+            let mut destroyed = 0;
+            if let Some(before) = &before {
+                // Fetch the current state of the alias's previous key. Otherwise a coordinator could
+                // redirect the alias by showing only an old order about another key.
+                let known = orders.get(before).and_then(|o| o.key_state());
+                if !known.is_some_and(is_not_due) {
+                    let VerifiedStates { orders: previous_orders, nodes } =
+                        self.fetch_states(before).await?;
+                    orders.extend(previous_orders);
+                    destroyed = nodes.iter().filter(|node| node.destroyed.is_some()).count();
+                }
             }
-        }
-        // A deleted key releases its aliases. The previous key counts as deleted only with receipts
-        // of most nodes, because a coordinator could withhold a cancellation.
-        let is_previous_destroyed = destroyed > self.cluster().roster().nodes.len() / 2;
-        let surviving = before.filter(|_| !is_previous_destroyed);
-        let mut found = orders.into_values().filter(|order| {
-            order.key_state().is_some_and(|state| {
-                let exists = is_not_due(state) || surviving.as_ref() == Some(&state.name);
-                exists && state.aliases.contains(alias)
-            })
-        });
-        let Some(order) = found.next() else { return Ok(None) };
-        let Some(state) = order.key_state() else { return Ok(None) };
-        // A guess between two keys could encrypt data for the wrong readers.
-        if let Some(other) = found.next().and_then(|o| o.key_state().map(|s| s.name.clone())) {
-            let offence =
-                format!("shows {alias} as an alias of two keys, {} and {other}", state.name);
-            return Err(Error::coordinator("the cluster", offence));
-        }
-        // The next resolution starts from this order, and an offline client uses it as it is.
-        self.pins.put_alias(alias, &StatePin { order: order.signed().clone() })?;
-        Ok(Some(state.name.clone()))
+            // A deleted key releases its aliases. The previous key counts as deleted only with receipts
+            // of most nodes, because a coordinator could withhold a cancellation.
+            let is_previous_destroyed = destroyed > self.cluster().roster().nodes.len() / 2;
+            let surviving = before.filter(|_| !is_previous_destroyed);
+            let mut found = orders.into_values().filter(|order| {
+                order.key_state().is_some_and(|state| {
+                    let exists = is_not_due(state) || surviving.as_ref() == Some(&state.name);
+                    exists && state.aliases.contains(alias)
+                })
+            });
+            let Some(order) = found.next() else { return Ok(None) };
+            let Some(state) = order.key_state() else { return Ok(None) };
+            // A guess between two keys could encrypt data for the wrong readers.
+            if let Some(other) = found.next().and_then(|o| o.key_state().map(|s| s.name.clone())) {
+                let offence =
+                    format!("shows {alias} as an alias of two keys, {} and {other}", state.name);
+                return Err(Error::coordinator("the cluster", offence));
+            }
+            // The next resolution starts from this order, and an offline client uses it as it is.
+            self.pins.put_alias(alias, &StatePin { order: order.signed().clone() })?;
+            Ok(Some(state.name.clone()))
+        })
     }
 
     /// Returns the key that had this alias when the client last used it.
@@ -138,10 +143,15 @@ impl Inner {
     }
 
     /// Fetches states from the first party whose orders verify and are not older than the pins.
-    async fn fetch_states(&self, name: &KeyName) -> Result<VerifiedStates, Error> {
-        self.ask_roster_once().await?;
-        self.ask_routes(|route| async move { self.states_from(route.transport(), name).await })
-            .await
+    fn fetch_states<'a>(
+        &'a self,
+        name: &'a KeyName,
+    ) -> BoxFuture<'a, Result<VerifiedStates, Error>> {
+        Box::pin(async move {
+            self.ask_roster_once().await?;
+            self.ask_routes(|route| async move { self.states_from(route.transport(), name).await })
+                .await
+        })
     }
 
     async fn states_from(

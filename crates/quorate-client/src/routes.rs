@@ -7,7 +7,7 @@ use crate::{
     failover::first_success,
     statements::Statements,
     timing::{DISCOVERY_INTERVAL, DISCOVERY_TIMEOUT},
-    transport::Transport,
+    transport::{BoxFuture, Transport},
 };
 use quorate_crypto::IdentityKey;
 use quorate_rpc::Deadline;
@@ -158,26 +158,32 @@ impl Inner {
 
     /// Asks the nodes for a newer roster, after no coordinator of `before` has answered. Returns
     /// whether the client now knows other coordinators.
-    pub(crate) async fn find_coordinators(&self, before: &Cluster) -> bool {
-        // A client without coordinators has none to replace.
-        if self.routes.coordinators.is_none() {
-            return false;
-        }
-        let mut asked = self.routes.nodes_asked.lock().await;
-        let has_changed = || self.cluster().roster().coordinators != before.roster().coordinators;
-        // Another call may have asked the nodes while this one waited for the lock.
-        if has_changed() || asked.is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
-            return has_changed();
-        }
-        let known = self.cluster();
-        let Ok(nodes) = NodesTransport::new(&self.identity, known.roster()) else { return false };
-        let nodes = nodes.with_statements(&self.statements);
-        // The nodes need no trust for this: a new roster counts only with operators' signatures.
-        if let Err(error) = self.take_rosters(&nodes, Deadline::after(DISCOVERY_TIMEOUT)).await {
-            tracing::debug!(%error, "the nodes name no other coordinator");
-        }
-        // A failed search counts too, or every call of an offline client would wait for one.
-        *asked = Some(Instant::now());
-        has_changed()
+    pub(crate) fn find_coordinators<'a>(&'a self, before: &'a Cluster) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            // A client without coordinators has none to replace.
+            if self.routes.coordinators.is_none() {
+                return false;
+            }
+            let mut asked = self.routes.nodes_asked.lock().await;
+            let has_changed =
+                || self.cluster().roster().coordinators != before.roster().coordinators;
+            // Another call may have asked the nodes while this one waited for the lock.
+            if has_changed() || asked.is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
+                return has_changed();
+            }
+            let known = self.cluster();
+            let Ok(nodes) = NodesTransport::new(&self.identity, known.roster()) else {
+                return false;
+            };
+            let nodes = nodes.with_statements(&self.statements);
+            // The nodes need no trust for this: a new roster counts only with operators' signatures.
+            if let Err(error) = self.take_rosters(&nodes, Deadline::after(DISCOVERY_TIMEOUT)).await
+            {
+                tracing::debug!(%error, "the nodes name no other coordinator");
+            }
+            // A failed search counts too, or every call of an offline client would wait for one.
+            *asked = Some(Instant::now());
+            has_changed()
+        })
     }
 }

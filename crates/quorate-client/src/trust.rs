@@ -7,7 +7,7 @@ use crate::{
     failover::{Failures, first_success},
     key::{Key, RecordError},
     pins::Pin,
-    transport::{Records, Transport},
+    transport::{BoxFuture, Records, Transport},
 };
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
@@ -61,22 +61,24 @@ impl Inner {
     }
 
     /// Fetches a key from the first party that sends a valid record.
-    pub(crate) async fn fetch_key(
-        &self,
-        name: &KeyName,
+    pub(crate) fn fetch_key<'a>(
+        &'a self,
+        name: &'a KeyName,
         version: Option<KeyVersion>,
         fresh: bool,
-    ) -> Result<Key, Error> {
-        self.ask_roster_once().await?;
-        let known = self.cluster();
-        match self.fetch_key_from_any(name, version, fresh).await {
-            // A process that only encrypts has no other chance to find new coordinators, and with
-            // them new versions of its keys.
-            Err(error) if error.is_outage() && self.find_coordinators(&known).await => {
-                self.fetch_key_from_any(name, version, fresh).await
+    ) -> BoxFuture<'a, Result<Key, Error>> {
+        Box::pin(async move {
+            self.ask_roster_once().await?;
+            let known = self.cluster();
+            match self.fetch_key_from_any(name, version, fresh).await {
+                // A process that only encrypts has no other chance to find new coordinators, and with
+                // them new versions of its keys.
+                Err(error) if error.is_outage() && self.find_coordinators(&known).await => {
+                    self.fetch_key_from_any(name, version, fresh).await
+                }
+                other => other,
             }
-            other => other,
-        }
+        })
     }
 
     async fn fetch_key_from_any(
@@ -262,29 +264,31 @@ impl Inner {
         self.take_rosters(transport, Deadline::after(self.timeout)).await
     }
 
-    pub(crate) async fn take_rosters(
-        &self,
-        transport: &dyn Transport,
+    pub(crate) fn take_rosters<'a>(
+        &'a self,
+        transport: &'a dyn Transport,
         deadline: Deadline,
-    ) -> Result<(), Error> {
-        let party = transport.party();
-        let chains = transport.roster_chains(deadline).await;
-        let mut chains = chains.map_err(|fault| Error::party(&party, fault))?;
-        let bad = |e: RosterError| {
-            Error::coordinator(&party, format!("sent a roster chain that does not verify: {e}"))
-        };
-        // An empty list means that the party serves no chain.
-        chains.retain(|chain| !chain.is_empty());
-        // The longest valid chain counts, so a node that pads its own cannot hide the others'.
-        chains.sort_by_key(|chain| Reverse(chain.len()));
-        let mut failures = Failures::default();
-        for chain in chains {
-            match self.verify_chain(&chain) {
-                Ok(cluster) => return self.adopt(cluster.chain(), bad),
-                Err(error) => failures.add(bad(error)),
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let party = transport.party();
+            let chains = transport.roster_chains(deadline).await;
+            let mut chains = chains.map_err(|fault| Error::party(&party, fault))?;
+            let bad = |e: RosterError| {
+                Error::coordinator(&party, format!("sent a roster chain that does not verify: {e}"))
+            };
+            // An empty list means that the party serves no chain.
+            chains.retain(|chain| !chain.is_empty());
+            // The longest valid chain counts, so a node that pads its own cannot hide the others'.
+            chains.sort_by_key(|chain| Reverse(chain.len()));
+            let mut failures = Failures::default();
+            for chain in chains {
+                match self.verify_chain(&chain) {
+                    Ok(cluster) => return self.adopt(cluster.chain(), bad),
+                    Err(error) => failures.add(bad(error)),
+                }
             }
-        }
-        failures.into_option().map_or(Ok(()), Err)
+            failures.into_option().map_or(Ok(()), Err)
+        })
     }
 
     /// Verifies a chain from its first roster, so that errors tell another cluster from a fork.

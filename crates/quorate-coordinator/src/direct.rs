@@ -6,11 +6,9 @@
 //! delivers orders and rosters, and conducts ceremonies. It does not run schedules.
 
 use crate::{
-    server::{Coordinator, StartError, listen, serve},
+    server::{Coordinator, StartError, listen, serve, spawn_visits},
     state::State,
     timing,
-    visits::visit_all,
-    watch::watch,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_rpc::{Deadline, Limits, Server, v1::NodeHealth};
@@ -48,8 +46,7 @@ impl Coordinator {
         let (server, health) = serve(&state, port, listener, IN_FLIGHT, &stop).await?;
         // Nodes refuse visits from any other key, for which this coordinator only relays.
         if conducts {
-            tokio::spawn(watch(Arc::clone(&state), stop.clone()));
-            tokio::spawn(visit_all(Arc::clone(&state), stop.clone()));
+            spawn_visits(&state, &stop);
         }
         Ok(Self { server, health, state, stop })
     }

@@ -21,8 +21,8 @@ use crate::{
 use quorate_crypto::{IdentityKey, envelope::Cost};
 use quorate_quorum::PoolError;
 use quorate_rpc::{
-    Class, DescriptorError, Limits, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, OpenPort, ServeError,
-    Server, ServerBuilder, ServerHandle, TlsError, TlsRoot, bounded, check_descriptors,
+    BoxFuture, Class, DescriptorError, Limits, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, OpenPort,
+    ServeError, Server, ServerBuilder, ServerHandle, TlsError, TlsRoot, bounded, check_descriptors,
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer,
@@ -169,10 +169,7 @@ impl Coordinator {
         state.saved_roster.beside(&config.tls_key);
 
         let stop = CancellationToken::new();
-        if let Some(addr) = config.metrics {
-            let listener = listen(addr)?;
-            tokio::spawn(observe(listener, Arc::clone(&state), stop.clone()));
-        }
+        let metrics = config.metrics.map(listen).transpose()?;
         let limits = Limits {
             drain_timeout: Duration::from_secs(config.drain_seconds),
             max_connections: config.max_connections,
@@ -201,16 +198,9 @@ impl Coordinator {
         let served = serve(&state, port, listener, config.requests_in_flight, &stop).await?;
         let (server, health) = served;
         // No step below can fail, so these tasks never outlive a failed start.
-        let proofs = share_proofs::run(
-            Arc::clone(&state),
-            config.tls_key.with_file_name(share_proofs::FILE),
-        );
-        tokio::spawn(stop.clone().run_until_cancelled_owned(proofs));
-        tokio::spawn(stop.clone().run_until_cancelled_owned(watch_canaries(Arc::clone(&state))));
-        tokio::spawn(watch(Arc::clone(&state), stop.clone()));
-        tokio::spawn(visit_all(Arc::clone(&state), stop.clone()));
+        spawn_visits(&state, &stop);
+        spawn_duties(&state, &config, metrics, &stop);
         cosigning::spawn_tasks(&state, witnesses, &stop);
-        tokio::spawn(schedule::run(Arc::clone(&state), stop.clone()));
         tracing::info!(
             coordinator = %state.name,
             listen = %server.local_addr(),
@@ -251,63 +241,91 @@ impl Coordinator {
     }
 }
 
-/// Serves clients and operators at a port.
-pub(crate) async fn serve(
+/// Starts the tasks that keep the nodes up to date.
+pub(crate) fn spawn_visits(state: &Arc<State>, stop: &CancellationToken) {
+    tokio::spawn(watch(Arc::clone(state), stop.clone()));
+    tokio::spawn(visit_all(Arc::clone(state), stop.clone()));
+}
+
+/// Starts the tasks that only a coordinator of the roster runs.
+fn spawn_duties(
     state: &Arc<State>,
+    config: &Config,
+    metrics: Option<TcpListener>,
+    stop: &CancellationToken,
+) {
+    if let Some(listener) = metrics {
+        tokio::spawn(observe(listener, Arc::clone(state), stop.clone()));
+    }
+    let proofs =
+        share_proofs::run(Arc::clone(state), config.tls_key.with_file_name(share_proofs::FILE));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(proofs));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(watch_canaries(Arc::clone(state))));
+    tokio::spawn(schedule::run(Arc::clone(state), stop.clone()));
+}
+
+/// Serves clients and operators at a port.
+pub(crate) fn serve<'a>(
+    state: &'a Arc<State>,
     port: ServerBuilder,
     listener: TcpListener,
     requests_in_flight: usize,
-    stop: &CancellationToken,
-) -> Result<(ServerHandle, ServiceHealth), StartError> {
-    // Separate classes keep a flood of requests from locking out operators and health checks.
-    let requests = Class::new(
-        "requests",
-        requests_in_flight,
-        timing::REQUEST_QUEUE_WAIT,
-        timing::REQUEST_TIMEOUT,
-    )
-    .fair();
-    let searches = Class::new("uses", 128, timing::ORDER_QUEUE_WAIT, timing::REQUEST_TIMEOUT);
-    let uses = UsesServer::new(UsesService(Arc::clone(state)));
-    let current = Arc::clone(state);
-    let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT)
-        .reserved_for(move |key| current.cluster().roster().is_operator(key));
-    let status = Class::status();
-    // An auditor asks about all nodes at once.
-    let audits = Class::new("witnesses", 256, timing::ORDER_QUEUE_WAIT, timing::SWEEP_CALL_TIMEOUT);
-    let witnesses = WitnessesServer::new(WitnessesService(Arc::clone(state)));
-    let (builder, reporter) = port.described(&status);
-    let custody = CustodyService(Arc::clone(state));
-    let canaries = CustodyServer::new(custody.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
-    // An audit asks every node of the largest roster at once.
-    let proofs = Class::new("proofs", 256, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
-    // Clients of release 0.1.0 ask for the whole roster chain at once.
-    let keys = KeysServer::new(KeysService(Arc::clone(state)))
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_CEREMONY_BYTES);
-    // Questions about the log are short, but a page of entries with its proof is not.
-    let log = LogServer::new(LogService(Arc::clone(state)))
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_CEREMONY_BYTES);
-    let builder = builder
-        .add_service(&status, log)
-        .add_service(&requests, keys)
-        .add_pipeline(&requests, KeysService(Arc::clone(state)))
-        .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
-        .add_service(&requests, canaries)
-        .add_service(&proofs, bounded!(SharesServer::new(custody), MAX_REQUEST_BYTES))
-        .add_service(&audits, bounded!(witnesses, MAX_REQUEST_BYTES))
-        .add_service(
-            &orders,
-            bounded!(OrdersServer::new(OrdersService(Arc::clone(state))), MAX_REQUEST_BYTES),
+    stop: &'a CancellationToken,
+) -> BoxFuture<'a, Result<(ServerHandle, ServiceHealth), StartError>> {
+    Box::pin(async move {
+        // Separate classes keep a flood of requests from locking out operators and health checks.
+        let requests = Class::new(
+            "requests",
+            requests_in_flight,
+            timing::REQUEST_QUEUE_WAIT,
+            timing::REQUEST_TIMEOUT,
         )
-        .add_service(
-            &status,
-            bounded!(AuditServer::new(AuditService(Arc::clone(state))), MAX_REQUEST_BYTES),
-        );
-    let health = ServiceHealth::of_port(reporter, &builder);
-    health.report(true).await;
-    Ok((builder.serve(listener, stop.clone().cancelled_owned())?, health))
+        .fair();
+        let searches = Class::new("uses", 128, timing::ORDER_QUEUE_WAIT, timing::REQUEST_TIMEOUT);
+        let uses = UsesServer::new(UsesService(Arc::clone(state)));
+        let current = Arc::clone(state);
+        let orders = Class::new("orders", 64, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT)
+            .reserved_for(move |key| current.cluster().roster().is_operator(key));
+        let status = Class::status();
+        // An auditor asks about all nodes at once.
+        let audits =
+            Class::new("witnesses", 256, timing::ORDER_QUEUE_WAIT, timing::SWEEP_CALL_TIMEOUT);
+        let witnesses = WitnessesServer::new(WitnessesService(Arc::clone(state)));
+        let (builder, reporter) = port.described(&status);
+        let custody = CustodyService(Arc::clone(state));
+        let canaries =
+            CustodyServer::new(custody.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
+        // An audit asks every node of the largest roster at once.
+        let proofs =
+            Class::new("proofs", 256, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT);
+        // Clients of release 0.1.0 ask for the whole roster chain at once.
+        let keys = KeysServer::new(KeysService(Arc::clone(state)))
+            .max_decoding_message_size(MAX_REQUEST_BYTES)
+            .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        // Questions about the log are short, but a page of entries with its proof is not.
+        let log = LogServer::new(LogService(Arc::clone(state)))
+            .max_decoding_message_size(MAX_REQUEST_BYTES)
+            .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        let builder = builder
+            .add_service(&status, log)
+            .add_service(&requests, keys)
+            .add_pipeline(&requests, KeysService(Arc::clone(state)))
+            .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
+            .add_service(&requests, canaries)
+            .add_service(&proofs, bounded!(SharesServer::new(custody), MAX_REQUEST_BYTES))
+            .add_service(&audits, bounded!(witnesses, MAX_REQUEST_BYTES))
+            .add_service(
+                &orders,
+                bounded!(OrdersServer::new(OrdersService(Arc::clone(state))), MAX_REQUEST_BYTES),
+            )
+            .add_service(
+                &status,
+                bounded!(AuditServer::new(AuditService(Arc::clone(state))), MAX_REQUEST_BYTES),
+            );
+        let health = ServiceHealth::of_port(reporter, &builder);
+        health.report(true).await;
+        Ok((builder.serve(listener, stop.clone().cancelled_owned())?, health))
+    })
 }
 
 pub(crate) fn listen(addr: SocketAddr) -> Result<TcpListener, StartError> {

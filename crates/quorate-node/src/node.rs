@@ -25,8 +25,9 @@ use crate::{
     usage,
 };
 use quorate_rpc::{
-    Class, DescriptorError, Fault, FaultKind, Limits, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES,
-    ServeError, Server, ServerHandle, Stats, TlsError, bounded, check_descriptors,
+    BoxFuture, Class, DescriptorError, Fault, FaultKind, Limits, MAX_CEREMONY_BYTES,
+    MAX_REQUEST_BYTES, ServeError, Server, ServerHandle, Stats, TlsError, bounded,
+    check_descriptors,
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
@@ -238,95 +239,99 @@ fn prepare(
     Ok((Arc::new(core), store))
 }
 
-async fn serve(
+fn serve(
     core: Arc<Core>,
     store: Arc<SledStore>,
     config: &Config,
     limits: Limits,
     failed: CancellationToken,
-) -> Result<NodeHandle, StartError> {
-    // Bind both ports before spawning anything, so that an error leaves nothing running.
-    let listener = listen(config.listen)?;
-    let metrics_listener = match config.metrics_listen {
-        Some(address) => Some(listen(address)?),
-        None => None,
-    };
-    let metrics_address = metrics_listener.as_ref().and_then(|l| l.local_addr().ok());
-    // Uses of keys have a lower limit in `Api`. This one leaves room, so that status and records
-    // are still served when that limit is reached.
-    let room = 2 * config.requests_in_flight + api::ROOM_FOR_OTHERS;
-    let requests = Class::new("node", room, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
-    // Any client can search the log, and must not crowd out uses of keys or ceremonies.
-    let searches = Class::new("uses", 8, REQUEST_TIMEOUT, SEARCH_TIMEOUT);
-    let ceremony = Class::ceremony();
-    // Answers wait for these calls, so the two must not compete for room.
-    let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
-    let [requests, ceremony, cosigning, status] =
-        [requests, ceremony, cosigning, Class::status()].map(|class| for_conductors(class, &core));
-    let api = Api::new(Arc::clone(&core), config.requests_in_flight);
-    let (builder, reporter) = Server::builder(&core.identity)?.limits(limits).described(&status);
-    let stop = CancellationToken::new();
-    // Questions about the log are short, but a page of entries with its proof is not.
-    let log = LogServer::new(api.clone())
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_CEREMONY_BYTES);
-    let builder = builder
-        .add_service(&status, log)
-        .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_pipeline(&requests, api.clone())
-        .add_service(&cosigning, bounded!(CosigningServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
-        .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_service(&status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_service(&ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
-        .add_service(
-            &searches,
-            UsesServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
-        )
-        .add_service(&requests, bounded!(ReadersServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_service(&status, bounded!(AuditServer::new(api), MAX_REQUEST_BYTES));
-    let health = ServiceHealth::of_port(reporter, &builder);
-    // Set the health before the port serves, so that no probe takes a quarantine for serving.
-    health.report(core.state() == "serving").await;
-    let server = builder.serve(listener, stop.clone().cancelled_owned())?;
-    let address = server.local_addr();
-    let server = Arc::new(RwLock::new(Some(server)));
-    if let Some(listener) = metrics_listener {
-        let classes = vec![requests, searches, cosigning, ceremony, status];
-        let observed =
-            Observed { core: Arc::downgrade(&core), server: Arc::clone(&server), classes };
-        tokio::spawn(http::serve(listener, Arc::new(observed), stop.clone()));
-    }
-    // Background tasks hold weak references, so that `stop` can close the store.
-    let weak_core = Arc::downgrade(&core);
-    tokio::task::spawn_blocking(move || grantees::know_all(&weak_core));
-    tokio::spawn(health::run(Arc::downgrade(&core), health.clone(), stop.clone()));
-    tokio::spawn(destroy::run(Arc::downgrade(&core), stop.clone()));
-    tokio::spawn(outlook::run(Arc::downgrade(&core), stop.clone()));
-    tokio::spawn(usage::run(Arc::downgrade(&core), stop.clone()));
-    let (found, damage) = watch::channel(None);
-    tokio::spawn(old_log::run(Arc::downgrade(&store), found, stop.clone()));
-    if clock::is_impossible(core.now().wall) {
-        tracing::warn!(node = %core.index(), %address, "listening; {}", clock::IMPOSSIBLE);
-    } else {
-        // The node remains in quarantine until a coordinator delivers the witnesses' statements.
-        tracing::info!(node = %core.index(), %address, boots = core.life.this.boots, "serving");
-    }
-    Ok(NodeHandle {
-        entry: core.me.clone(),
-        fingerprint: *core.fingerprint(),
-        address,
-        metrics_address,
-        core,
-        store,
-        server,
-        health,
-        failed,
-        damage,
-        stop,
-        drain: config.drain(),
+) -> BoxFuture<'_, Result<NodeHandle, StartError>> {
+    Box::pin(async move {
+        // Bind both ports before spawning anything, so that an error leaves nothing running.
+        let listener = listen(config.listen)?;
+        let metrics_listener = match config.metrics_listen {
+            Some(address) => Some(listen(address)?),
+            None => None,
+        };
+        let metrics_address = metrics_listener.as_ref().and_then(|l| l.local_addr().ok());
+        // Uses of keys have a lower limit in `Api`. This one leaves room, so that status and records
+        // are still served when that limit is reached.
+        let room = 2 * config.requests_in_flight + api::ROOM_FOR_OTHERS;
+        let requests = Class::new("node", room, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
+        // Any client can search the log, and must not crowd out uses of keys or ceremonies.
+        let searches = Class::new("uses", 8, REQUEST_TIMEOUT, SEARCH_TIMEOUT);
+        let ceremony = Class::ceremony();
+        // Answers wait for these calls, so the two must not compete for room.
+        let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
+        let [requests, ceremony, cosigning, status] =
+            [requests, ceremony, cosigning, Class::status()]
+                .map(|class| for_conductors(class, &core));
+        let api = Api::new(Arc::clone(&core), config.requests_in_flight);
+        let (builder, reporter) =
+            Server::builder(&core.identity)?.limits(limits).described(&status);
+        let stop = CancellationToken::new();
+        // Questions about the log are short, but a page of entries with its proof is not.
+        let log = LogServer::new(api.clone())
+            .max_decoding_message_size(MAX_REQUEST_BYTES)
+            .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        let builder = builder
+            .add_service(&status, log)
+            .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_pipeline(&requests, api.clone())
+            .add_service(&cosigning, bounded!(CosigningServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
+            .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_service(&status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_service(&ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
+            .add_service(
+                &searches,
+                UsesServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
+            )
+            .add_service(&requests, bounded!(ReadersServer::new(api.clone()), MAX_REQUEST_BYTES))
+            .add_service(&status, bounded!(AuditServer::new(api), MAX_REQUEST_BYTES));
+        let health = ServiceHealth::of_port(reporter, &builder);
+        // Set the health before the port serves, so that no probe takes a quarantine for serving.
+        health.report(core.state() == "serving").await;
+        let server = builder.serve(listener, stop.clone().cancelled_owned())?;
+        let address = server.local_addr();
+        let server = Arc::new(RwLock::new(Some(server)));
+        if let Some(listener) = metrics_listener {
+            let classes = vec![requests, searches, cosigning, ceremony, status];
+            let observed =
+                Observed { core: Arc::downgrade(&core), server: Arc::clone(&server), classes };
+            tokio::spawn(http::serve(listener, Arc::new(observed), stop.clone()));
+        }
+        // Background tasks hold weak references, so that `stop` can close the store.
+        let weak_core = Arc::downgrade(&core);
+        tokio::task::spawn_blocking(move || grantees::know_all(&weak_core));
+        tokio::spawn(health::run(Arc::downgrade(&core), health.clone(), stop.clone()));
+        tokio::spawn(destroy::run(Arc::downgrade(&core), stop.clone()));
+        tokio::spawn(outlook::run(Arc::downgrade(&core), stop.clone()));
+        tokio::spawn(usage::run(Arc::downgrade(&core), stop.clone()));
+        let (found, damage) = watch::channel(None);
+        tokio::spawn(old_log::run(Arc::downgrade(&store), found, stop.clone()));
+        if clock::is_impossible(core.now().wall) {
+            tracing::warn!(node = %core.index(), %address, "listening; {}", clock::IMPOSSIBLE);
+        } else {
+            // The node remains in quarantine until a coordinator delivers the witnesses' statements.
+            tracing::info!(node = %core.index(), %address, boots = core.life.this.boots, "serving");
+        }
+        Ok(NodeHandle {
+            entry: core.me.clone(),
+            fingerprint: *core.fingerprint(),
+            address,
+            metrics_address,
+            core,
+            store,
+            server,
+            health,
+            failed,
+            damage,
+            stop,
+            drain: config.drain(),
+        })
     })
 }
 

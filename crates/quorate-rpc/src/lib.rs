@@ -94,3 +94,7 @@ macro_rules! bounded {
         $service.max_decoding_message_size($bytes).max_encoding_message_size($bytes)
     };
 }
+
+/// A future behind a pointer. The body of an `async fn` is compiled again in every crate that
+/// awaits it; a function that returns this is compiled once.
+pub type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

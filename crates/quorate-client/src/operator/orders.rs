@@ -5,6 +5,7 @@ use crate::{
     api::{Heads, OrdersApi},
     error::Error,
     timing::CALL_TIMEOUT,
+    transport::BoxFuture,
 };
 use quorate_rpc::Deadline;
 use quorate_types::{Cluster, Format, Hash, KeyName, OrderError, SignedOrder, VerifiedOrder};
@@ -71,36 +72,38 @@ impl Operator {
             .await
     }
 
-    async fn fetch_orders(
-        &self,
-        party: &OrdersApi,
+    fn fetch_orders<'a>(
+        &'a self,
+        party: &'a OrdersApi,
         added_clients: bool,
-    ) -> Result<Vec<VerifiedOrder>, Error> {
-        let cluster = self.cluster();
-        let mut orders = Vec::new();
-        let mut after = 0;
-        let mut empty_pages = EmptyPages::default();
-        loop {
-            let page = party.list(after, added_clients, Deadline::after(CALL_TIMEOUT)).await;
-            let (page, next) = page.map_err(|fault| Error::party(&party.party, fault))?;
-            empty_pages.check(&party.party, &page)?;
-            for bytes in page {
-                orders.push(verify_order(&cluster, &bytes).map_err(|error| {
-                    let offence = format!("sent an order that does not verify: {error}");
-                    Error::coordinator(&party.party, offence)
-                })?);
+    ) -> BoxFuture<'a, Result<Vec<VerifiedOrder>, Error>> {
+        Box::pin(async move {
+            let cluster = self.cluster();
+            let mut orders = Vec::new();
+            let mut after = 0;
+            let mut empty_pages = EmptyPages::default();
+            loop {
+                let page = party.list(after, added_clients, Deadline::after(CALL_TIMEOUT)).await;
+                let (page, next) = page.map_err(|fault| Error::party(&party.party, fault))?;
+                empty_pages.check(&party.party, &page)?;
+                for bytes in page {
+                    orders.push(verify_order(&cluster, &bytes).map_err(|error| {
+                        let offence = format!("sent an order that does not verify: {error}");
+                        Error::coordinator(&party.party, offence)
+                    })?);
+                }
+                // The last page has `next` 0. Any other cursor must advance, or the loop would not end.
+                if next <= after {
+                    return Ok(orders);
+                }
+                if orders.len() >= MAX_ORDERS {
+                    // Callers derive access rights from this list, so a truncated one would be wrong.
+                    let offence = format!("lists more than {MAX_ORDERS} orders: no more are read");
+                    return Err(Error::coordinator(&party.party, offence));
+                }
+                after = next;
             }
-            // The last page has `next` 0. Any other cursor must advance, or the loop would not end.
-            if next <= after {
-                return Ok(orders);
-            }
-            if orders.len() >= MAX_ORDERS {
-                // Callers derive access rights from this list, so a truncated one would be wrong.
-                let offence = format!("lists more than {MAX_ORDERS} orders: no more are read");
-                return Err(Error::coordinator(&party.party, offence));
-            }
-            after = next;
-        }
+        })
     }
 }
 
