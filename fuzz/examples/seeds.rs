@@ -15,6 +15,7 @@ fn main() -> io::Result<()> {
     }
     formats.extend(quorate_gateway::fuzz::SEEDS.map(Vec::from));
     formats.push(age_plugin_quorate::fuzz::SEED.into());
+    formats.extend(quorate_pkcs11::fuzz::SEEDS.map(Vec::from));
     let recipient = "../crates/age-plugin-quorate/tests/snapshots/certified-recipient.hex";
     formats.push(bytes(&fs::read_to_string(here.join(recipient))?)?.split_off(1));
     let cosigning = fs::read_to_string(here.join("../crates/quorate-witness/src/snapshots.hex"))?;

@@ -117,6 +117,8 @@ const TABLE: &[Row] = &[
     // Gateways reach a cluster as any application does: through the SDK.
     Row { crate_name: "quorate-gateway", may: SDK, never: SERVERS },
     Row { crate_name: "age-plugin-quorate", may: SDK, never: SERVERS },
+    // Runs inside other people's processes, which fork: no runtime, no threads, no secrets.
+    Row { crate_name: "quorate-pkcs11", may: &[], never: &["quorate-*", "tokio", "tonic", "sled"] },
     // Embeds node and coordinator for `dev` and `demo`.
     Row {
         crate_name: "quorate-cli",

@@ -1,0 +1,121 @@
+//! Certificates from a folder. The module locates the fields that are attributes, and verifies
+//! nothing.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+
+use crate::{failure::log, settings::read_text};
+
+/// An X.509 certificate, with some of its fields in DER.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Certificate {
+    pub(crate) der: Vec<u8>,
+    pub(crate) serial: Vec<u8>,
+    pub(crate) issuer: Vec<u8>,
+    pub(crate) subject: Vec<u8>,
+    pub(crate) spki: Vec<u8>,
+    /// The expiry as the text `YYYYMMDDHHMMSSZ`, which sorts by time.
+    pub(crate) not_after: Vec<u8>,
+}
+
+/// Returns the chain in each PEM file. It logs and skips a bad file, since keys work without it.
+pub(crate) fn read_folder(folder: &Path) -> Vec<Vec<Certificate>> {
+    let paths = pem_files(folder).unwrap_or_else(|error| {
+        log(&format!("no certificates from {}: {error}", folder.display()));
+        Vec::new()
+    });
+    let mut chains = Vec::new();
+    for path in paths {
+        match read_text(&path).map(|text| parse_pem(&text)) {
+            Ok(Some(chain)) => chains.push(chain),
+            Ok(None) => log(&format!("{} is left out: a certificate is malformed", path.display())),
+            Err(error) => log(&format!("{} is left out: {error}", path.display())),
+        }
+    }
+    chains
+}
+
+fn pem_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for (count, entry) in fs::read_dir(folder)?.enumerate() {
+        if count == MAX_FILES {
+            return Err(io::Error::other(format!("the folder has more than {MAX_FILES} entries")));
+        }
+        paths.push(entry?.path());
+    }
+    paths.retain(|path| path.extension().is_some_and(|ending| ending == "pem" || ending == "crt"));
+    // All processes then choose the same one of two certificates with equal expiry.
+    paths.sort();
+    Ok(paths)
+}
+
+/// Parses all certificates in a text, and ignores what stands between them.
+pub(crate) fn parse_pem(text: &str) -> Option<Vec<Certificate>> {
+    let mut chain = Vec::new();
+    for block in text.split("-----BEGIN CERTIFICATE-----").skip(1) {
+        let (lines, _) = block.split_once("-----END CERTIFICATE-----")?;
+        let der = STANDARD.decode(lines.split_whitespace().collect::<String>()).ok()?;
+        chain.push(Certificate::from_der(&der)?);
+    }
+    Some(chain)
+}
+
+impl Certificate {
+    /// Walks through the beginning of `TBSCertificate` (RFC 5280, section 4.1).
+    pub(crate) fn from_der(mut input: &[u8]) -> Option<Self> {
+        let mut certificate = take(&mut input, SEQUENCE)?;
+        let fields = &mut take(&mut certificate.content, SEQUENCE)?.content;
+        // A certificate of version 1 lacks this field.
+        let _version = take(fields, VERSION);
+        let serial = take(fields, INTEGER)?.der.to_vec();
+        let _algorithm = take(fields, SEQUENCE)?;
+        let issuer = take(fields, SEQUENCE)?.der.to_vec();
+        let validity = &mut take(fields, SEQUENCE)?.content;
+        let _not_before = take_time(validity)?;
+        let not_after = take_time(validity)?;
+        let subject = take(fields, SEQUENCE)?.der.to_vec();
+        let spki = take(fields, SEQUENCE)?.der.to_vec();
+        let der = certificate.der.to_vec();
+        input.is_empty().then_some(Self { der, serial, issuer, subject, spki, not_after })
+    }
+}
+
+struct Element<'a> {
+    /// Tag, length and content.
+    der: &'a [u8],
+    content: &'a [u8],
+}
+
+/// Removes the first element from the input, if it has this tag.
+fn take<'a>(input: &mut &'a [u8], tag: u8) -> Option<Element<'a>> {
+    // Two bytes of length cover the largest file that the module reads.
+    let (header, length) = match *input.strip_prefix(&[tag])? {
+        [length @ 0..=0x7f, ..] => (2, u16::from(length)),
+        [0x81, length, ..] => (3, u16::from(length)),
+        [0x82, high, low, ..] => (4, u16::from_be_bytes([high, low])),
+        _ => return None,
+    };
+    let der = input.split_off(..usize::from(length).checked_add(header)?)?;
+    Some(Element { der, content: der.get(header..)? })
+}
+
+fn take_time(input: &mut &[u8]) -> Option<Vec<u8>> {
+    if let Some(time) = take(input, GENERALIZED_TIME) {
+        return Some(time.content.to_vec());
+    }
+    // Two digits stand for a year from 1950 to 2049.
+    let time = take(input, UTC_TIME)?.content;
+    Some([if *time.first()? < b'5' { b"20" } else { b"19" }, time].concat())
+}
+
+const INTEGER: u8 = 0x02;
+const UTC_TIME: u8 = 0x17;
+const GENERALIZED_TIME: u8 = 0x18;
+const SEQUENCE: u8 = 0x30;
+const VERSION: u8 = 0xa0;
+/// Entries in the folder. Every refresh reads all files.
+const MAX_FILES: usize = 1024;

@@ -1,0 +1,120 @@
+//! Access to the application's memory. Each unsafe function requires the contract in [`super`].
+
+use std::{ptr, slice};
+
+use cryptoki_sys::*;
+
+use crate::failure::{Failure, Result};
+
+pub(super) unsafe fn read<T: Copy>(source: *const T) -> Result<T> {
+    if source.is_null() {
+        return Err(CKR_ARGUMENTS_BAD.into());
+    }
+    // SAFETY: by the contract, a pointer that is not null is valid for one value.
+    Ok(unsafe { source.read_unaligned() })
+}
+
+pub(super) unsafe fn write<T: Copy>(target: *mut T, value: T) -> Result<()> {
+    // SAFETY: by the contract, the target has room for one value.
+    unsafe { write_all(target, &[value]) }
+}
+
+/// Writes values of the module to a target, which must be null or have room for them.
+pub(super) unsafe fn write_all<T: Copy>(target: *mut T, values: &[T]) -> Result<()> {
+    if target.is_null() {
+        return Err(CKR_ARGUMENTS_BAD.into());
+    }
+    let source = values.as_ptr().cast::<u8>();
+    // SAFETY: the target has room and is not the module's memory, and bytes need no alignment.
+    unsafe { ptr::copy_nonoverlapping(source, target.cast(), size_of_val(values)) };
+    Ok(())
+}
+
+/// Borrows input. The caller must be done with it before it writes an output or returns to C.
+pub(super) unsafe fn bytes<'a>(source: *const u8, length: CK_ULONG) -> Result<&'a [u8]> {
+    match isize::try_from(length) {
+        // Applications pass null for empty data.
+        Ok(0) => Ok(&[]),
+        // SAFETY: by the contract, the bytes are initialized and do not change during the call.
+        Ok(_) if !source.is_null() => Ok(unsafe { slice::from_raw_parts(source, length as usize) }),
+        _ => Err(CKR_ARGUMENTS_BAD.into()),
+    }
+}
+
+/// Returns a pointer to each attribute of a template. None of them is null.
+pub(super) fn attributes(
+    template: *mut CK_ATTRIBUTE,
+    count: CK_ULONG,
+) -> Result<impl Iterator<Item = *mut CK_ATTRIBUTE>> {
+    if count > MAX_TEMPLATE || (template.is_null() && count != 0) {
+        let reason = format!("expected a template of at most {MAX_TEMPLATE} attributes");
+        return Err(Failure::new(CKR_ARGUMENTS_BAD, reason));
+    }
+    Ok((0..count as usize).map(move |index| template.wrapping_add(index)))
+}
+
+/// Reads a mechanism and checks its parameter. A null pointer is no mechanism.
+pub(super) unsafe fn mechanism(source: *const CK_MECHANISM) -> Result<Option<CK_MECHANISM_TYPE>> {
+    // SAFETY: the contract.
+    let Ok(mechanism) = (unsafe { read(source) }) else { return Ok(None) };
+    let length = mechanism.ulParameterLen as usize;
+    let is_plain = if mechanism.mechanism == CKM_EDDSA && length == size_of::<CK_EDDSA_PARAMS>() {
+        // SAFETY: by the contract, the parameter is valid for the length that was just checked.
+        let parameter: CK_EDDSA_PARAMS = unsafe { read(mechanism.pParameter.cast()) }?;
+        // Some applications spell out plain Ed25519 as "no prehash, no context".
+        parameter.phFlag == CK_FALSE && parameter.ulContextDataLen == 0
+    } else {
+        length == 0
+    };
+    if !is_plain {
+        let reason = "mechanisms take no parameter; Ed25519ph and Ed25519ctx are not supported";
+        return Err(Failure::new(CKR_MECHANISM_PARAM_INVALID, reason));
+    }
+    Ok(Some(mechanism.mechanism))
+}
+
+/// A buffer whose length argument brings in its capacity and takes out the length of the result.
+/// An application that passes no buffer asks only for that length.
+pub(super) struct Output<T> {
+    buffer: *mut T,
+    length: *mut CK_ULONG,
+    capacity: Option<usize>,
+}
+
+impl<T: Copy> Output<T> {
+    /// The result must not outlive the call from C.
+    pub(super) unsafe fn new(buffer: *mut T, length: *mut CK_ULONG) -> Result<Self> {
+        // Without a buffer, the length may be uninitialized.
+        if buffer.is_null() {
+            return Ok(Self { buffer, length, capacity: None });
+        }
+        // SAFETY: the contract.
+        let capacity = Some(unsafe { read(length) }? as usize);
+        Ok(Self { buffer, length, capacity })
+    }
+
+    pub(super) fn has_room(&self, needed: usize) -> bool {
+        self.capacity.is_some_and(|capacity| capacity >= needed)
+    }
+
+    /// Reports the length of the result, and fails if the application's buffer is shorter.
+    pub(super) fn report_length(&self, needed: usize) -> Result<()> {
+        // SAFETY: the contract, which the caller of `new` has vouched for.
+        unsafe { write(self.length, needed as CK_ULONG) }?;
+        match self.capacity {
+            Some(capacity) if capacity < needed => Err(CKR_BUFFER_TOO_SMALL.into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn fill(self, values: &[T]) -> Result<()> {
+        if self.has_room(values.len()) {
+            // SAFETY: by the contract, the buffer has the capacity that was just checked.
+            unsafe { write_all(self.buffer, values) }?;
+        }
+        self.report_length(values.len())
+    }
+}
+
+/// Attributes in one template. The standard defines far fewer.
+const MAX_TEMPLATE: CK_ULONG = 1024;

@@ -1,0 +1,142 @@
+//! The calls of `quorate-gateway api` that the module makes.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use cryptoki_sys::*;
+use serde_json::{Value, json};
+
+use crate::{
+    failure::{Failure, Result},
+    http,
+    mechanism::Input,
+    settings::Settings,
+};
+
+/// Bytes in a signature of any of the algorithms.
+pub(crate) const SIGNATURE_LEN: usize = 64;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Algorithm {
+    P256,
+    Secp256k1,
+    Ed25519,
+}
+
+/// One version of a signing key.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Key {
+    pub(crate) name: String,
+    pub(crate) version: u64,
+    pub(crate) algorithm: Algorithm,
+    /// An uncompressed SEC1 point, or the 32 bytes of RFC 8032.
+    pub(crate) point: Vec<u8>,
+    pub(crate) spki: Vec<u8>,
+}
+
+impl Key {
+    /// Returns `None` for an algorithm that only a newer gateway knows.
+    pub(crate) fn from_json(json: &Value) -> Option<Self> {
+        let (algorithm, point_len) = match text(json, "algorithm")? {
+            "ecdsa-p256" => (Algorithm::P256, 65),
+            "ecdsa-secp256k1" => (Algorithm::Secp256k1, 65),
+            "ed25519" => (Algorithm::Ed25519, 32),
+            _ => return None,
+        };
+        Some(Self {
+            name: text(json, "name")?.to_owned(),
+            // In a request, version 0 would follow rotations.
+            version: json.get("version")?.as_u64().filter(|version| *version != 0)?,
+            algorithm,
+            point: bytes(json, "publicKey").filter(|point| point.len() == point_len)?,
+            spki: bytes(json, "spki")?,
+        })
+    }
+}
+
+/// Fetches the newest version of each key that the token shows.
+pub(crate) fn keys(settings: &Settings) -> Result<Vec<Key>> {
+    if settings.keys.is_empty() {
+        let answer = call(settings, "list-signing-keys", &json!({}))?;
+        let keys = answer.get("keys").and_then(Value::as_array).ok_or_else(wrong_door)?;
+        return Ok(keys.iter().filter_map(Key::from_json).collect());
+    }
+    let mut keys = Vec::new();
+    for name in &settings.keys {
+        match call(settings, "get-signing-key", &json!({ "key": name })) {
+            Ok(answer) => keys.extend(answer.get("key").and_then(Key::from_json)),
+            Err(outage) if outage.code == CKR_DEVICE_ERROR => return Err(outage),
+            // One deleted key must not hide the others.
+            Err(failure) => failure.log("a key is left out"),
+        }
+    }
+    Ok(keys)
+}
+
+/// Signs with exactly this version of the key. The gateway refuses if it is not the newest.
+pub(crate) fn sign(settings: &Settings, key: &Key, input: &Input) -> Result<[u8; SIGNATURE_LEN]> {
+    let (kind, data) = encode(input);
+    let request = json!({ "key": key.name, "version": key.version, kind: data });
+    let answer = call(settings, &format!("sign-{kind}"), &request)?;
+    bytes(&answer, "signature").and_then(|bytes| bytes.try_into().ok()).ok_or_else(wrong_door)
+}
+
+pub(crate) fn verify(
+    settings: &Settings,
+    key: &Key,
+    input: &Input,
+    signature: &[u8],
+) -> Result<()> {
+    let (kind, data) = encode(input);
+    let signature = STANDARD.encode(signature);
+    let request =
+        json!({ "key": key.name, "version": key.version, kind: data, "signature": signature });
+    let answer = call(settings, &format!("verify-{kind}"), &request)?;
+    // A bare status 200, which any server might send, confirms nothing.
+    let version = answer.get("version").and_then(Value::as_u64);
+    if version == Some(key.version) { Ok(()) } else { Err(wrong_door()) }
+}
+
+fn encode(input: &Input) -> (&'static str, String) {
+    match input {
+        Input::Message(message) => ("message", STANDARD.encode(message)),
+        Input::Digest(digest) => ("digest", STANDARD.encode(digest)),
+    }
+}
+
+fn call(settings: &Settings, name: &str, request: &Value) -> Result<Value> {
+    let socket = &settings.socket;
+    let response =
+        http::post(socket, name, &request.to_string(), settings.timeout).map_err(|error| {
+            Failure::new(CKR_DEVICE_ERROR, format!("the gateway at {}: {error}", socket.display()))
+        })?;
+    let answer: Value = serde_json::from_slice(&response.body).map_err(|_| wrong_door())?;
+    if response.status == 200 {
+        return Ok(answer);
+    }
+    let word = text(&answer, "error").ok_or_else(wrong_door)?;
+    // Never CKR_DEVICE_REMOVED: applications would give up their sessions and keys.
+    let code = match word {
+        "bad_signature" => return Err(CKR_SIGNATURE_INVALID.into()),
+        "denied" | "disabled" | "throttled" => CKR_FUNCTION_REJECTED,
+        "invalid" | "not_found" | "wrong_purpose" => CKR_FUNCTION_FAILED,
+        _ => CKR_DEVICE_ERROR,
+    };
+    let message = match word {
+        "unauthenticated" => "the module sends no token; give it a door without --token-file",
+        _ => text(&answer, "message").unwrap_or_default(),
+    };
+    let key = text(request, "key").map(|key| format!(" with key {key}")).unwrap_or_default();
+    Err(Failure::new(code, format!("{name}{key}: {word}: {message}")))
+}
+
+fn wrong_door() -> Failure {
+    let reason = "unexpected response; the socket must be that of a current `quorate-gateway api`";
+    Failure::new(CKR_DEVICE_ERROR, reason)
+}
+
+fn text<'a>(json: &'a Value, field: &str) -> Option<&'a str> {
+    json.get(field)?.as_str()
+}
+
+fn bytes(json: &Value, field: &str) -> Option<Vec<u8>> {
+    STANDARD.decode(text(json, field)?).ok()
+}
