@@ -8,6 +8,7 @@ from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
@@ -20,7 +21,7 @@ class Authority:
     def __init__(self, folder: Path, name: str = "ca") -> None:
         self.name = name
         self._key = ec.generate_private_key(ec.SECP256R1())
-        certificate = self._sign(name, self._key, x509.BasicConstraints(ca=True, path_length=0))
+        certificate = self._sign(name, self._key.public_key(), x509.BasicConstraints(ca=True, path_length=0))
         self.path = write_secret(folder / f"{name}.pem", certificate)
 
     def issue(self, name: str, *dns_names: str) -> Path:
@@ -30,23 +31,30 @@ class Authority:
             [x509.IPAddress(ip_address("127.0.0.1")), *map(x509.DNSName, dns_names)]
         )
         pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        return write_secret(self.path.with_stem(f"{self.name}-{name}"), pem + self._sign(name, key, address))
+        return write_secret(
+            self.path.with_stem(f"{self.name}-{name}"), pem + self._sign(name, key.public_key(), address)
+        )
+
+    def certify(self, name: str, key: PublicKeyTypes, days: int = 1) -> bytes:
+        """Returns the chain of somebody else's key, for 127.0.0.1."""
+        address = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
+        return self._sign(name, key, address, days) + self.path.read_bytes()
 
     def mutual_tls(self) -> tuple[Argument, ...]:
         """Returns the flags of a gateway that accepts this authority's clients."""
         server = self.issue("server")
         return ("--tls-cert", server, "--tls-key", server, "--tls-client-ca", self.path)
 
-    def _sign(self, name: str, key: ec.EllipticCurvePrivateKey, extension: x509.ExtensionType) -> bytes:
+    def _sign(self, name: str, key: PublicKeyTypes, extension: x509.ExtensionType, days: int = 1) -> bytes:
         now = datetime.now(UTC)
         return (
             x509.CertificateBuilder()
             .issuer_name(x509.Name.from_rfc4514_string(f"CN={self.name},O=Tests"))
             .subject_name(x509.Name.from_rfc4514_string(f"CN={name},O=Tests"))
-            .public_key(key.public_key())
+            .public_key(key)
             .serial_number(x509.random_serial_number())
             .not_valid_before(now - timedelta(days=1))
-            .not_valid_after(now + timedelta(days=1))
+            .not_valid_after(now + timedelta(days))
             .add_extension(extension, critical=True)
             .sign(self._key, SHA256())
             .public_bytes(Encoding.PEM)

@@ -16,6 +16,7 @@ from harness import Cluster, Launcher
 def isolated_environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Keeps third-party clients away from the developer's credentials and from the network."""
     prefixes = ("AWS_", "VAULT_", "BAO_", "SOPS_", "SSH_", "GIT_", "KUBE", "HELM_", "XDG_", "QUORATE_HOME")
+    prefixes += ("QUORATE_PKCS11_", "PKCS11_", "OPENSSL_")
     with pytest.MonkeyPatch.context() as patch:
         for name in list(os.environ):
             if name.startswith(prefixes) or name.lower().endswith("_proxy"):
