@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes four Debian packages: quorate (the command and the plugins for other tools), and quorate-node,
-# quorate-coordinator and quorate-gateway (each with its unit and user).
+# quorate-coordinator and quorate-gateway (each with its unit and user; the last also with the PKCS#11 module).
 #
 #   cargo build --profile dist --locked
 #   deploy/debian/build.sh target/dist OUT
@@ -80,4 +80,8 @@ finish quorate
 
 service quorate-node "node of the Quorate key service, holder of one share of each key"
 service quorate-coordinator "coordinator of the Quorate key service, between clients and nodes"
+# `cargo test` leaves the library only in deps.
+module=$programs/deps/libquorate_pkcs11.so
+[ -e "$module" ] || module=$programs/libquorate_pkcs11.so
+install -D -m 0644 -t "$work/quorate-gateway/usr/lib/pkcs11" "$module"
 service quorate-gateway "gateway of the Quorate key service, for the protocols of other systems"

@@ -12,6 +12,7 @@ const INSTALL_USE_PURGE: &str = r#"
         "$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' $unit)" --version >&2
     done
     age-plugin-quorate --version >&2
+    test -z "$(env LD_PRELOAD=/usr/lib/pkcs11/libquorate_pkcs11.so true 2>&1)"
     zgrep -q threshold /usr/share/man/man1/quorate-key-create.1.gz
     bash -c '. /usr/share/bash-completion/completions/quorate && complete -p quorate' >&2
     setpriv --reuid nobody --regid nogroup --clear-groups sh -c "$FIRST_USE"
