@@ -421,7 +421,7 @@ class Link:
         current = fake.newest.get(name, fake.records[name]).public
         share = fake.shares[name, current.epoch.number][node.index]
         items = list(request.items)
-        if operation in ("sign", "sign-commit"):
+        if operation in ("sign", "sign-commit", "sign-digest"):
             words = self.sign(node, current, share, operation, items)
             if isinstance(words, int):
                 answer.refusal = self.refusal(node, request_hash, words, None)

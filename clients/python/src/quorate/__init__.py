@@ -13,6 +13,7 @@ from .asking import Report
 from .client import Client
 from .conditions import Unmet
 from .datakey import DataKey
+from .ecdsa import EcdsaSignature
 from .errors import (
     CertificateError,
     CiphertextError,
@@ -38,6 +39,7 @@ __all__ = [
     "Client",
     "CodecError",
     "DataKey",
+    "EcdsaSignature",
     "HomeError",
     "InvalidError",
     "KeyState",

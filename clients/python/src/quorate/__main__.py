@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import hashlib
 import os
 import sys
 
 from .asking import Report
 from .client import Client
+from .ecdsa import MAX_DER, EcdsaSignature
 from .errors import InvalidError, QuorateError
 from .frost import MAX_MESSAGE
 from .voprf import MAX_INPUT
@@ -33,8 +35,8 @@ def _parser() -> argparse.ArgumentParser:
         ("decrypt", "decrypt stdin; needs a quorum of nodes"),
         ("reencrypt", "encrypt stdin, a ciphertext, under another key; needs a quorum of nodes"),
         ("derive", "derive a secret of 64 bytes from stdin; every byte counts"),
-        ("sign", "sign stdin, at most 64 KiB: an Ed25519 signature of 64 bytes"),
-        ("verify", "verify an Ed25519 signature of stdin; needs no node"),
+        ("sign", "sign stdin, at most 64 KiB: Ed25519 in 64 bytes, or ECDSA in DER"),
+        ("verify", "verify a signature of stdin; needs no node"),
     ):
         command = commands.add_parser(name, help=what)
         if name != "verify":
@@ -53,7 +55,7 @@ def _parser() -> argparse.ArgumentParser:
         if name == "derive":
             command.add_argument("--encoding", choices=("raw", "hex"), default="hex")
         if name == "verify":
-            command.add_argument("--signature", required=True, metavar="FILE", help="its 64 bytes")
+            command.add_argument("--signature", required=True, metavar="FILE", help="as `sign` writes it")
     return parser
 
 
@@ -72,23 +74,45 @@ def _run(options: argparse.Namespace, client: Client) -> None:
         data = stdin.read(MAX_INPUT + 1)
         (secret,), report = client.derive_batch(options.key, [data], context, version=options.key_version)
         stdout.write(secret if options.encoding == "raw" else secret.hex().encode() + b"\n")
+    elif options.command == "sign":
+        signature, report = _sign(options, client, stdin.read(MAX_MESSAGE + 1), context)
+        stdout.write(signature)
     else:
-        message = stdin.read(MAX_MESSAGE + 1)
-        if options.command == "sign":
-            (made,), report = client.sign_batch(options.key, [message], context, version=options.key_version)
-            stdout.write(made)
-        else:
-            signature = _signature_file(options.signature)
-            client.verify(options.key, message, signature, version=options.key_version)
+        _verify(options, client, _signature_file(options.signature))
+    for suspect in report.suspects:
+        print(f"quorate: node {suspect} may have spoiled a signature and was left out", file=sys.stderr)
     for liar in report.liars:
         print(f"quorate: node {liar} answered wrongly and was left out", file=sys.stderr)
     stdout.flush()
 
 
+def _sign(
+    options: argparse.Namespace, client: Client, message: bytes, context: dict[str, str]
+) -> tuple[bytes, Report]:
+    version = options.key_version
+    if client.key(options.key, version).ecdsa_public_key is None:
+        (raw,), report = client.sign_batch(options.key, [message], context, version=version)
+        return raw, report
+    (signature,), report = client.sign_ecdsa_batch(options.key, [message], context, version=version)
+    return signature.to_der(), report
+
+
+def _verify(options: argparse.Namespace, client: Client, signature: bytes) -> None:
+    key = client.key(options.key, options.key_version)
+    if key.ecdsa_public_key is None:
+        key.verify_signature(sys.stdin.buffer.read(MAX_MESSAGE + 1), signature)
+        return
+    # A message that was signed by its digest can have any length.
+    digest = hashlib.sha256()
+    while chunk := sys.stdin.buffer.read(MAX_MESSAGE):
+        digest.update(chunk)
+    key.verify_ecdsa_digest(digest.digest(), EcdsaSignature.from_der(signature))
+
+
 def _signature_file(path: str) -> bytes:
     try:
         with open(path, "rb") as file:
-            return file.read(65)
+            return file.read(MAX_DER + 1)
     except OSError as error:
         raise InvalidError(f"--signature: {path}: {error.strerror}") from None
 

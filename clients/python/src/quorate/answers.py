@@ -49,6 +49,7 @@ REASONS = {
 }
 INVALID_ITEM, ITEMS_MISMATCH, NO_SHARE, BUSY, NONCE_GONE, TOO_MANY_NONCES = 9, 10, 11, 12, 13, 14
 OLDER_VERSION = 18
+REPLAYED = 7
 #: Reasons which mean that the node is unable to answer, not that it decided against the request.
 UNABLE = frozenset((NO_SHARE, BUSY, NONCE_GONE, TOO_MANY_NONCES))
 

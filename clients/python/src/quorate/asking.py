@@ -59,10 +59,13 @@ class Report:
 
     nodes: list[int] = field(default_factory=list)
     liars: list[int] = field(default_factory=list)
+    #: Nodes that may have spoiled an ECDSA signature. Nothing proves it.
+    suspects: list[int] = field(default_factory=list)
 
     def add(self, other: Report) -> None:
         self.nodes = sorted({*self.nodes, *other.nodes})
         self.liars = sorted({*self.liars, *other.liars})
+        self.suspects = sorted({*self.suspects, *other.suspects})
 
 
 class Moved(Exception):
@@ -94,7 +97,7 @@ class Judge(Protocol):
         """Returns the invalid items. If there are none, a node that reports one is lying."""
 
     def is_newer(self) -> bool:
-        """Returns whether an honest node of an earlier release would reject a valid item."""
+        """Returns whether an honest node, such as one of an earlier release, may reject a valid item."""
 
 
 @dataclass(frozen=True)

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
+
+from .curves import CURVES, Curve, commitment_words
+from .ecdsa import EcdsaSignature, is_valid
 from .edwards import EdwardsPoint, verify_ed25519
 from .errors import (
     CertificateError,
     CodecError,
+    InvalidError,
     OrderError,
     SignatureError,
     UnknownRosterError,
@@ -16,6 +22,7 @@ from .errors import (
 )
 from .group import Point
 from .hashing import verify
+from .jws import ecdsa_jwk, ed25519_jwk
 from .orders import Committee, VerifiedOrder, verify_order
 from .roster import Cluster
 from .sharing import verifying_key
@@ -36,6 +43,8 @@ from .wire import (
     u16,
     u32,
 )
+
+_MAX_WORDS = max(commitment_words(suite, MAX_COMMITTEE) for suite in SUITES.values())
 
 
 @dataclass(frozen=True)
@@ -67,11 +76,12 @@ class EpochPublic:
             r.hash32("context"),
             r.hash32("order"),
             Committee.read(r),
-            tuple(r.many(MAX_COMMITTEE, "commitments", lambda r: r.take(32, "commitment"))),
+            tuple(r.many(_MAX_WORDS, "commitments", lambda r: r.take(32, "commitment"))),
         )
         t, got = public.committee.threshold, len(public.commitments)
-        if got != t:
-            raise CodecError(f"commitments: expected exactly {t} for threshold {t}, got {got}")
+        words = commitment_words(public.suite, t)
+        if got != words:
+            raise CodecError(f"commitments: expected exactly {words} for threshold {t}, got {got}")
         if public.parent is not None and public.parent.number >= public.epoch.number:
             raise CodecError("parent epoch: must be below the epoch itself")
         return public
@@ -195,8 +205,12 @@ class Key:
         # Only the list for the suite's group is filled.
         self.commitments: list[Point] = []
         self.edwards: list[EdwardsPoint] = []
+        self.ecdsa_public_key: EllipticCurvePublicKey | None = None
+        """The public key, if the suite is one of ECDSA."""
         try:
-            if self.public.suite == "frost-ed25519":
+            if curve := CURVES.get(self.public.suite):
+                self.ecdsa_public_key = curve.read_public_key(self.public.commitments, self.threshold)
+            elif self.public.suite == "frost-ed25519":
                 self.edwards = [EdwardsPoint.decode(c, "commitment") for c in self.public.commitments]
             else:
                 self.commitments = [Point.decode(c, "commitment") for c in self.public.commitments]
@@ -217,6 +231,7 @@ class Key:
 
     @property
     def public_key(self) -> bytes:
+        """The 32 bytes that orders and pins contain. For ECDSA they are a hash of `ecdsa_public_key`."""
         return self.public.commitments[0]
 
     @property
@@ -237,13 +252,41 @@ class Key:
 
     def verify_signature(self, message: bytes, signature: bytes) -> None:
         """Verifies an Ed25519 signature strictly and locally. Raises `SignatureError`."""
-        self.must_allow("sign")
+        self.must_be_ed25519()
         if len(signature) != 64:
             raise SignatureError(f"a signature has 64 bytes, got {len(signature)}")
         if not verify_ed25519(self.public_key, message, signature):
             raise SignatureError(
                 f"the signature does not verify for this message under key {self.name} version {self.version}"
             )
+
+    def verify_ecdsa(self, message: bytes, signature: EcdsaSignature) -> None:
+        """Verifies an ECDSA signature with SHA-256, also one with a high `s`. Raises `SignatureError`."""
+        self.verify_ecdsa_digest(hashlib.sha256(message).digest(), signature)
+
+    def verify_ecdsa_digest(self, digest: bytes, signature: EcdsaSignature) -> None:
+        """Verifies an ECDSA signature of a digest of 32 bytes. Raises `SignatureError`."""
+        _, public = self.must_be_ecdsa()
+        if not is_valid(public, digest, signature):
+            raise SignatureError(
+                f"the signature does not verify for this message under key {self.name} version {self.version}"
+            )
+
+    def jwk(self) -> dict[str, str]:
+        """Returns a signing key as a JSON Web Key, whose `kid` is its thumbprint."""
+        self.must_allow("sign")
+        return ecdsa_jwk(*self.must_be_ecdsa()) if self.ecdsa_public_key else ed25519_jwk(self.public_key)
+
+    def must_be_ecdsa(self) -> tuple[Curve, EllipticCurvePublicKey]:
+        self.must_allow("sign")
+        if self.ecdsa_public_key is None:
+            raise InvalidError(f"key {self.name} is an Ed25519 key: use `sign` and `verify`")
+        return CURVES[self.public.suite], self.ecdsa_public_key
+
+    def must_be_ed25519(self) -> None:
+        self.must_allow("sign")
+        if self.ecdsa_public_key is not None:
+            raise InvalidError(f"key {self.name} is an ECDSA key: use `sign_ecdsa` and `verify_ecdsa`")
 
     def must_allow(self, operation: str) -> None:
         if self.purpose != operation:

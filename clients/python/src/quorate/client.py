@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import BinaryIO, TypeVar
 
-from . import stream, tdh2
+from . import jws, stream, tdh2
 from .answers import OLDER_VERSION, AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
 from .certificate import Key, KeyRecord
@@ -21,6 +21,8 @@ from .chain import fetch_chain
 from .datakey import DATA_KEY_BYTES, DataKey, data_key
 from .decrypting import Item, Opened, Opening, binding_of, decrypt
 from .deriving import derive
+from .ecdsa import EcdsaSignature, check_digest
+from .ecdsa_signing import MAX_PRESIGNED, presign, sign_leading
 from .errors import (
     CertificateError,
     CiphertextError,
@@ -38,9 +40,10 @@ from .errors import (
 from .frost import MAX_NONCES
 from .home import Home, Pin
 from .nonces import NoncePool
+from .presignatures import MAX_PRESIGNATURES, Stocks
 from .request import MAX_HEAD, EncryptedHead, Head, encode_context, encode_header
 from .roster import Cluster, parse_signed_roster
-from .signing import draw_ahead, in_requests, sign
+from .signing import check_lengths, draw_ahead, in_requests, sign
 from .states import KeyState, Shown, States
 from .transport import Coordinator
 from .v1 import client_pb2
@@ -77,6 +80,7 @@ class Client:
         self._home, self._cluster, self._timeout, self._clock = home, home.cluster, timeout, clock
         self._answers = AnswerBook(home.identity.public)
         self._nonces = NoncePool()
+        self._stocks = Stocks()
         self._memberships = home.memberships()
         self._given = links is not None
         self._links: list[Link] = list(links) if links is not None else self._coordinators()
@@ -639,9 +643,13 @@ class Client:
         One request carries up to 1,024 messages, and each uses one nonce pair of every signer. Nodes see and
         log the context, but do not sign it. They sign only with the newest version.
         """
-        label, given, public = encode_context(context), list(messages), self.key(key, version)
+        work = partial(self._sign, label=encode_context(context), messages=list(messages))
+        return self._following_rotation(key, version, work)
+
+    def _following_rotation(self, key: str, version: int | None, work: Callable[[Key], T]) -> T:
+        public = self.key(key, version)
         try:
-            return self._sign(public, given, label)
+            return work(public)
         except RefusedError as older:
             if version is not None or older.code != OLDER_VERSION:
                 raise
@@ -649,10 +657,10 @@ class Client:
             newest = self._each(lambda link: self._fetch_from(link, public.name, None, fresh=True))
             if newest.version <= public.version:
                 raise
-            return self._sign(newest, given, label)
+            return work(newest)
 
     def _sign(self, public: Key, messages: list[bytes], label: bytes) -> tuple[list[bytes], Report]:
-        public.must_allow("sign")
+        public.must_be_ed25519()
         made: list[bytes] = []
         report = Report()
         for some in list(in_requests(public, messages)):
@@ -662,12 +670,15 @@ class Client:
         return made, report
 
     def prepare_signing(self, key: str, count: int, *, version: int | None = None) -> None:
-        """Has nodes draw nonces ahead: the next `count` signatures take one round trip each.
+        """Has nodes draw nonces or presignatures ahead: the next `count` messages take one round trip each.
 
         Nodes keep them for ten minutes.
         """
         public = self.key(key, version)
         public.must_allow("sign")
+        if public.ecdsa_public_key is not None:
+            self._presign(public, count)
+            return
         for drawn in range(0, count, MAX_NONCES):
             some = min(count - drawn, MAX_NONCES)
             self._work(public, partial(draw_ahead, pool=self._nonces, count=some))
@@ -675,6 +686,91 @@ class Client:
     def verify(self, key: str, message: bytes, signature: bytes, *, version: int | None = None) -> None:
         """Verifies a signature under a key version (default: the newest). Raises `SignatureError`."""
         self.key(key, version).verify_signature(message, signature)
+
+    # --- ECDSA ---------------------------------------------------------------------------------
+
+    def sign_ecdsa(self, key: str, message: bytes, *, version: int | None = None) -> EcdsaSignature:
+        """Signs a message of at most 64 KiB with ECDSA and SHA-256, and verifies the signature.
+
+        The first signature of a key's epoch pairs the signers, and may take six times the timeout.
+        """
+        return self.sign_ecdsa_batch(key, [message], version=version)[0][0]
+
+    def sign_ecdsa_digest(self, key: str, digest: bytes, *, version: int | None = None) -> EcdsaSignature:
+        """Signs a digest of 32 bytes. The grant must name the operation `sign-digest`."""
+        return self.sign_ecdsa_batch(key, [digest], digests=True, version=version)[0][0]
+
+    def sign_ecdsa_batch(
+        self,
+        key: str,
+        inputs: Iterable[bytes],
+        context: Context = None,
+        *,
+        digests: bool = False,
+        version: int | None = None,
+    ) -> tuple[list[EcdsaSignature], Report]:
+        """Signs many messages or digests, all or none. Returns the signatures in order, with a report."""
+        given = list(map(check_digest, inputs) if digests else inputs)
+        work = partial(self._sign_ecdsa, inputs=given, label=encode_context(context), are_digests=digests)
+        return self._following_rotation(key, version, work)
+
+    def _sign_ecdsa(
+        self, public: Key, inputs: list[bytes], label: bytes, are_digests: bool = False
+    ) -> tuple[list[EcdsaSignature], Report]:
+        public.must_be_ecdsa()
+        check_lengths(inputs)
+        stock = self._stocks.for_key(public.name, public.version)
+        signatures: list[EcdsaSignature] = []
+        report = Report()
+        while rest := inputs[len(signatures) : len(signatures) + MAX_PRESIGNED]:
+            step = partial(sign_leading, stock=stock, label=label, inputs=rest, are_digests=are_digests)
+            # An earlier step may have learnt of a newer epoch.
+            more, took = self._work(self._version(public.name, public.version), step)
+            signatures += more
+            report.add(took)
+        return signatures, report
+
+    def _presign(self, public: Key, count: int) -> None:
+        if count > MAX_PRESIGNATURES:
+            raise InvalidError(f"a client has at most {MAX_PRESIGNATURES} unused presignatures, got {count}")
+        stock = self._stocks.for_key(public.name, public.version)
+        while count > 0:
+            step = partial(presign, stock=stock, label=encode_context(None), count=count)
+            count -= self._work(self._version(public.name, public.version), step)
+
+    def verify_ecdsa(
+        self, key: str, message: bytes, signature: EcdsaSignature, *, version: int | None = None
+    ) -> None:
+        """Verifies an ECDSA signature under a key version (default: the newest). Raises `SignatureError`."""
+        self.key(key, version).verify_ecdsa(message, signature)
+
+    # --- tokens --------------------------------------------------------------------------------
+
+    def sign_jwt(self, key: str, claims: Mapping[str, object], context: Context = None) -> str:
+        """Issues a JSON Web Token with ES256, ES256K or EdDSA. It adds no claims, not even `exp`."""
+        return self.sign_jws(key, jws.encode_object(claims, "the claims"), context, header={"typ": "JWT"})
+
+    def sign_jws(
+        self,
+        key: str,
+        payload: bytes,
+        context: Context = None,
+        *,
+        header: Mapping[str, object] | None = None,
+        version: int | None = None,
+    ) -> str:
+        """Signs a payload in the compact serialization. Adds `alg`, and `kid` unless the header has one."""
+        work = partial(self._sign_jws, header=header or {}, payload=payload, label=encode_context(context))
+        return self._following_rotation(key, version, work)
+
+    def _sign_jws(self, public: Key, header: Mapping[str, object], payload: bytes, label: bytes) -> str:
+        # The header names this version's public key, so a rotation must build it again.
+        text = jws.signing_input(public.jwk(), header, payload)
+        if public.ecdsa_public_key is None:
+            signature = self._sign(public, [text.encode()], label)[0][0]
+        else:
+            signature = self._sign_ecdsa(public, [text.encode()], label)[0][0].to_bytes()
+        return f"{text}.{jws.base64url(signature)}"
 
     # --- asking a quorum -----------------------------------------------------------------------
 

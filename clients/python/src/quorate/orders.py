@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from .curves import CURVES
 from .errors import CodecError, OrderError, UnknownRosterError
 from .hashing import H32
 from .roster import Cluster, Roster
@@ -94,7 +95,8 @@ class Terms:
                 raise OrderError(
                     f"the order breaks a rule: node {index} is not in its roster with this identity"
                 )
-        if SUITE_OF[self.purpose] != self.suite:
+        is_ecdsa = self.purpose == "sign" and self.suite in CURVES
+        if SUITE_OF[self.purpose] != self.suite and not is_ecdsa:
             raise OrderError(f"the order breaks a rule: a {self.suite} key cannot {self.purpose}")
         if not c.least_q <= self.q <= len(c.members):
             raise OrderError(

@@ -40,13 +40,17 @@ MAX_BYTES = 900 * 1024
 _SIGNER = 2 + 24 + 64
 
 
-def in_requests(key: Key, messages: Sequence[bytes]) -> Iterator[list[bytes]]:
-    """Splits the messages into groups that each fit one request."""
+def check_lengths(messages: Sequence[bytes]) -> None:
     for message in messages:
         if len(message) > MAX_MESSAGE:
             raise InvalidError(
                 f"a message to sign has at most {MAX_MESSAGE} bytes, got {len(message)}: sign its hash"
             )
+
+
+def in_requests(key: Key, messages: Sequence[bytes]) -> Iterator[list[bytes]]:
+    """Splits the messages into groups that each fit one request."""
+    check_lengths(messages)
     some: list[bytes] = []
     size = 0
     for message in messages:

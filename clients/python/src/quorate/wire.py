@@ -159,11 +159,17 @@ class Epoch:
         return f"{self.number}/{self.bundle.hex()[:8]}"
 
 
-SUITES = {1: "tdh2-ristretto255", 2: "frost-ed25519", 3: "voprf-ristretto255"}
+SUITES = {
+    1: "tdh2-ristretto255",
+    2: "frost-ed25519",
+    3: "voprf-ristretto255",
+    4: "ecdsa-p256",
+    5: "ecdsa-secp256k1",
+}
 PURPOSES = {1: "decrypt", 2: "sign", 3: "derive", 4: "wrap"}
-#: Each operation needs the purpose of the same name; `sign-commit` needs `sign`.
-OPERATIONS = {1: "decrypt", 2: "sign", 3: "derive", 4: "sign-commit", 5: "wrap"}
-#: The only suite that each purpose allows.
+#: Each operation needs the purpose of the same name; `sign-commit` and `sign-digest` need `sign`.
+OPERATIONS = {1: "decrypt", 2: "sign", 3: "derive", 4: "sign-commit", 5: "wrap", 6: "sign-digest"}
+#: The suite of each purpose. `sign` also allows the ECDSA suites.
 SUITE_OF = {
     "decrypt": "tdh2-ristretto255",
     "sign": "frost-ed25519",
