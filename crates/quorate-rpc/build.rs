@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "audit",
     "ceremony",
     "chain",
@@ -14,6 +14,7 @@ const FILES: [&str; 13] = [
     "node",
     "order",
     "pipeline",
+    "rounds",
     "types",
     "uses",
 ];

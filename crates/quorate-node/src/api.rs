@@ -9,6 +9,7 @@ mod custody;
 mod evaluate;
 mod log;
 mod lookups;
+mod rounds;
 mod shown;
 mod uses;
 
@@ -50,6 +51,8 @@ pub(crate) struct Api {
     uses: Arc<Semaphore>,
     /// Permits for all other calls, so that neither kind can starve the other.
     others: Arc<Semaphore>,
+    /// Permits to compute rounds of ECDSA, which take far longer than any other use of a key.
+    rounds: Arc<Semaphore>,
     workers: Arc<Workers>,
 }
 
@@ -57,7 +60,9 @@ impl Api {
     pub(crate) fn new(core: Arc<Core>, in_flight: usize) -> Self {
         let uses = Arc::new(Semaphore::new(in_flight));
         let workers = Workers::new(Arc::clone(&core));
-        Self { core, workers, uses, others: Arc::new(Semaphore::new(ROOM_FOR_OTHERS)) }
+        // By default this is half of the cores, which leaves the rest to decryptions.
+        let rounds = Arc::new(Semaphore::new((core.permits.count() / 4).max(1)));
+        Self { core, workers, rounds, uses, others: Arc::new(Semaphore::new(ROOM_FOR_OTHERS)) }
     }
 
     /// Waits briefly for a permit to use a key.

@@ -6,7 +6,7 @@
 //! bytes.
 
 use crate::{
-    core::Core, entropy, exports, forks, grantees, holding::Holding, locks::Subject as Lock,
+    core::Core, ecdsa, entropy, exports, forks, grantees, holding::Holding, locks::Subject as Lock,
     orders, quarantine, records, states, unlogged,
 };
 use quorate_ceremony::{
@@ -213,6 +213,7 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
         if !step.persist.list.is_empty() {
             core.keys.forget(&step.persist.key);
             core.nonces.forget(&step.persist.key);
+            ecdsa::prune(core, Some(&step.persist.key));
             match result {
                 Ok(()) => core.have_changed(*before, *after),
                 // It is unknown whether this step was committed, so the figures are counted anew.

@@ -7,6 +7,7 @@ use crate::{
     clients::Clients,
     clock::{self, Clock, Now},
     cosigning::Cosigner,
+    ecdsa,
     enrol::Place,
     evaluator::Evaluator,
     groups::Groups,
@@ -80,6 +81,7 @@ pub(crate) struct Core {
     pub(crate) keys: KeyCache,
     pub(crate) sessions: Sessions,
     pub(crate) nonces: Nonces,
+    pub(crate) ecdsa: ecdsa::Tables,
     pub(crate) permits: Permits,
     pub(crate) locks: Locks,
     pub(crate) metrics: Metrics,
@@ -123,6 +125,7 @@ impl Core {
         });
         Ok(Self {
             nonces: Nonces::new(life.this.boot, NonceLimits::default()),
+            ecdsa: ecdsa::Tables::default(),
             life,
             quarantine,
             inquiries: Inquiries::default(),
@@ -281,6 +284,7 @@ impl Core {
     pub(crate) fn forget_key(&self, name: &KeyName) {
         self.keys.forget(name);
         self.nonces.forget(name);
+        ecdsa::prune(self, Some(name));
         self.forget_shareless();
         *lock(&self.threshold) = None;
     }
@@ -289,6 +293,7 @@ impl Core {
     pub(crate) fn forget_all_keys(&self) {
         self.keys.forget_all();
         self.nonces.forget_all();
+        ecdsa::prune(self, None);
         self.forget_shareless();
         *lock(&self.threshold) = None;
     }

@@ -8,6 +8,7 @@ use crate::{
     clients::ClientStatus,
     clock::Now,
     core::Core,
+    ecdsa,
     evaluator::Items,
     groups::{self, Vouched},
     keys::{ReadyKey, ShareKind},
@@ -89,7 +90,11 @@ pub(crate) fn examine(
         .get(&head.key, head.version, || records::load_key(core, &head.key, head.version))?;
     // A node in quarantine signs no refusal either, since its grants may be outdated.
     quarantine::check(core, key.as_ref().and_then(|k| k.threshold()))?;
-    Ok(check(core, request, items, statements, key, proofs))
+    // Earlier releases cannot read this operation, so it stays out of the uses of their keys.
+    let is_loggable =
+        head.operation != Operation::SignDigest || key.as_ref().is_some_and(|key| key.is_ecdsa());
+    let checked = check(core, request, items, statements, key, proofs);
+    Ok(checked.map_err(|denial| Denial { logged: denial.logged && is_loggable, ..denial }))
 }
 
 fn check(
@@ -159,6 +164,9 @@ fn check(
         }
         Operation::Wrap => {
             Pending::Ready(Task::Partials(Items::Wrap(wrap_points(core, head, items)?)))
+        }
+        _ if key.is_ecdsa() => {
+            Pending::Ready(Task::Ecdsa(ecdsa::check(core, head, seen, items, key)?))
         }
         Operation::SignCommit => Pending::Ready(Task::Draw(signing::nonce_order(items, key)?)),
         Operation::Sign => Pending::Ready(Task::Sign(signing::sign_items(core, items, key)?)),

@@ -4,6 +4,7 @@ use crate::cores::spread;
 use quorate_crypto::{
     EncodedPoint, IdentityKey, SecretScalar,
     dleq::Proof,
+    ecdsa::PARTIAL_LEN,
     export::ExportError,
     frost::{self, KeyShare, NoncePair, SHARE_LEN, SignError, SigningSet},
     tdh2::{self, Verified},
@@ -42,6 +43,11 @@ pub trait Evaluator: Send + Sync {
         sets: &[SigningSet],
     ) -> Vec<Result<[u8; SHARE_LEN], SignError>> {
         pairs.into_iter().zip(sets).map(|(pair, set)| frost::sign(pair, set, key)).collect()
+    }
+
+    /// Returns the share of an ECDSA signature to send, given the one that the node has computed.
+    fn ecdsa_share(&self, share: [u8; PARTIAL_LEN]) -> [u8; PARTIAL_LEN] {
+        share
     }
 
     /// Seals the share to the recipient of an export, and signs the result.

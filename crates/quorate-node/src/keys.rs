@@ -130,6 +130,10 @@ impl ReadyKey {
         &self.create
     }
 
+    pub(crate) fn is_ecdsa(&self) -> bool {
+        self.create.suite.curve().is_some()
+    }
+
     /// Returns the grants of the key.
     pub(crate) fn access(&self) -> &SetAccess {
         &self.access

@@ -4,7 +4,7 @@
 //! A request passes through `api` (the caller), `requests` (the signature), `decide` (time, replay,
 //! grant, items), the durable audit log, the [`Evaluator`] (the share), and `sessions` (sealing to
 //! the client). A signature needs two requests (`signing`), and its nonces wait in memory between
-//! them (`nonces`).
+//! them (`nonces`). For ECDSA, signers also exchange letters (`ecdsa`).
 //!
 //! A ceremony step passes from `api` to `ceremonies`, which loads the state from `records`, calls
 //! `quorate-ceremony`, commits, logs and answers.
@@ -30,6 +30,7 @@ mod cosigning;
 mod decide;
 mod destroy;
 mod due;
+mod ecdsa;
 pub mod enrol;
 mod entropy;
 mod evaluator;

@@ -53,6 +53,8 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
             records::count_serving(&*core.store).unwrap_or(0),
         ),
         ("replay_entries", "Request ids in the replay cache", core.replay(|c| c.len()) as u64),
+        ("presignatures", "Unused ECDSA presignatures", core.ecdsa.count_presignatures()),
+        ("open_rounds", "ECDSA requests whose rounds are under way", core.ecdsa.count_exchanges()),
         ("audit_entries", "Entries of the audit log", core.store.audit_head().0),
         (
             "audit_archived_entries",

@@ -11,7 +11,7 @@ use crate::{
     clock::{self, SystemClock},
     config::Config,
     core::{Core, CoreLimits},
-    destroy,
+    destroy, ecdsa,
     enrol::{self, EnrolError},
     evaluator::Evaluator,
     founding, grantees, health,
@@ -33,7 +33,8 @@ use quorate_rpc::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
         cosigning_server::CosigningServer, custody_server::CustodyServer, log_server::LogServer,
         lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
-        readers_server::ReadersServer, shares_server::SharesServer, uses_server::UsesServer,
+        readers_server::ReadersServer, rounds_server::RoundsServer, shares_server::SharesServer,
+        uses_server::UsesServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};
@@ -263,8 +264,10 @@ fn serve(
         let ceremony = Class::ceremony();
         // Answers wait for these calls, so the two must not compete for room.
         let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
-        let [requests, ceremony, cosigning, status] =
-            [requests, ceremony, cosigning, Class::status()]
+        // These calls stay open while a round waits for a processor.
+        let rounds = Class::new("rounds", 128, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
+        let [requests, rounds, ceremony, cosigning, status] =
+            [requests, rounds, ceremony, cosigning, Class::status()]
                 .map(|class| for_conductors(class, &core));
         let api = Api::new(Arc::clone(&core), config.requests_in_flight);
         let (builder, reporter) =
@@ -278,6 +281,10 @@ fn serve(
             .add_service(&status, log)
             .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
             .add_pipeline(&requests, api.clone())
+            .add_service(
+                &rounds,
+                RoundsServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
+            )
             .add_service(&cosigning, bounded!(CosigningServer::new(api.clone()), MAX_REQUEST_BYTES))
             .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
             .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
@@ -298,7 +305,7 @@ fn serve(
         let address = server.local_addr();
         let server = Arc::new(RwLock::new(Some(server)));
         if let Some(listener) = metrics_listener {
-            let classes = vec![requests, searches, cosigning, ceremony, status];
+            let classes = vec![requests, rounds, searches, cosigning, ceremony, status];
             let observed =
                 Observed { core: Arc::downgrade(&core), server: Arc::clone(&server), classes };
             tokio::spawn(http::serve(listener, Arc::new(observed), stop.clone()));
@@ -308,6 +315,7 @@ fn serve(
         tokio::task::spawn_blocking(move || grantees::know_all(&weak_core));
         tokio::spawn(health::run(Arc::downgrade(&core), health.clone(), stop.clone()));
         tokio::spawn(destroy::run(Arc::downgrade(&core), stop.clone()));
+        tokio::spawn(ecdsa::sweep(Arc::downgrade(&core), stop.clone()));
         tokio::spawn(outlook::run(Arc::downgrade(&core), stop.clone()));
         tokio::spawn(usage::run(Arc::downgrade(&core), stop.clone()));
         let (found, damage) = watch::channel(None);

@@ -13,7 +13,7 @@ use crate::{
     canaries,
     core::Core,
     decide::Denial,
-    entropy,
+    ecdsa, entropy,
     evaluator::Items,
     groups::Vouched,
     keys::{ReadyKey, Share, ShareKind},
@@ -82,6 +82,7 @@ impl Reply {
 }
 
 /// A request with a valid signature of its client.
+#[derive(Clone)]
 pub(crate) struct Authentic {
     pub(crate) head: RequestHead,
     pub(crate) claims: Claims,
@@ -120,6 +121,7 @@ impl Granted {
             Task::Partials(_) => share.public.epoch,
             Task::Draw(order) => order.epoch,
             Task::Sign(signing) => signing.epoch(),
+            Task::Ecdsa(job) => job.epoch(),
         })
     }
 
@@ -137,6 +139,8 @@ pub(crate) enum Task {
     Draw(NonceOrder),
     /// Messages to be signed, under the epoch that is named.
     Sign(Signing),
+    /// Presignatures or signatures of an ECDSA key, under the epoch that is named.
+    Ecdsa(ecdsa::Job),
 }
 
 /// A request whose audit entry is durable.
@@ -245,7 +249,18 @@ fn evaluate(core: &Core, request: &Authentic, logged: &Logged) -> Result<Reply, 
         Task::Partials(items) => return partials(core, request, key, items),
         Task::Draw(order) => (order.epoch, signing::draw(core, request, key, order)),
         Task::Sign(signing) => (signing.epoch(), signing::sign(core, request, key, signing)),
+        Task::Ecdsa(job) => (job.epoch(), ecdsa::execute(core, request, key, job)),
     };
+    reply_with(core, request, epoch, words)
+}
+
+/// Seals the words of a logged request, or refuses it after all.
+pub(crate) fn reply_with(
+    core: &Core,
+    request: &Authentic,
+    epoch: EpochName,
+    words: Result<Vec<[u8; 32]>, Denial>,
+) -> Result<Reply, Fault> {
     match words {
         Ok(partials) => {
             let sealed = seal(core, request, epoch, &Answer { partials, proof: None })?;

@@ -13,8 +13,8 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest wait for a permit to use a key. After that, another node would answer sooner.
 pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_millis(50);
-/// The time for which a nonce pair waits for its message. It lets clients draw in advance, and
-/// frees the pairs of those that have gone. Clients drop theirs a little earlier.
+/// The time for which a nonce pair or presignature waits for its message. It lets clients draw in
+/// advance, and frees what they leave behind. Clients drop theirs a little earlier.
 pub(crate) const NONCE_LIFETIME: Duration = Duration::from_secs(600);
 /// The extra time for which the replay cache keeps a request that it accepted while the clock was
 /// ahead. Waiting for the stated time could occupy the cache for years.
@@ -26,6 +26,19 @@ pub(crate) const ANSWER_KEY_BACKDATING_MS: u64 = 5 * 60 * 1000;
 pub(crate) const ANSWER_KEY_MARGIN_MS: u64 = 60 * 60 * 1000;
 /// The notice before a grant expires, long enough for several operators to sign a new one.
 pub(crate) const GRANT_WARNING_MS: u64 = 30 * Millis::DAY;
+
+// ECDSA
+
+/// The longest wait of a carrier's call for a round, well below [`REQUEST_TIMEOUT`].
+pub(crate) const ROUND_POLL: Duration = Duration::from_secs(1);
+/// The time without a call after which a carrier counts as gone. It may be waiting for a slow peer,
+/// but no coordinator waits longer than this.
+pub(crate) const EXCHANGE_IDLE: Duration = Duration::from_secs(15);
+/// The longest time from the decision about a request to its last round. A carrier cannot keep a
+/// granted request for later.
+pub(crate) const EXCHANGE_LIFETIME: Duration = Duration::from_secs(60);
+/// The pause between searches for expired exchanges and presignatures, each of which reads all.
+pub(crate) const ECDSA_SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 // Cosigning
 

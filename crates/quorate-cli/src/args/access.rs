@@ -16,7 +16,7 @@ pub struct KeyGrant {
     /// A group of clients (repeat)
     #[arg(long, value_name = "NAME")]
     pub group: Vec<String>,
-    /// Allow only these operations: decrypt, sign, derive, wrap
+    /// Allow only these operations: decrypt, sign, derive, wrap, sign-digest (never implied)
     #[arg(long, value_delimiter = ',', value_name = "WORD")]
     pub operations: Vec<Operation>,
     /// Require this entry in the encryption context; NAME alone accepts any value (repeat)

@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_client::{Client, Operator, operator::ClientEntry};
 use quorate_types::{
-    Action, Grantee, GroupName, KeyName, Limits, Millis, PartyName, Required, SetAccess,
+    Action, Grantee, GroupName, KeyName, Limits, Millis, Operation, PartyName, Required, SetAccess,
     ids::parse_public_key,
 };
 use serde_json::json;
@@ -24,10 +24,16 @@ use serde_json::json;
 pub async fn grant(global: &Global, args: &KeyGrant) -> Result<Report, Failure> {
     let operator = up_to_date(global).await?;
     let until = end(args)?;
-    let purpose = operator.client().key(&args.name).await?.public().purpose;
+    let key = operator.client().key(&args.name).await?;
+    let purpose = key.public().purpose;
     if let Some(other) = args.operations.iter().find(|o| !purpose.allows(**o)) {
         let text =
             format!("{} has the purpose {purpose}, so a grant cannot allow {other}", args.name);
+        return Err(Failure::usage(text));
+    }
+    // Such a grant would permit nothing, and clients of earlier releases could not read it.
+    if args.operations.contains(&Operation::SignDigest) && key.public().suite.curve().is_none() {
+        let text = format!("{} is no ECDSA key, so a grant cannot allow sign-digest", args.name);
         return Err(Failure::usage(text));
     }
     let mut operations = args.operations.clone();

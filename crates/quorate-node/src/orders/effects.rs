@@ -5,7 +5,7 @@ use crate::{
     clients::ClientStatus,
     core::Core,
     due::Arrival,
-    exports,
+    ecdsa, exports,
     forks::{self, End},
     grantees,
     records::{self, RecordError},
@@ -108,6 +108,7 @@ fn update_memory(core: &Core, order: &VerifiedOrder) {
             core.keys.forget(&state.name);
             // Nonces that were drawn under the old state must not outlive it.
             core.nonces.forget(&state.name);
+            ecdsa::prune(core, Some(&state.name));
         }
         Action::ResolveFork(fork) => {
             if let Some(name) = fork.chain.key() {

@@ -13,7 +13,8 @@ use crate::{
 use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
 use quorate_types::{
-    Grantee, GroupName, KeyGrant, KeyName, KeyVersion, Millis, SetAccess, uses::LoggedUse,
+    Grantee, GroupName, KeyGrant, KeyName, KeyVersion, Millis, Operation, SetAccess,
+    uses::LoggedUse,
 };
 use std::collections::HashMap;
 
@@ -59,7 +60,12 @@ impl<'a> Sight<'a> {
             version.is_none_or(|version| version == logged.version)
                 // An export has no request, and concerns every owner of the version.
                 && request.is_none_or(|r| {
-                    grant.covers(r.head.operation, &r.head.context, &r.claims, now).is_ok()
+                    // Whoever may sign must see every signature, also one over a digest.
+let operations: &[Operation] = match &r.head.operation {
+Operation::SignDigest => &[Operation::SignDigest, Operation::Sign],
+other => std::slice::from_ref(other),
+};
+operations.iter().any(|o| grant.covers(*o, &r.head.context, &r.claims, now).is_ok())
                 })
         }))
     }

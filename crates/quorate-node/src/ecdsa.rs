@@ -1,0 +1,176 @@
+//! Threshold ECDSA at a node.
+//!
+//! A request is checked during the decision (`items`), and executed once its audit entry is
+//! durable. With presignatures that yields its answer. Every other request opens an [`Exchange`],
+//! which a carrier takes through the rounds. All state is in memory (`tables`).
+
+mod exchange;
+mod items;
+mod presignatures;
+mod tables;
+
+pub(crate) use exchange::{Exchange, Progress};
+pub(crate) use items::{Job, check};
+pub(crate) use tables::{Scope, Tables};
+
+use crate::{
+    clients::ClientStatus,
+    core::Core,
+    decide::{Denial, bad_item},
+    keys::{ReadyKey, Share, ShareKind},
+    quarantine, records,
+    requests::{self, Authentic, Reply},
+    timing::ECDSA_SWEEP_INTERVAL,
+};
+use exchange::Product;
+use items::Work;
+use quorate_crypto::ecdsa::{Partial, Signer};
+use quorate_rpc::Fault;
+use quorate_types::{
+    KeyName, NodeIndex, Operation, RefusalReason,
+    ecdsa::{EcdsaStatus, PresignatureHandle},
+};
+use std::sync::{Arc, Weak};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+/// The words of an answer, or the decision against it.
+type Words = Result<Vec<[u8; 32]>, Denial>;
+
+/// The label of requests with rounds in the metrics.
+pub(crate) const ROUNDS_LABEL: &str = "rounds";
+
+/// Executes a logged request. The answer to one with rounds only says that the node waits.
+pub(crate) fn execute(core: &Core, request: &Authentic, key: &ReadyKey, job: &Job) -> Words {
+    let tasks = match &job.work {
+        Work::Presigned(messages) => return sign_presigned(core, request, job, messages),
+        Work::Rounds(tasks) => tasks,
+    };
+    let scope = &job.signers.scope;
+    let fresh = new_signer(core, scope, items::share(key, scope)?)?;
+    let signer = core.ecdsa.signer(scope, fresh, core.now());
+    let opened = Exchange::begin(core, request, job, &signer, tasks)
+        .map_err(|_| bad_item(0))
+        .and_then(|exchange| core.ecdsa.open(exchange));
+    // The epoch may have ended since the decision, when there was nothing to remove yet.
+    prune_scope(core, scope);
+    opened.map(|()| unfinished(EcdsaStatus::Waiting(core.index()), job.words))
+}
+
+fn new_signer(core: &Core, scope: &Scope, share: &Share) -> Result<Signer, Denial> {
+    let ShareKind::Curve { secret, commitments } = &share.kind else {
+        return Err(RefusalReason::WrongPurpose.into());
+    };
+    let key = commitments.constant().curve_point().ok_or(RefusalReason::WrongPurpose)?;
+    let cluster = core.fingerprint().as_bytes();
+    let t = share.public.committee.threshold();
+    Ok(Signer::new(&core.identity, cluster, &scope.to_bytes(), &key, t, core.index(), secret))
+}
+
+/// Consumes every presignature that the request names, and signs only if all were present.
+fn sign_presigned(
+    core: &Core,
+    request: &Authentic,
+    job: &Job,
+    messages: &[(PresignatureHandle, Vec<u8>)],
+) -> Words {
+    let handles = messages.iter().map(|(handle, _)| handle);
+    let taken = core.ecdsa.take(&request.head.client, &job.signers, handles, core.now());
+    if let Some(at) = taken.iter().position(Option::is_none) {
+        return Err(Denial { reason: RefusalReason::NonceGone, ..bad_item(at) });
+    }
+    let pairs = taken.into_iter().flatten().zip(messages);
+    Ok(share_words(core, pairs.map(|(presignature, (_, message))| presignature.sign(message))))
+}
+
+/// Ends an exchange, finished or not, and returns its only reply. `late` is the signer that the
+/// carrier has waited for.
+pub(crate) fn conclude(core: &Core, exchange: &Exchange, late: NodeIndex) -> Result<Reply, Fault> {
+    let request = &exchange.request;
+    core.ecdsa.remove(&request.hash)?;
+    let result = exchange.end(late);
+    let status = result.as_ref().err().copied().unwrap_or(EcdsaStatus::Done);
+    core.metrics.count(ROUNDS_LABEL, outcome_of(status));
+    let scope = &exchange.signers.scope;
+    // Seconds have passed since the decision, and operators may have acted meanwhile.
+    let key = load(core, scope)?;
+    quarantine::check(core, key.as_ref().and_then(|key| key.threshold()))?;
+    let words = check_usable(key.as_deref(), scope).and_then(|()| {
+        if core.clients.status(&request.head.client) == Some(ClientStatus::Revoked) {
+            return Err(RefusalReason::UnknownClient.into());
+        }
+        match result {
+            Ok(product) => product_words(core, exchange, product),
+            Err(status) => Ok(unfinished(status, exchange.words)),
+        }
+    });
+    requests::reply_with(core, request, scope.epoch, words)
+}
+
+fn product_words(core: &Core, exchange: &Exchange, product: Product) -> Words {
+    if product.presignatures.is_empty() {
+        return Ok(share_words(core, product.partials.into_iter()));
+    }
+    let handles = core.ecdsa.keep(exchange, product.presignatures, core.now())?;
+    let handles = handles.into_iter().map(|handle| handle.0);
+    Ok(std::iter::once(EcdsaStatus::Done.to_word()).chain(handles).collect())
+}
+
+fn share_words(core: &Core, partials: impl Iterator<Item = Partial>) -> Vec<[u8; 32]> {
+    let mut words = vec![EcdsaStatus::Done.to_word()];
+    for partial in partials {
+        words.extend_from_slice(core.evaluator.ecdsa_share(partial.to_bytes()).as_chunks().0);
+    }
+    words
+}
+
+/// Returns an answer without results. It has the usual length, which clients check first.
+fn unfinished(status: EcdsaStatus, words: usize) -> Vec<[u8; 32]> {
+    std::iter::once(status.to_word()).chain(std::iter::repeat_n([0; 32], words)).collect()
+}
+
+/// Drops pairs, attempts and presignatures of the epochs that no longer sign, for one key or all.
+/// The caller has already invalidated the cache of keys.
+pub(crate) fn prune(core: &Core, name: Option<&KeyName>) {
+    // Pairs cost seconds, so an epoch keeps them through the steps of a ceremony.
+    for scope in core.ecdsa.scopes(name) {
+        prune_scope(core, &scope);
+    }
+}
+
+fn prune_scope(core: &Core, scope: &Scope) {
+    if !load(core, scope).is_ok_and(|key| check_usable(key.as_deref(), scope).is_ok()) {
+        core.ecdsa.void(scope);
+    }
+}
+
+fn load(core: &Core, scope: &Scope) -> Result<Option<Arc<ReadyKey>>, Fault> {
+    let Scope { key, version, .. } = scope;
+    core.keys.get(key, *version, || records::load_key(core, key, *version))
+}
+
+fn check_usable(key: Option<&ReadyKey>, scope: &Scope) -> Result<(), Denial> {
+    let key = key.ok_or(RefusalReason::UnknownKey)?;
+    match key.refuses().or_else(|| key.refuses_to(Operation::Sign)) {
+        Some(reason) => Err(reason.into()),
+        None => items::share(key, scope).map(drop),
+    }
+}
+
+/// Wipes expired state until the node stops, so that secrets do not wait for the next request.
+pub(crate) async fn sweep(core: Weak<Core>, stop: CancellationToken) {
+    while stop.run_until_cancelled(sleep(ECDSA_SWEEP_INTERVAL)).await.is_some() {
+        let Some(core) = core.upgrade() else { return };
+        core.ecdsa.expire(core.now());
+    }
+}
+
+const fn outcome_of(status: EcdsaStatus) -> &'static str {
+    match status {
+        EcdsaStatus::Done => "done",
+        EcdsaStatus::Pairing(_) => "pairing",
+        EcdsaStatus::Waiting(_) => "waiting",
+        EcdsaStatus::Accuses(_) => "accused",
+        _ => "spoiled",
+    }
+}

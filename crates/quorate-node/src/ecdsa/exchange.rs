@@ -1,0 +1,248 @@
+//! One request on its way through the rounds, with an attempt for each of its tasks.
+//!
+//! An attempt is consumed by each round, so repeated letters can never compute a round twice.
+
+use super::{items::Job, tables::SignerSet};
+use crate::{
+    clock::Now,
+    core::Core,
+    entropy,
+    requests::Authentic,
+    sync::lock,
+    timing::{EXCHANGE_IDLE, EXCHANGE_LIFETIME},
+};
+use quorate_crypto::{
+    PublicKey,
+    ecdsa::{Attempt, AttemptError, Letter, Partial, Presignature, Signer, Step, Task},
+};
+use quorate_rpc::v1::{AdvanceRequest, NodeAnswer, SealedLetter};
+use quorate_types::{NodeIndex, ecdsa::EcdsaStatus};
+use std::{
+    collections::BTreeMap,
+    mem,
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
+};
+use tokio::sync::Notify;
+
+/// The most bytes of a round's letters. The set-up with 63 peers needs 9 MB.
+const MAX_INBOX: usize = 12 << 20;
+
+pub(crate) struct Exchange {
+    pub(super) request: Authentic,
+    pub(super) signers: Arc<SignerSet>,
+    /// The number of words in the answer, after its status.
+    pub(super) words: usize,
+    /// The carrier, and the answer's log receipt and release. No letter moves before it is set.
+    pub(crate) released: OnceLock<(PublicKey, NodeAnswer)>,
+    /// Wakes the calls that wait for a round.
+    pub(crate) changed: Notify,
+    node: NodeIndex,
+    peers: Vec<NodeIndex>,
+    /// The peers without a pair at the beginning.
+    unpaired: Vec<NodeIndex>,
+    begun: Duration,
+    state: Mutex<State>,
+}
+
+struct State {
+    stage: Stage,
+    /// The time of the carrier's last call, by the steady clock.
+    touched: Duration,
+}
+
+enum Stage {
+    /// The node waits for its peers' letters.
+    Collecting(Round),
+    /// The letters wait for a processor.
+    Queued(Round),
+    /// A thread has taken the round.
+    Computing,
+    Ended(Result<Product, EcdsaStatus>),
+}
+
+#[derive(Default)]
+struct Round {
+    number: u32,
+    attempts: Vec<Attempt>,
+    outbox: Vec<SealedLetter>,
+    /// The letters by sender and attempt.
+    inbox: BTreeMap<(NodeIndex, u32), Vec<u8>>,
+}
+
+/// The results of all attempts. One of the two lists is empty.
+#[derive(Default)]
+pub(super) struct Product {
+    pub(super) presignatures: Vec<Presignature>,
+    pub(super) partials: Vec<Partial>,
+}
+
+/// The state of an exchange as its carrier sees it.
+pub(crate) enum Progress {
+    Pending,
+    Letters(Vec<SealedLetter>),
+    Ended,
+}
+
+impl Exchange {
+    pub(super) fn begin(
+        core: &Core,
+        request: &Authentic,
+        job: &Job,
+        signer: &Signer,
+        tasks: &[Task],
+    ) -> Result<Self, AttemptError> {
+        let members = &job.signers.members;
+        let mut round = Round::default();
+        for (number, task) in (0u32..).zip(tasks) {
+            // The number keeps a carrier from swapping letters between attempts of one request.
+            let id = [&request.hash.0[..], &number.to_be_bytes()].concat();
+            let (attempt, letters) = signer.begin(&id, members, *task, &mut entropy::rng())?;
+            round.add(number, attempt, letters);
+        }
+        let node = core.index();
+        let peers: Vec<_> = members.iter().map(|(peer, _)| *peer).filter(|p| *p != node).collect();
+        let begun = core.now().steady;
+        Ok(Self {
+            request: request.clone(),
+            signers: Arc::clone(&job.signers),
+            words: job.words,
+            released: OnceLock::new(),
+            changed: Notify::new(),
+            node,
+            unpaired: peers.iter().copied().filter(|peer| !signer.is_paired(*peer)).collect(),
+            peers,
+            begun,
+            state: Mutex::new(State { stage: Stage::Collecting(round), touched: begun }),
+        })
+    }
+
+    /// Returns the peer with an index that a carrier has stated.
+    pub(crate) fn peer(&self, index: u32) -> Option<NodeIndex> {
+        self.peers.iter().copied().find(|peer| u32::from(peer.get()) == index)
+    }
+
+    /// Accepts letters of the current round. Returns whether [`Self::compute`] is now due.
+    pub(crate) fn deliver(&self, delivery: AdvanceRequest, now: Now) -> bool {
+        let mut state = lock(&self.state);
+        state.touched = now.steady;
+        let Stage::Collecting(round) = &mut state.stage else { return false };
+        if round.number != delivery.round {
+            return false;
+        }
+        for letter in delivery.letters {
+            if let Some(peer) = self.peer(letter.peer) {
+                round.accept(peer, letter, MAX_INBOX / self.peers.len());
+            }
+        }
+        if !delivery.more {
+            state.stage = Stage::Queued(mem::take(round));
+        }
+        !delivery.more
+    }
+
+    /// Computes the queued round. Blocks, for seconds if a pair must be set up.
+    pub(crate) fn compute(&self) {
+        let mut state = lock(&self.state);
+        let Stage::Queued(round) = &mut state.stage else { return };
+        let round = mem::take(round);
+        state.stage = Stage::Computing;
+        drop(state);
+        let next = self.advance(round).unwrap_or_else(|status| Stage::Ended(Err(status)));
+        let mut state = lock(&self.state);
+        // If the exchange has ended meanwhile, only the signer's new pairs remain of this work.
+        if matches!(state.stage, Stage::Computing) {
+            state.stage = next;
+        }
+        self.changed.notify_waiters();
+    }
+
+    fn advance(&self, mut round: Round) -> Result<Stage, EcdsaStatus> {
+        let mut next = Round { number: round.number + 1, ..Round::default() };
+        let mut product = Product::default();
+        for (number, attempt) in (0..).zip(round.attempts) {
+            let mut letters = Vec::new();
+            for &peer in &self.peers {
+                let body = round.inbox.remove(&(peer, number)).ok_or(EcdsaStatus::Waiting(peer))?;
+                letters.push(Letter::new(peer, self.node, body));
+            }
+            match attempt.advance(&letters).map_err(|error| self.status_of(error))? {
+                Step::Continue(attempt, letters) => next.add(number, attempt, letters),
+                Step::Presigned(presignatures) => product.presignatures.extend(presignatures),
+                Step::Signed(partial) => product.partials.push(partial),
+            }
+        }
+        // All attempts have the same number of rounds, so they end together.
+        Ok(if next.attempts.is_empty() {
+            Stage::Ended(Ok(product))
+        } else {
+            Stage::Collecting(next)
+        })
+    }
+
+    fn status_of(&self, error: AttemptError) -> EcdsaStatus {
+        let status = match error {
+            AttemptError::Lie(peer) => EcdsaStatus::Accuses(peer),
+            AttemptError::Inconsistent => EcdsaStatus::Spoiled,
+            // A carrier can cause the others, so they blame nobody.
+            _ => return EcdsaStatus::Waiting(error.peer().unwrap_or(self.node)),
+        };
+        tracing::warn!(key = %self.signers.scope.key, %error, "a signer has failed a check");
+        status
+    }
+
+    /// Hands out the node's letters of a round, once.
+    pub(crate) fn progress(&self, number: u32) -> Progress {
+        match &mut lock(&self.state).stage {
+            Stage::Collecting(round) if round.number == number => {
+                Progress::Letters(mem::take(&mut round.outbox))
+            }
+            Stage::Ended(_) => Progress::Ended,
+            _ => Progress::Pending,
+        }
+    }
+
+    /// Takes the result, or drops the attempts and returns the reason for their delay.
+    pub(super) fn end(&self, late: NodeIndex) -> Result<Product, EcdsaStatus> {
+        let ended = Stage::Ended(Err(EcdsaStatus::Waiting(self.node)));
+        let stage = mem::replace(&mut lock(&self.state).stage, ended);
+        self.changed.notify_waiters();
+        if let Stage::Ended(result) = stage {
+            return result;
+        }
+        // Even a set-up that has just finished was the cause, and the same signers will be faster.
+        let unpaired = self.unpaired.iter().max_by_key(|peer| **peer == late);
+        Err(unpaired.map_or(EcdsaStatus::Waiting(late), |peer| EcdsaStatus::Pairing(*peer)))
+    }
+
+    /// Drops attempts and results.
+    pub(super) fn abort(&self) {
+        drop(self.end(self.node));
+    }
+
+    pub(super) fn is_expired(&self, now: Now) -> bool {
+        let idle = lock(&self.state).touched + EXCHANGE_IDLE;
+        now.steady >= idle.min(self.begun + EXCHANGE_LIFETIME)
+    }
+}
+
+impl Round {
+    fn add(&mut self, number: u32, attempt: Attempt, letters: Vec<Letter>) {
+        self.attempts.push(attempt);
+        self.outbox.extend(letters.into_iter().map(|letter| SealedLetter {
+            peer: letter.to.get().into(),
+            attempt: number,
+            body: letter.bytes,
+        }));
+    }
+
+    /// Keeps a peer's first letter for each attempt. Each peer has its own `room`, so that long
+    /// letters of one cannot make another look silent.
+    fn accept(&mut self, peer: NodeIndex, letter: SealedLetter, room: usize) {
+        let held = self.inbox.range((peer, 0)..=(peer, u32::MAX));
+        let held: usize = held.map(|(_, body)| body.len()).sum();
+        if (letter.attempt as usize) < self.attempts.len() && held + letter.body.len() <= room {
+            self.inbox.entry((peer, letter.attempt)).or_insert(letter.body);
+        }
+    }
+}
