@@ -1,6 +1,7 @@
 //! Relays a client's signed request to nodes and returns their answers.
 
 use crate::{lock::lock, readers::Caller, records::Known, state::State};
+use quorate_quorum::carrier::signers_with_rounds;
 use quorate_rpc::{
     Deadline, Fault, FaultKind, index,
     v1::{
@@ -31,6 +32,9 @@ impl State {
         }
         // The head travels on as the client's own bytes, since the signature covers exactly those.
         let message = Arc::new(NodeEvaluateRequest { head, signature, items, statements, divisor });
+        if let Some(signers) = signers_with_rounds(&message) {
+            return Ok(self.carry_rounds(&signers, &message, deadline).await);
+        }
         let avoid: BTreeSet<u32> = avoid.into_iter().collect();
         let key = match self.record(&parsed.key, parsed.version.get(), deadline).await {
             Ok(key) => key,
@@ -53,6 +57,28 @@ impl State {
             }
             _ => Ok(first),
         }
+    }
+
+    /// Carries the letters of an ECDSA request. Its items name the signers, and no other node can
+    /// replace one, so the key's record is not needed.
+    async fn carry_rounds(
+        &self,
+        signers: &[NodeIndex],
+        message: &NodeEvaluateRequest,
+        deadline: Deadline,
+    ) -> EvaluateResponse {
+        let outcome = self.pool.carry_rounds(signers, message, deadline).await;
+        // Any caller can name signers, so only those of the roster get a visit.
+        let unavailable = outcome.failures.iter().filter(|(node, fault)| {
+            fault.kind == FaultKind::Unavailable && self.pool.channel(*node).is_some()
+        });
+        self.request_visits(unavailable.map(|(node, _)| *node));
+        let failures = outcome.failures.iter().map(|(node, fault)| NodeFailure {
+            node: node.get().into(),
+            reason: fault.reason().to_owned(),
+        });
+        let answers = outcome.answers.into_iter().map(|(_, answer)| answer).collect();
+        EvaluateResponse { answers, failures: failures.collect() }
     }
 
     /// Asks the committee of the current epoch.

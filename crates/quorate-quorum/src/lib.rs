@@ -6,11 +6,13 @@
 //!   (*hedging*).
 //! * [`Pool::ask_all`] asks all nodes and waits for them.
 //! * [`Pool::carry_inquiry`] carries a node's inquiry to its peers.
+//! * [`Pool::carry_rounds`] carries the letters between the signers of an ECDSA request.
 //! * [`share_audit`] has all nodes prove that they hold their shares.
 //! * [`OutsideWitness`] asks a witness outside the cluster to cosign a log.
 //! * [`Failover`] finds one of several equivalent servers that answers.
 
 mod budget;
+pub mod carrier;
 mod custody;
 mod failover;
 mod health;

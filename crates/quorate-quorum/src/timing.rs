@@ -24,3 +24,10 @@ pub(crate) const HEDGE_RECHECK: Duration = Duration::from_millis(20);
 pub(crate) const RETRY_JITTER: Duration = Duration::from_millis(100);
 /// The longest pause that a server can request within a call, whose deadline keeps running.
 pub(crate) const MAX_REQUESTED_PAUSE: Duration = Duration::from_secs(2);
+
+/// The time for which a signer may keep a call open while it computes a round.
+pub(crate) const SIGNER_POLL: Duration = Duration::from_millis(500);
+/// The time after which a signer counts as silent: a node's limit for a request, and the way there.
+pub(crate) const SIGNER_SILENCE: Duration = Duration::from_secs(3);
+/// The most time that is reserved to close unfinished rounds: two round trips across continents.
+pub(crate) const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);

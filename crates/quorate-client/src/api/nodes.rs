@@ -14,7 +14,7 @@ use crate::{
     },
 };
 use quorate_crypto::{IdentityKey, tdh2::Divisor};
-use quorate_quorum::{Peer, Pool};
+use quorate_quorum::{Peer, Pool, carrier::signers_with_rounds};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{self, node_client::NodeClient, orders_client::OrdersClient},
@@ -340,7 +340,10 @@ impl Transport for NodesTransport {
                 let request = request.clone();
                 async move { Ok(node(channel).evaluate(deadline.request(request)?).await?.into_inner()) }
             };
-            let mut outcome = self.pool.ask(&nodes, question.want, deadline, call).await;
+            let mut outcome = match signers_with_rounds(&request) {
+                Some(signers) => self.pool.carry_rounds(&signers, &request, deadline).await,
+                None => self.pool.ask(&nodes, question.want, deadline, call).await,
+            };
             let details = details(outcome.answers.iter_mut().map(|(_, answer)| answer));
             // TLS proved which node answered, so ignore the label that the node chose.
             let answers = outcome.answers.into_iter().filter_map(|(i, answer)| {
