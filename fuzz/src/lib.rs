@@ -97,6 +97,16 @@ pub fn sign_item(data: &[u8]) {
     }
 }
 
+/// An item for an ECDSA key, and the status in its answer.
+pub fn ecdsa_item(data: &[u8]) {
+    use quorate_types::ecdsa::{EcdsaItem, EcdsaStatus};
+    format::<EcdsaItem>(data);
+    let Some(word) = data.first_chunk() else { return };
+    if let Ok(status) = EcdsaStatus::from_word(word) {
+        assert_eq!(status.to_word(), *word);
+    }
+}
+
 /// Commitments to a nonce pair.
 pub fn frost_commitments(data: &[u8]) {
     let Ok(bytes) = data.try_into() else { return };

@@ -13,7 +13,8 @@ use quorate_rpc::{
         chains_client::ChainsClient, cosigning_client::CosigningClient,
         custody_client::CustodyClient, keys_client::KeysClient, log_client::LogClient,
         node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
-        shares_client::SharesClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
+        rounds_client::RoundsClient, shares_client::SharesClient, tls_client::TlsClient,
+        witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};
@@ -162,6 +163,7 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
     let mut node = bounded!(NodeClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut ceremony = bounded!(CeremonyClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut chains = bounded!(ChainsClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut rounds = RoundsClient::new(channel.clone());
     let mut cosigning = CosigningClient::new(channel.clone());
     let (name, nothing) = (key.to_owned(), v1::StepRequest::default());
     Ok(match call {
@@ -184,6 +186,9 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
         }
         "Node.Witness" => node.witness(v1::WitnessRequest::default()).await.map(|_| true)?,
         "Node.Report" => node.report(v1::ReportRequest::default()).await.map(|_| true)?,
+        "Rounds.Begin" => rounds.begin(v1::NodeEvaluateRequest::default()).await.map(|_| true)?,
+        "Rounds.Advance" => rounds.advance(v1::AdvanceRequest::default()).await.map(|_| true)?,
+        "Rounds.Close" => rounds.close(v1::CloseRequest::default()).await.map(|_| true)?,
         "Chains.Read" => chains.read(v1::ReadChainRequest::default()).await.map(|_| true)?,
         "Chains.Follow" => chains.follow(v1::FollowChainRequest::default()).await.map(|_| true)?,
         "Readers.Readable" => {
@@ -353,6 +358,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Readers",
             "Chains",
             "Cosigning",
+            "Rounds",
             "Ceremony",
             "Orders",
             "Audit",

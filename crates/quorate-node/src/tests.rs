@@ -9,6 +9,7 @@ mod cosigning;
 mod derive;
 mod durability;
 pub(crate) mod eavesdropper;
+mod ecdsa;
 pub(crate) mod entropy;
 mod exports;
 mod fixture;

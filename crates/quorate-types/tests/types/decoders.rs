@@ -76,6 +76,7 @@ fn decoders() -> Vec<Decoder> {
         decoder(&request_head()),
         decoder(&nonce_order()),
         decoder(&sign_item()),
+        decoder(&ecdsa_items()[1]),
         decoder(&sealed),
         decoder(&Answer { partials: vec![[1; 32]; 3], proof: Some([7; 64]) }),
         decoder(&SignedRefusal::sign(refusal, &fingerprint, &key(1))),

@@ -425,3 +425,16 @@ pub(crate) fn head_with_claims() -> HeadWithClaims {
 pub(crate) fn required_claim() -> RequiredClaim {
     RequiredClaim::new("user", &["ada", "bob"]).unwrap()
 }
+
+/// An item for each task of an ECDSA key.
+pub(crate) fn ecdsa_items() -> [quorate_types::ecdsa::EcdsaItem; 4] {
+    use quorate_types::ecdsa::{EcdsaItem, EcdsaTask, PresignatureHandle};
+    let signers = [1, 3].map(|node| NodeIndex::new(node).unwrap());
+    let tasks = [
+        EcdsaTask::Presign { count: 16 },
+        EcdsaTask::Presigned { handle: PresignatureHandle([5; 32]), message: b"m".to_vec() },
+        EcdsaTask::Message(b"m".to_vec()),
+        EcdsaTask::Digest([6; 32]),
+    ];
+    tasks.map(|task| EcdsaItem::new(nonce_order().epoch, signers.to_vec(), task))
+}

@@ -352,3 +352,20 @@ fn sealed_shares() {
 fn identities() {
     pinned("identity", &quorate_types::keyfile::plain_bytes(&key(50)));
 }
+
+#[test]
+fn ecdsa_items_and_statuses() {
+    use quorate_types::ecdsa::EcdsaStatus::{self, Accuses, Done, Pairing, Spoiled, Waiting};
+    for (name, item) in ["presign", "presigned", "message", "digest"].iter().zip(ecdsa_items()) {
+        pinned_format(&format!("ecdsa-{name}"), &item);
+    }
+    let node = NodeIndex::new(258).unwrap();
+    let statuses = [Done, Pairing(node), Waiting(node), Accuses(node), Spoiled];
+    pinned("ecdsa-statuses", &statuses.map(EcdsaStatus::to_word).concat());
+    for status in statuses {
+        let mut word = status.to_word();
+        assert_eq!(EcdsaStatus::from_word(&word), Ok(status));
+        word[31] = 1;
+        assert!(EcdsaStatus::from_word(&word).is_err());
+    }
+}
