@@ -43,6 +43,8 @@ pub struct Peer {
 struct Link {
     peer: Peer,
     pipeline: Pipeline,
+    /// A second connection, since rounds of ECDSA could occupy all streams of the first.
+    rounds: Channel,
     health: Mutex<Health>,
 }
 
@@ -126,6 +128,7 @@ impl Pool {
                 Some(link) => link,
                 None => Arc::new(Link {
                     pipeline: Pipeline::new(self.dialer.channel(peer.endpoint.as_str(), peer.key)?),
+                    rounds: self.dialer.channel(peer.endpoint.as_str(), peer.key)?,
                     health: Mutex::default(),
                     peer,
                 }),
@@ -140,6 +143,10 @@ impl Pool {
     #[must_use]
     pub fn channel(&self, index: NodeIndex) -> Option<Channel> {
         self.link(index).map(|l| l.pipeline.channel())
+    }
+
+    pub(crate) fn rounds_channel(&self, index: NodeIndex) -> Option<Channel> {
+        self.link(index).map(|l| l.rounds.clone())
     }
 
     /// Returns the pipeline to a peer, on which requests share a stream.

@@ -20,7 +20,8 @@ impl Pool {
         deadline: Deadline,
     ) -> Outcome<NodeAnswer> {
         // Rounds take far longer than other calls, so they must not enter the estimates of speed.
-        let links = signers.iter().map(|node| (*node, Remote(self.channel(*node)))).collect();
+        let links =
+            signers.iter().map(|node| (*node, Remote(self.rounds_channel(*node)))).collect();
         carry(links, request, deadline).await
     }
 }
