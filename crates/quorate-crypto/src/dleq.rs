@@ -9,11 +9,14 @@
 //! have the RFC's proof ([`crate::voprf`]).
 
 use crate::{
-    group::{B, EncodedPoint, decode_scalar, encode_point},
+    group::{EncodedPoint, PointBytes, decode_scalar, encode_point},
     hash::{Label, hash, hash_to_scalar},
     secret::{SecretBytes, SecretScalar},
 };
-use curve25519_dalek::{ristretto::RistrettoPoint, scalar::Scalar, traits::VartimeMultiscalarMul};
+use curve25519_dalek::{
+    constants::RISTRETTO_BASEPOINT_COMPRESSED, ristretto::RistrettoPoint, scalar::Scalar,
+    traits::VartimeMultiscalarMul,
+};
 use rand_core::CryptoRng;
 
 /// The largest batch. It bounds the work that a single proof can demand.
@@ -144,8 +147,12 @@ pub fn prove_encoded(
     check_lengths(inputs.len(), outputs.len())?;
     let seed = statement_seed(context, public, inputs, outputs);
     // M = Σ w_i·C_i; Z = k·M, which saves the sum over the outputs
-    let m = composite(&weights(&seed, inputs.len()), inputs);
-    let z = m * secret.expose();
+    let (m, m_bytes) = composite(&weights(&seed, inputs.len()), inputs);
+    let z_bytes = match outputs {
+        // The only weight is 1, so the caller has computed Z already.
+        [single] => *single.bytes(),
+        _ => encode_point(&(m * secret.expose())),
+    };
 
     let fresh = SecretBytes::<32>::random(rng);
     // r = H(dleq/nonce, fresh, k, seed)
@@ -154,7 +161,7 @@ pub fn prove_encoded(
         &[fresh.expose(), &secret.to_bytes()[..], &seed],
     ));
     // A = r·B; Ā = r·M; c = H(seed, M, Z, A, Ā); s = r − c·k
-    let challenge = challenge(&seed, &m, &z, &nonce.public(), &(m * nonce.expose()));
+    let challenge = challenge(&seed, &m_bytes, &z_bytes, &nonce.public(), &(m * nonce.expose()));
     let response = nonce.expose() - challenge * secret.expose();
     Ok(Proof { challenge, response })
 }
@@ -177,15 +184,19 @@ pub fn verify_encoded(
     let seed = statement_seed(context, public, inputs, outputs);
     let w = weights(&seed, inputs.len());
     // M = Σ w_i·C_i; Z = Σ w_i·D_i
-    let m = composite(&w, inputs);
-    let z = composite(&w, outputs);
+    let (m, m_bytes) = composite(&w, inputs);
+    let (z, z_bytes) = composite(&w, outputs);
 
     let Proof { challenge: c, response: s } = proof;
     // A = s·B + c·P; Ā = s·M + c·Z
     let a = RistrettoPoint::vartime_double_scalar_mul_basepoint(c, public.point(), s);
     let a_bar = RistrettoPoint::vartime_multiscalar_mul([s, c], [m, z]);
     // The proof omits A and Ā. Only the prover's own values hash back to c.
-    if challenge(&seed, &m, &z, &a, &a_bar) == *c { Ok(()) } else { Err(DleqError::Mismatch) }
+    if challenge(&seed, &m_bytes, &z_bytes, &a, &a_bar) == *c {
+        Ok(())
+    } else {
+        Err(DleqError::Mismatch)
+    }
 }
 
 /// Hashes the whole statement: context, bases, public value and every pair.
@@ -197,7 +208,13 @@ fn statement_seed(
 ) -> [u8; 64] {
     hash(
         Label::DLEQ_SEED,
-        &[context, &encode_point(&B), public.bytes(), &join(inputs), &join(outputs)],
+        &[
+            context,
+            RISTRETTO_BASEPOINT_COMPRESSED.as_bytes(),
+            public.bytes(),
+            &join(inputs),
+            &join(outputs),
+        ],
     )
 }
 
@@ -219,24 +236,28 @@ fn weight(seed: &[u8; 64], i: u32) -> Scalar {
     Scalar::from_bytes_mod_order(low)
 }
 
-/// Returns the weighted sum of the points.
-fn composite(weights: &[Scalar], points: &[EncodedPoint]) -> RistrettoPoint {
+/// Returns the weighted sum of the points, and its encoding.
+fn composite(weights: &[Scalar], points: &[EncodedPoint]) -> (RistrettoPoint, PointBytes) {
     match points {
         // The only weight is 1.
-        [single] => *single.point(),
-        many => RistrettoPoint::vartime_multiscalar_mul(weights, many.iter().map(|p| p.point())),
+        [single] => (*single.point(), *single.bytes()),
+        many => {
+            let sum =
+                RistrettoPoint::vartime_multiscalar_mul(weights, many.iter().map(|p| p.point()));
+            (sum, encode_point(&sum))
+        }
     }
 }
 
 fn challenge(
     seed: &[u8; 64],
-    m: &RistrettoPoint,
-    z: &RistrettoPoint,
+    m: &PointBytes,
+    z: &PointBytes,
     a: &RistrettoPoint,
     a_bar: &RistrettoPoint,
 ) -> Scalar {
-    let [m, z, a, a_bar] = [m, z, a, a_bar].map(encode_point);
-    hash_to_scalar(Label::DLEQ_CHALLENGE, &[seed, &m, &z, &a, &a_bar])
+    let [a, a_bar] = [a, a_bar].map(encode_point);
+    hash_to_scalar(Label::DLEQ_CHALLENGE, &[seed, m, z, &a, &a_bar])
 }
 
 fn join(points: &[EncodedPoint]) -> Vec<u8> {
