@@ -23,6 +23,7 @@
 
 mod access;
 mod aliases;
+mod allowance;
 mod api;
 mod async_stream;
 pub mod audit;

@@ -4,6 +4,7 @@
 //! it waits. A call that has no prospect of a turn is refused at once, with a time to retry.
 
 use crate::{
+    allowance::Allowance,
     error::Error,
     timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY, OVERLOAD_TRUST},
 };
@@ -40,8 +41,7 @@ struct State {
     duration: Duration,
     samples: u32,
     served_at: Option<Instant>,
-    /// The end of a pause that a coordinator has asked for, and the limit for calls until then.
-    pause: Option<(Instant, usize)>,
+    allowance: Option<Allowance>,
 }
 
 /// A call's place in the queue, and then its right to run.
@@ -76,8 +76,8 @@ impl Queue {
     async fn wait(&self, limit: Instant) -> Option<SemaphorePermit<'_>> {
         let permit = timeout_at(limit, self.turns.acquire()).await.ok()?.ok()?;
         // A refusal frees its turn at once, so a short overload would otherwise fail the whole queue.
-        let pause = self.lock().pause;
-        if let Some((until, _)) = pause.filter(|(until, _)| *until > Instant::now()) {
+        let allowance = self.lock().allowance;
+        if let Some(until) = allowance.and_then(|allowance| allowance.pause_end()) {
             sleep_until(until.min(limit)).await;
         }
         Some(permit)
@@ -85,10 +85,7 @@ impl Queue {
 
     fn join(&self, patience: Duration) -> Result<Place<'_>, Error> {
         let mut state = self.lock();
-        if let Some((until, limit)) = state.pause
-            && state.calls >= limit
-            && let Some(left) = until.checked_duration_since(Instant::now())
-        {
+        if let Some(left) = state.allowance.and_then(|allowance| allowance.refuses(state.calls)) {
             return Err(refusal("the coordinator has asked for a pause", left));
         }
         // The margin lets the accepted calls get their turn even if the cluster slows a little.
@@ -109,15 +106,19 @@ impl Queue {
 
 impl Place<'_> {
     pub(crate) fn note_success(&self) {
-        self.queue.lock().served_at = Some(Instant::now());
+        let mut state = self.queue.lock();
+        state.served_at = Some(Instant::now());
+        state.allowance =
+            state.allowance.and_then(|allowance| allowance.after_success(MAX_RUNNING));
     }
 
     /// Records that the coordinators have refused this call for overload. During the pause a new
     /// call may only replace a finished one, so further refusals cost the cluster nothing.
     pub(crate) fn note_overload(&self, pause: Duration) {
         let mut state = self.queue.lock();
-        // Leave out the refused call, but always admit one, which may find the overload over.
-        state.pause = Some((Instant::now() + pause, (state.calls - 1).max(1)));
+        // Leave out the refused call, and those that wait: their number must shrink.
+        let running = state.calls.min(MAX_RUNNING) - 1;
+        state.allowance = Some(Allowance::after_refusal(state.allowance, running, pause));
     }
 }
 
@@ -220,5 +221,38 @@ mod tests {
         queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
         assert_eq!(burst(&queue, 10, 300).await.len(), 9);
         assert!(burst(&queue, 10, 300).await.is_empty());
+    }
+
+    /// Returns a queue whose calls were refused before and after a pause.
+    async fn overloaded_twice() -> Arc<Queue> {
+        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        for _ in 0..2 {
+            queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
+            sleep(Duration::from_millis(300)).await;
+        }
+        queue
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lasting_overload_limits_calls_until_they_succeed() {
+        let queue = overloaded_twice().await;
+        for allowed in 1..=MAX_RUNNING {
+            let refused = burst(&queue, 100, 1).await;
+            assert_eq!(refused.len(), 100 - allowed);
+            assert!(
+                refused.iter().all(|(error, took)| took.is_zero() && error.retry_after().is_some())
+            );
+            for _ in 0..allowed {
+                queue.enter(PATIENCE).await.unwrap().note_success();
+            }
+        }
+        assert!(burst(&queue, 100, 1).await.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_client_forgets_an_overload() {
+        let queue = overloaded_twice().await;
+        sleep(crate::timing::OVERLOAD_MEMORY).await;
+        assert!(burst(&queue, 100, 1).await.is_empty());
     }
 }

@@ -24,6 +24,10 @@ pub(crate) const MIN_QUEUE_RETRY: Duration = Duration::from_millis(50);
 /// The longest such pause, since the estimate behind it soon grows stale.
 pub(crate) const MAX_QUEUE_RETRY: Duration = Duration::from_secs(10);
 
+/// The time after a requested pause for which a client remembers the overload. A lasting one causes
+/// the next refusal sooner.
+pub(crate) const OVERLOAD_MEMORY: Duration = Duration::from_secs(3);
+
 /// The tolerance for the validity of a node's answer key, which the node dates by its own clock.
 pub(crate) const CLOCK_SLACK_MILLIS: u64 = 5 * 60 * 1000;
 

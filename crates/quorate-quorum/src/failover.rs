@@ -62,7 +62,11 @@ impl Failover {
             let at = (first + attempt) % count.max(1);
             let Some(channel) = self.channels.get(at) else { break };
             if attempt > 0 {
-                if !self.affords(&last) {
+                // A caller that adds to the overload must learn of it now, so that it sends less.
+                let is_surplus = attempt >= count
+                    && last.kind == FaultKind::ResourceExhausted
+                    && channel.has_calls();
+                if is_surplus || !self.affords(&last) {
                     break;
                 }
                 // From attempt `count` on, the server is one that has failed in this call already.

@@ -64,6 +64,12 @@ impl Pipeline {
         self.0.channel.clone()
     }
 
+    /// Returns whether any `Evaluate` call is waiting for its answer.
+    #[must_use]
+    pub fn has_calls(&self) -> bool {
+        self.0.window.available_permits() < WINDOW
+    }
+
     /// Calls `Node.Evaluate`. Dropping the future cancels the call.
     ///
     /// # Errors
