@@ -314,7 +314,7 @@ fn run(args: RunArgs) -> ExitCode {
     if let Err(error) = trace(&config) {
         return Failure(error, CONFIG).report();
     }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match network_runtime() {
         Ok(runtime) => runtime,
         Err(error) => return Failure(error.into(), FAIL_STOP).report(),
     };
@@ -322,6 +322,18 @@ fn run(args: RunArgs) -> ExitCode {
     // After a failed write nothing may wait for the disk any more.
     runtime.shutdown_background();
     code
+}
+
+/// Builds a runtime with a thread for every second core, unless `TOKIO_WORKER_THREADS` is set.
+fn network_runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        // These threads only carry messages; cryptography and disk have their own. A spare one is
+        // woken for each message, and finds no work.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cores.div_ceil(2));
+    }
+    builder.enable_all().build()
 }
 
 /// Prints a line to stderr. Unlike `eprintln!` it cannot panic and so change the exit code.
