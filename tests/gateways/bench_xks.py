@@ -9,9 +9,11 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
+import gc
 import json
 import math
 import multiprocessing
+import os
 import signal
 import statistics
 import tempfile
@@ -119,13 +121,7 @@ def move_node(cluster: Cluster, index: int) -> tuple[int, int]:
 
 def busiest_node(cluster: Cluster) -> int:
     """Returns the node with the longest log. The loss of a node that nobody asks would cost nothing."""
-
-    def log_length(index: int) -> int:
-        return json.loads(cluster.operator("--output", "json", "audit", "tail", str(index), "-n", "1"))[0][
-            "number"
-        ]
-
-    return max(cluster.nodes, key=log_length)
+    return max(cluster.nodes, key=cluster.log_length)
 
 
 def report(scenario: str, results: dict[str, list[float]]) -> None:
@@ -158,6 +154,10 @@ async def compare_with_sdk(cluster: Cluster, load: Load, seconds: float) -> None
 
 
 async def main(rate: float, seconds: float) -> None:
+    # A full collection stops this program for 30 ms, which would count as the proxy's latency.
+    gc.disable()
+    # The nodes' flushes would otherwise wait behind the unwritten output of a recent build.
+    os.sync()
     print(f"{BIN}, {multiprocessing.cpu_count()} cores, {rate:g} requests a second")
     with deployment(round_trip=0) as (cluster, load):
         await load.at_rate(rate, 1)

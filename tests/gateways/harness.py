@@ -242,6 +242,11 @@ class Cluster:
         """Replaces the client's grant. `conditions` are options of `quorate key grant`."""
         self.operator("key", "grant", key, "--client", "client", "--afresh", *conditions)
 
+    def log_length(self, index: int) -> int:
+        """Returns the number of the newest entry in a node's audit log."""
+        tail = self.operator("--output", "json", "audit", "tail", str(index), "-n", "1")
+        return int(json.loads(tail)[0]["number"])
+
     def requests(self, key: str) -> list[dict[str, Any]]:
         """Returns the recent requests for a key from the audit logs of all nodes."""
         tails = (self.operator("--output", "json", "audit", "tail", str(i), "-n", "100") for i in self.nodes)
