@@ -11,6 +11,7 @@
 //! | sign with Ed25519 | [`Client::sign`], [`Key::verify_signature`] |
 //! | sign with ECDSA | [`Client::sign_ecdsa`], [`Key::verifying_key`] |
 //! | issue JSON web tokens | [`Client::sign_jwt`] |
+//! | request and issue certificates | [`x509`] |
 //! | derive secrets from inputs that no node sees | [`Client::derive`] |
 //! | encrypt with only 32 bytes of overhead | [`Client::wrap`] |
 //! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
@@ -67,6 +68,7 @@ pub mod transport;
 mod trust;
 mod verifying_key;
 pub mod witnesses;
+pub mod x509;
 
 pub use access::{GrantStatus, KeyAccess};
 pub use api::{

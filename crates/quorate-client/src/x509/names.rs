@@ -1,0 +1,141 @@
+//! The subject of a certificate, and the names for which it is valid.
+
+use super::invalid;
+use crate::error::Error;
+use rcgen::{DistinguishedName, DnType, DnValue, SanType};
+use std::str::FromStr;
+
+/// The most characters of a subject's attribute, as for a common name in RFC 5280.
+const MAX_ATTRIBUTE: usize = 64;
+/// The most bytes of a URI or a mail address.
+const MAX_NAME: usize = 512;
+
+/// A distinguished name, parsed from `C=CH,O=Example\, Inc.,CN=Root` or `/C=CH/CN=Root`.
+///
+/// Each of C, ST, L, O, OU and CN may occur once. They are encoded in the order of the text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subject(pub(super) DistinguishedName);
+
+impl FromStr for Subject {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let parts =
+            text.strip_prefix('/').map_or_else(|| split(text, ','), |rest| split(rest, '/'));
+        let mut name = DistinguishedName::new();
+        for part in parts {
+            let (kind, value) = attribute(&part)?;
+            // rcgen would silently keep only the second value.
+            if name.get(&kind).is_some() {
+                return Err(invalid("a subject has each attribute at most once"));
+            }
+            name.push(kind, value);
+        }
+        Ok(Self(name))
+    }
+}
+
+/// Splits at each separator that no backslash escapes.
+fn split(text: &str, separator: char) -> Vec<String> {
+    let mut parts = Vec::new();
+    let mut part = String::new();
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => part.extend(characters.next()),
+            _ if character == separator => parts.push(std::mem::take(&mut part)),
+            _ => part.push(character),
+        }
+    }
+    parts.push(part);
+    parts
+}
+
+fn attribute(text: &str) -> Result<(DnType, DnValue), Error> {
+    let (kind, value) = text.split_once('=').unwrap_or_default();
+    let value = value.trim();
+    let kind = match kind.trim().to_ascii_uppercase().as_str() {
+        "C" => return country(value).map(|code| (DnType::CountryName, code)),
+        "ST" => DnType::StateOrProvinceName,
+        "L" => DnType::LocalityName,
+        "O" => DnType::OrganizationName,
+        "OU" => DnType::OrganizationalUnitName,
+        "CN" => DnType::CommonName,
+        _ => {
+            return Err(invalid(
+                r"a subject is a list of C, ST, L, O, OU and CN, such as O=Example\, Inc.,CN=Root",
+            ));
+        }
+    };
+    if !(1..=MAX_ATTRIBUTE).contains(&value.chars().count()) || value.contains(char::is_control) {
+        return Err(invalid(format!("an attribute has 1 to {MAX_ATTRIBUTE} printable characters")));
+    }
+    Ok((kind, value.into()))
+}
+
+fn country(code: &str) -> Result<DnValue, Error> {
+    let is_code = code.len() == 2 && code.bytes().all(|byte| byte.is_ascii_uppercase());
+    // Unlike the other attributes, a country must not be a UTF8String.
+    let value = code.try_into().ok().filter(|_| is_code).map(DnValue::PrintableString);
+    value.ok_or_else(|| invalid("a country has two capital letters, such as C=CH"))
+}
+
+/// A subject alternative name: a host (`*.example.org` too), an IP address, a mail address or a URI.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Name(pub(super) SanType);
+
+impl FromStr for Name {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        alternative_name(text).map(Self).ok_or_else(|| {
+            invalid(
+                "a name is a host such as www.example.org or *.example.org (in ASCII, without \
+                 port), an IP address, a mail address or a URI",
+            )
+        })
+    }
+}
+
+impl Name {
+    /// Returns the name as a common name, if it is a host that fits into one.
+    pub(super) fn common_name(&self) -> Option<&str> {
+        let SanType::DnsName(host) = &self.0 else { return None };
+        Some(host.as_str()).filter(|host| host.len() <= MAX_ATTRIBUTE)
+    }
+}
+
+fn alternative_name(text: &str) -> Option<SanType> {
+    // A NUL or a space could make a verifier read another name than the issuer has checked.
+    if text.len() > MAX_NAME || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return None;
+    }
+    if let Ok(address) = text.parse() {
+        return Some(SanType::IpAddress(address));
+    }
+    if let Some((scheme, rest)) = text.split_once("://") {
+        return (is_host(scheme) && !rest.is_empty())
+            .then_some(SanType::URI(text.try_into().ok()?));
+    }
+    if let Some((user, host)) = text.split_once('@') {
+        return (!user.is_empty() && is_host(host))
+            .then_some(SanType::Rfc822Name(text.try_into().ok()?));
+    }
+    // No verifier accepts a wildcard directly below a top-level domain.
+    let host = text.strip_prefix("*.").filter(|rest| rest.contains('.')).unwrap_or(text);
+    let name = text.to_ascii_lowercase().try_into().ok()?;
+    is_host(host).then_some(SanType::DnsName(name))
+}
+
+/// Returns whether a text is a host name (RFC 1123, §2.1).
+pub(super) fn is_host(text: &str) -> bool {
+    // A number at the end is a mistyped IP address.
+    let ends_in_number = text.rsplit('.').next().is_some_and(|last| last.parse::<u64>().is_ok());
+    text.len() <= 253 && text.split('.').all(is_label) && !ends_in_number
+}
+
+fn is_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        && label.trim_matches('-') == label
+}

@@ -1,0 +1,89 @@
+//! Certificate requests of others (PKCS#10, RFC 2986).
+
+use super::{
+    REQUEST, invalid,
+    read::{Envelope, content},
+};
+use crate::error::Error;
+use rcgen::{PublicKeyData, SignatureAlgorithm};
+use yasna::{ASN1Result, BERReader};
+
+/// The public key of a certificate request whose signature is valid.
+///
+/// The request's subject and extensions are dropped unread: they are the requester's own claims.
+#[derive(Clone, Debug)]
+pub struct Request {
+    public_key: Vec<u8>,
+    algorithm: &'static SignatureAlgorithm,
+}
+
+impl Request {
+    /// Reads a request in PEM or DER, and verifies that the key's holder has signed it.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for a damaged request, a wrong or weak signature, or a key other than
+    /// P-256, P-384, Ed25519 and RSA of 2,048 to 8,192 bits.
+    pub fn parse(file: &[u8]) -> Result<Self, Error> {
+        let envelope = Envelope::read(file, REQUEST)?;
+        let ((key_algorithm, public_key), spki) = yasna::parse_der(&envelope.body, read_body)
+            .map_err(|_| invalid("the certificate request is damaged"))?;
+        let algorithm = match public_key[..] {
+            _ if public_key.len() == 32 => &rcgen::PKCS_ED25519,
+            [4, ..] if public_key.len() == 65 => &rcgen::PKCS_ECDSA_P256_SHA256,
+            [4, ..] if public_key.len() == 97 => &rcgen::PKCS_ECDSA_P384_SHA384,
+            _ => &rcgen::PKCS_RSA_SHA256,
+        };
+        let request = Self { public_key, algorithm };
+        // This confirms the guess, and that the certificate will state exactly the signed key.
+        if request.subject_public_key_info() != spki {
+            return Err(invalid(
+                "the request's key must be RSA, Ed25519, or an uncompressed point of P-256 or P-384",
+            ));
+        }
+        let is_signed = webpki::ALL_VERIFICATION_ALGS.iter().any(|known| {
+            known.public_key_alg_id()[..] == key_algorithm[..]
+                && known.signature_alg_id()[..] == envelope.algorithm[..]
+                && known
+                    .verify_signature(&request.public_key, &envelope.body, &envelope.signature)
+                    .is_ok()
+        });
+        if !is_signed {
+            return Err(invalid(
+                "the request's signature does not verify; SHA-1, and RSA below 2,048 bits, never do",
+            ));
+        }
+        Ok(request)
+    }
+
+    pub(super) fn is_rsa(&self) -> bool {
+        *self.algorithm == rcgen::PKCS_RSA_SHA256
+    }
+}
+
+impl PublicKeyData for Request {
+    fn der_bytes(&self) -> &[u8] {
+        &self.public_key
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.algorithm
+    }
+}
+
+/// The content of a key's `AlgorithmIdentifier`, and the key.
+type KeyInfo = (Vec<u8>, Vec<u8>);
+
+/// Returns the `SubjectPublicKeyInfo` of a request, in parts and as a whole.
+fn read_body<'a>(reader: BERReader<'a, '_>) -> ASN1Result<(KeyInfo, &'a [u8])> {
+    reader.read_sequence(|fields| {
+        let _version = fields.next().read_u8()?;
+        let _subject = fields.next().read_der()?;
+        let key = fields.next().read_with_buffer(|key| {
+            key.read_sequence(|parts| {
+                Ok((content(parts.next())?, parts.next().read_bitvec_bytes()?.0))
+            })
+        })?;
+        let _attributes = fields.read_optional(|attributes| attributes.read_der())?;
+        Ok(key)
+    })
+}

@@ -1,0 +1,123 @@
+use super::*;
+use quorate_types::Millis;
+use rcgen::{KeyPair, PublicKeyData};
+
+const NOW: Millis = Millis(1_800_000_000_000);
+
+fn profile(usage: Usage, subject: &str) -> Profile {
+    Profile { subject: Some(subject.parse().unwrap()), ..Profile::new([usage]) }
+}
+
+fn certificate(profile: &Profile) -> Vec<u8> {
+    let params = profile.certificate_params(NOW).unwrap();
+    params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+}
+
+fn request(key: &KeyPair) -> Vec<u8> {
+    let params = profile(Usage::Client, "CN=a").request_params().unwrap();
+    params.serialize_request(key).unwrap().der().to_vec()
+}
+
+#[test]
+fn requests_are_read_as_tools_write_them() {
+    for algorithm in
+        [&rcgen::PKCS_ED25519, &rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384]
+    {
+        let key = KeyPair::generate_for(algorithm).unwrap();
+        let der = request(&key);
+        let text = format!("Subject: a\n{}", pem("NEW CERTIFICATE REQUEST", &der));
+        for file in [der, text.replace('\n', "\r\n").into_bytes()] {
+            let read = Request::parse(&file).unwrap();
+            assert_eq!(read.subject_public_key_info(), key.subject_public_key_info());
+        }
+    }
+}
+
+#[test]
+fn changed_request_proves_no_key() {
+    let der = request(&KeyPair::generate().unwrap());
+    let body = read::Envelope::read(&der, REQUEST).unwrap().body;
+    for at in 0..body.len() {
+        let mut changed = der.clone();
+        changed[at] ^= 1;
+        assert!(Request::parse(&changed).is_err() && Request::parse(&der[..at]).is_err(), "{at}");
+    }
+    // The inner element claims a length of 2^64 - 1.
+    assert!(Request::parse(&[&[0x30, 10, 0x30, 0x88], &[0xff; 8][..]].concat()).is_err());
+    assert!(Request::parse(&vec![0; MAX_FILE + 1]).unwrap_err().to_string().contains("at most"));
+}
+
+#[test]
+fn damaged_certificates_cause_no_panic() {
+    let der = certificate(&Profile { days: 10_000, ..profile(Usage::Authority, "C=CH,CN=a") });
+    Authority::parse(&der).unwrap();
+    for at in 0..der.len() {
+        assert!(Authority::parse(&der[..at]).is_err());
+        for byte in [0, b'9', 0x80, 0x88, 0xff] {
+            let mut changed = der.clone();
+            changed[at] = byte;
+            drop(Authority::parse(&changed));
+        }
+    }
+}
+
+#[test]
+fn authority_issues_only_within_its_own_limits() {
+    let root = profile(Usage::Authority, r"C=CH,O=Zürich\, Inc.,CN=Root");
+    let authority = Authority::parse(&certificate(&root)).unwrap();
+    let leaf = profile(Usage::Client, "CN=a");
+    let issuer = authority.issuer_for(&leaf.certificate_params(NOW).unwrap(), NOW).unwrap();
+    assert_eq!(Some(Subject(issuer.distinguished_name)), root.subject);
+    assert!(Authority::parse(&certificate(&leaf)).unwrap_err().to_string().contains("CA:TRUE"));
+    for (refused, rule) in [
+        (Profile { days: 91, ..leaf }, "fewer days"),
+        (profile(Usage::Authority, "CN=b"), "path length"),
+        (profile(Usage::Client, "/C=CH/O=Zürich, Inc./CN=Root"), "another subject"),
+    ] {
+        let error =
+            authority.issuer_for(&refused.certificate_params(NOW).unwrap(), NOW).unwrap_err();
+        assert!(error.to_string().contains(rule), "{error}");
+    }
+}
+
+#[test]
+fn contradictory_profiles_are_refused() {
+    let server =
+        Profile { names: vec!["a.example".parse().unwrap()], ..Profile::new([Usage::Server]) };
+    let serials = [(); 2].map(|()| server.certificate_params(NOW).unwrap().serial_number);
+    assert_ne!(serials[0], serials[1]);
+    for refused in [
+        profile(Usage::Server, "CN=a.example"),
+        Profile::new([Usage::Authority]),
+        Profile { usages: vec![Usage::Server, Usage::Authority], ..server.clone() },
+        Profile { days: 0, ..server.clone() },
+        Profile { days: 399, ..server.clone() },
+        Profile { path_length: 1, ..server },
+    ] {
+        assert!(refused.certificate_params(NOW).is_err(), "{refused:?}");
+    }
+}
+
+#[test]
+fn misleading_names_are_refused() {
+    for name in ["localhost", "*.A.example", "::1", "a@b.example", "spiffe://a.example/b"] {
+        assert!(name.parse::<Name>().is_ok(), "{name}");
+    }
+    for name in [
+        "",
+        "a.example\0.b",
+        "*.org",
+        "a.*.org",
+        "a..b",
+        "-a.b",
+        "a:443",
+        "1.2.3.256",
+        "ü.ch",
+        "@a",
+    ] {
+        assert!(name.parse::<Name>().is_err(), "{name}");
+    }
+    for subject in ["", "Root", "CN=", "CN=a,CN=b", "C=Swiss", "CN=a\nb", "X=1"] {
+        assert!(subject.parse::<Subject>().is_err(), "{subject}");
+    }
+}

@@ -1,0 +1,11 @@
+#![no_main]
+
+use quorate_client::x509::{Authority, Name, Request, Subject};
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    let _ = Request::parse(data);
+    let _ = Authority::parse(data);
+    let text = String::from_utf8_lossy(data);
+    let _ = text.parse::<Name>();
+    let _ = text.parse::<Subject>();
+});
