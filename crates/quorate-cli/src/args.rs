@@ -13,6 +13,7 @@ mod crypt;
 mod custody;
 mod derive;
 mod drill;
+pub(crate) mod ecdsa;
 mod elsewhere;
 pub(crate) mod examples;
 mod ineffective;
@@ -25,6 +26,7 @@ mod rotate;
 mod scale;
 mod share;
 mod sign;
+pub(crate) mod x509;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -40,6 +42,7 @@ pub use crypt::{Crypt, DataKey, Encrypt, Reencrypt};
 pub use custody::{Canary, ShareInspect, WhoOwns};
 pub use derive::{Derive, Encoding};
 pub use drill::{Drill, DrillLose, DrillScope, DrillSeize};
+pub use ecdsa::SignOptions;
 pub use key::{
     Key, KeyAble, KeyCombine, KeyCreate, KeyDelete, KeyDescribe, KeyExport, KeyImport, KeyList,
     KeyNamed, KeyRequire, KeyShow, KeyWord,
@@ -54,6 +57,7 @@ pub use share::{
     ShareStatus,
 };
 pub use sign::{Message, Sign, SignatureForm, Verify};
+pub use x509::{Ca, CaIssue, CaRoot, Csr};
 
 /// Threshold key service: no single party holds a key, can use it alone, or can be forced to hand
 /// it over
@@ -154,14 +158,23 @@ pub enum Command {
     /// or the secret. Every byte of the input counts, including a final newline.
     #[command(args = crate::legal::options())]
     Derive(Derive),
-    /// Sign stdin or a file (Ed25519); needs a quorum of nodes
+    /// Sign stdin or a file (Ed25519, ECDSA); needs a quorum of nodes
     ///
-    /// Any Ed25519 verifier accepts the signature. A raw message has at most 64 KiB. The SSH and
-    /// minisign formats sign a local hash of the file, so they accept any size.
-    #[command(args = crate::legal::options())]
+    /// Any verifier of the algorithm accepts the signature. Nodes get a message of at most 64 KiB.
+    /// The SSH and minisign formats sign a local hash of the file, so they accept any size. An
+    /// ECDSA key signs a larger file by its SHA-256, if the grant names sign-digest.
+    #[command(arg = ecdsa::digest(), args = crate::legal::options())]
     Sign(Sign),
+    /// `sign` with `--digest` or a binary `--format`
+    #[command(skip)]
+    SignWith { args: Sign, options: SignOptions },
     /// Verify a signature under a key of this cluster; needs no node
     Verify(Verify),
+    /// Create a certificate request (PKCS#10) for a signing key; needs a quorum of nodes
+    Csr(Box<Csr>),
+    /// Run a certificate authority whose key nobody holds
+    #[command(subcommand)]
+    Ca(Box<Ca>),
     /// Show who holds a key, and which coalitions could use it
     #[command(name = "who-owns")]
     Custody(WhoOwns),

@@ -6,6 +6,7 @@
 //! hides every stall). With rate 0 requests go one after the other.
 
 mod compare;
+mod ecdsa;
 mod load;
 mod operation;
 mod overload;
@@ -23,7 +24,7 @@ use crate::{
     session, timing,
 };
 use quorate_client::{EncryptionContext, Key};
-use quorate_types::{KeyName, Purpose};
+use quorate_types::{KeyName, Purpose, Suite};
 use serde_json::json;
 use std::{
     io,
@@ -62,7 +63,24 @@ fn batch_size(args: &Bench) -> usize {
 /// Measures one operation that needs a quorum.
 async fn requests(global: &Global, args: &Bench, kind: Kind) -> Result<Report, Failure> {
     let client = session::client(global)?;
-    let key = client.key(&args.key).await?;
+    // Under an open loop an ECDSA key is measured like any other, with its presigning.
+    let is_lone_signing = kind == Kind::Sign && args.rate <= 0.0;
+    let pair = args.key.split_once(',').filter(|_| is_lone_signing);
+    let key = client.key(pair.map_or(args.key.as_str(), |(first, _)| first)).await?;
+    let baseline = match pair {
+        Some((_, second)) => Some(client.key(second.trim()).await?),
+        None => None,
+    };
+    let curve = key.public().suite.curve();
+    if baseline
+        .as_ref()
+        .is_some_and(|other| curve.is_none() || other.public().suite != Suite::FrostEd25519)
+    {
+        return Err(Failure::usage("to compare signatures, say --key ECDSA,ED25519"));
+    }
+    if let Some(curve) = curve.filter(|_| is_lone_signing) {
+        return ecdsa::run(&client, &key, curve, baseline.as_ref(), args).await;
+    }
     let operation = Operation::prepare(&client, &key, kind, args.size).await?;
     let request = |number| operation.request(&client, number);
     // The first run is discarded, because it pays for connections and sessions.

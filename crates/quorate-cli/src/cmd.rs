@@ -44,6 +44,7 @@ mod unborn;
 pub mod verify;
 pub(crate) mod who_owns;
 pub mod witnesses;
+pub(crate) mod x509;
 
 // The paths that release 0.1.0 had.
 #[doc(hidden)]

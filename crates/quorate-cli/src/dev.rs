@@ -10,7 +10,7 @@ use crate::{
     local::LocalCluster,
     output::{Progress, count, print_line},
 };
-use quorate_client::{Client, Purpose};
+use quorate_client::{Client, Purpose, Suite};
 use std::path::{Path, PathBuf};
 
 /// The home directory to use without `--home`.
@@ -51,7 +51,7 @@ pub async fn run(global: &Global, args: &Dev) -> Result<(), Failure> {
     cluster.settle().await?;
 
     progress.show("preparing the keys …");
-    ensure_key(&dir, KEY, Purpose::Decrypt).await?;
+    ensure_key(&dir, KEY, Purpose::Decrypt, None).await?;
     // An older cluster may need more operators' signatures by now, and must start all the same.
     let doors = (doors::prepare(&dir).await)
         .unwrap_or_else(|failure| format!("The gateways' examples are not set up: {failure}"));
@@ -81,12 +81,18 @@ pub async fn run(global: &Global, args: &Dev) -> Result<(), Failure> {
 }
 
 /// Creates a key unless the cluster has it. An earlier run may have ended before the key existed.
-async fn ensure_key(dir: &Path, name: &str, purpose: Purpose) -> Result<(), Failure> {
+async fn ensure_key(
+    dir: &Path,
+    name: &str,
+    purpose: Purpose,
+    suite: Option<Suite>,
+) -> Result<(), Failure> {
     match Client::open(dir.join("client"))?.key(name).await {
         Ok(_) => Ok(()),
         Err(quorate_client::Error::UnknownKey { .. }) => {
             let mut order = key_create(name);
             order.purpose = purpose;
+            order.suite = suite;
             cmd::key::create(&operator(dir.join("operator-1")), &order).await.map(drop)
         }
         Err(error) => Err(error.into()),

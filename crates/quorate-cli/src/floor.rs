@@ -4,6 +4,7 @@
 //! The floor is that of a lone request with plain partials. Requests that share a check, and divided
 //! partials, can stay below it.
 
+pub(crate) mod ecdsa;
 pub(crate) mod operations;
 
 use quorate_crypto::{

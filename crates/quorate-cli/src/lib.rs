@@ -63,6 +63,11 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Datakey(args) => return cmd::datakey::run(global, args).await,
         Command::Derive(args) => return cmd::derive::run(global, args).await,
         Command::Sign(args) => return cmd::sign::sign(global, args).await,
+        Command::SignWith { args, options } => {
+            return cmd::sign::sign_with(global, args, *options).await;
+        }
+        Command::Csr(args) => return cmd::x509::csr(global, args).await,
+        Command::Ca(command) => return cmd::x509::ca(global, command).await,
         Command::Verify(args) => match cmd::verify::run(global, args).await? {
             Some(report) => report,
             None => return Ok(()),
@@ -173,6 +178,7 @@ async fn run_key(global: &Global, command: &Key) -> Result<Option<Report>, Failu
         Key::Export(args) => cmd::export::export(global, args).await?,
         Key::ExportKeygen { out } => cmd::export::keygen(out)?,
         Key::Combine(args) => cmd::export::run_combine(global, args).await?,
+        Key::ShowJwk(args) => cmd::key::show_jwk(global, args).await?,
         Key::Show(args) => return cmd::key::show(global, args).await,
     }))
 }

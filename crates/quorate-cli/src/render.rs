@@ -23,3 +23,12 @@ pub(crate) fn stated_key(suite: quorate_types::Suite, public_key: &[u8; 32]) -> 
     let note = if suite.curve().is_some() { "digest " } else { "" };
     format!("{note}{}", hex::encode(public_key))
 }
+
+/// Formats the public key of an epoch in hexadecimal; for ECDSA, the compressed point.
+pub(crate) fn public_key(public: &quorate_types::EpochPublic) -> String {
+    let point = public.ecdsa_public_key();
+    point.map_or_else(
+        || hex::encode(public.public_key()),
+        |point| hex::encode(point.to_compressed()),
+    )
+}

@@ -1,8 +1,9 @@
 //! The signature and public key formats of other programs.
 //!
-//! All are plain Ed25519. In the formats of SSH and minisign a file is hashed first, so that a file
+//! In the formats of SSH and minisign a file is hashed first, so that a file
 //! of any size is a short message to the nodes.
 
+pub(crate) mod ecdsa;
 pub mod minisign;
 pub mod spki;
 pub mod ssh;

@@ -7,7 +7,7 @@ pub struct Bench {
     /// The operation to measure
     #[arg(value_enum, default_value_t = Workload::Decrypt)]
     pub workload: Workload,
-    /// The key's name; for compare, several with commas between them
+    /// The key's name; for compare, several with commas between them; for sign, also ECDSA,ED25519
     #[arg(long)]
     pub key: String,
     /// Requests per second, arriving at random (open loop); 0: one after the other
@@ -40,7 +40,8 @@ pub enum Workload {
     Derive,
     /// Encrypt --size bytes per request, under a wrap key.
     Wrap,
-    /// Sign --size bytes per request, with nonces fetched in advance.
+    /// Sign --size bytes per request, with nonces fetched in advance. For an ECDSA key without
+    /// --rate: presigning, presigned signatures and digests.
     Sign,
     /// Encrypt and decrypt a stream of --size bytes.
     Stream,

@@ -58,7 +58,11 @@ pub enum Key {
     /// List the cluster's keys
     List(KeyList),
     /// Show a key's verified details, or its public key
+    #[command(arg = super::ecdsa::jwk())]
     Show(KeyShow),
+    /// `key show --jwk`
+    #[command(skip)]
+    ShowJwk(KeyShow),
     /// Export a key to a recipient as sealed shares, for emergencies (order)
     Export(KeyExport),
     /// Create a recipient's key pair for an export
@@ -145,7 +149,7 @@ pub struct KeyShow {
     /// The key's version (default: the newest)
     #[arg(long, value_name = "N")]
     pub version: Option<u32>,
-    /// Print only a signing key's public key, as PEM (SubjectPublicKeyInfo, RFC 8410)
+    /// Print only a signing key's public key, as PEM (SubjectPublicKeyInfo)
     #[arg(long, group = "form")]
     pub pem: bool,
     /// Print the public key as a line for authorized_keys
@@ -154,7 +158,7 @@ pub struct KeyShow {
     /// Print the public key as a minisign file
     #[arg(long, group = "form")]
     pub minisign: bool,
-    /// Print the public key as 32 raw bytes
+    /// Print the public key as raw bytes: 32 of Ed25519, or an uncompressed point of 65
     #[arg(long, group = "form")]
     pub raw: bool,
     /// Print the recipient to which age, rage and SOPS encrypt

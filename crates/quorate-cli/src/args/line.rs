@@ -1,6 +1,6 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
-use super::{Cli, Global, elsewhere, examples, ineffective::ineffective, scale};
+use super::{Cli, Global, ecdsa, elsewhere, examples, ineffective::ineffective, scale};
 use crate::{legal, session, timing};
 use clap::{
     Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
@@ -74,18 +74,16 @@ pub(super) fn parse(
 ) -> Result<(CommandLine, Option<LegalProcess>), Error> {
     let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
     let parsed = command.try_get_matches_from_mut(words);
-    let mut matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
+    let matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
     if let Some(text) = suite_conflict(&matches) {
         return Err(command.error(ErrorKind::ArgumentConflict, text));
     }
-    // Read the matches first: `from_arg_matches_mut` takes the values out of them.
     let ineffective = ineffective(&matches);
     session::set_journal(matches.get_one("journal").cloned());
     let process = legal::stated(&matches);
     let scale = scale::value(&matches);
-    let mut cli =
-        Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
-    cli.command = scale::apply(cli.command, scale);
+    let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    cli.command = ecdsa::apply(scale::apply(cli.command, scale), &matches);
     Ok((CommandLine { cli, ineffective }, process))
 }
 

@@ -19,8 +19,9 @@ pub struct Sign {
     /// Output file (default or -: stdout)
     #[arg(long = "out", value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// The format of the signature
-    #[arg(long, value_enum, default_value_t = SignatureForm::Raw)]
+    /// The format of the signature (default: raw for Ed25519, der for ECDSA)
+    #[arg(long, value_parser = super::ecdsa::format_parser())]
+    #[arg(default_value = "raw", hide_default_value = true)]
     pub format: SignatureForm,
     /// The namespace of an SSH signature; verifiers must use the same one
     #[arg(long, default_value = "file")]
@@ -42,7 +43,7 @@ pub struct Verify {
     /// The key's version (default: the newest)
     #[arg(long, value_name = "N")]
     pub key_version: Option<u32>,
-    /// The signature: 64 bytes, SSH, minisign or signify, over a file of any size
+    /// The signature: raw, DER, SSH, minisign or signify, over a file of any size
     #[arg(long, value_name = "FILE", required_unless_present = "jsonl", conflicts_with = "jsonl")]
     pub signature: Option<PathBuf>,
     #[command(flatten)]
@@ -78,7 +79,7 @@ impl Message {
 /// The format of a signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum SignatureForm {
-    /// 64 bytes of Ed25519 over the message itself.
+    /// The bare signature of the message itself.
     Raw,
     /// SSHSIG, for `ssh-keygen -Y verify`.
     Ssh,

@@ -162,7 +162,7 @@ pub(super) fn millis(time: Duration) -> String {
 }
 
 /// Returns the time for which this machine's processors have worked; `None` outside Linux.
-fn busy_time() -> Option<Duration> {
+pub(super) fn busy_time() -> Option<Duration> {
     let stat = std::fs::read_to_string("/proc/stat").ok()?;
     let fields = stat.lines().next()?.split_whitespace().skip(1);
     let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();

@@ -4,7 +4,9 @@ use crate::{
     failure::Failure,
     floor::{self, Floor, operations},
 };
-use quorate_client::{Client, EncryptionContext, Error, Key, ToWrap, transport::BoxFuture};
+use quorate_client::{
+    Client, EncryptionContext, Error, Key, ToWrap, ecdsa::Input, transport::BoxFuture,
+};
 use quorate_types::Purpose;
 use std::sync::Arc;
 
@@ -86,6 +88,10 @@ impl Operation {
                 let input = [&message[..], &number.to_be_bytes()].concat();
                 client.derive_with_report(key, &[&input[..]], context).await.map(drop)
             }
+            Kind::Sign if key.ecdsa_public_key().is_some() => client
+                .sign_ecdsa_with_report(key, &[Input::Message(message)], context)
+                .await
+                .map(drop),
             Kind::Sign => client.sign_with_report(key, &[&message[..]], context).await.map(drop),
         }
     }
@@ -114,7 +120,10 @@ impl Operation {
             (Kind::Decrypt(items), _) => floor::decrypt(t, items),
             (Kind::Wrap, _) => operations::one_time_keys(t, 1, true),
             (Kind::Derive, _) => operations::derive(t),
-            (Kind::Sign, _) => operations::sign(t),
+            (Kind::Sign, _) => match self.key.public().suite.curve() {
+                Some(curve) => floor::ecdsa::costs(curve, t).signature,
+                None => operations::sign(t),
+            },
         }
     }
 }

@@ -7,6 +7,7 @@ mod rights;
 mod show;
 
 pub use list::list;
+pub(crate) use show::show_jwk;
 pub(super) use show::{describe, owners};
 pub use show::{show, who_owns};
 

@@ -1,14 +1,16 @@
-//! `quorate sign`: Ed25519 signatures, raw or in the formats of SSH and minisign.
+//! `quorate sign`: signatures, bare or in the formats of SSH and minisign.
+
+mod ecdsa;
 
 use super::{
     crypt::{context, input},
     jsonl::{self, Item, bytes_field},
 };
 use crate::{
-    args::{Global, Output as Form, Sign, SignatureForm},
+    args::{Global, Output as Form, Sign, SignOptions, SignatureForm, ecdsa::SignFormat},
     destination::{Content, Destination, is_terminal},
     failure::Failure,
-    session,
+    render, session,
     signature::{
         FormatError,
         minisign::{self, KeyId},
@@ -18,7 +20,7 @@ use crate::{
 };
 use quorate_client::{Client, EncryptionContext, Key, MAX_SIGN_MESSAGE, NodeRef, Signature};
 use quorate_types::{KeyVersion, NodeIndex};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
     io::{Read, Write},
@@ -39,6 +41,12 @@ struct Participants {
 }
 
 impl Participants {
+    fn add(&mut self, report: quorate_client::Report) {
+        self.nodes.extend(report.nodes.into_iter().map(|n| (n.index, n)));
+        self.liars.extend(report.liars.into_iter().map(|n| (n.index, n)));
+        self.epoch = report.epoch.map(|e| e.number);
+    }
+
     fn warn(&self) {
         for liar in self.liars.values() {
             eprintln!("warning: {liar} spoilt a signature and was left out");
@@ -51,6 +59,14 @@ impl Participants {
 /// # Errors
 /// The exit code distinguishes a refusal, a missing quorum and a failed verification.
 pub async fn sign(global: &Global, args: &Sign) -> Result<(), Failure> {
+    sign_with(global, args, SignOptions::default()).await
+}
+
+pub(crate) async fn sign_with(
+    global: &Global,
+    args: &Sign,
+    options: SignOptions,
+) -> Result<(), Failure> {
     let json = global.output == Form::Json;
     let context = context(&args.context)?;
     // Checked first, so that nodes do not log and count a signature that is then discarded.
@@ -62,31 +78,48 @@ pub async fn sign(global: &Global, args: &Sign) -> Result<(), Failure> {
         ));
     }
     let client = session::client(global)?;
-    let mut key = key(&client, &args.key, args.key_version).await?;
-    let exactly = args.key_version.is_some();
-    let from = input(args.message.path())?;
-    let mut participants = Participants::default();
-    if args.jsonl {
-        let sign = async |items: Vec<[Item; 1]>| {
-            let messages: Vec<&[u8]> = items.iter().map(|[m]| &m[..]).collect();
-            let (signatures, report) =
-                sign_batch(&client, &mut key, exactly, &messages, &context).await?;
-            participants.liars.extend(report.liars.into_iter().map(|n| (n.index, n)));
-            Ok(signatures.iter().map(|s| Ok(bytes_field("signature", s))).collect())
-        };
-        let output = Destination::open(args.out.as_deref(), Content::Public)?;
-        let ended = jsonl::run(from, output, ["message"], sign).await;
-        // Liars in earlier batches are named even if a later batch failed.
-        participants.warn();
-        return ended;
-    }
-    let mut signer = Signer {
+    let signer = Signer {
         client: &client,
-        key,
-        exactly,
+        key: key(&client, &args.key, args.key_version).await?,
+        exactly: args.key_version.is_some(),
         context: &context,
-        participants: &mut participants,
+        participants: Participants::default(),
     };
+    let from = input(args.message.path())?;
+    let needs_ecdsa = options.digest.is_some()
+        || matches!(options.format, Some(SignFormat::Der | SignFormat::Recoverable));
+    match signer.key.ecdsa_public_key() {
+        Some(_) if args.jsonl => ecdsa::sign_lines(signer, from, args).await,
+        Some(_) => ecdsa::sign_file(signer, from, args, options, json).await,
+        None if needs_ecdsa => Err(Failure::usage(format!(
+            "--digest and the formats der and recoverable need an ECDSA key; {} has the suite {}",
+            signer.key.name(),
+            signer.key.public().suite
+        ))),
+        None if args.jsonl => sign_lines(signer, from, args).await,
+        None => sign_file(signer, from, args, json).await,
+    }
+}
+
+async fn sign_lines(mut signer: Signer<'_>, from: impl Read, args: &Sign) -> Result<(), Failure> {
+    let output = Destination::open(args.out.as_deref(), Content::Public)?;
+    let ended = jsonl::run(from, output, ["message"], async |items: Vec<[Item; 1]>| {
+        let messages: Vec<&[u8]> = items.iter().map(|[m]| &m[..]).collect();
+        let signatures = signer.sign_batch(&messages).await?;
+        Ok(signatures.iter().map(|s| Ok(bytes_field("signature", s))).collect())
+    })
+    .await;
+    // Liars in earlier batches are named even if a later batch failed.
+    signer.participants.warn();
+    ended
+}
+
+async fn sign_file(
+    mut signer: Signer<'_>,
+    from: impl Read,
+    args: &Sign,
+    as_json: bool,
+) -> Result<(), Failure> {
     let (signature, framed) = match args.format {
         SignatureForm::Raw => {
             let signature = signer.sign(&read_raw_message(from)?).await?;
@@ -109,19 +142,36 @@ pub async fn sign(global: &Global, args: &Sign) -> Result<(), Failure> {
             signer.exactly = true;
             let global = signer.sign(&second).await?;
             let both = minisign::Signatures { file, comment, global };
-            let text = both
-                .write_with(minisign_id(&client, &signer.key).await?, signer.key.name().as_str());
+            let text = both.write_with(
+                minisign_id(signer.client, &signer.key).await?,
+                signer.key.name().as_str(),
+            );
             (file, text.into_bytes())
         }
     };
-    let key = signer.key;
-    participants.warn();
+    signer.participants.warn();
+    if !as_json {
+        return write(args, &framed);
+    }
+    let file = (args.format != SignatureForm::Raw).then(|| String::from_utf8_lossy(&framed));
+    let document = signer.document(args.format.as_str(), &signature, file.as_deref());
+    write(args, format!("{document:#}\n").as_bytes())
+}
+
+fn write(args: &Sign, bytes: &[u8]) -> Result<(), Failure> {
     // The output is opened only now, when there is a verified signature for it.
-    let written =
-        if json { document(&key, args.format, &signature, &framed, &participants) } else { framed };
     let mut output = Destination::open(args.out.as_deref(), Content::Public)?;
-    output.write_all(&written).map_err(|e| Failure::io("output", &e))?;
+    output.write_all(bytes).map_err(|e| Failure::io("output", &e))?;
     output.keep()
+}
+
+/// Names the nodes that may have spoiled ECDSA signatures, and returns their indices.
+pub(super) fn warn_of_suspects(client: &Client, key: &Key) -> Vec<u16> {
+    let suspects = client.ecdsa_suspects(key);
+    for node in &suspects {
+        eprintln!("warning: {node} may have spoilt a signature and was left out");
+    }
+    suspects.iter().map(|node| node.index.get()).collect()
 }
 
 struct Signer<'a> {
@@ -130,34 +180,42 @@ struct Signer<'a> {
     /// Whether to fail instead of following a rotation to a newer version.
     exactly: bool,
     context: &'a EncryptionContext,
-    participants: &'a mut Participants,
+    participants: Participants,
 }
 
 impl Signer<'_> {
     async fn sign(&mut self, message: &[u8]) -> Result<Signature, Failure> {
-        let client = self.client;
-        let key = &mut self.key;
-        let (signatures, report) =
-            sign_batch(client, key, self.exactly, &[message], self.context).await?;
-        self.participants.nodes.extend(report.nodes.into_iter().map(|n| (n.index, n)));
-        self.participants.liars.extend(report.liars.into_iter().map(|n| (n.index, n)));
-        self.participants.epoch = report.epoch.map(|e| e.number);
+        let signatures = self.sign_batch(&[message]).await?;
         signatures.first().copied().ok_or_else(|| Failure::new("the message has no signature"))
     }
-}
 
-/// Signs with exactly this version, or else with the newest, to which it updates `key`.
-async fn sign_batch(
-    client: &Client,
-    key: &mut Key,
-    exactly: bool,
-    messages: &[&[u8]],
-    context: &EncryptionContext,
-) -> Result<(Vec<Signature>, quorate_client::Report), quorate_client::Error> {
-    if exactly {
-        client.sign_with_report(key, messages, context).await
-    } else {
-        client.sign_newest(key, messages, context).await
+    async fn sign_batch(
+        &mut self,
+        messages: &[&[u8]],
+    ) -> Result<Vec<Signature>, quorate_client::Error> {
+        let (signatures, report) = if self.exactly {
+            self.client.sign_with_report(&self.key, messages, self.context).await?
+        } else {
+            self.client.sign_newest(&mut self.key, messages, self.context).await?
+        };
+        self.participants.add(report);
+        Ok(signatures)
+    }
+
+    /// The result for `--output json`.
+    fn document(&self, format: &str, signature: &[u8], file: Option<&str>) -> Value {
+        let Participants { nodes, liars, epoch } = &self.participants;
+        json!({
+            "key": self.key.name().as_str(),
+            "version": self.key.version().get(),
+            "public_key": render::public_key(self.key.public()),
+            "format": format,
+            "signature": hex::encode(signature),
+            "file": file,
+            "epoch": epoch,
+            "nodes": nodes.keys().map(|node| node.get()).collect::<Vec<_>>(),
+            "liars": liars.keys().map(|node| node.get()).collect::<Vec<_>>(),
+        })
     }
 }
 
@@ -207,34 +265,6 @@ fn comment(args: &Sign) -> String {
         let name = name.map_or("-".into(), |n| n.to_string_lossy().into_owned());
         format!("timestamp:{}\tfile:{name}\thashed", now().0 / 1000)
     })
-}
-
-/// The result for `--output json`.
-fn document(
-    key: &Key,
-    format: SignatureForm,
-    signature: &Signature,
-    framed: &[u8],
-    participants: &Participants,
-) -> Vec<u8> {
-    let indices =
-        |nodes: &BTreeMap<NodeIndex, NodeRef>| nodes.keys().map(|i| i.get()).collect::<Vec<_>>();
-    let framed = match format {
-        SignatureForm::Raw => None,
-        SignatureForm::Ssh | SignatureForm::Minisign => Some(String::from_utf8_lossy(framed)),
-    };
-    let document = json!({
-        "key": key.name().as_str(),
-        "version": key.version().get(),
-        "public_key": hex::encode(key.public().public_key()),
-        "format": format.as_str(),
-        "signature": hex::encode(signature),
-        "file": framed,
-        "epoch": participants.epoch,
-        "nodes": indices(&participants.nodes),
-        "liars": indices(&participants.liars),
-    });
-    format!("{document:#}\n").into_bytes()
 }
 
 pub(super) fn read_failure(error: &std::io::Error) -> Failure {

@@ -1,4 +1,4 @@
-//! `quorate verify`: Ed25519 signatures of a key, wherever they were made.
+//! `quorate verify`: signatures of a key, wherever they were made.
 
 use super::{
     crypt::input,
@@ -6,19 +6,20 @@ use super::{
     sign::{key, read_failure},
 };
 use crate::{
-    args::{Global, SignatureForm, Verify},
+    args::{Global, Verify, ecdsa::SignFormat},
     destination::{Content, Destination},
     failure::{Failure, code},
     output::Report,
     session,
     signature::{
         FormatError,
+        ecdsa::{Encoded, digest},
         minisign::{self, SignatureFile},
         ssh,
     },
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_client::{Key, Signature};
+use quorate_client::{Key, Signature, ecdsa};
 use quorate_types::text;
 use serde_json::json;
 use std::{io::Read, path::Path};
@@ -63,11 +64,16 @@ async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
         let output = Destination::open(None, Content::Public)?;
         return jsonl::run(from, output, ["message", "signature"], verify).await.map(|()| None);
     };
+    let file = read(signature)?;
+    if let Some(public) = key.ecdsa_public_key() {
+        let format = verify_ecdsa(key, &public, from, &file, &args.namespace)?;
+        return Ok(Some(report(key, format, None)));
+    }
     let mut trusted = None;
-    let format = match read(signature)? {
+    let format = match parse(&file).map_err(malformed)? {
         ParsedSignature::Raw(signature) => {
             key.verify_stream(from, &signature)?;
-            SignatureForm::Raw
+            SignFormat::Raw
         }
         ParsedSignature::Ssh(text) => {
             let public = key.public().public_key();
@@ -77,13 +83,17 @@ async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
             let message =
                 ssh::message_hashed(&args.namespace, from, hash).map_err(|e| read_failure(&e))?;
             key.verify_signature(&message, &signature)?;
-            SignatureForm::Ssh
+            SignFormat::Ssh
         }
         ParsedSignature::Minisign(signature) => {
             trusted = verify_minisign(key, from, signature)?;
-            SignatureForm::Minisign
+            SignFormat::Minisign
         }
     };
+    Ok(Some(report(key, format, trusted)))
+}
+
+fn report(key: &Key, format: SignFormat, trusted: Option<String>) -> Report {
     let mut line = format!("good: signed by {} version {}", key.name(), key.version());
     if let Some(comment) = &trusted {
         line += &format!("\ntrusted comment: {comment}");
@@ -94,7 +104,46 @@ async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
         "format": format.as_str(),
         "trusted_comment": trusted,
     });
-    Ok(Some(Report::new(line, json)))
+    Report::new(line, json)
+}
+
+/// Verifies an ECDSA signature in any format, and returns that format.
+fn verify_ecdsa(
+    key: &Key,
+    public: &ecdsa::PublicKey,
+    from: impl Read,
+    file: &[u8],
+    namespace: &str,
+) -> Result<SignFormat, Failure> {
+    let Some(text) = text::decode(file).ok().filter(|text| ssh::looks_so(text)) else {
+        return verify_bare_ecdsa(key, public, from, file);
+    };
+    let (signature, hash) = ssh::read_ecdsa(&text, public, namespace).map_err(malformed)?;
+    let message = ssh::message_hashed(namespace, from, hash).map_err(|e| read_failure(&e))?;
+    key.verify_ecdsa(&message, &signature)?;
+    Ok(SignFormat::Ssh)
+}
+
+fn verify_bare_ecdsa(
+    key: &Key,
+    public: &ecdsa::PublicKey,
+    from: impl Read,
+    file: &[u8],
+) -> Result<SignFormat, Failure> {
+    let encoded = Encoded::read(file).map_err(malformed)?;
+    let digest = digest(from).map_err(|e| read_failure(&e))?;
+    let (Encoded::Der(signature) | Encoded::Raw(signature) | Encoded::Recoverable(signature, _)) =
+        encoded;
+    key.verify_ecdsa_digest(&digest, &signature)?;
+    match encoded {
+        Encoded::Der(_) => Ok(SignFormat::Der),
+        Encoded::Raw(_) => Ok(SignFormat::Raw),
+        Encoded::Recoverable(_, id) if signature.recovery_id(public, &digest) == Ok(id) => {
+            Ok(SignFormat::Recoverable)
+        }
+        // A wallet would attribute this signature to another key.
+        Encoded::Recoverable(..) => Err(Failure::verification("the recovery id is wrong")),
+    }
 }
 
 /// Verifies a minisign or signify signature, and returns its trusted comment.
@@ -119,15 +168,19 @@ fn verify_minisign(
 
 /// Verifies one line of a batch.
 fn verify_line(key: &Key, [message, signature]: &[Item; 2]) -> LineResult {
+    let good = serde_json::Map::from_iter([("good".to_owned(), json!(true))]);
+    if let Some(public) = key.ecdsa_public_key() {
+        return verify_bare_ecdsa(key, &public, &message[..], signature).map(|_| good);
+    }
     let signature: Signature = signature[..].try_into().map_err(|_| {
         let length = signature.len();
         malformed(FormatError(format!("a raw signature has 64 bytes, got {length}")))
     })?;
     key.verify_signature(message, &signature)?;
-    Ok(serde_json::Map::from_iter([("good".to_owned(), json!(true))]))
+    Ok(good)
 }
 
-fn read(path: &Path) -> Result<ParsedSignature, Failure> {
+fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     input(Some(path))?
         .take(MAX_SIGNATURE_FILE + 1)
@@ -137,7 +190,7 @@ fn read(path: &Path) -> Result<ParsedSignature, Failure> {
         let text = format!("a signature file has at most {MAX_SIGNATURE_FILE} bytes");
         return Err(malformed(FormatError(text)));
     }
-    parse(&bytes).map_err(malformed)
+    Ok(bytes)
 }
 
 fn parse(bytes: &[u8]) -> Result<ParsedSignature, FormatError> {

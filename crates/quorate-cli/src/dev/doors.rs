@@ -1,16 +1,22 @@
 //! The commands that try each gateway on a development cluster, and the keys and files they need.
 
 use super::{KEY, ensure_key};
-use crate::failure::Failure;
+use crate::{
+    args::{KeyGrant, OrderOut},
+    cmd,
+    demo::operator,
+    failure::Failure,
+};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::{Purpose, SecretBytes, file};
+use quorate_client::{Client, Operation, Purpose, SecretBytes, Suite, file};
 use std::path::Path;
 
 /// Creates what is missing in the cluster's directory, and returns the text with the commands.
 pub(super) async fn prepare(dir: &Path) -> Result<String, Failure> {
     for purpose in [Purpose::Sign, Purpose::Derive, Purpose::Wrap] {
-        ensure_key(dir, &format!("{KEY}-{purpose}"), purpose).await?;
+        ensure_key(dir, &format!("{KEY}-{purpose}"), purpose, None).await?;
     }
+    ensure_ecdsa_key(dir).await?;
     let secret = || hex::encode(SecretBytes::<32>::random(&mut rand::rng()).expose());
     let credentials = format!(
         "[default]\naws_access_key_id = QUORATEDEVELOPMENTONLY\naws_secret_access_key = {}\n",
@@ -26,6 +32,32 @@ pub(super) async fn prepare(dir: &Path) -> Result<String, Failure> {
         }
     }
     Ok(commands(&shell_word(dir)))
+}
+
+/// Creates a P-256 key that also signs digests. Its first signature pairs the nodes, not the start.
+async fn ensure_ecdsa_key(dir: &Path) -> Result<(), Failure> {
+    let name = format!("{KEY}-ecdsa");
+    ensure_key(dir, &name, Purpose::Sign, Some(Suite::EcdsaP256)).await?;
+    let client = Client::open(dir.join("client"))?;
+    // An access order is that of an earlier run, or the user's own.
+    if client.access(&name).await?.order.is_some() {
+        return Ok(());
+    }
+    let grant = KeyGrant {
+        name,
+        client: vec![client.identity().to_string()],
+        group: Vec::new(),
+        operations: vec![Operation::Sign, Operation::SignDigest],
+        context: Vec::new(),
+        claim: Vec::new(),
+        per_minute: None,
+        per_day: None,
+        until: None,
+        days: None,
+        afresh: false,
+        order: OrderOut { order_out: None, order_days: 7 },
+    };
+    cmd::access::grant(&operator(dir.join("operator-1")), &grant).await.map(drop)
 }
 
 /// Quotes a path where a shell would split or expand it.

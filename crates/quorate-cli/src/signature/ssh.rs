@@ -6,16 +6,18 @@
 //!            ‖ string "sha512" ‖ string (string "ssh-ed25519" ‖ string R ‖ z)
 //! ```
 //! A `string` has its length before it, as a big-endian `u32`; reserved is empty. Signatures of others may
-//! be over SHA-256.
+//! be over SHA-256. With P-256 the innermost string is `mpint r ‖ mpint s` (RFC 5656).
 
 use super::{FormatError, armored, bad};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use quorate_client::{VerifyingKey, ecdsa};
 use sha2::{Digest, Sha256, Sha512};
 use std::io::{self, Read};
 
 const MAGIC: &[u8] = b"SSHSIG";
 const VERSION: u32 = 1;
 const ALGORITHM: &[u8] = b"ssh-ed25519";
+const P256: &[u8] = b"ecdsa-sha2-nistp256";
 const LABEL: &str = "SSH SIGNATURE";
 const BEGIN: &str = "-----BEGIN SSH SIGNATURE-----";
 const END: &str = "-----END SSH SIGNATURE-----";
@@ -91,13 +93,26 @@ fn hashed(file: &mut impl Read, mut hasher: impl Digest) -> io::Result<Vec<u8>> 
 /// Formats an armoured signature file.
 #[must_use]
 pub fn signature(public_key: &[u8; 32], namespace: &str, signature: &[u8; 64]) -> String {
+    frame(&public_blob(public_key), namespace, ALGORITHM, signature)
+}
+
+/// Formats the armoured signature file of a P-256 key.
+pub(crate) fn ecdsa_signature(
+    key: &ecdsa::PublicKey,
+    namespace: &str,
+    signature: &ecdsa::Signature,
+) -> Result<String, FormatError> {
+    Ok(frame(&ecdsa_blob(key)?, namespace, P256, &ecdsa::ssh_signature(signature)))
+}
+
+fn frame(key_blob: &[u8], namespace: &str, algorithm: &[u8], signature: &[u8]) -> String {
     let mut out = MAGIC.to_vec();
     out.extend(VERSION.to_be_bytes());
     let mut inner = Vec::new();
-    string(&mut inner, ALGORITHM);
+    string(&mut inner, algorithm);
     string(&mut inner, signature);
     let hash = Hash::Sha512.name();
-    for part in [&public_blob(public_key)[..], namespace.as_bytes(), b"", hash, &inner] {
+    for part in [key_blob, namespace.as_bytes(), b"", hash, &inner] {
         string(&mut out, part);
     }
     armored(LABEL, &out, WIDTH)
@@ -123,6 +138,38 @@ pub fn read_hashed(
     public_key: &[u8; 32],
     namespace: &str,
 ) -> Result<([u8; 64], Hash), FormatError> {
+    let (signature, hash) = unframe(text, &public_blob(public_key), namespace, ALGORITHM)?;
+    Ok((signature.try_into().map_err(|_| bad("the SSH signature is no Ed25519 signature"))?, hash))
+}
+
+/// Like [`read_hashed`], for a P-256 key.
+pub(crate) fn read_ecdsa(
+    text: &str,
+    key: &ecdsa::PublicKey,
+    namespace: &str,
+) -> Result<(ecdsa::Signature, Hash), FormatError> {
+    let (numbers, hash) = unframe(text, &ecdsa_blob(key)?, namespace, P256)?;
+    Ok((from_mpints(&numbers).ok_or_else(|| bad("the SSH signature is no ECDSA signature"))?, hash))
+}
+
+fn from_mpints(encoded: &[u8]) -> Option<ecdsa::Signature> {
+    let mut rest = encoded;
+    let mut bytes = [0; 64];
+    for number in bytes.chunks_mut(32) {
+        let digits = take(&mut rest)?;
+        let digits = digits.strip_prefix(&[0]).unwrap_or(digits);
+        number[32_usize.checked_sub(digits.len())?..].copy_from_slice(digits);
+    }
+    // Encoding it again rules out negative numbers, padding and trailing bytes.
+    ecdsa::Signature::from_bytes(&bytes).ok().filter(|read| ecdsa::ssh_signature(read) == encoded)
+}
+
+fn unframe(
+    text: &str,
+    key_blob: &[u8],
+    namespace: &str,
+    algorithm: &[u8],
+) -> Result<(Vec<u8>, Hash), FormatError> {
     let body = text
         .split_once(BEGIN)
         .and_then(|(_, rest)| rest.split_once(END))
@@ -136,7 +183,7 @@ pub fn read_hashed(
         .ok_or_else(|| bad("not an SSHSIG signature of version 1"))?;
     // The fields in order: public key, namespace, reserved, name of the hash, signature.
     let mut next = || take(&mut rest).ok_or_else(|| bad("the SSH signature is cut short"));
-    if next()? != public_blob(public_key) {
+    if next()? != key_blob {
         return Err(bad("the SSH signature is by another key"));
     }
     // The namespace keeps a signature for one use, such as git, from passing for another.
@@ -152,15 +199,19 @@ pub fn read_hashed(
         .filter(|_| reserved.is_empty())
         .ok_or_else(|| bad("the SSH signature is over another hash than sha512 and sha256"))?;
     let mut inner = next()?;
-    let algorithm = take(&mut inner);
-    let signature = take(&mut inner).and_then(|s| <[u8; 64]>::try_from(s).ok());
-    match (algorithm, signature) {
+    match (take(&mut inner), take(&mut inner)) {
         // Trailing bytes are not signed, so they are refused.
-        (Some(ALGORITHM), Some(signature)) if inner.is_empty() && rest.is_empty() => {
-            Ok((signature, hash))
+        (Some(name), Some(signature))
+            if name == algorithm && inner.is_empty() && rest.is_empty() =>
+        {
+            Ok((signature.to_vec(), hash))
         }
-        _ => Err(bad("the SSH signature is no Ed25519 signature")),
+        _ => Err(bad("the SSH signature is not of its key's algorithm")),
     }
+}
+
+fn ecdsa_blob(key: &ecdsa::PublicKey) -> Result<Vec<u8>, FormatError> {
+    VerifyingKey::Ecdsa(*key).to_ssh_blob().ok_or_else(|| bad("SSH has no keys on this curve"))
 }
 
 fn public_blob(public_key: &[u8; 32]) -> Vec<u8> {
@@ -213,6 +264,14 @@ mod tests {
         for text in ["", "-----BEGIN SSH SIGNATURE-----", "junk"] {
             assert!(read(text, &KEY, "file").is_err());
         }
+    }
+
+    #[test]
+    fn ecdsa_numbers_have_one_encoding() {
+        let signature = from_mpints(&[0, 0, 0, 2, 0, 0x80, 0, 0, 0, 1, 1]).unwrap();
+        assert_eq!(signature.to_bytes()[31], 0x80);
+        assert_eq!(from_mpints(&[0, 0, 0, 1, 0x80, 0, 0, 0, 1, 1]), None);
+        assert_eq!(from_mpints(&[&[0, 0, 0, 33], &[1; 33][..], &[0, 0, 0, 1, 1]].concat()), None);
     }
 
     #[test]

@@ -10,12 +10,12 @@ use crate::{
     output::{Report, count},
     render::{self, key_state::describe_state},
     session,
-    signature::{minisign, spki, ssh},
+    signature::minisign,
     time::now,
 };
-use quorate_client::{Client, Error, Key, operator::NEVER};
+use quorate_client::{Client, Error, Key, VerifyingKey, operator::NEVER};
 use quorate_types::{
-    Cluster, Grantee, KeyGrant, KeyVersion, Purpose, SetAccess, VerifiedEpoch, VerifiedKey,
+    Cluster, Grantee, KeyGrant, KeyVersion, SetAccess, VerifiedEpoch, VerifiedKey,
 };
 use serde_json::{Value, json};
 use std::io::Write;
@@ -27,14 +27,7 @@ use std::io::Write;
 /// format.
 pub async fn show(global: &Global, args: &KeyShow) -> Result<Option<Report>, Failure> {
     let client = session::client(global)?;
-    let key = match args.version {
-        None => client.key(&args.name).await?,
-        Some(version) => {
-            let version =
-                KeyVersion::new(version).ok_or_else(|| Failure::usage("versions begin at 1"))?;
-            client.key_version(&args.name, version).await?
-        }
-    };
+    let key = named_key(&client, args).await?;
     let encoded = match args {
         KeyShow { age: true, .. } => Some(format!("{}\n", age::recipient(&key)?).into_bytes()),
         KeyShow { age_identity: true, .. } => {
@@ -49,35 +42,54 @@ pub async fn show(global: &Global, args: &KeyShow) -> Result<Option<Report>, Fai
     details(global, &client, &key, args).await.map(Some)
 }
 
+/// Runs `quorate key show --jwk`.
+pub(crate) async fn show_jwk(global: &Global, args: &KeyShow) -> Result<Report, Failure> {
+    let key = named_key(&session::client(global)?, args).await?;
+    let jwk = verifying_key(&key)?.to_jwk();
+    Ok(Report::new(jwk.to_string(), jwk))
+}
+
+async fn named_key(client: &Client, args: &KeyShow) -> Result<Key, Failure> {
+    let Some(version) = args.version else { return Ok(client.key(&args.name).await?) };
+    let version = KeyVersion::new(version).ok_or_else(|| Failure::usage("versions begin at 1"))?;
+    Ok(client.key_version(&args.name, version).await?)
+}
+
+fn verifying_key(key: &Key) -> Result<VerifyingKey, Failure> {
+    // A ristretto255 key has 32 bytes too, and other programs would mistake it for Ed25519.
+    key.verifying_key().map_err(|_| unsuitable(key, "an Ed25519 key or an ECDSA key"))
+}
+
+fn unsuitable(key: &Key, expected: &str) -> Failure {
+    let name = key.name();
+    let suite = key.public().suite;
+    Failure::new(format!("the public key of {name} is not {expected}: its suite is {suite}"))
+}
+
 /// Encodes the public key for other programs, if an option asks for that.
 async fn encode_public_key(
     client: &Client,
     key: &Key,
     args: &KeyShow,
 ) -> Result<Option<Vec<u8>>, Failure> {
-    let public = key.public().public_key();
     let encoded = match args {
-        KeyShow { pem: true, .. } => spki::pem(public).into_bytes(),
+        KeyShow { pem: true, .. } => verifying_key(key)?.to_pem().into_bytes(),
         KeyShow { ssh: true, .. } => {
-            (ssh::public_line(public, key.name().as_str()) + "\n").into_bytes()
+            let line = verifying_key(key)?.to_openssh(key.name().as_str());
+            (line.ok_or_else(|| unsuitable(key, "one that OpenSSH knows"))? + "\n").into_bytes()
         }
         KeyShow { minisign: true, .. } => {
-            minisign::public_file_with(public, minisign_id(client, key).await?).into_bytes()
+            let VerifyingKey::Ed25519(public) = verifying_key(key)? else {
+                return Err(unsuitable(key, "an Ed25519 key"));
+            };
+            minisign::public_file_with(&public, minisign_id(client, key).await?).into_bytes()
         }
-        KeyShow { raw: true, .. } => public.to_vec(),
+        KeyShow { raw: true, .. } => verifying_key(key)?.to_bytes(),
         _ => return Ok(None),
     };
-    // A ristretto255 key has 32 bytes too, and other programs would mistake it for Ed25519.
-    if key.public().purpose != Purpose::Sign {
-        let name = key.name();
-        let suite = key.public().suite;
-        return Err(Failure::new(format!(
-            "the public key of {name} is not an Ed25519 key: its suite is {suite}"
-        )));
-    }
     if args.raw && is_terminal(None) {
         let text =
-            "32 bytes are no text, and are not written to a terminal: redirect them, or say --pem";
+            "raw bytes are no text, and are not written to a terminal: redirect them, or say --pem";
         return Err(Failure::usage(text));
     }
     Ok(Some(encoded))
@@ -164,7 +176,7 @@ fn describe_version(version: &Key, newest: KeyVersion, disabled: bool) -> (Strin
         "imported": imported,
         "exportable": version.ordered().rights.exportable,
         "quick_deletion": version.ordered().rights.quick_deletion,
-        "public_key": hex::encode(version.public().public_key()),
+        "public_key": render::public_key(version.public()),
     });
     (line, json)
 }
@@ -272,7 +284,7 @@ pub(crate) fn describe(
         format!("key         {} version {}", create.name, create.version),
         format!("suite       {} (to {})", create.suite, create.purpose),
         format!("threshold   {} of {}", committee.threshold(), committee.size()),
-        format!("public key  {}", hex::encode(public.public_key())),
+        format!("public key  {}", render::public_key(public)),
         format!("epoch       {}", public.epoch),
         format!(
             "order       {} of {}",
@@ -302,7 +314,7 @@ pub(crate) fn describe(
         "purpose": create.purpose.as_str(),
         "threshold": committee.threshold().get(),
         "committee": committee.indices().map(quorate_types::NodeIndex::get).collect::<Vec<_>>(),
-        "public_key": hex::encode(public.public_key()),
+        "public_key": render::public_key(public),
         "epoch": { "number": public.epoch.number, "bundle": public.epoch.bundle.to_string() },
         "imported": key.order().import().is_some(),
         "order": key.order().hash().to_string(),

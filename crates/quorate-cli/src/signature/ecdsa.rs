@@ -1,0 +1,52 @@
+//! ECDSA in files: the digest of a message, and the encodings of a signature.
+
+use super::{FormatError, absorb, bad};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use quorate_client::ecdsa::Signature;
+use quorate_types::text;
+use sha2::{Digest, Sha256};
+use std::io::{self, Read};
+
+/// Returns the SHA-256 of a file of any size.
+pub(crate) fn digest(mut file: impl Read) -> io::Result<[u8; 32]> {
+    let mut hasher = Sha256::new();
+    absorb(&mut file, |bytes| hasher.update(bytes))?;
+    Ok(hasher.finalize().into())
+}
+
+/// A signature, with what its encoding adds.
+pub(crate) enum Encoded {
+    Der(Signature),
+    Raw(Signature),
+    Recoverable(Signature, u8),
+}
+
+impl Encoded {
+    /// Reads a signature as it is, in hexadecimal digits or in base64.
+    pub(crate) fn read(file: &[u8]) -> Result<Self, FormatError> {
+        Self::from_bytes(file).or_else(|| Self::from_bytes(&decode_digits(file)?)).ok_or_else(|| {
+            bad("an ECDSA signature is DER, 64 bytes of r and s, or those and a recovery id: as it \
+                 is, in hexadecimal digits or in base64")
+        })
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        // DER can have 64 or 65 bytes too, but random numbers hardly ever have its structure.
+        if let Ok(signature) = Signature::from_der(bytes) {
+            return Some(Self::Der(signature));
+        }
+        let (numbers, rest) = bytes.split_at_checked(64)?;
+        let signature = Signature::from_bytes(numbers).ok()?;
+        match rest {
+            [] => Some(Self::Raw(signature)),
+            [id] => Some(Self::Recoverable(signature, *id)),
+            _ => None,
+        }
+    }
+}
+
+fn decode_digits(file: &[u8]) -> Option<Vec<u8>> {
+    let digits: String = text::decode(file).ok()?.split_whitespace().collect();
+    // Hex digits are also valid base64, so they are tried first.
+    hex::decode(&digits).ok().or_else(|| STANDARD.decode(&digits).ok())
+}
