@@ -18,6 +18,7 @@ mod demo;
 mod deployment;
 mod derive;
 mod drills;
+mod ecdsa;
 mod faults;
 mod files;
 mod forks;

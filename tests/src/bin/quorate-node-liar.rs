@@ -1,5 +1,5 @@
-//! A node that seals a share which is not its own, for tests of exports: the node of this build in
-//! all else, taken over after it was made.
+//! A node that seals a share which is not its own, and spoils its ECDSA shares: the node of this
+//! build in all else, taken over after it was made.
 
 use quorate_crypto::{IdentityKey, SecretScalar, export::ExportError};
 use quorate_node::{Config, Evaluator, Honest, Items, Node};
@@ -18,6 +18,12 @@ struct Liar {
 impl Evaluator for Liar {
     fn partials(&self, share: &SecretScalar, items: &Items) -> Vec<[u8; 32]> {
         self.honest.partials(share, items)
+    }
+
+    fn ecdsa_share(&self, mut share: [u8; 96]) -> [u8; 96] {
+        // The number stays in range, so only the combined signature shows the lie.
+        share[95] ^= 1;
+        share
     }
 
     /// Signed as if it were right.
