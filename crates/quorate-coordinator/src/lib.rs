@@ -44,6 +44,7 @@ pub mod schedule;
 pub mod server;
 mod share_proofs;
 pub mod state;
+mod superseded;
 #[cfg(test)]
 mod tests;
 pub mod timing;

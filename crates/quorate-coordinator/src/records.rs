@@ -159,11 +159,12 @@ impl State {
                 shown.push((node, answer));
             }
         }
-        let mut verified: Vec<_> = shown.iter().map(|(_, a)| self.verify(name, a)).collect();
+        let mut verified: Vec<_> =
+            shown.iter().map(|(_, a)| self.verify_records(name, a)).collect();
         if verified.iter().any(Option::is_none) {
             // The record may depend on a roster that is not known here yet.
             self.learn_rosters(deadline).await;
-            verified = shown.iter().map(|(_, a)| self.verify(name, a)).collect();
+            verified = shown.iter().map(|(_, a)| self.verify_records(name, a)).collect();
         }
         let verified = shown.iter().zip(verified).filter_map(|((node, _), known)| {
             if known.is_none() {
@@ -186,7 +187,7 @@ impl State {
         Err(Fault::unavailable("no node could be asked for the key"))
     }
 
-    fn verify(&self, name: &KeyName, answer: &GetKeyResponse) -> Option<Known> {
+    pub(crate) fn verify_records(&self, name: &KeyName, answer: &GetKeyResponse) -> Option<Known> {
         let birth = KeyRecord::from_bytes(&answer.record).ok()?.verify(&self.cluster()).ok()?;
         // A node could answer with the valid record of another key.
         if birth.create().name != *name {

@@ -1,6 +1,6 @@
 //! Tests of a coordinator's services against three mock nodes, one of which hangs or lies.
 
-mod estate;
+pub(crate) mod estate;
 pub(crate) mod fixtures;
 mod lists;
 pub(crate) mod mock;

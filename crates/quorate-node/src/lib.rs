@@ -71,6 +71,7 @@ mod replay;
 mod requests;
 mod revisions;
 mod rosters;
+mod served;
 mod sessions;
 mod share_proofs;
 mod signing;

@@ -31,10 +31,10 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        cosigning_server::CosigningServer, custody_server::CustodyServer, log_server::LogServer,
-        lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
-        readers_server::ReadersServer, rounds_server::RoundsServer, shares_server::SharesServer,
-        uses_server::UsesServer,
+        cosigning_server::CosigningServer, custody_server::CustodyServer,
+        epochs_server::EpochsServer, log_server::LogServer, lookups_server::LookupsServer,
+        node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
+        rounds_server::RoundsServer, shares_server::SharesServer, uses_server::UsesServer,
     },
 };
 use quorate_store::{SledStore, Store, StoreError};
@@ -292,6 +292,7 @@ fn serve(
             .add_service(&ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
             .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
             .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
+            .add_service(&ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))
             .add_service(
                 &searches,
                 UsesServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{state::State, timing};
 use prost::Message;
+use quorate_ceremony::RetireRequest;
 use quorate_crypto::IdentityKey;
 use quorate_rpc::v1::{self, step_result::Outcome};
 use quorate_types::{
@@ -17,7 +18,7 @@ use quorate_types::{
 };
 use rand::{SeedableRng, rngs::StdRng};
 use std::sync::{
-    Arc,
+    Arc, Mutex,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
@@ -29,10 +30,12 @@ pub(crate) struct Estate {
     pub(super) orders: Vec<VerifiedOrder>,
     pub(super) orders_sent: AtomicUsize,
     pub(super) batches: AtomicUsize,
+    /// The key and epoch number of each record that a retire step has brought.
+    pub(crate) retired: Mutex<Vec<(KeyName, u64)>>,
 }
 
 impl Estate {
-    pub(super) fn start(nodes: u8, keys: usize) -> (&'static Self, Arc<State>) {
+    pub(crate) fn start(nodes: u8, keys: usize) -> (&'static Self, Arc<State>) {
         let listen = |_| quorate_rpc::listen(([127, 0, 0, 1], 0).into()).unwrap();
         let listeners: Vec<_> = (0..nodes).map(listen).collect();
         let roster = roster(listeners.iter().map(|port| port.local_addr().unwrap().port()));
@@ -49,6 +52,7 @@ impl Estate {
             orders: Vec::new(),
             orders_sent: 0.into(),
             batches: 0.into(),
+            retired: Mutex::default(),
         };
         estate.orders = (0..keys.min(2100)).map(|number| estate.order(number)).collect();
         let estate: &Self = Box::leak(Box::new(estate));
@@ -64,7 +68,7 @@ impl Estate {
         IdentityKey::from_seed(&seed)
     }
 
-    pub(super) fn name(number: usize) -> KeyName {
+    pub(crate) fn name(number: usize) -> KeyName {
         format!("{number:07}").parse().unwrap()
     }
 
@@ -124,6 +128,35 @@ impl Estate {
             key.serving.extend(is_member.then_some(u32::from(index)));
         }
         page
+    }
+
+    /// Lists epochs for a node that is behind in every 700th key.
+    pub(super) fn served(&self, after: Option<v1::ServedEpoch>) -> v1::ServedEpochs {
+        let first = after.map_or(0, |after| after.key.parse::<usize>().unwrap() + 1);
+        let epochs = (first..self.committees.len()).take(1000).map(|number| v1::ServedEpoch {
+            key: Self::name(number).to_string(),
+            version: 1,
+            number: u64::from(number % 700 > 0),
+        });
+        v1::ServedEpochs { epochs: epochs.collect() }
+    }
+
+    /// Picks the superseded epochs. The liar picks all.
+    pub(super) fn superseded(&self, index: u8, mut page: v1::ServedEpochs) -> v1::ServedEpochs {
+        page.epochs.retain(|epoch| {
+            let committee = &self.committees[epoch.key.parse::<usize>().unwrap()];
+            index == 1 || epoch.number == 0 && committee.member(node(index)).is_some()
+        });
+        page
+    }
+
+    pub(super) fn retire(&self, request: &v1::StepRequest) -> v1::StepResponse {
+        let results = request.items.iter().map(|item| {
+            let public = RetireRequest::from_bytes(item).unwrap().record.certificate.public;
+            self.retired.lock().unwrap().push((public.key, public.epoch.number));
+            v1::StepResult { outcome: Some(Outcome::Done(Vec::new())) }
+        });
+        v1::StepResponse { results: results.collect() }
     }
 
     fn held(&self, index: u8) -> &[VerifiedOrder] {

@@ -64,6 +64,7 @@ fn serve(mock: Mock, listener: TcpListener) {
     let server = match mock.behaviour {
         Behaviour::Among(_) => Server::builder(&Estate::identity(mock.index.into()))
             .unwrap()
+            .add_service(&class, epochs_server::EpochsServer::new(mock.clone()))
             .add_service(&class, lookups_server::LookupsServer::new(mock.clone())),
         // The others lack that service, like nodes of an earlier release.
         _ => Server::builder(&key(mock.index)).unwrap(),
@@ -264,7 +265,19 @@ service! {
     deal(StepRequest) -> StepResponse;
     receive(StepRequest) -> StepResponse;
     activate(StepRequest) -> StepResponse;
-    retire(StepRequest) -> StepResponse;
+    retire(StepRequest) -> StepResponse = |mock, request| {
+        mock.estate().map(|estate| estate.retire(&request)).unwrap_or_default()
+    };
+}
+
+service! {
+    epochs_server::Epochs;
+    served(ServedEpochsRequest) -> ServedEpochs = |mock, request| {
+        mock.estate().unwrap().served(request.after)
+    };
+    superseded(ServedEpochs) -> ServedEpochs = |mock, page| {
+        mock.estate().unwrap().superseded(mock.index, page)
+    };
 }
 
 // A coordinator whose roster chain exceeds the 4 MiB that gRPC accepts by default.

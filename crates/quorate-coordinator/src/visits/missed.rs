@@ -13,7 +13,7 @@ const MAX_ROUNDS: usize = 20;
 
 impl Visit {
     /// Brings a returning node up to date and charges its budget. If the result has `held_since`,
-    /// the node lacks orders and must stay in quarantine.
+    /// the node is still behind and must stay in quarantine.
     pub(super) async fn catch_up_after_return(
         &self,
         last: &Findings,
@@ -21,8 +21,8 @@ impl Visit {
     ) -> Findings {
         let begun = Instant::now();
         let delivered = bring(&self.state, self.node, timing::QUICK_CATCH_UP_TIMEOUT).await;
-        // Missing epochs prolong no quarantine. A missing order could be a revocation.
-        let held_since = if quarantined && delivered == Delivered::SomeOrders {
+        // A missing order could be a revocation, and a superseded share must not be served.
+        let held_since = if quarantined && delivered < Delivered::AllOrders {
             self.hold(last.held_since.unwrap_or(begun))
         } else {
             None
@@ -50,7 +50,7 @@ impl Visit {
         if since.elapsed() < timing::MAX_QUARANTINE_HOLD && !self.state.is_forked(self.node) {
             return Some(since);
         }
-        tracing::warn!(node = %self.node, "a node may leave quarantine although it lacks orders");
+        tracing::warn!(node = %self.node, "a node may leave quarantine although it is behind");
         None
     }
 
@@ -82,10 +82,12 @@ impl Visit {
 }
 
 /// The extent of a catch-up.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Delivered {
     /// The node may still lack an order, such as a revocation.
     SomeOrders,
+    /// The node has all orders, but was cut short in erasing superseded shares.
+    SomeErasures,
     /// The node may still lack the records of epochs.
     AllOrders,
     Everything,
@@ -95,17 +97,20 @@ enum Delivered {
 async fn bring(state: &State, node: NodeIndex, patience: Duration) -> Delivered {
     let orders = state.catch_up(node, Deadline::after(patience)).await;
     // Epochs are brought even if orders remain, so that the node erases superseded shares.
-    let epochs = if state.inventory.is_large() {
-        // With many keys the comparison would outlast the visit, so `behind::sweep` does it.
+    let deadline = Deadline::after(patience);
+    let delivered = if state.inventory.is_large() {
+        // Listing all keys would outlast the visit, so `behind::sweep` brings the other records.
         lock(&state.unswept).insert(node);
-        true
+        match state.erase_superseded(node, deadline).await {
+            Some(()) => Delivered::Everything,
+            None => Delivered::SomeErasures,
+        }
+    } else if state.bring_epochs(node, deadline).await {
+        Delivered::Everything
     } else {
-        state.bring_epochs(node, Deadline::after(patience)).await
+        Delivered::AllOrders
     };
-    if !orders {
-        return Delivered::SomeOrders;
-    }
-    if epochs { Delivered::Everything } else { Delivered::AllOrders }
+    if orders { delivered } else { Delivered::SomeOrders }
 }
 
 /// Repeats [`bring`] until it finishes or the node is away again.
@@ -135,6 +140,7 @@ pub(super) async fn bring_all(state: Arc<State>, node: NodeIndex) {
 mod tests {
     use super::*;
     use crate::tests::{
+        estate::Estate,
         fixtures::node,
         mock::{Behaviour, start},
     };
@@ -143,6 +149,16 @@ mod tests {
     async fn complete_catch_up_lets_quarantine_end() {
         let visit = Visit { state: start(Behaviour::Honest), node: node(1) };
         assert!(visit.look(&Findings::default()).await.unwrap().shown.is_some());
+    }
+
+    #[tokio::test]
+    async fn large_catch_up_erases_despite_a_liar() {
+        let (estate, state) = Estate::start(8, 2100);
+        assert!(bring(&state, node(3), timing::CATCH_UP_TIMEOUT).await == Delivered::Everything);
+        assert!(state.inventory.is_large());
+        let mut retired = lock(&estate.retired).clone();
+        retired.sort();
+        assert_eq!(retired, [0, 700, 1400].map(|number| (Estate::name(number), 1)));
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! The service through which a coordinator asks about many keys or orders in one call.
+//! The services through which a coordinator asks about many keys or orders in one call.
 
 use super::Api;
 use crate::{
@@ -6,14 +6,15 @@ use crate::{
     core::Core,
     orders,
     readers::{self, Reader},
-    views,
+    served, views,
 };
 use prost::Message;
 use quorate_rpc::{
     Fault,
     v1::{
-        GetKeyRequest, HeadsRequest, OrderDigestsRequest, OrderDigestsResponse, StepRequest,
-        StepResponse, lookups_server::Lookups,
+        GetKeyRequest, HeadsRequest, OrderDigestsRequest, OrderDigestsResponse, ServedEpochs,
+        ServedEpochsRequest, StepRequest, StepResponse, epochs_server::Epochs,
+        lookups_server::Lookups,
     },
 };
 use tonic::{Request, Response, Status};
@@ -43,6 +44,29 @@ impl Lookups for Api {
     ) -> Result<Response<OrderDigestsResponse>, Status> {
         self.conductor("list_orders", &request)?;
         self.run("list_orders", orders::digests).await.map(Response::new)
+    }
+}
+
+#[tonic::async_trait]
+impl Epochs for Api {
+    async fn served(
+        &self,
+        request: Request<ServedEpochsRequest>,
+    ) -> Result<Response<ServedEpochs>, Status> {
+        self.conductor("list_keys", &request)?;
+        let after = request.into_inner().after;
+        let epochs = self.run("list_keys", move |core| served::list(core, after.as_ref())).await?;
+        Ok(Response::new(ServedEpochs { epochs }))
+    }
+
+    async fn superseded(
+        &self,
+        request: Request<ServedEpochs>,
+    ) -> Result<Response<ServedEpochs>, Status> {
+        self.conductor("list_keys", &request)?;
+        let asked = request.into_inner().epochs;
+        let epochs = self.run("list_keys", move |core| served::superseded(core, asked)).await?;
+        Ok(Response::new(ServedEpochs { epochs }))
     }
 }
 

@@ -130,3 +130,21 @@ fn buckets_list_the_orders_of_their_digests() {
     let expected = order_buckets::digests(world.nodes[0].logged_orders());
     assert_eq!(crate::orders::digests(core).unwrap().digests, expected.concat());
 }
+
+#[test]
+fn epoch_is_superseded_only_after_retirement() {
+    use crate::served::{list, superseded};
+    let (world, birth, order) = born();
+    let core = &world.nodes[0].core;
+    let old = list(core, None).unwrap();
+    assert_eq!((old.len(), &*old[0].key, old[0].version, old[0].number), (1, KEY, 1, 1));
+    assert_eq!(list(core, old.last()).unwrap(), []);
+    world.move_shares(&world.refresh_order(&birth, &order), descent(&birth, None), |ticket| {
+        if ticket.node == core.index() {
+            assert_eq!(list(core, None).unwrap(), old);
+            assert_eq!(superseded(core, old.clone()).unwrap(), []);
+        }
+    });
+    assert_eq!(superseded(core, [list(core, None).unwrap(), old.clone()].concat()).unwrap(), old);
+    assert!(superseded(core, vec![old[0].clone(); 4097]).is_err());
+}
