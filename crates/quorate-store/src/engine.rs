@@ -19,7 +19,9 @@ use crate::{
 };
 
 /// Bytes that sled may keep in memory.
-const CACHE: u64 = 32 << 20;
+pub(crate) const CACHE: u64 = 32 << 20;
+/// The same for a copy that is only read from end to end.
+pub(crate) const SCAN_CACHE: u64 = 4 << 20;
 
 /// The bytes after which a scan reads its current record again. sled evicts pages only after 64
 /// accesses to one of 256 shards, and its iterator accesses each page once. Without further accesses a
@@ -43,11 +45,11 @@ impl Engine {
     /// Makes sled's directory and opens it.
     pub(crate) fn create(disk: Arc<Disk>, dir: &Path) -> Result<Self, StoreError> {
         fs::create_dir(dir).map_err(|e| unreadable(dir, "make", &e))?;
-        Self::start(disk, dir)
+        Self::start(disk, dir, CACHE)
     }
 
     /// Opens sled's directory. Its files must exist, or sled would silently create empty ones.
-    pub(crate) fn open(disk: Arc<Disk>, dir: &Path) -> Result<Self, StoreError> {
+    pub(crate) fn open(disk: Arc<Disk>, dir: &Path, cache: u64) -> Result<Self, StoreError> {
         for file in ["conf", "db"] {
             // A killed process's writes may be in the page cache only.
             disk.sync(&open_existing(&dir.join(file))?)?;
@@ -61,13 +63,13 @@ impl Engine {
                 disk.remove(&path)?;
             }
         }
-        Self::start(disk, dir)
+        Self::start(disk, dir, cache)
     }
 
-    fn start(disk: Arc<Disk>, dir: &Path) -> Result<Self, StoreError> {
+    fn start(disk: Arc<Disk>, dir: &Path, cache: u64) -> Result<Self, StoreError> {
         try_threads().map_err(|e| unreadable(dir, "start threads for it", &e))?;
         // A background flush could write after the store is poisoned, so turn it off.
-        let config = sled::Config::new().path(dir).flush_every_ms(None).cache_capacity(CACHE);
+        let config = sled::Config::new().path(dir).flush_every_ms(None).cache_capacity(cache);
         let db = guarded(dir, || {
             config.open().map_err(|error| match error {
                 // sled writes and syncs while it opens: after a failure nothing may follow.

@@ -21,6 +21,7 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
 };
+use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -100,9 +101,17 @@ impl Keyring {
         Ok(Self { owner, file, kek, root, generation, keys, entries: count, length, torn })
     }
 
-    /// Reads the file again by its path, as a start would.
-    pub(crate) fn reopen(&self, dir: &Path) -> Result<Self, StoreError> {
-        Self::open(dir, self.owner, SecretBytes::new(*self.kek.expose()), "key")
+    /// Reads the file again by its path, as a start would, and checks that it has every key.
+    pub(crate) fn compare_with_file(&self, dir: &Path) -> Result<(), StoreError> {
+        let stored = Self::open(dir, self.owner, SecretBytes::new(*self.kek.expose()), "key")?;
+        for (epoch, key) in &self.keys {
+            if !stored.get(epoch).is_some_and(|found| found.expose()[..].ct_eq(key.expose()).into())
+            {
+                let problem = format!("it lacks the key of epoch {epoch}");
+                return Err(StoreError::corrupt(Self::path(dir), problem));
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn get(&self, epoch: &EpochId) -> Option<&SecretBytes<32>> {

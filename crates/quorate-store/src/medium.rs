@@ -4,10 +4,11 @@
 //! rehearses a start: it finds the files by their paths, and opens a copy of sled's. The key file
 //! is never copied, so a copy that a crash leaves behind does not undo an erasure.
 
-use quorate_crypto::PublicKey;
+use quorate_crypto::{PublicKey, SecretBytes, hash::Label};
 use std::{
     fs::{self, File},
     io,
+    ops::Bound,
     path::{Path, PathBuf},
     sync::{Arc, PoisonError, RwLock},
 };
@@ -16,13 +17,14 @@ use crate::{
     Space, StoreError,
     commit::Live,
     disk::{Disk, open_existing, unreadable},
-    engine::Engine,
+    engine::{Engine, SCAN_CACHE, guarded},
     format::Format,
     keyring::Keyring,
+    layout::sha256,
     manifest::{Manifest, Slots},
-    open::verify_manifest,
-    read::{Reading, census},
-    seal::Owner,
+    read::changed,
+    record::{self, MANIFEST_KEY},
+    seal::{self, Owner},
 };
 
 /// The parts of a store that a rehearsal needs.
@@ -68,7 +70,7 @@ impl Rehearsal<'_> {
 
         // Commits wait meanwhile, so that all files show the same manifest.
         let live = self.live.read().unwrap_or_else(PoisonError::into_inner);
-        let keyring = live.keyring.reopen(dir)?;
+        live.keyring.compare_with_file(dir)?;
         let slots = Slots::open(dir)?;
         let expected = slots.newest(self.owner, &self.identity)?;
         // Unlike at a start, no commit can be half done here, so the slot must match exactly.
@@ -76,16 +78,14 @@ impl Rehearsal<'_> {
             return Err(StoreError::corrupt(Slots::path(dir), "it lacks the newest manifest"));
         }
         self.copy_sled(scratch)?;
+        let mut difference = Difference::new();
+        live.index.leaves().for_each(|leaf| difference.toggle(leaf));
         // The rest reads only the copy, so commits can go on.
         drop(live);
 
         // The copy has a `Disk` of its own, so that its failure does not stop the store.
-        let engine = Engine::open(Arc::new(Disk::new(None)), scratch)?;
-        let mut census = census(&engine, expected.count)?;
-        verify_manifest(&engine, &mut census, &slots, &expected, |bytes| {
-            Manifest::verify(bytes, self.owner, &self.identity)
-        })?;
-        census.check_keys(&Reading { engine: &engine, owner: self.owner, keyring: &keyring })
+        let engine = Engine::open(Arc::new(Disk::new(None)), scratch, SCAN_CACHE)?;
+        guarded(scratch, || compare(&engine, &expected, difference))
     }
 
     fn copy_sled(&self, scratch: &Path) -> Result<(), StoreError> {
@@ -103,6 +103,47 @@ impl Rehearsal<'_> {
             fs::read_dir(self.sled).and_then(|list| list.map(|entry| Ok(entry?.path())).collect());
         let paths = listed.map_err(|e| unreadable(self.sled, "list", &e))?;
         Ok(paths.into_iter().filter(|path| path.is_file()).collect())
+    }
+}
+
+/// Checks that the engine has this manifest, and exactly the records that are in `difference`.
+fn compare(
+    engine: &Engine,
+    manifest: &Manifest,
+    mut difference: Difference,
+) -> Result<(), StoreError> {
+    let mut count = 0;
+    for entry in engine.range(Bound::Unbounded) {
+        let (key, value) = entry?;
+        if key != MANIFEST_KEY {
+            difference.toggle(&record::leaf(&key, &value).ok_or_else(|| changed(engine, &key))?);
+            count += 1;
+        }
+    }
+    let has_manifest = engine.get(MANIFEST_KEY)?.is_some_and(|bytes| bytes == manifest.bytes());
+    if has_manifest && count == manifest.count && difference.sum == [0; 32] {
+        return Ok(());
+    }
+    let problem = format!("its records do not match manifest {}", manifest.sequence);
+    Err(StoreError::corrupt(engine.dir(), problem))
+}
+
+/// The difference of two sets of leaves in constant memory, where a second index would take 70 MiB
+/// for 100,000 keys. It is the XOR of keyed hashes, so leaves that are in both sets cancel.
+struct Difference {
+    /// Fresh and secret, or someone could solve for other leaves with the same sum.
+    key: SecretBytes<32>,
+    sum: [u8; 32],
+}
+
+impl Difference {
+    fn new() -> Self {
+        Self { key: seal::random(), sum: [0; 32] }
+    }
+
+    fn toggle(&mut self, leaf: &[u8; 32]) {
+        let hash = sha256(Label::STORE_CHECK, &[self.key.expose(), leaf]);
+        self.sum.iter_mut().zip(hash).for_each(|(sum, byte)| *sum ^= byte);
     }
 }
 

@@ -75,6 +75,11 @@ impl Index {
         self.dirty.insert(number);
     }
 
+    /// The leaves of all physical records.
+    pub(crate) fn leaves(&self) -> impl Iterator<Item = &Hash> {
+        self.buckets.iter().flatten().map(|(_, leaf)| leaf)
+    }
+
     /// The number of physical records.
     pub(crate) fn count(&self) -> u64 {
         self.count

@@ -18,7 +18,7 @@ use crate::{
     audit_log::AuditLog,
     commit::Live,
     disk::{Disk, OnPoison, open_existing, temporary_path, unreadable},
-    engine::{Changes, Engine},
+    engine::{CACHE, Changes, Engine},
     format::Format,
     kek::{Kek, Stretch},
     keyring::Keyring,
@@ -140,7 +140,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     let slots = Slots::open(dir)?;
     let newest = slots.newest(&owner, &public)?;
 
-    let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir))?;
+    let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir), CACHE)?;
     // Verification: the records against the manifest, then their keys, then the audit log.
     let mut census = census(&engine, newest.count)?;
     let manifest = verify_manifest(&engine, &mut census, &slots, &newest, |bytes| {
@@ -175,7 +175,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
 }
 
 /// Checks the live records against sled's manifest, and that manifest against the slots.
-pub(crate) fn verify_manifest(
+fn verify_manifest(
     engine: &Engine,
     census: &mut Census,
     slots: &Slots,

@@ -177,6 +177,6 @@ pub(crate) fn parse(engine: &Engine, head_key: &[u8], value: &[u8]) -> Result<He
     head.ok_or_else(|| changed(engine, head_key))
 }
 
-fn changed(engine: &Engine, key: &[u8]) -> StoreError {
+pub(crate) fn changed(engine: &Engine, key: &[u8]) -> StoreError {
     StoreError::corrupt(engine.dir(), format!("{} was changed", record::describe(key)))
 }

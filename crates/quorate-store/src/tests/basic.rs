@@ -165,3 +165,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn medium_check_finds_old_records_and_keys() {
+    let home = folder();
+    let dir = home.path().join("store");
+    let store = SledStore::create(&dir, opening()).unwrap();
+    let put = crate::record::encode(Tree::Records, b"a", None, 1, b"old");
+    let old = put.into_iter().map(|(key, value)| (key, Some(value))).collect();
+    let old_keys = std::fs::read(dir.join("keys")).unwrap();
+    let batch = Batch::new().put(Tree::Records, "a", "new");
+    store.commit(batch.seal(Tree::Secrets, "share", &epoch("e"), vec![2])).unwrap();
+    store.verify_medium().unwrap();
+
+    // The record's own checksum is right, and so is the count.
+    store.engine.apply(&old).unwrap();
+    assert!(store.verify_medium().unwrap_err().to_string().contains("do not match manifest"));
+    std::fs::write(dir.join("keys"), old_keys).unwrap();
+    assert!(store.verify_medium().unwrap_err().to_string().contains("lacks the key"));
+}
