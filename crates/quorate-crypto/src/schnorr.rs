@@ -4,7 +4,7 @@
 //! s`, and a verifier recomputes `R = s·B − c·P`. The caller's parts must bind the group.
 
 use crate::{
-    group::{DecodeError, Element, Group, GroupPoint, GroupScalar, with_points},
+    group::{DecodeError, Element, Group, GroupPoint, GroupScalar, PointBytes, with_points},
     hash::Label,
     secret::{SecretBytes, SecretScalar},
 };
@@ -77,7 +77,8 @@ fn prove_in<P: GroupPoint>(
     let nonce = Zeroizing::new(P::Scalar::hashed(Label::SCHNORR_NONCE, &nonce_parts));
 
     // R = r·B; c = H(label, parts…, P, R); s = r + c·k
-    let c = challenge(label, parts, P::times_generator(k), P::times_generator(&nonce));
+    let public = P::times_generator(k).to_element().encode();
+    let c = challenge(label, parts, &public, P::times_generator(&nonce));
     Ok(KnowledgeProof::new(&c, &(*nonce + c * k)))
 }
 
@@ -91,21 +92,32 @@ pub fn verify(
     public: &Element,
     proof: &KnowledgeProof,
 ) -> Result<(), SchnorrError> {
+    verify_encoded(label, parts, public, &public.encode(), proof)
+}
+
+/// Does [`verify`] for a caller that has the point's encoding, which saves an inversion.
+pub(crate) fn verify_encoded(
+    label: Label,
+    parts: &[&[u8]],
+    public: &Element,
+    encoded: &PointBytes,
+    proof: &KnowledgeProof,
+) -> Result<(), SchnorrError> {
     with_points!(public.group(), P => {
         let public = P::from_element(public).ok_or(SchnorrError)?;
         let (c, s) = proof.scalars()?;
         // R = s·B − c·P
         let r = public.vartime_schnorr(&c, &s);
         // P is part of the challenge, so a prover cannot choose it after seeing c.
-        if challenge(label, parts, public, r) == c { Ok(()) } else { Err(SchnorrError) }
+        if challenge(label, parts, encoded, r) == c { Ok(()) } else { Err(SchnorrError) }
     })
 }
 
 /// Returns `c = H(label, parts…, P, R)`.
-fn challenge<P: GroupPoint>(label: Label, parts: &[&[u8]], public: P, r: P) -> P::Scalar {
-    let [public, r] = [public, r].map(|point| point.to_element().encode());
+fn challenge<P: GroupPoint>(label: Label, parts: &[&[u8]], public: &PointBytes, r: P) -> P::Scalar {
+    let r = r.to_element().encode();
     let mut input = parts.to_vec();
-    input.extend_from_slice(&[&public, &r]);
+    input.extend_from_slice(&[public, &r]);
     P::Scalar::hashed(label, &input)
 }
 

@@ -101,13 +101,20 @@ impl Dealing {
         let statement = statement(params, &commitments);
         let constant = commitments.constant();
         // The dealer knows c_d. So it cannot choose its commitments to cancel those of others.
-        schnorr::verify(Label::DEALING_POK, &[&statement], &constant, &self.knowledge)
-            .map_err(|_| DealingFault::Knowledge)?;
+        schnorr::verify_encoded(
+            Label::DEALING_POK,
+            &[&statement],
+            &constant,
+            commitments.constant_bytes(),
+            &self.knowledge,
+        )
+        .map_err(|_| DealingFault::Knowledge)?;
         // A dealer that copied another one's sealed values cannot make this proof.
-        schnorr::verify(
+        schnorr::verify_encoded(
             Label::DEALING_EPHEMERAL,
             &[&statement, &self.body_bytes()],
             &Element::Ristretto(*ephemeral.point()),
+            ephemeral.bytes(),
             &self.ephemeral_knowledge,
         )
         .map_err(|_| DealingFault::EphemeralKnowledge)?;
@@ -140,11 +147,14 @@ impl VerifiedDealing {
         index: ShareIndex,
         ceremony_secret: &SecretScalar,
     ) -> Result<SecretScalar, OpenError> {
-        // Under a wrong secret the value would not open, and an honest dealer would get the blame.
-        let key = self.receiver_key(index, ceremony_secret)?;
+        let key = self.receivers.key(index).ok_or(OpenError::NotReceiver(index))?;
         // K = p_j·E, which equals the dealer's e·P_j
         let shared = self.ephemeral.point() * ceremony_secret.expose();
-        Ok(self.open_with(index, key, &shared)?)
+        self.open_with(index, key, &shared).or_else(|bad| {
+            // Under a wrong secret no value opens, and an honest dealer must not get the blame.
+            self.receiver_key(index, ceremony_secret)?;
+            Err(bad.into())
+        })
     }
 
     /// Returns the ceremony context.
