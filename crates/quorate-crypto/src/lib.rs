@@ -36,5 +36,6 @@ pub mod wrap;
 pub use export::RecipientKey;
 pub use group::EncodedPoint;
 pub use index::{IndexError, MAX_COMMITTEE, ShareIndex, Threshold};
+pub use memo::Verdicts;
 pub use secret::{SecretBytes, SecretScalar};
 pub use sign::{IdentityKey, PublicKey, Signature, SignatureError};

@@ -4,11 +4,45 @@
 //! Only successful results are kept, each under a key that covers all its inputs, so that a hit
 //! equals the result of a new verification. Nothing secret may be stored here.
 
+use sha2::{Digest, Sha256};
 use std::{
     collections::HashMap,
     hash::Hash,
     sync::{Mutex, MutexGuard, OnceLock, PoisonError},
 };
+
+/// The results of one deterministic check of public data, for the inputs that passed it recently.
+pub struct Verdicts<V>(Memo<[u8; 32], V>);
+
+impl<V: Clone> Verdicts<V> {
+    /// Creates a memory of up to twice `room` results.
+    #[must_use]
+    pub const fn new(room: usize) -> Self {
+        Self(Memo::new(room))
+    }
+
+    /// Runs `check`, unless it has passed for the same `inputs`. They must cover all that it reads.
+    ///
+    /// # Errors
+    /// Those of `check`, which are never remembered.
+    pub fn check<E>(&self, inputs: &[&[u8]], check: impl FnOnce() -> Result<V, E>) -> Result<V, E> {
+        let digest = digest(inputs);
+        if let Some(value) = self.0.get(&digest) {
+            return Ok(value);
+        }
+        check().inspect(|value| self.0.put(digest, value.clone()))
+    }
+}
+
+fn digest(inputs: &[&[u8]]) -> [u8; 32] {
+    let mut hash = Sha256::new();
+    for input in inputs {
+        // With the lengths, no two lists have the same hash input.
+        hash.update(input.len().to_le_bytes());
+        hash.update(input);
+    }
+    hash.finalize().into()
+}
 
 /// A cache of up to twice `room` entries. An entry is dropped if it is not used while `room` others
 /// are.
@@ -61,6 +95,15 @@ impl<K: Hash + Eq + Copy, V: Clone> Memo<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn verdicts_remember_only_exact_inputs_that_passed() {
+        let verdicts = Verdicts::new(4);
+        assert_eq!(verdicts.check(&[b"a", b"b"], || Err(1)), Err(1));
+        assert_eq!(verdicts.check(&[b"a", b"b"], || Ok::<_, u8>(2)), Ok(2));
+        assert_eq!(verdicts.check(&[b"a", b"b"], || Err(3)), Ok(2));
+        assert_eq!(verdicts.check(&[b"ab", b""], || Err(4)), Err(4));
+    }
 
     #[test]
     fn memo_is_bounded_and_keeps_used_entries() {

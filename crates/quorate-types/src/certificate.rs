@@ -16,7 +16,7 @@ use crate::{
     terms::Terms,
 };
 use quorate_crypto::{
-    IdentityKey, MAX_COMMITTEE,
+    IdentityKey, MAX_COMMITTEE, Verdicts,
     curve::CurvePoint,
     group::Group,
     hash::{Label, hash32},
@@ -24,6 +24,11 @@ use quorate_crypto::{
 };
 use std::borrow::Cow;
 use thiserror::Error;
+
+/// The sets of signatures that were recently found complete. A reshare shows six, many times each.
+static QUORUMS: Verdicts<()> = Verdicts::new(4096);
+/// Recently decoded commitments. Each dealing of a reshare is compared with the parent's.
+static COMMITMENTS: Verdicts<Commitments> = Verdicts::new(128);
 
 /// The reason for which a certificate is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -100,7 +105,11 @@ impl EpochPublic {
     /// # Errors
     /// [`CommitmentsError`] for invalid points, which no honest member signs.
     pub fn decode_commitments(&self) -> Result<Commitments, CommitmentsError> {
-        Commitments::from_bytes(self.suite.group(), self.committee.threshold(), &self.commitments)
+        let group = self.suite.group();
+        let t = self.committee.threshold();
+        let inputs: [&[u8]; 3] =
+            [&[group as u8], &t.get().to_be_bytes(), self.commitments.as_flattened()];
+        COMMITMENTS.check(&inputs, || Commitments::from_bytes(group, t, &self.commitments))
     }
 
     /// Signs a node's receipt, which states that the node has stored its share durably.
@@ -128,6 +137,24 @@ impl EpochPublic {
     #[must_use]
     pub fn verifies_active(&self, s: &NodeSignature) -> bool {
         self.verifies(Label::SIG_ACTIVE, s)
+    }
+
+    /// Checks that `needed` members have signed this epoch under `label`.
+    fn check_quorum(
+        &self,
+        what: &'static str,
+        label: Label,
+        needed: u16,
+        signatures: &[NodeSignature],
+    ) -> Result<(), CertificateError> {
+        // The epoch's bytes contain the cluster and the signers' identities.
+        let mut w = Writer::new();
+        self.write(&mut w);
+        w.u16(needed);
+        signatures.iter().for_each(|signature| signature.write(&mut w));
+        QUORUMS.check(&[label.as_bytes(), &w.finish()], || {
+            count(what, needed, signatures, |s| self.verifies(label, s))
+        })
     }
 
     fn sign(&self, label: Label, node: crate::NodeIndex, key: &IdentityKey) -> NodeSignature {
@@ -222,7 +249,7 @@ impl Certificate {
         // could list its own keys there.
         matches_order(&self.public, order)?;
         let terms = terms(order, self.public.version)?;
-        count("receipts", terms.q, &self.receipts, |s| self.public.verifies_receipt(s))
+        self.public.check_quorum("receipts", Label::SIG_RECEIPT, terms.q, &self.receipts)
     }
 
     /// Returns the hash that identifies the certified epoch.
@@ -305,7 +332,7 @@ impl KeyRecord {
         // `q` and the committee come from the order, which `Certificate::verify` has compared with
         // the certificate. A forged record cannot lower them.
         let q = terms(&order, public.version)?.q;
-        count("the epoch active", q, &self.actives, |s| public.verifies_active(s))?;
+        public.check_quorum("the epoch active", Label::SIG_ACTIVE, q, &self.actives)?;
         Ok(VerifiedEpoch { record: self.clone(), order })
     }
 }

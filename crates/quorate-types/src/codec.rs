@@ -138,7 +138,8 @@ impl Writer {
     /// Returns a writer with an empty encoding.
     #[must_use]
     pub fn new() -> Self {
-        Self::default()
+        // Most encodings fit, and growing from nothing would copy them six times.
+        Self(Vec::with_capacity(512))
     }
 
     /// Writes bytes of a fixed length, without stating the length.
@@ -322,8 +323,8 @@ impl<'a> Reader<'a> {
         if count > max {
             return Err(CodecError::TooLong { what, max, got: count });
         }
-        // No capacity by `count`: a short input could state a large one.
-        let mut items = Vec::new();
+        // A short input could state a large count, so only a usual committee gets room in advance.
+        let mut items = Vec::with_capacity(count.min(8));
         for _ in 0..count {
             items.push(T::read(self)?);
         }

@@ -5,7 +5,6 @@ use crate::{
     ids::NodeIndex,
 };
 use quorate_crypto::{IndexError, MAX_COMMITTEE, PublicKey, Threshold};
-use std::collections::BTreeSet;
 use thiserror::Error;
 
 /// The reason for which a set of nodes is not a valid committee.
@@ -62,10 +61,13 @@ impl Committee {
         let threshold = Threshold::new(threshold, members.len())?;
         // The sequence is part of the encoding, so equal committees must have equal ones.
         members.sort_by_key(|m| m.index);
-        let mut identities = BTreeSet::new();
+
         for (at, m) in members.iter().enumerate() {
             // An identity under two indices would hold two shares and lower the real threshold.
-            if !identities.insert(m.identity) || (at > 0 && members[at - 1].index == m.index) {
+            if members[..at]
+                .iter()
+                .any(|other| other.identity == m.identity || other.index == m.index)
+            {
                 return Err(CommitteeError::Duplicate(m.index));
             }
         }

@@ -19,7 +19,7 @@ use crate::{
     terms::Terms,
 };
 use quorate_crypto::{
-    PublicKey,
+    PublicKey, Verdicts,
     hash::{Label, hash32},
 };
 use thiserror::Error;
@@ -44,6 +44,9 @@ pub const MAX_VERSIONS: u32 = 1024;
 
 /// The reason in [`OrderError::Expired`] for an order that arrived too late.
 pub const LIFE_OVER: &str = "it has expired";
+
+/// The hashes of recently verified orders. Each step of a ceremony verifies up to three again.
+static VALID_ORDERS: Verdicts<Hash> = Verdicts::new(2048);
 
 /// The reason for which an order is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -393,18 +396,21 @@ impl VerifiedOrder {
             Some((roster, hash)) if hash == order.roster_hash => roster,
             _ => return Err(OrderError::Roster(order.roster_version)),
         };
-        // `Signed` has one entry for each key, so this counts distinct operators.
-        let valid = signed
-            .0
-            .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| roster.is_operator(k))
-            .count();
-        if valid < usize::from(roster.quorum) {
-            return Err(OrderError::Signatures { needed: roster.quorum, got: valid });
-        }
-        // Even a quorum of operators cannot order unsafe parameters, such as too small a `q`.
-        check_signed(&order, roster)?;
-        // The hash omits the signatures, so an order keeps its name when more operators sign it.
-        let hash = order_hash(cluster.fingerprint(), &signed.0.body);
+        // The order's bytes name cluster and roster by their hashes, so they decide all the rest.
+        let hash = VALID_ORDERS.check(&[&signed.to_bytes()], || {
+            // `Signed` has one entry for each key, so this counts distinct operators.
+            let valid = signed
+                .0
+                .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| roster.is_operator(k))
+                .count();
+            if valid < usize::from(roster.quorum) {
+                return Err(OrderError::Signatures { needed: roster.quorum, got: valid });
+            }
+            // Even a quorum of operators cannot order unsafe parameters, such as too small a `q`.
+            check_signed(&order, roster)?;
+            // The hash omits the signatures, so an order keeps its name when more operators sign it.
+            Ok(order_hash(cluster.fingerprint(), &signed.0.body))
+        })?;
         Ok(Self { order, hash, signed: signed.clone() })
     }
 

@@ -234,3 +234,17 @@ fn later_epoch_needs_parent_and_same_key() {
     assert_eq!(refused(|p| p.epoch.number = 5000), "epoch number");
     assert_eq!(refused(|p| p.committee = committee(&[2, 3, 4], 2)), "committee or threshold");
 }
+
+#[test]
+fn verified_record_vouches_for_no_changed_one() {
+    let (cluster, record) = good();
+    record.verify(&cluster).unwrap();
+    for at in 0..record.to_bytes().len() {
+        let mut bytes = record.to_bytes();
+        bytes[at] ^= 1;
+        let changed = KeyRecord::from_bytes(&bytes);
+        assert!(!changed.is_ok_and(|changed| changed.verify(&cluster).is_ok()), "byte {at}");
+    }
+    let actives = record.certificate.receipts.clone();
+    too_few(KeyRecord { actives, ..record }.verify(&cluster).unwrap_err(), 0);
+}
