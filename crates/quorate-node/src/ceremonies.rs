@@ -139,7 +139,8 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
     let mut admitted = Vec::with_capacity(items.len());
     let mut refused = Vec::new();
     for item in items {
-        let state = records::load_state(&*core.store, &item.subject).map_err(|e| e.fault(core))?;
+        let state = records::load_for_step(&*core.store, &item.subject, &item.request)
+            .map_err(|e| e.fault(core))?;
         let obstacle = states::holds_back(&*core.store, &item.subject.key, &item.request, &state);
         if let Some((code, text)) = obstacle.map_err(|e| e.fault(core))? {
             refused.push((item.at, fault_result(code, text, Vec::new())));

@@ -11,7 +11,9 @@ mod scan;
 pub(crate) mod tag;
 mod versions;
 
-pub(crate) use attempts::{attempts, erase_attempt, load_state, put_changes, stored_share};
+pub(crate) use attempts::{
+    attempts, erase_attempt, load_for_step, load_state, put_changes, stored_share,
+};
 pub(crate) use clients::{client, clients, delete_client, put_client};
 pub(crate) use orders::{
     all_orders, delete_listed, delete_mark, head, head_key, head_order, key_names, key_names_after,

@@ -93,7 +93,7 @@ impl fmt::Debug for EpochId {
 
 /// A change in a batch. Values are wiped on drop, because those to be sealed are secret.
 pub(crate) enum Change {
-    Put { tree: Tree, key: Vec<u8>, value: Zeroizing<Vec<u8>> },
+    Put { tree: Tree, key: Vec<u8>, value: Vec<u8> },
     Seal { tree: Tree, key: Vec<u8>, epoch: EpochId, value: Zeroizing<Vec<u8>> },
     Delete { tree: Tree, key: Vec<u8> },
     Erase { epoch: EpochId },
@@ -115,8 +115,7 @@ impl Batch {
     /// Sets a public record. It is stored in the clear.
     #[must_use]
     pub fn put(mut self, tree: Tree, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
-        let value = Zeroizing::new(value.into());
-        self.changes.push(Change::Put { tree, key: key.into(), value });
+        self.changes.push(Change::Put { tree, key: key.into(), value: value.into() });
         self
     }
 
@@ -193,9 +192,8 @@ impl Batch {
         self.changes
             .iter()
             .map(|change| match change {
-                Change::Put { key, value, .. } | Change::Seal { key, value, .. } => {
-                    key.len() + value.len()
-                }
+                Change::Put { key, value, .. } => key.len() + value.len(),
+                Change::Seal { key, value, .. } => key.len() + value.len(),
                 Change::Delete { key, .. } => key.len(),
                 Change::Erase { epoch } => epoch.as_bytes().len(),
             })

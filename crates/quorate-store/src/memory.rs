@@ -97,7 +97,7 @@ impl Store for MemStore {
         for change in batch.changes() {
             match change {
                 Change::Put { tree, key, value } => {
-                    state.records.insert((*tree, key.clone()), (None, value.clone()));
+                    state.records.insert((*tree, key.clone()), (None, value.clone().into()));
                 }
                 Change::Seal { tree, key, epoch, value } => {
                     let record = (Some(epoch.clone()), value.clone());

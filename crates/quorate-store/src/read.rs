@@ -68,8 +68,9 @@ impl Reading<'_> {
             StoreError::corrupt(self.engine.dir(), problem)
         };
         let head = parse(self.engine, &head_key, value)?;
-        let mut body = Zeroizing::new(Vec::with_capacity(head.length));
-        body.extend_from_slice(&head.body);
+        // The body is public or still sealed, so it needs no wiping.
+        let mut body = head.body;
+        body.reserve_exact(head.length - body.len());
         for number in 1..head.pieces {
             let key = record::piece_key(tree, key, number);
             let piece = self.engine.get(&key)?.ok_or_else(|| refuse("lacks a piece"))?;
@@ -80,7 +81,7 @@ impl Reading<'_> {
         if body.len() != head.length {
             return Err(refuse("has pieces of another length"));
         }
-        let Some(epoch) = head.epoch else { return Ok(body) };
+        let Some(epoch) = head.epoch else { return Ok(body.into()) };
         // A sealed value that was moved to another key or node does not open.
         let aad = record_aad(self.owner, tree, key, &epoch, head.sequence);
         let epoch_key = self

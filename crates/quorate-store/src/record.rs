@@ -70,7 +70,8 @@ pub(crate) fn encode(
     let pieces = u16::try_from(body.len().div_ceil(PIECE).max(1))
         .expect("a value of at most MAX_VALUE has at most 1093 pieces");
     let (first, rest) = body.split_at(body.len().min(PIECE));
-    let mut head = vec![VERSION, if epoch.is_some() { 2 } else { 1 }];
+    let mut head = Vec::with_capacity(first.len() + MAX_PHYSICAL - PIECE);
+    head.extend_from_slice(&[VERSION, if epoch.is_some() { 2 } else { 1 }]);
     head.extend_from_slice(&(body.len() as u32).to_be_bytes());
     head.extend_from_slice(&pieces.to_be_bytes());
     head.extend_from_slice(&sequence.to_be_bytes());

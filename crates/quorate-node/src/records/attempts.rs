@@ -1,17 +1,53 @@
 //! Records of ceremony attempts with their secrets, as steps read and change them.
 
 use super::{
-    Read, RecordError, attempt_key, epochs, get, head_order, named, newest, order, put_order,
+    Read, RecordError, attempt_key, epochs, get, head, head_order, named, newest, order, put_order,
     record, tag, version_key, versions_prefix,
 };
-use quorate_ceremony::{Attempt, Change, Changes, SecretKind, Subject, VersionState};
+use quorate_ceremony::{Attempt, Change, Changes, Request, SecretKind, Subject, VersionState};
 use quorate_crypto::{SecretScalar, group::Group};
 use quorate_store::{Batch, EpochId, Store, StoreError, Tree};
 use quorate_types::{ChainId, Format, KeyName, KeyVersion, share_proof::ShareId};
 use std::collections::BTreeSet;
 
-/// Loads everything that a ceremony step reads.
+/// Loads the state of a key version with the secrets of an attempt, and the share in force.
 pub(crate) fn load_state(store: &dyn Store, subject: &Subject) -> Read<VersionState> {
+    let mut state = load_public(store, subject)?;
+    // A reshare deals from this share, which belongs to an earlier attempt than the step's.
+    if let Some(epoch) = state.standing.in_force {
+        state.share_in_force = share(store, &subject.key, subject.version, epoch.number)?;
+    }
+    for kind in SecretKind::ALL {
+        load_secret(store, subject, kind, &mut state)?;
+    }
+    Ok(state)
+}
+
+/// Loads what a ceremony step reads, and opens no secret for a step that needs none.
+pub(crate) fn load_for_step(
+    store: &dyn Store,
+    subject: &Subject,
+    request: &Request,
+) -> Read<VersionState> {
+    match request {
+        Request::Deal(_) => load_state(store, subject),
+        Request::Receive(_) => {
+            let mut state = load_public(store, subject)?;
+            load_secret(store, subject, SecretKind::CeremonyKey, &mut state)?;
+            Ok(state)
+        }
+        Request::Survey(_) => {
+            let place = attempt_key(tag::BUNDLE, &subject.key, subject.version, subject.number);
+            let bundle = store.get(Tree::Records, &place)?.map(|bytes| bytes.to_vec());
+            Ok(VersionState { bundle, ..load_public(store, subject)? })
+        }
+        Request::Prepare(_) | Request::Activate(_) | Request::Retire(_) => {
+            load_public(store, subject)
+        }
+    }
+}
+
+fn load_public(store: &dyn Store, subject: &Subject) -> Read<VersionState> {
     let name = &subject.key;
     let version = subject.version;
     let epochs = epochs(store, name, version)?;
@@ -19,36 +55,38 @@ pub(crate) fn load_state(store: &dyn Store, subject: &Subject) -> Read<VersionSt
     let number =
         if subject.number == 0 { epochs.highest_active().unwrap_or(0) } else { subject.number };
     let attempt = attempt(store, name, version, number)?;
-    // A reshare deals from this share, which belongs to an earlier attempt than the step's.
-    let share_in_force = match epochs.in_force {
-        Some(epoch) => share(store, name, version, epoch.number)?,
+    let head_hash = head(store, &ChainId::Key(name.clone()))?;
+    let head = head_hash.map(|hash| order(store, &hash)).transpose()?.flatten();
+    let order = match attempt.as_ref().map(|attempt| attempt.prepared().order) {
+        // Usually the attempt runs under the newest order.
+        Some(hash) if Some(hash) == head_hash => head.clone(),
+        Some(hash) => order(store, &hash)?,
         None => None,
     };
-    let mut state = VersionState {
-        head: head_order(store, &ChainId::Key(name.clone()))?,
+    Ok(VersionState {
+        head,
         rotation: head_order(store, &ChainId::Rotation(name.clone()))?,
         frozen: get(store, Tree::Records, &named(tag::FROZEN, name), "freeze")?,
-        share_in_force,
         standing: epochs,
         record: record(store, name, version)?,
         newest: newest(store, name, version)?,
-        bundle: store
-            .get(Tree::Records, &attempt_key(tag::BUNDLE, name, version, subject.number))?
-            .map(|b| b.to_vec()),
-        order: match &attempt {
-            Some(attempt) => order(store, &attempt.prepared().order)?,
-            None => None,
-        },
+        order,
         attempt,
         ..VersionState::default()
-    };
-    for kind in SecretKind::ALL {
-        let key = attempt_key(kind as u8, name, version, subject.number);
-        if let Some(bytes) = store.get(Tree::Secrets, &key)? {
-            state.secrets.set(kind, &bytes).map_err(|_| RecordError::Damaged("secret"))?;
-        }
+    })
+}
+
+fn load_secret(
+    store: &dyn Store,
+    subject: &Subject,
+    kind: SecretKind,
+    state: &mut VersionState,
+) -> Read<()> {
+    let place = attempt_key(kind as u8, &subject.key, subject.version, subject.number);
+    if let Some(bytes) = store.get(Tree::Secrets, &place)? {
+        state.secrets.set(kind, &bytes).map_err(|_| RecordError::Damaged("secret"))?;
     }
-    Ok(state)
+    Ok(())
 }
 
 /// Adds a step's changes to a batch. `sequence` gives each order its number.
