@@ -29,7 +29,7 @@ pub enum Order {
         /// you can repeat an interrupted command
         file: PathBuf,
         /// Number of keys to process concurrently, for a directory
-        #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=256))]
+        #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=256))]
         at_once: u16,
     },
     /// Resolve a fork: choose between two orders with the same predecessor (order)
