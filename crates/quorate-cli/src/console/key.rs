@@ -72,7 +72,7 @@ fn version((key, epoch): &(VerifiedKey, VerifiedEpoch)) -> Value {
     json!({
         "version": public.version.get(), "epoch": public.epoch.number,
         "threshold": public.committee.threshold().get(), "nodes": public.committee.size(),
-        "ordered": key.order().order().issued_at.0, "public_key": hex::encode(public.public_key()),
+        "ordered": key.order().order().issued_at.0, "public_key": crate::render::public_key(public),
         "imported": key.order().import().is_some(), "exportable": key.create().rights.exportable,
     })
 }

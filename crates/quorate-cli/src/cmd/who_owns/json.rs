@@ -66,7 +66,7 @@ fn version(custody: &KeyCustody, epoch: &VerifiedEpoch, now: Millis) -> Value {
     json!({
         "version": public.version.get(),
         "epoch": public.epoch.number,
-        "public_key": hex::encode(public.public_key()),
+        "public_key": crate::render::public_key(public),
         "disabled": custody.state().is_some_and(|state| state.disabled.has(public.version)),
         "threshold": public.committee.threshold().get(),
         "holders": holders.collect::<Value>(),

@@ -103,7 +103,7 @@ fn key(custody: &KeyCustody) -> Section {
     let is_exportable = custody.versions.iter().any(|(birth, _)| birth.create().rights.exportable);
     let rows = vec![
         row("Version", format!("{}, to {} ({})", public.version, public.purpose, public.suite)),
-        row("Public key", hex::encode(public.public_key())),
+        row("Public key", crate::render::public_key(public)),
         row("Export", if is_exportable { "operators can order it" } else { "not permitted" }),
     ];
     Section { title: "Key", rows }
