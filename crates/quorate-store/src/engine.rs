@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Bytes that sled may keep in memory.
-pub(crate) const CACHE: u64 = 32 << 20;
+const CACHE: u64 = 32 << 20;
 /// The same for a copy that is only read from end to end.
 pub(crate) const SCAN_CACHE: u64 = 4 << 20;
 
@@ -27,6 +27,13 @@ pub(crate) const SCAN_CACHE: u64 = 4 << 20;
 /// accesses to one of 256 shards, and its iterator accesses each page once. Without further accesses a
 /// scan would hold up to 16,384 pages beyond [`CACHE`], which are hundreds of MiB.
 const BYTES_PER_ACCESS: usize = 2048;
+
+/// Returns the bytes that sled may cache of a store with so many records.
+pub(crate) fn cache_for(records: u64) -> u64 {
+    // No cache holds a useful part of 20,000 keys, and each thread that reads them all leaves twice
+    // the cache's size with the allocator.
+    if records > 200_000 { CACHE / 4 } else { CACHE }
+}
 
 /// A sled tree and its file.
 pub(crate) struct Engine {

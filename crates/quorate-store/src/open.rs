@@ -18,7 +18,7 @@ use crate::{
     audit_log::AuditLog,
     commit::Live,
     disk::{Disk, OnPoison, open_existing, temporary_path, unreadable},
-    engine::{CACHE, Changes, Engine},
+    engine::{Changes, Engine, cache_for},
     format::Format,
     kek::{Kek, Stretch},
     keyring::Keyring,
@@ -140,13 +140,14 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     let slots = Slots::open(dir)?;
     let newest = slots.newest(&owner, &public)?;
 
-    let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir), CACHE)?;
+    let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir), cache_for(newest.count))?;
     // Verification: the records against the manifest, then their keys, then the audit log.
-    let mut census = census(&engine, newest.count)?;
+    let reading = Reading { engine: &engine, owner: &owner, keyring: &keyring };
+    let mut census = census(&reading, newest.count)?;
     let manifest = verify_manifest(&engine, &mut census, &slots, &newest, |bytes| {
         Manifest::verify(bytes, &owner, &public)
     })?;
-    census.check_keys(&Reading { engine: &engine, owner: &owner, keyring: &keyring })?;
+    census.opened?;
     let audit = AuditLog::open(
         Arc::clone(&disk),
         Room::new(dir, opening.limits),

@@ -100,18 +100,22 @@ pub(crate) struct Census {
     pub(crate) index: Index,
     pub(crate) sealed: BTreeMap<EpochId, Heads>,
     pub(crate) log: LogRecords,
+    /// Whether each epoch has a key that opens its records. A wrong manifest is reported first.
+    pub(crate) opened: Result<(), StoreError>,
 }
 
 /// Reads every physical record and verifies its checksum. There are about `expected` of them.
-pub(crate) fn census(engine: &Engine, expected: u64) -> Result<Census, StoreError> {
+pub(crate) fn census(reading: &Reading<'_>, expected: u64) -> Result<Census, StoreError> {
+    let engine = reading.engine;
     let index = Index::with_capacity(expected);
     let sealed = BTreeMap::new();
-    let mut census = Census { manifest: None, index, sealed, log: LogRecords::default() };
+    let mut census =
+        Census { manifest: None, index, sealed, log: LogRecords::default(), opened: Ok(()) };
     // Reading and hashing take about the same time, so a second thread does the hashing.
     let (sender, chunks) = mpsc::sync_channel::<Vec<Entry>>(4);
     let check = move || {
         for (key, value) in chunks.into_iter().flatten() {
-            census.add(engine, &key, &value)?;
+            census.add(reading, &key, &value)?;
         }
         census.index.sort();
         Ok(census)
@@ -139,7 +143,8 @@ fn send_entries(engine: &Engine, sender: &mpsc::SyncSender<Vec<Entry>>) -> Resul
 }
 
 impl Census {
-    fn add(&mut self, engine: &Engine, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+    fn add(&mut self, reading: &Reading<'_>, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+        let engine = reading.engine;
         // The manifest contains the root, so it cannot be a leaf under it.
         if key == MANIFEST_KEY {
             self.manifest = Some(value.to_vec());
@@ -148,26 +153,18 @@ impl Census {
         let leaf = record::leaf(key, value).ok_or_else(|| changed(engine, key))?;
         self.log.add(engine.dir(), key, value)?;
         // No stored list says which records an epoch has, so it is rebuilt for later erasures.
-        if record::split_head_key(key).is_some()
+        if let Some((tree, name)) = record::split_head_key(key)
             && let Some(epoch) =
                 record::decode_head(value).ok_or_else(|| changed(engine, key))?.epoch
         {
-            self.sealed.entry(epoch).or_default().insert(key);
+            let heads = self.sealed.entry(epoch).or_default();
+            // One record proves the epoch's key. The manifest's root covers the others.
+            if heads.iter().next().is_none() && self.opened.is_ok() {
+                self.opened = guarded(engine.dir(), || reading.open(tree, name, value).map(drop));
+            }
+            heads.insert(key);
         }
         self.index.load(merkle::place(key), leaf);
-        Ok(())
-    }
-
-    /// Checks that each epoch with live records has a key that opens one of them.
-    pub(crate) fn check_keys(&self, reading: &Reading<'_>) -> Result<(), StoreError> {
-        // One record proves the epoch's key. The manifest's root covers the others.
-        let mut heads: Vec<&[u8]> =
-            self.sealed.values().filter_map(|heads| heads.iter().next()).collect();
-        // In the order of their keys, sled reads each page once.
-        heads.sort_unstable();
-        for (tree, key) in heads.into_iter().filter_map(record::split_head_key) {
-            reading.get(tree, key)?;
-        }
         Ok(())
     }
 }
