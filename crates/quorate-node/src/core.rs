@@ -21,7 +21,7 @@ use crate::{
     nonces::{NonceLimits, Nonces},
     outlook::Outlooks,
     permits::Permits,
-    quarantine::{self, Quarantine, QuarantineStatus},
+    quarantine::{self, Quarantine},
     records,
     release::Releases,
     replay::{ReplayCache, ReplayLimits},
@@ -94,6 +94,8 @@ pub(crate) struct Core {
     draining: AtomicBool,
     /// The cached number of keys that lack a share here; `None` after a change.
     shareless: Mutex<Option<u64>>,
+    /// The cached number of served key versions; `None` after a change.
+    served: Mutex<Option<u64>>,
     /// The cached greatest threshold of a served key; `None` after a possible change.
     threshold: Mutex<Option<Option<Threshold>>>,
     /// Serialises updates of peers' checkpoints.
@@ -158,6 +160,7 @@ impl Core {
             replay: Mutex::new(replay),
             draining: AtomicBool::new(false),
             shareless: Mutex::new(None),
+            served: Mutex::new(None),
             threshold: Mutex::new(None),
             sightings: Mutex::new(()),
             roster_lock: Mutex::new(()),
@@ -264,6 +267,13 @@ impl Core {
         *cached.get_or_insert_with(|| count(self).unwrap_or(0))
     }
 
+    /// Returns the cached number of served key versions, or 0 if the store is unreadable.
+    pub(crate) fn served_versions(&self) -> u64 {
+        let mut cached = lock(&self.served);
+        *cached = cached.or_else(|| records::count_serving(&*self.store).ok());
+        cached.unwrap_or(0)
+    }
+
     /// Returns the cached greatest threshold of a served key. An unreadable store gives the
     /// greatest possible one; other calls report that error.
     pub(crate) fn greatest_threshold(&self) -> Option<Threshold> {
@@ -287,6 +297,7 @@ impl Core {
         ecdsa::prune(self, Some(name));
         self.forget_shareless();
         *lock(&self.threshold) = None;
+        *lock(&self.served) = None;
     }
 
     /// Does [`Core::forget_key`] for all keys.
@@ -296,6 +307,7 @@ impl Core {
         ecdsa::prune(self, None);
         self.forget_shareless();
         *lock(&self.threshold) = None;
+        *lock(&self.served) = None;
     }
 
     /// Invalidates the count of missing shares after a ceremony or a new roster.
@@ -305,6 +317,9 @@ impl Core {
 
     /// Updates the cached figures after a committed step has changed a key version.
     pub(crate) fn have_changed(&self, before: Holding, after: Holding) {
+        if before.is_served != after.is_served {
+            *lock(&self.served) = None;
+        }
         if before.lacks_share || after.lacks_share {
             self.forget_shareless();
         }
@@ -346,7 +361,7 @@ impl Core {
             "removed"
         } else if clock::is_impossible(self.now().wall) {
             "wrong clock"
-        } else if quarantine::status(self) != QuarantineStatus::Free {
+        } else if quarantine::applies(self) {
             "quarantined"
         } else {
             "serving"

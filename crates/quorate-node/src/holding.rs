@@ -13,6 +13,8 @@ pub(crate) struct Holding {
     pub(crate) threshold: Option<Threshold>,
     /// Whether an epoch is in force that the node does not serve.
     pub(crate) lacks_share: bool,
+    /// Whether the node serves any epoch, in force or not.
+    pub(crate) is_served: bool,
 }
 
 impl Holding {
@@ -31,6 +33,7 @@ impl Holding {
         let served = record.filter(|_| epochs.serves().next().is_some());
         Self {
             threshold: served.map(|record| record.certificate.public.committee.threshold()),
+            is_served: epochs.serves().next().is_some(),
             lacks_share: epochs.in_force.is_some_and(|epoch| epochs.serves().all(|e| e != epoch)),
         }
     }

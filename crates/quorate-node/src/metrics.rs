@@ -5,7 +5,6 @@ use crate::{
     core::Core,
     cosigning,
     quarantine::{self, QuarantineStatus},
-    records,
 };
 use prometheus_client::{
     encoding::{EncodeLabelSet, text::encode},
@@ -47,11 +46,7 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
     table.register("alarms", "Restored disk images and cloned processes found", alarms.clone());
     table.register("peer_log_alarm", "1 if a peer's log has this problem", log_alarms(core));
     for (name, help, value) in [
-        (
-            "keys",
-            "Key versions of which this node holds an active share",
-            records::count_serving(&*core.store).unwrap_or(0),
-        ),
+        ("keys", "Key versions of which this node holds an active share", core.served_versions()),
         ("replay_entries", "Request ids in the replay cache", core.replay(|c| c.len()) as u64),
         ("presignatures", "Unused ECDSA presignatures", core.ecdsa.count_presignatures()),
         ("open_rounds", "ECDSA requests whose rounds are under way", core.ecdsa.count_exchanges()),

@@ -313,7 +313,13 @@ fn serve(
         }
         // Background tasks hold weak references, so that `stop` can close the store.
         let weak_core = Arc::downgrade(&core);
-        tokio::task::spawn_blocking(move || grantees::know_all(&weak_core));
+        tokio::task::spawn_blocking(move || {
+            // The first witness will need this figure, which takes a pass over all keys.
+            if let Some(core) = weak_core.upgrade() {
+                core.greatest_threshold();
+            }
+            grantees::know_all(&weak_core);
+        });
         tokio::spawn(health::run(Arc::downgrade(&core), health.clone(), stop.clone()));
         tokio::spawn(destroy::run(Arc::downgrade(&core), stop.clone()));
         tokio::spawn(ecdsa::sweep(Arc::downgrade(&core), stop.clone()));

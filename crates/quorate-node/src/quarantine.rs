@@ -110,6 +110,14 @@ fn peers(threshold: Threshold) -> usize {
     threshold.as_usize() - 1
 }
 
+/// Whether any served key is in quarantine.
+pub(crate) fn applies(core: &Core) -> bool {
+    // Every threshold needs a witness. So a node that has just started need not read its keys.
+    let is_unconfirmed = lock(&core.quarantine.0).by.is_empty();
+    (is_unconfirmed && core.cluster().roster().nodes.len() > 1)
+        || status(core) != QuarantineStatus::Free
+}
+
 /// Returns the status of the whole node, which the key with the greatest threshold determines.
 pub(crate) fn status(core: &Core) -> QuarantineStatus {
     let (witnesses, proof) = {

@@ -25,7 +25,7 @@ pub(crate) use rosters::{delete_roster, follows_from, put_follows_from, put_rost
 pub(crate) use scan::Scan;
 pub(crate) use versions::{
     births, count_serving, count_shareless, creations, delete_epochs, delete_serving, epochs,
-    greatest_threshold, newest, newest_version, record,
+    greatest_threshold, newest, newest_order, newest_version, record,
 };
 
 use crate::core::Core;

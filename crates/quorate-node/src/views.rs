@@ -17,8 +17,8 @@ use quorate_rpc::{
     },
 };
 use quorate_types::{
-    Action, ChainId, EpochPublic, Format, KeyName, KeyRecord, KeyVersion, Order, RefusalReason,
-    SetKeyState, Tag, Terms,
+    Action, EpochPublic, Format, KeyName, KeyRecord, KeyVersion, Order, RefusalReason, SetKeyState,
+    Tag, Terms,
 };
 
 /// Returns the records of a key version, or of the newest one if `version` is 0.
@@ -44,12 +44,6 @@ pub(crate) fn get_key(core: &Core, name: &str, version: u32) -> Result<GetKeyRes
     let exports = exports::history(store, &name, version).map_err(failed)?;
     let exports = exports.iter().map(Format::to_bytes).collect();
     Ok(GetKeyResponse { record: record.to_bytes(), newest, exports })
-}
-
-fn newest_order(core: &Core, name: &KeyName) -> Result<Option<Order>, RecordError> {
-    let chain = ChainId::Key(name.clone());
-    let Some(signed) = records::head_order(&*core.store, &chain)? else { return Ok(None) };
-    Order::from_bytes(&signed.0.body).map(Some).map_err(|_| RecordError::Damaged("order"))
 }
 
 /// Returns a page of the visible keys by name. The page ends early if the summaries are large.
@@ -115,10 +109,13 @@ fn weight(key: &KeySummary) -> usize {
 /// Summarises a key; `None` if no order that creates its shares is known.
 fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordError> {
     let store = &*core.store;
-    let Some(order) = newest_order(core, name)? else { return Ok(None) };
+    let mut births = records::births(store, name)?;
+    let Some(order) = records::newest_order(store, name, births.last().cloned())? else {
+        return Ok(None);
+    };
+    let order = records::parse_order(&order)?;
     let Some(terms) = Terms::of(&order.action) else { return Ok(None) };
     // An ordered version counts as the newest only once its ceremony has finished.
-    let mut births = records::births(store, name)?;
     let newest = births.pop();
     let version = newest.as_ref().map_or(terms.newest, |r| r.certificate.public.version);
     // One imported or exported version marks the key permanently, since a copy of that version
@@ -214,7 +211,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
     let me = &core.me;
     let state = core.state();
     // The status must work with a failing store, so a read error only zeroes the count.
-    let keys = records::count_serving(&*core.store).unwrap_or(0);
+    let keys = core.served_versions();
     let shareless = core.shareless(records::count_shareless);
     let behind = format!(
         "holds no share of {shareless} of its keys, whose shares moved while it was away: \
@@ -264,7 +261,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
 pub(crate) fn checkpoint(core: &Core) -> CheckpointResponse {
     CheckpointResponse {
         checkpoint: life::checkpoint(core).to_bytes(),
-        quarantined: quarantine::status(core) != QuarantineStatus::Free,
+        quarantined: quarantine::applies(core),
         told: core.quarantine.witnesses().iter().map(|n| u32::from(n.get())).collect(),
         inquiry: core.inquiries.question(core).unwrap_or_default(),
         lacks: core.inquiries.lacks(),

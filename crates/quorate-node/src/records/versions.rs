@@ -1,7 +1,7 @@
 //! Public records of key versions: their certificates and epochs.
 
 use super::{
-    Read, RecordError, Scan, get, head_order, parse_order, tag, tagged, version_key,
+    Read, RecordError, Scan, get, head, order, parse_order, tag, tagged, version_key,
     versions_prefix,
 };
 use crate::core::Core;
@@ -9,7 +9,8 @@ use quorate_ceremony::Standing;
 use quorate_crypto::Threshold;
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    ChainId, Committee, CreateKey, Format, KeyName, KeyRecord, KeyVersion, order::MAX_VERSIONS,
+    ChainId, Committee, CreateKey, Format, KeyName, KeyRecord, KeyVersion, SignedOrder,
+    order::MAX_VERSIONS,
 };
 use std::borrow::Cow;
 
@@ -49,15 +50,35 @@ pub(crate) fn births(store: &dyn Store, name: &KeyName) -> Read<Vec<KeyRecord>> 
 /// if it creates one.
 pub(crate) fn creations(store: &dyn Store, name: &KeyName) -> Read<Vec<CreateKey>> {
     let mut creations = Vec::new();
-    for record in births(store, name)? {
+    let mut births = births(store, name)?;
+    for record in &births {
         let version = record.certificate.public.version;
         creations
             .extend(parse_order(&record.order)?.action.create_key_of(version).map(Cow::into_owned));
     }
-    if let Some(head) = head_order(store, &ChainId::Key(name.clone()))? {
+    // A version whose ceremony has not finished has only its order.
+    if let Some(head) = newest_order(store, name, births.pop())? {
         creations.extend(parse_order(&head)?.action.create_key().cloned());
     }
     Ok(creations)
+}
+
+/// Returns the head of a key's chain. `birth` is the certificate of its newest version.
+pub(crate) fn newest_order(
+    store: &dyn Store,
+    name: &KeyName,
+    birth: Option<KeyRecord>,
+) -> Read<Option<SignedOrder>> {
+    let Some(hash) = head(store, &ChainId::Key(name.clone()))? else { return Ok(None) };
+    // Orders are stored by hash, so a pass over all keys would load a page for each. Usually the
+    // record of the epoch in force contains the same order.
+    if let Some(birth) = birth {
+        let record = newest(store, name, birth.certificate.public.version)?.unwrap_or(birth);
+        if record.certificate.public.order == hash {
+            return Ok(Some(record.order));
+        }
+    }
+    order(store, &hash)
 }
 
 /// Returns the newest created version of a key. An exponential search avoids reading the records of

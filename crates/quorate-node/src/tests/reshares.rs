@@ -148,3 +148,11 @@ fn epoch_is_superseded_only_after_retirement() {
     assert_eq!(superseded(core, [list(core, None).unwrap(), old.clone()].concat()).unwrap(), old);
     assert!(superseded(core, vec![old[0].clone(); 4097]).is_err());
 }
+
+#[test]
+fn cached_count_follows_a_new_key() {
+    let (world, ..) = born();
+    assert_eq!(world.nodes[0].core.served_versions(), 1);
+    world.give_birth(&world.create("other", 1, quorate_types::Hash::default()));
+    assert_eq!(world.nodes[0].core.served_versions(), 2);
+}
