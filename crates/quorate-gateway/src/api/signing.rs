@@ -90,7 +90,7 @@ impl Caller {
         };
         let mut key = self.backend().key(&request.key).await?;
         // After a rotation this replaces `key`, so the response names the version that has signed.
-        let (signatures, _) = batch.sign(&self.client, &mut key).await?;
+        let (signatures, _) = batch.sign::<Failure>(&self.client, &mut key).await?;
         let signatures = signatures.into_iter().map(Bytes::from).collect();
         Ok(SignBatchResponse { signatures, version: key.version().get() })
     }
@@ -124,7 +124,7 @@ impl Caller {
             encoding,
             follows_rotation: target.version == 0,
         };
-        let (signatures, _) = request.sign(&self.client, &mut key).await?;
+        let (signatures, _) = request.sign::<Failure>(&self.client, &mut key).await?;
         let signature = single(signatures);
         // Finding the id costs as much as a verification, and only wallets need it.
         let recovery_id = match (Scheme::from_key(&key)?, key.ecdsa_public_key()) {

@@ -34,7 +34,7 @@ pub(super) async fn sign(call: &Call) -> Result<Response, KmsError> {
         encoding: Encoding::Der,
         follows_rotation: true,
     };
-    let (signatures, report) = to_sign.sign(&call.client, &mut named.key).await?;
+    let (signatures, report) = to_sign.sign::<KmsError>(&call.client, &mut named.key).await?;
     aws::log_liars(&report);
     Ok(reply(&json!({
         "KeyId": named.arn(),

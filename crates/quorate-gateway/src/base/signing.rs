@@ -2,7 +2,7 @@
 
 use super::{Backend, Failure, FailureKind};
 use quorate_client::{
-    Client, EncryptionContext, Error, Key, Report, Signature, Suite,
+    Client, EncryptionContext, Error, Key, Report, Signature, Suite, Why,
     ecdsa::{self, Input},
 };
 
@@ -80,7 +80,27 @@ pub(crate) struct ToSign<'a> {
 
 impl ToSign<'_> {
     /// Returns a signature for each input. Afterwards `key` is the version that has signed.
-    pub(crate) async fn sign(
+    /// `E` is the door's error.
+    pub(crate) async fn sign<E>(
+        &self,
+        client: &Client,
+        key: &mut Key,
+    ) -> Result<(Vec<Vec<u8>>, Report), E>
+    where
+        E: From<Error> + From<Failure>,
+    {
+        let has_digest = self.inputs.iter().any(|input| matches!(input, Input::Digest(_)));
+        self.ask_quorum(client, key).await.map_err(|error| {
+            // A tool rarely tells its user that it sends a digest, and the same grant signs messages.
+            if has_digest && error.unmet() == Some(Why::Operation) {
+                let text = format!("{error}; to sign a digest, the grant must name sign-digest");
+                return Failure::new(FailureKind::Denied, text).into();
+            }
+            error.into()
+        })
+    }
+
+    async fn ask_quorum(
         &self,
         client: &Client,
         key: &mut Key,

@@ -4,7 +4,7 @@
 mod payload;
 
 use super::{Result, with_backend};
-use crate::base::{Backend, ClientSettings, Encoding, Scheme, ToSign, ToVerify};
+use crate::base::{Backend, ClientSettings, Encoding, Failure, Scheme, ToSign, ToVerify};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::Parser;
 use payload::Payload;
@@ -75,7 +75,7 @@ async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value>
             };
             let client =
                 backend.client().with_claims(Claims::from_pairs([("gateway", "sigstore")])?);
-            let (signatures, _) = request.sign(&client, &mut key).await?;
+            let (signatures, _) = request.sign::<Failure>(&client, &mut key).await?;
             Ok(json!({ "signature": BASE64_STANDARD.encode(&signatures[0]) }))
         }
         "verifySignature" => {

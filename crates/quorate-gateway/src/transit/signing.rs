@@ -61,7 +61,7 @@ async fn sign_group(
         // Nodes sign only with the newest version, so a named one fails after a rotation.
         follows_rotation: version == 0,
     };
-    let (signatures, _) = batch.sign(&request.client, &mut key).await?;
+    let (signatures, _) = batch.sign::<Failure>(&request.client, &mut key).await?;
     let rows = signatures.iter().map(|signature| {
         let signature = versioned::format(options.base64, key.version(), signature);
         Ok(json!({ "signature": signature, "key_version": key.version().get() }))
