@@ -169,6 +169,25 @@ mod tests {
         assert_eq!(run(&failover, vec![down(), down()]).await.0, 2);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn only_idle_callers_retry_an_overloaded_server() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let key = IdentityKey::from_seed(&[1; 32]);
+        let dialer = Dialer::new(&key, DialOptions::default()).unwrap();
+        let channel = dialer.channel(&silent.local_addr().unwrap().to_string(), key.public());
+        let failover = Failover::new(vec![channel.unwrap()]);
+        let shed = Err(Fault::overloaded("full", Duration::from_millis(50)));
+        assert_eq!(run(&failover, vec![shed.clone(), Ok(1)]).await, (2, Ok(1)));
+
+        let request = quorate_rpc::v1::EvaluateRequest::default();
+        let deadline = Deadline::after(Duration::from_secs(60));
+        tokio::select! {
+            biased;
+            _ = failover.channels[0].ask_coordinator(&request, deadline) => panic!("nobody answers"),
+            outcome = run(&failover, vec![shed.clone(), Ok(1)]) => assert_eq!(outcome, (1, shed)),
+        }
+    }
+
     /// The first server accepts connections and never answers.
     #[tokio::test(start_paused = true)]
     async fn a_silent_server_is_left_for_another() {
