@@ -95,6 +95,42 @@ fn many_keys_start_list_and_refresh() {
     assert_eq!(refreshed["moved"], keys + 1);
     assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
     print_memory(&cluster);
+    miss_a_refresh(&mut cluster, &format!("k{:07}", keys - 1));
+}
+
+/// Checks that a member which missed a refresh has erased its old share by the time it serves.
+fn miss_a_refresh(cluster: &mut Cluster, key: &str) {
+    let member = committee(cluster, key)[0];
+    cluster.kill(member);
+    ok(&cluster.operator(&["share", "refresh", key, "--allow-absent", "1", "--yes"]));
+    cluster.start_node(member);
+    timed("return", || wait_for("the member serves", || cluster.is_serving(member)));
+    let status = ok(&cluster.operator(&["--output", "json", "cluster", "status"]));
+    assert!(status.contains("holds no share of 1 of its keys"), "{status}");
+}
+
+/// `cargo build --release && cargo test --release -p quorate-tests full_node -- --ignored --nocapture`
+///
+/// Seeds only one node, with a share of every key.
+#[test]
+#[ignore = "measures; run in release on an idle machine"]
+fn full_node_starts_with_all_its_shares() {
+    let keys: u64 = std::env::var("QUORATE_KEYS").map_or(100_000, |keys| keys.parse().unwrap());
+    let mut cluster = Cluster::of(5).start();
+    cluster.stop_coordinator();
+    (1..=5).for_each(|node| assert!(cluster.stop(node).success()));
+    timed("seeding", || seed::seed(&cluster.home(""), keys, 1));
+    let log = cluster.log("node-1");
+    for _ in 0..3 {
+        std::fs::write(&log, "").unwrap();
+        cluster.start_node(1);
+        timed("listening", || {
+            wait_for("it listens", || std::fs::read_to_string(&log).unwrap().contains("serving"))
+        });
+        timed("then healthy", || wait_for("it is healthy", || cluster.is_healthy(1)));
+        print_memory(&cluster);
+        assert!(cluster.stop(1).success());
+    }
 }
 
 fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
