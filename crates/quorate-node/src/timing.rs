@@ -32,7 +32,7 @@ pub(crate) const GRANT_WARNING_MS: u64 = 30 * Millis::DAY;
 /// The longest wait of a carrier's call for a round, well below [`REQUEST_TIMEOUT`].
 pub(crate) const ROUND_POLL: Duration = Duration::from_secs(1);
 /// The time without a call after which a carrier counts as gone. It may be waiting for a slow peer,
-/// but no coordinator waits longer than this.
+/// but closes the request before this.
 pub(crate) const EXCHANGE_IDLE: Duration = Duration::from_secs(15);
 /// The longest time from the decision about a request to its last round. A carrier cannot keep a
 /// granted request for later.

@@ -8,7 +8,7 @@ mod remote;
 
 use crate::{
     pool::Outcome,
-    timing::{MAX_CLOSING_TIME, SIGNER_POLL, SIGNER_SILENCE},
+    timing::{MAX_CLOSING_TIME, MAX_LETTER_WAIT, MAX_ROUNDS_TIME, SIGNER_POLL, SIGNER_SILENCE},
 };
 use mailbox::Mailbox;
 use quorate_crypto::ecdsa::{MAX_LETTER_LEN, ROUNDS};
@@ -61,7 +61,7 @@ pub async fn carry<L: SignerLink>(
     deadline: Deadline,
 ) -> Outcome<NodeAnswer> {
     let mailbox = Arc::new(Mailbox::new(links.iter().map(|(node, _)| *node)));
-    let left = deadline.remaining();
+    let left = deadline.remaining().min(MAX_ROUNDS_TIME);
     let closing = Deadline::after(left - (left / 5).min(MAX_CLOSING_TIME));
     let mut results = Vec::new();
     for (node, link) in links {
@@ -123,7 +123,8 @@ impl<L: SignerLink> Courier<L> {
                 return Ok(answer);
             }
             self.mailbox.post(self.node, round, response.letters)?;
-            let mut letters = match self.mailbox.collect(self.node, round, self.closing).await {
+            let until = self.closing.within(MAX_LETTER_WAIT);
+            let mut letters = match self.mailbox.collect(self.node, round, until).await {
                 Ok(letters) => letters,
                 Err(late) => return self.close(request, late).await,
             };

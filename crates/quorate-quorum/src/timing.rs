@@ -31,3 +31,7 @@ pub(crate) const SIGNER_POLL: Duration = Duration::from_millis(500);
 pub(crate) const SIGNER_SILENCE: Duration = Duration::from_secs(3);
 /// The most time that is reserved to close unfinished rounds: two round trips across continents.
 pub(crate) const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);
+/// The longest wait for the letters of other signers. A node drops a request after 15 idle seconds.
+pub(crate) const MAX_LETTER_WAIT: Duration = Duration::from_secs(12);
+/// The longest time for all rounds. A node drops a request after a minute.
+pub(crate) const MAX_ROUNDS_TIME: Duration = Duration::from_secs(55);
