@@ -29,7 +29,7 @@ def shared_keys(cluster: Cluster) -> dict[str, Any]:
         cluster.operator("key", "create", key, "--purpose=sign", f"--suite={suite}", "--client=client")
         if key != ED25519:
             cluster.grant(key, "--operations=sign,sign-digest")
-    return {key: load_pem_public_key(cluster.client("key", "public", key, "--format=pem")) for key in KEYS}
+    return {key: load_pem_public_key(cluster.client("key", "show", key, "--pem")) for key in KEYS}
 
 
 class Token:
