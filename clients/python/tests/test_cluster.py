@@ -207,6 +207,13 @@ def test_what_a_quorum_signs_anybody_verifies(cluster: RealCluster, client: Clie
             client.verify("release", message + b"x", signature)
 
 
+@pytest.fixture
+def patient(cluster: RealCluster) -> Iterator[Client]:
+    """A client that gives debug builds on a loaded machine enough time to pair."""
+    with Client.open(cluster.home, timeout=60) as client:
+        yield client
+
+
 def ecdsa_key(cluster: RealCluster, name: str, suite: str) -> str:
     """Creates a key whose threshold of two needs only one pair of signers."""
     cluster.operator("key", "create", name, "--purpose", "sign", "--suite", suite, "--threshold", "2")
@@ -215,21 +222,21 @@ def ecdsa_key(cluster: RealCluster, name: str, suite: str) -> str:
 
 @pytest.mark.parametrize("suite", ["ecdsa-p256", "ecdsa-secp256k1"])
 def test_others_verify_ecdsa_signatures_and_tokens(
-    cluster: RealCluster, client: Client, suite: str, tmp_path: Path
+    cluster: RealCluster, patient: Client, suite: str, tmp_path: Path
 ) -> None:
     key = ecdsa_key(cluster, suite, suite)
-    token = client.sign_jwt(key, {"sub": "grün"})
-    jwk = json.loads(cluster.rust("key", "public", key, "--format", "jwk"))
-    assert jwk == client.key(key).jwk()
+    token = patient.sign_jwt(key, {"sub": "grün"})
+    jwk = json.loads(cluster.rust("key", "show", key, "--jwk"))
+    assert jwk == patient.key(key).jwk()
     assert jwt.decode(token, jwt.PyJWK(jwk)) == {"sub": "grün"}
 
     messages = [b"", bytes(65_536), *(bytes([i]) for i in range(8))]
-    signatures, report = client.sign_ecdsa_batch(key, messages, CONTEXT)
+    signatures, report = patient.sign_ecdsa_batch(key, messages, CONTEXT)
     assert len({signature.r for signature in signatures}) == 10 and report.suspects == []
     path = tmp_path / "signature"
     path.write_bytes(signatures[1].to_der())
     cluster.rust("verify", "--key", key, "--signature", str(path), stdin=messages[1])
-    client.verify_ecdsa(key, b"x", EcdsaSignature.from_der(cluster.rust("sign", "--key", key, stdin=b"x")))
+    patient.verify_ecdsa(key, b"x", EcdsaSignature.from_der(cluster.rust("sign", "--key", key, stdin=b"x")))
 
     command = [sys.executable, "-m", "quorate", "--home", str(cluster.home)]
     path.write_bytes(subprocess.check_output([*command, "sign", "--key", key], input=b"x"))
@@ -238,26 +245,26 @@ def test_others_verify_ecdsa_signatures_and_tokens(
 
     digest = hashlib.sha256(b"x").digest()
     with pytest.raises(RefusedError, match="does not cover this operation"):
-        client.sign_ecdsa_digest(key, digest)
+        patient.sign_ecdsa_digest(key, digest)
     cluster.operator("key", "grant", key, "--client", "client", "--operations", "sign,sign-digest")
-    client.verify_ecdsa(key, b"x", client.sign_ecdsa_digest(key, digest))
+    patient.verify_ecdsa(key, b"x", patient.sign_ecdsa_digest(key, digest))
 
 
-def test_ecdsa_survives_outage_refresh_and_rotation(cluster: RealCluster, client: Client) -> None:
+def test_ecdsa_survives_outage_refresh_and_rotation(cluster: RealCluster, patient: Client) -> None:
     key = ecdsa_key(cluster, "wallet", "ecdsa-secp256k1")
-    client.prepare_signing(key, 3)
-    first = client.key(key)
+    patient.prepare_signing(key, 3)
+    first = patient.key(key)
     cluster.operator("share", "refresh", key)
-    first.verify_ecdsa(b"x", client.sign_ecdsa(key, b"x", version=1))
+    first.verify_ecdsa(b"x", patient.sign_ecdsa(key, b"x", version=1))
     cluster.operator("key", "rotate", key)
     with pytest.raises(RefusedError, match="newer version"):
-        client.sign_ecdsa(key, b"x", version=1)
+        patient.sign_ecdsa(key, b"x", version=1)
     cluster.stop("node-1")
     try:
-        token = client.sign_jwt(key, {"sub": "alice"})
+        token = patient.sign_jwt(key, {"sub": "alice"})
     finally:
         cluster.start("quorate-node", "node-1")
-    assert jwt.decode(token, jwt.PyJWK(client.key(key, 2).jwk())) == {"sub": "alice"}
+    assert jwt.decode(token, jwt.PyJWK(patient.key(key, 2).jwk())) == {"sub": "alice"}
 
 
 def test_a_batch_of_three_hundred_is_signed(client: Client) -> None:

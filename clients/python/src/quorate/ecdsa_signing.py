@@ -102,6 +102,8 @@ class _Attempt:
         for _ in range(MAX_SETS):
             # A request that cannot finish would hide the real cause behind a timeout.
             if self.asking.left < self.asking.asker.timeout / 10:
+                if self.asking.tired:
+                    self.stock.avoid(self.asking.tired, self.key.committee.indices)
                 break
             signers = self._choose() or self._reconsider()
             if signers is None:
