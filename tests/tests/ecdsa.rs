@@ -139,6 +139,7 @@ fn ssh_and_exported_key_agree(cluster: &Cluster) {
         operator key combine p256 --recipient-key recipient --out p256.key
         openssl dgst -sha256 -sign p256.key -out sig large
         client verify --key p256 --signature sig large
+        ssh-keygen -y -f p256.key > p256.key.pub
         ssh-keygen -Y sign -f p256.key -n file < large > sig
         client verify --key p256 --signature sig large",
         keygen["recipient"]

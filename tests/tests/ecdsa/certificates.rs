@@ -1,36 +1,27 @@
-//! A certificate authority whose key three of five nodes use, while one of them lies.
+//! A certificate authority whose key three of five nodes use.
 
-use super::{fails, is_installed, run, shell};
-use quorate_tests::{Cluster, ok, stderr};
+use super::{fails, is_installed, patient_client, run};
+use quorate_tests::Cluster;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject};
-use std::process::Command;
 
-#[test]
-fn chain_verifies_although_a_signer_lies() {
+#[tokio::test(flavor = "multi_thread")]
+async fn openssl_and_webpki_accept_a_quorums_chain() {
     if !is_installed("openssl") {
         return;
     }
-    let mut cluster = Cluster::of(5).threshold(3).start();
+    let cluster = Cluster::of(5).threshold(3).start();
     run(&cluster, "operator key create root --suite ecdsa-p256");
     run(&cluster, "operator key create issuing --purpose sign");
-    cluster.kill(3);
-    cluster.start_node_as(3, Command::new(env!("CARGO_BIN_EXE_quorate-node-liar")));
-    cluster.wait_until_serving();
-    let root = shell(&cluster, "client ca root --key root --subject C=CH,CN=Root --out root.pem");
-    ok(&root);
-    assert!(stderr(&root).contains("warning: node-3"), "{}", stderr(&root));
-
+    // Three signers may need longer to pair up on a busy machine than a command waits.
+    let client = patient_client(&cluster);
+    client.prepare_signing(&client.key("root").await.unwrap(), 1).await.unwrap();
+    run(&cluster, "client ca root --key root --subject C=CH,CN=Root --out root.pem");
     request_adds_nothing_but_its_key(&cluster);
     intermediate_is_bound_by_its_certificate(&cluster);
     run(
         &cluster,
         "client csr --key root --name a.example | openssl req -noout -verify 2>&1 | grep OK",
     );
-
-    // Every remaining set contains the liar.
-    cluster.kill(4);
-    cluster.kill(5);
-    fails(&cluster, "client sign --key root root.pem", 4, "spoiled signature");
 }
 
 fn request_adds_nothing_but_its_key(cluster: &Cluster) {

@@ -1,12 +1,12 @@
 //! Signatures while shares move and nodes fail.
 
-use super::{fails, patient_client, run};
+use super::{fails, patient_client, run, shell};
 use quorate_client::{
     Client, EncryptionContext, Key, Report,
     ecdsa::{self, Input},
 };
-use quorate_tests::Cluster;
-use std::{collections::BTreeSet, time::Duration};
+use quorate_tests::{Cluster, json, stderr};
+use std::{collections::BTreeSet, process::Command, time::Duration};
 use tokio::{sync::watch, task::JoinSet};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,6 +50,25 @@ async fn signing_survives_reshares_restarts_and_dead_nodes() {
 
     lost_presignatures_are_replaced(&mut cluster, &client, &key).await;
     dead_node_hides_no_refusal(&mut cluster);
+}
+
+#[test]
+fn lying_signer_is_left_out_and_named() {
+    let mut cluster = Cluster::of(3).threshold(2).start();
+    run(&cluster, "operator key create wallet --suite ecdsa-secp256k1");
+    cluster.kill(2);
+    cluster.start_node_as(2, Command::new(env!("CARGO_BIN_EXE_quorate-node-liar")));
+    cluster.wait_until_serving();
+    let output = shell(&cluster, "echo a | client --output json sign --key wallet");
+    let signed = json(&output);
+    assert_eq!(signed["nodes"], serde_json::json!([1, 3]));
+    assert_eq!(signed["suspects"], serde_json::json!([2]));
+    assert!(stderr(&output).contains("warning: node-2"), "{}", stderr(&output));
+    run(&cluster, &format!("echo {} > sig", signed["signature"]));
+    run(&cluster, "echo a | client verify --key wallet --signature sig");
+    // The only remaining set contains the liar.
+    cluster.kill(3);
+    fails(&cluster, "echo a | client sign --key wallet", 4, "spoiled signature");
 }
 
 async fn lost_presignatures_are_replaced(cluster: &mut Cluster, client: &Client, key: &Key) {

@@ -21,8 +21,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 /// The limit for requests in one attempt.
 const MAX_REQUESTS: usize = 70;
-/// The requests that one set gets for its set-up. A liar could claim to be pairing for ever.
-const MAX_PAIRING: usize = 6;
+/// The requests that one set gets for its set-up, about half of the attempt's time. A liar could
+/// claim to be pairing for ever, but changing sets early only adds to the work of slow nodes.
+const MAX_PAIRING: usize = 12;
 /// The requests that one set may leave unfinished for other reasons.
 const MAX_WAITING: usize = 2;
 
@@ -334,7 +335,11 @@ impl<'a> Attempt<'a> {
         if suspects.contains(&node) {
             return Some("took part in a spoiled signature".into());
         }
-        let was_late = self.unfinished.keys().any(|(signers, _)| signers.contains(&node));
-        was_late.then(|| "did not finish the rounds with its peers in time".into())
+        let requests = self.unfinished.keys().filter(|(signers, _)| signers.contains(&node));
+        Some(if requests.map(|(_, is_pairing)| *is_pairing).max()? {
+            "was still pairing up, which the next call continues".into()
+        } else {
+            "did not finish the rounds with its peers in time".into()
+        })
     }
 }
