@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-/// The default limit for one call to the gateway. A key's first ECDSA signature takes seconds.
-pub(crate) const CALL: Duration = Duration::from_secs(60);
+/// The default limit for one call to the gateway. The gateway may try for a minute while signers
+/// pair up, and only its response explains a failure.
+pub(crate) const CALL: Duration = Duration::from_secs(75);
 /// How long a call waits for a gateway that has gone away. A restart takes less.
 pub(crate) const RESTART: Duration = Duration::from_secs(3);
 /// The pause between two attempts to connect.
