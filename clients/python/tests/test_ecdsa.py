@@ -160,7 +160,7 @@ def test_no_two_liars_stop_signing(signers: Signers, liars: tuple[int, int]) -> 
 @pytest.mark.parametrize(
     ("lie", "expected"),
     [
-        (reports(Status.PAIRING, 2, times=5), Report([1, 2, 3])),
+        (reports(Status.PAIRING, 2, times=11), Report([1, 2, 3])),
         (reports(Status.PAIRING, 1), Report([2, 4, 5])),
         (reports(Status.WAITING, 1), Report([2, 4, 5])),
         (reports(Status.ACCUSES, 2), Report([3, 4, 5], suspects=[1, 2])),

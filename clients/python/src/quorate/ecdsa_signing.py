@@ -29,7 +29,7 @@ MAX_PRESIGNED = 256
 #: The most signatures whose rounds one request runs. Slow nodes must finish them in time.
 MAX_WITH_ROUNDS = 8
 #: The requests that one set may leave unfinished. A liar could claim to be pairing for ever.
-MAX_UNFINISHED = {Status.PAIRING: 6, Status.WAITING: 2}
+MAX_UNFINISHED = {Status.PAIRING: 12, Status.WAITING: 2}
 #: While all signers answer, an attempt may last this many times the client's timeout.
 PATIENCE = 6
 #: The most bytes of an item beside its message: epoch, 64 signers and a handle.
