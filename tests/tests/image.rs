@@ -9,13 +9,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use chacha20poly1305::{
-    KeyInit, XChaCha20Poly1305, XNonce,
-    aead::{Aead, Payload},
-};
 use quorate_ceremony::Subject;
 use quorate_client::{Operator, operator::Via};
-use quorate_crypto::{SecretScalar, ShareIndex, hash::Label};
+use quorate_crypto::{SecretScalar, ShareIndex, hash::Label, xchacha};
 use quorate_tests::{Cluster, ok};
 use quorate_types::{EpochPublic, KeyName};
 use std::{
@@ -325,9 +321,7 @@ fn open(key: &[u8; 32], aad: &[u8], sealed: &[u8]) -> Option<[u8; 32]> {
 }
 
 fn open_all(key: &[u8; 32], aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, body) = sealed.split_first_chunk::<24>()?;
-    let cipher = XChaCha20Poly1305::new(key.into());
-    cipher.decrypt(&XNonce::from(*nonce), Payload { msg: body, aad }).ok()
+    xchacha::open(key, aad, sealed).map(|plain| plain.to_vec())
 }
 
 /// How many keys of epochs the key file has, at most.

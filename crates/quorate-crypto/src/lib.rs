@@ -32,6 +32,7 @@ pub mod stream;
 pub mod tdh2;
 pub mod voprf;
 pub mod wrap;
+pub mod xchacha;
 
 pub use export::RecipientKey;
 pub use group::EncodedPoint;

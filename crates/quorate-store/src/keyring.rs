@@ -16,7 +16,7 @@
 //! Each erasure seals all keys again, and a node may hold very many. One block makes that cheaper
 //! than a sealed value for each key.
 
-use quorate_crypto::{SecretBytes, hash::Label};
+use quorate_crypto::{SecretBytes, hash::Label, xchacha};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -28,7 +28,7 @@ use crate::{
     EpochId, StoreError,
     disk::{Disk, DiskFile, open_existing, read_small},
     layout::{CHECK_LEN, Reader, check, checked},
-    seal::{self, Owner, SEAL_OVERHEAD, Sealing, aad},
+    seal::{self, Owner, SEAL_OVERHEAD, aad},
 };
 
 /// The open key file, its root key, and the key of each epoch.
@@ -134,12 +134,11 @@ impl Keyring {
     /// was acknowledged, and the next start drops both.
     pub(crate) fn append(&mut self, disk: &Disk, epochs: &[EpochId]) -> Result<(), StoreError> {
         let mut bytes = Vec::new();
-        let sealing = Sealing::new(&self.root);
         for epoch in epochs {
             // The same group of batches may have erased the epoch again.
             let Some(key) = self.keys.get(epoch) else { continue };
             let aad = epoch_aad(&self.owner, self.generation, self.entries, epoch);
-            push_entry(&sealing, seal::random().expose(), &aad, epoch, key, &mut bytes);
+            push_entry(&self.root, seal::random().expose(), &aad, epoch, key, &mut bytes);
             self.entries += 1;
         }
         if bytes.is_empty() {
@@ -217,7 +216,7 @@ fn encode(
     out.extend_from_slice(&sealed.to_be_bytes());
     let nonce = seal::random();
     let aad = block_aad(owner, generation);
-    Sealing::new(root).append(nonce.expose(), &aad, &block, &mut out);
+    xchacha::seal(root.expose(), nonce.expose(), &aad, &block, &mut out);
     out
 }
 
@@ -239,7 +238,7 @@ fn decode_header<'a>(header: &'a [u8], owner: &Owner) -> Option<(u64, &'a [u8])>
 }
 
 fn push_entry(
-    sealing: &Sealing,
+    root: &SecretBytes<32>,
     nonce: &[u8; 24],
     aad: &[u8],
     epoch: &EpochId,
@@ -247,7 +246,7 @@ fn push_entry(
     out: &mut Vec<u8>,
 ) {
     push_epoch(epoch, out);
-    sealing.append(nonce, aad, key.expose(), out);
+    xchacha::seal(root.expose(), nonce, aad, key.expose(), out);
 }
 
 fn push_epoch(epoch: &EpochId, out: &mut Vec<u8>) {

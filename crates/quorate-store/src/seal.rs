@@ -1,10 +1,6 @@
 //! Sealing at rest: XChaCha20-Poly1305 with random nonces.
 
-use chacha20poly1305::{
-    KeyInit, XChaCha20Poly1305, XNonce,
-    aead::{Aead, AeadInOut, Payload},
-};
-use quorate_crypto::{SecretBytes, ShareIndex, hash::Label};
+use quorate_crypto::{SecretBytes, ShareIndex, hash::Label, xchacha};
 use rand::rngs::SysRng;
 use rand_core::UnwrapErr;
 use zeroize::Zeroizing;
@@ -24,37 +20,13 @@ pub(crate) struct Owner {
 /// Returns `nonce ‖ ciphertext ‖ tag`. The nonce has 192 random bits, so it does not repeat.
 pub(crate) fn seal(key: &SecretBytes<32>, aad: &[u8], plain: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(plain.len() + SEAL_OVERHEAD);
-    Sealing::new(key).append(random::<24>().expose(), aad, plain, &mut out);
+    xchacha::seal(key.expose(), random::<24>().expose(), aad, plain, &mut out);
     out
-}
-
-/// Seals many records under one key.
-pub(crate) struct Sealing(XChaCha20Poly1305);
-
-impl Sealing {
-    pub(crate) fn new(key: &SecretBytes<32>) -> Self {
-        Self(cipher(key))
-    }
-
-    /// Appends a value in the format of [`seal`]. The nonce must be random.
-    pub(crate) fn append(&self, nonce: &[u8; 24], aad: &[u8], plain: &[u8], out: &mut Vec<u8>) {
-        out.extend_from_slice(nonce);
-        let begin = out.len();
-        // Encryption in place overwrites this copy of the plaintext.
-        out.extend_from_slice(plain);
-        let tag = self
-            .0
-            .encrypt_inout_detached(&XNonce::from(*nonce), aad, (&mut out[begin..]).into())
-            .expect("a record is shorter than the 256 GiB that the cipher allows");
-        out.extend_from_slice(&tag);
-    }
 }
 
 /// The plaintext, or `None` if key, associated data or bytes are not those that were sealed.
 pub(crate) fn open(key: &SecretBytes<32>, aad: &[u8], sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-    let (nonce, body) = sealed.split_first_chunk::<24>()?;
-    let payload = Payload { msg: body, aad };
-    cipher(key).decrypt(&XNonce::from(*nonce), payload).ok().map(Zeroizing::new)
+    xchacha::open(key.expose(), aad, sealed)
 }
 
 /// Fresh random bytes; a broken generator ends the process rather than give weak ones.
@@ -87,8 +59,4 @@ pub(crate) fn aad(label: Label, owner: &Owner, parts: &[&[u8]]) -> Vec<u8> {
         out.extend_from_slice(part);
     }
     out
-}
-
-fn cipher(key: &SecretBytes<32>) -> XChaCha20Poly1305 {
-    XChaCha20Poly1305::new(key.expose().into())
 }
