@@ -128,6 +128,15 @@ if [ "$2" != 0.1.0 ]; then
   q machine decrypt --context app=crm <made/team.qrt | cmp - made/plain.txt
 fi
 
+# A journal, cosigned logs, a key with a demand, and an auditor's pins, which came after 9aaa669.
+if [ "$2" != 0.1.0 ] && [ "$2" != 9aaa669 ]; then
+  create witnessed
+  operator key require witnessed --cosignatures 1
+  encrypt witnessed witnessed
+  client --journal made/journal decrypt --context app=crm <made/witnessed.qrt | cmp - made/plain.txt
+  operator audit verify
+fi
+
 # Two orders that follow the same one, and operators' word which of them stays.
 for name in stays falls; do operator client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name; done
 operator order submit stays.order

@@ -13,6 +13,8 @@ use std::{
 const RELEASE: &str = "0.1.0";
 /// The first release with grants, groups and issuers, named by its commit.
 const WITH_GRANTS: &str = "9aaa669";
+/// The first release with cosigned logs and journals.
+const WITH_EVIDENCE: &str = "58ccc4c";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -239,6 +241,19 @@ fn stored_grants_groups_and_issuers_hold() {
     assert!(ok(issued) == made(&cluster, "plain.txt"));
     close_export(&cluster, "spare");
     keys_live_on(&cluster);
+}
+
+#[test]
+fn stored_logs_journals_and_demands_hold() {
+    let cluster = Cluster::of(4).open_pack(WITH_EVIDENCE, DAY);
+    let journal = path(&cluster, "journal");
+    let reconcile = ["audit", "reconcile", &journal, "--key", "witnessed", "--since", "30d"];
+    ok(cluster.client(&reconcile, b""));
+    opens(&cluster, "witnessed");
+    // The journal lacks that use.
+    assert_eq!(cluster.client(&reconcile, b"").status.code(), Some(5));
+    ok(cluster.operator(&["audit", "verify"]));
+    all_is_there(&cluster);
 }
 
 /// Needs the earlier release's programs, in the folder that `QUORATE_OLD_BINARIES` names.
