@@ -28,6 +28,7 @@ pub use crate::curve::{Curve, CurvePoint};
 pub use attempt::{Attempt, ROUNDS, Step};
 pub use error::AttemptError;
 pub use letter::{Letter, MAX_LETTER_LEN};
+pub use pair::SetUp;
 pub use partial::{CombineError, PARTIAL_LEN, Partial, Presignature, combine};
 pub use signature::{Signature, SignatureError, digest, verify, verify_digest};
 pub use signer::{Signer, Task, max_batch};

@@ -16,6 +16,7 @@ mod uses;
 use crate::{
     ceremonies,
     core::Core,
+    ecdsa::Lanes,
     exports, inquiry, orders, quarantine,
     readers::{self, Reader},
     rosters,
@@ -52,7 +53,7 @@ pub(crate) struct Api {
     /// Permits for all other calls, so that neither kind can starve the other.
     others: Arc<Semaphore>,
     /// Permits to compute rounds of ECDSA, which take far longer than any other use of a key.
-    rounds: Arc<Semaphore>,
+    rounds: Arc<Lanes>,
     workers: Arc<Workers>,
 }
 
@@ -60,8 +61,8 @@ impl Api {
     pub(crate) fn new(core: Arc<Core>, in_flight: usize) -> Self {
         let uses = Arc::new(Semaphore::new(in_flight));
         let workers = Workers::new(Arc::clone(&core));
-        // By default this is half of the cores, which leaves the rest to decryptions.
-        let rounds = Arc::new(Semaphore::new((core.permits.count() / 4).max(1)));
+        // By default this is half of the cores, and as many again while pairs are set up.
+        let rounds = Arc::new(Lanes::new((core.permits.count() / 4).max(1)));
         Self { core, workers, rounds, uses, others: Arc::new(Semaphore::new(ROOM_FOR_OTHERS)) }
     }
 

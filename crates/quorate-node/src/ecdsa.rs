@@ -6,11 +6,13 @@
 
 mod exchange;
 mod items;
+mod lanes;
 mod presignatures;
 mod tables;
 
 pub(crate) use exchange::{Exchange, Progress};
 pub(crate) use items::{Job, check};
+pub(crate) use lanes::Lanes;
 pub(crate) use tables::{Scope, Tables};
 
 use crate::{

@@ -1,12 +1,13 @@
 //! One signer's side of an attempt: letters in, letters out.
 
 use super::{
-    AttemptError, Letter, Partial, Presignature,
-    letter::{Channel, Handshake},
+    AttemptError, Letter, Partial, Presignature, SetUp,
+    letter::{Channel, Handshake, stated_tag},
     rounds::{Engine, Progress, Rounds},
     signer::Plan,
     wire::Body,
 };
+use crate::index::ShareIndex;
 use dkls23_core::utilities::rng::get_rng;
 use std::{fmt, sync::Arc};
 
@@ -55,6 +56,17 @@ impl Attempt {
         // Its state would also reveal this round's nonces to a later intruder.
         reseed()?;
         step
+    }
+
+    /// Returns the set-up that the next round would find for this letter of `peer`. It never waits
+    /// and does not verify the letter, so it serves only to schedule the round.
+    #[must_use]
+    pub fn set_up(&self, peer: ShareIndex, letter: &[u8]) -> SetUp {
+        match &self.stage {
+            // Only the hello shows that a peer has restarted.
+            Stage::ExpectHellos { engine, .. } => engine.set_up(peer, stated_tag(letter)),
+            Stage::ExpectSealed { rounds, .. } => rounds.set_up(peer),
+        }
     }
 
     fn by_peer<'a>(&self, letters: &'a [Letter]) -> Result<Vec<&'a [u8]>, AttemptError> {

@@ -131,6 +131,11 @@ impl Handshake {
     }
 }
 
+/// Returns the pair tag that an unverified hello states, or no bytes if it is too short.
+pub(super) fn stated_tag(hello: &[u8]) -> &[u8] {
+    hello.get(32..64).unwrap_or_default()
+}
+
 fn derive(shared: &[u8; 32], label: Label, statements: &[&[u8]]) -> SecretBytes<32> {
     let mut key = Zeroizing::new([0; 32]);
     Hkdf::<Sha512>::new(Some(label.as_bytes()), shared)

@@ -30,6 +30,18 @@ use std::{
 };
 use zeroize::{Zeroize, Zeroizing};
 
+/// The state of a pair's set-up, ordered by the work that remains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum SetUp {
+    /// A round takes milliseconds.
+    Done,
+    /// A round may complete the set-up, or wait for an attempt that does.
+    Begun,
+    /// A round would begin a set-up.
+    Missing,
+}
+
 /// A signer's current pair with each other member of the committee.
 pub(super) struct Pairs<C: Arithmetic> {
     epoch: [u8; 32],
@@ -70,6 +82,7 @@ impl<C: Arithmetic> Pairs<C> {
         let pair = slot.pair.get_or_insert_with(|| {
             Arc::new(Pair {
                 peer: link.peer,
+                peer_tag: link.peer_tag,
                 sending,
                 receiving: hash32(Label::ECDSA_PAIR, &[&self.epoch, &peer, &own]),
                 offers: OnceLock::new(),
@@ -86,6 +99,14 @@ impl<C: Arithmetic> Pairs<C> {
         pair.is_some_and(|pair| pair.offers.get().is_some() && !pair.is_erased())
     }
 
+    /// Returns the state of the pair that a hello with this tag would select.
+    pub(super) fn set_up(&self, peer: ShareIndex, peer_tag: &[u8]) -> SetUp {
+        let slots = self.slots();
+        let pair = slots.get(&peer).and_then(|slot| slot.pair.as_deref());
+        pair.filter(|pair| pair.peer_tag.as_slice() == peer_tag)
+            .map_or(SetUp::Missing, Pair::set_up)
+    }
+
     fn slots(&self) -> MutexGuard<'_, BTreeMap<ShareIndex, Slot<C>>> {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -94,6 +115,7 @@ impl<C: Arithmetic> Pairs<C> {
 /// One side of a pair. A set-up holds `state` for long, so all other fields are readable without it.
 pub(super) struct Pair<C: Arithmetic> {
     pub(super) peer: ShareIndex,
+    peer_tag: [u8; 32],
     /// The session identifiers of the directions in which this side is the multiplication's sender
     /// and its receiver.
     sending: [u8; 32],
@@ -130,6 +152,10 @@ impl<C: Arithmetic> Pair<C> {
 
     pub(super) fn offers(&self) -> Result<[u8; 32], AttemptError> {
         self.offers.get().copied().ok_or(AttemptError::Internal)
+    }
+
+    pub(super) fn set_up(&self) -> SetUp {
+        if self.offers.get().is_some() { SetUp::Done } else { SetUp::Begun }
     }
 
     fn is_erased(&self) -> bool {

@@ -6,7 +6,7 @@ use super::{
     AttemptError, Partial, Presignature, Step, Task,
     arithmetic::{Arithmetic, affine, encode_scalar, reduce, renumbering},
     letter::Link,
-    pair::{LockedPair, Pair, Pairs},
+    pair::{LockedPair, Pair, Pairs, SetUp},
     signer::Plan,
     wire::{self, Body, Commit, Multiply},
 };
@@ -30,6 +30,7 @@ use zeroize::Zeroizing;
 pub(super) trait Engine: Send + Sync {
     fn tag(&self, peer: ShareIndex, fresh: [u8; 32]) -> [u8; 32];
     fn is_paired(&self, peer: ShareIndex) -> bool;
+    fn set_up(&self, peer: ShareIndex, peer_tag: &[u8]) -> SetUp;
     /// Returns the offers of an attempt whose hellos have arrived.
     fn start(self: Arc<Self>, plan: Plan, links: Vec<Link>) -> Result<Progress, AttemptError>;
     #[cfg(test)]
@@ -39,6 +40,9 @@ pub(super) trait Engine: Send + Sync {
 /// The state of an attempt between two rounds.
 pub(super) trait Rounds: Send + Sync {
     fn advance(self: Box<Self>, bodies: &[Body]) -> Result<Progress, AttemptError>;
+    fn set_up(&self, _peer: ShareIndex) -> SetUp {
+        SetUp::Done
+    }
 }
 
 pub(super) enum Progress {
@@ -74,6 +78,10 @@ impl<C: Arithmetic> Engine for CurveEngine<C> {
         self.pairs.is_ready(peer)
     }
 
+    fn set_up(&self, peer: ShareIndex, peer_tag: &[u8]) -> SetUp {
+        self.pairs.set_up(peer, peer_tag)
+    }
+
     fn start(self: Arc<Self>, plan: Plan, links: Vec<Link>) -> Result<Progress, AttemptError> {
         let pairs: Vec<_> =
             links.iter().map(|link| self.pairs.select(link)).collect::<Result<_, _>>()?;
@@ -94,6 +102,11 @@ struct ExpectOffers<C: Arithmetic> {
 }
 
 impl<C: Arithmetic> Rounds for ExpectOffers<C> {
+    fn set_up(&self, peer: ShareIndex) -> SetUp {
+        let pair = self.session.pairs.iter().find(|pair| pair.peer == peer);
+        pair.map_or(SetUp::Done, |pair| pair.set_up())
+    }
+
     fn advance(self: Box<Self>, bodies: &[Body]) -> Result<Progress, AttemptError> {
         let session = self.session;
         let mut commits = Vec::new();
@@ -295,6 +308,7 @@ impl<C: Arithmetic> Session<C> {
 
     fn data(&self, slot: usize) -> SignData {
         SignData {
+            // Pads stay fresh even if an identifier repeats: both sides salt each extension.
             sign_id: (slot as u64).to_be_bytes().to_vec(),
             counterparties: self.plan.peers().map(|peer| self.number(peer)).collect(),
             message_hash: match self.plan.task {

@@ -111,12 +111,12 @@ impl Api {
 
     /// Computes a round in a task of its own, so that a set-up outlasts the call that asked for it.
     fn queue_round(&self, exchange: Arc<Exchange>) {
-        let processors = Arc::clone(&self.rounds);
+        let lanes = Arc::clone(&self.rounds);
         // A strong reference would keep a stopping node from closing its store.
         let core = Arc::downgrade(&self.core);
         tokio::spawn(async move {
             let begun = Instant::now();
-            let _permit = processors.acquire().await;
+            let _turn = lanes.enter(exchange.set_up()).await;
             let _ = spawn_blocking(move || exchange.compute()).await;
             if let Some(core) = core.upgrade() {
                 core.metrics.time(ROUNDS_LABEL, begun.elapsed());

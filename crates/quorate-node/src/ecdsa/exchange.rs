@@ -13,7 +13,7 @@ use crate::{
 };
 use quorate_crypto::{
     PublicKey,
-    ecdsa::{Attempt, AttemptError, Letter, Partial, Presignature, Signer, Step, Task},
+    ecdsa::{Attempt, AttemptError, Letter, Partial, Presignature, SetUp, Signer, Step, Task},
 };
 use quorate_rpc::v1::{AdvanceRequest, NodeAnswer, SealedLetter};
 use quorate_types::{NodeIndex, ecdsa::EcdsaStatus};
@@ -139,6 +139,16 @@ impl Exchange {
             state.stage = Stage::Queued(mem::take(round));
         }
         !delivery.more
+    }
+
+    /// Returns the least advanced set-up that the queued round needs.
+    pub(crate) fn set_up(&self) -> SetUp {
+        let state = lock(&self.state);
+        let Stage::Queued(round) = &state.stage else { return SetUp::Done };
+        let needs = round.inbox.iter().filter_map(|((peer, number), letter)| {
+            round.attempts.get(*number as usize).map(|attempt| attempt.set_up(*peer, letter))
+        });
+        needs.max().unwrap_or(SetUp::Done)
     }
 
     /// Computes the queued round. Blocks, for seconds if a pair must be set up.

@@ -86,3 +86,22 @@ fn probe(quorum: &Quorum) -> Run {
 fn offers(quorum: &Quorum) -> usize {
     quorum.until(2, SIGN).letters.iter().filter(|letter| letter.bytes.len() > 16).count()
 }
+
+fn foreseen(quorum: &Quorum, round: usize) -> SetUp {
+    let mut run = quorum.until(round, SIGN);
+    let letter = run.target().clone();
+    run.attempts.last().unwrap().1.set_up(letter.from, &letter.bytes)
+}
+
+#[test]
+fn attempts_foresee_their_set_ups() {
+    let mut warm = Quorum::warm(Curve::Secp256k1);
+    for round in [1, 2] {
+        assert_eq!(foreseen(&warm, round), SetUp::Done);
+        assert_eq!(foreseen(&Quorum::offered(), round), SetUp::Begun);
+    }
+    let cold = Quorum::cold(Curve::Secp256k1, 3);
+    assert_eq!(foreseen(&cold, 1), SetUp::Missing);
+    warm.signers[0] = cold.signers[0].clone();
+    assert_eq!(foreseen(&warm, 1), SetUp::Missing, "the peer has restarted");
+}
