@@ -29,7 +29,8 @@ impl Client {
     /// and SHA-256, under the newest version of a key. The signature is verified and has a low `s`.
     ///
     /// The first signature of an epoch takes seconds, in which the signers pair up. While they do,
-    /// or while the client narrows down a liar, a call may last six times its time limit.
+    /// or while the client narrows down a liar, a call may last six times its time limit. That time
+    /// starts again once, when the client gives up on signers that stall.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {

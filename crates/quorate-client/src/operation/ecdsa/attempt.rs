@@ -40,6 +40,7 @@ pub(super) struct Attempt<'a> {
     avoids_presignatures: bool,
     is_stock_lost: bool,
     has_failed: bool,
+    has_stalled: bool,
     has_reconsidered: bool,
 }
 
@@ -54,6 +55,7 @@ impl<'a> Attempt<'a> {
             avoids_presignatures: false,
             is_stock_lost: false,
             has_failed: false,
+            has_stalled: false,
             has_reconsidered: false,
             call,
         }
@@ -65,7 +67,7 @@ impl<'a> Attempt<'a> {
         let mut turn = None;
         for _ in 0..MAX_REQUESTS {
             // A request that cannot finish would hide the real cause behind a timeout.
-            if self.call.deadline.remaining() < LEAST_ROUNDS_TIME.min(client.timeout / 10) {
+            if self.is_out_of_time() {
                 break;
             }
             let preference = self.stock.preference();
@@ -225,11 +227,24 @@ impl<'a> Attempt<'a> {
     fn note_unfinished(&mut self, signers: &Nodes, awaited: &[NodeIndex], is_pairing: bool) {
         let count = self.unfinished.entry((signers.clone(), is_pairing)).or_default();
         *count += 1;
-        if *count >= if is_pairing { MAX_PAIRING } else { MAX_WAITING } {
+        let most = if is_pairing { MAX_PAIRING } else { MAX_WAITING };
+        // A liar that mixes both statuses can use up the time and stay below both limits.
+        if *count >= most || self.is_out_of_time() {
             self.search.note_stalled(signers.clone(), awaited);
             // If this call runs out of time, the next one starts with other nodes.
             awaited.iter().for_each(|node| self.stock.note_failure(*node));
+            // A feigned set-up takes all the time, and each new process would pick this set again.
+            if !self.has_stalled {
+                self.has_stalled = true;
+                self.limit =
+                    Deadline::after(self.call.client.timeout.saturating_mul(ECDSA_PATIENCE));
+                self.extend_deadline();
+            }
         }
+    }
+
+    fn is_out_of_time(&self) -> bool {
+        self.call.deadline.remaining() < LEAST_ROUNDS_TIME.min(self.call.client.timeout / 10)
     }
 
     async fn note_missing(

@@ -35,13 +35,7 @@ impl Search {
             let is_new = !preference.signers.contains(node);
             let is_suspect = preference.suspects.contains(node);
             // The index breaks ties, so that all clients pick the same set and share its pairs.
-            (
-                self.strikes.get(node),
-                preference.unreliable.contains(node),
-                is_new,
-                is_suspect,
-                *node,
-            )
+            (self.strikes.get(node), preference.unreliable.get(node), is_new, is_suspect, *node)
         });
         let mut set = Nodes::new();
         self.complete(&mut set, &candidates, t, &mut 0).then_some(set)
@@ -159,11 +153,23 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn later_calls_avoid_a_node_that_stalls() {
+        let stock = super::super::stock::Stock::default();
+        for expected in [[1, 2], [1, 3], [2, 3]] {
+            let all = Vec::from_iter(nodes(1..=3));
+            let set = Search::default().choose(all, 2, &stock.preference()).unwrap();
+            assert_eq!(set, nodes(expected));
+            // Node 1 stalls, and claims to wait for its peer.
+            set.into_iter().for_each(|node| stock.note_failure(node));
+        }
+    }
+
+    #[test]
     fn paired_signers_stay_until_one_fails() {
         let all = Vec::from_iter(nodes(1..=5));
         let mut preference = Preference { signers: nodes(3..=5), ..Preference::default() };
         assert_eq!(Search::default().choose(all.clone(), 3, &preference), Some(nodes(3..=5)));
-        preference.unreliable = nodes([4]);
+        preference.unreliable.insert(NodeIndex::new(4).unwrap(), 1);
         preference.suspects = nodes([1]);
         assert_eq!(Search::default().choose(all, 3, &preference), Some(nodes([2, 3, 5])));
     }

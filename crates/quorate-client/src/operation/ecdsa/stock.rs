@@ -14,7 +14,7 @@ use quorate_types::{
     ecdsa::{MAX_OPEN, MAX_PRESIGNATURES, PresignatureHandle},
 };
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -92,8 +92,9 @@ struct State {
 pub(super) struct Preference {
     /// The set that last worked, and so is paired.
     pub(super) signers: Nodes,
-    /// Nodes that failed, and have not signed since.
-    pub(super) unreliable: Nodes,
+    /// How often each node has failed since it last signed. A mere mark would not do, since a liar
+    /// can get all nodes marked.
+    pub(super) unreliable: BTreeMap<NodeIndex, u64>,
     /// Nodes that may have spoiled signatures.
     pub(super) suspects: Nodes,
 }
@@ -152,7 +153,7 @@ impl Stock {
     /// Records the success of `signers`, which a call chose while `preferred` were preferred.
     pub(super) fn note_success(&self, epoch: EpochName, signers: &Nodes, preferred: &Nodes) {
         let mut state = self.lock();
-        state.preference.unreliable.retain(|node| !signers.contains(node));
+        state.preference.unreliable.retain(|node, _| !signers.contains(node));
         // The first call that finds a new set wins, so concurrent calls settle on one.
         let is_current = state.preference.signers == *preferred && state.epoch <= Some(epoch);
         if is_current && !state.is_for(epoch, signers) {
@@ -163,7 +164,7 @@ impl Stock {
     }
 
     pub(super) fn note_failure(&self, node: NodeIndex) {
-        self.lock().preference.unreliable.insert(node);
+        *self.lock().preference.unreliable.entry(node).or_default() += 1;
     }
 
     pub(super) fn note_suspects(&self, suspects: Nodes) {
