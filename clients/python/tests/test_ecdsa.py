@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from itertools import combinations
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import jwt
@@ -174,6 +175,15 @@ def test_no_two_liars_stop_signing(signers: Signers, liars: tuple[int, int]) -> 
 def test_blame_follows_the_evidence(signers: Signers, lie: Any, expected: Report) -> None:
     signers.nodes[1].lie = lie
     assert signers.sign_and_verify(b"x") == expected
+
+
+def test_stalled_set_leaves_time_for_another(signers: Signers, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The first request takes longer than the whole call may.
+    readings = iter([0.0])
+    clock = SimpleNamespace(monotonic=lambda: next(readings, 1000.0))
+    monkeypatch.setattr("quorate.ecdsa_signing.time", clock)
+    signers.nodes[1].lie = reports(Status.PAIRING, 1)
+    assert signers.sign_and_verify(b"x") == Report([2, 4, 5])
 
 
 def test_three_liars_yield_no_signature(signers: Signers) -> None:

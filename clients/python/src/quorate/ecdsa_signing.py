@@ -94,6 +94,7 @@ class _Attempt:
         self.search = Search()
         self.limit = time.monotonic() + PATIENCE * asking.asker.timeout
         self.unfinished: Counter[tuple[Nodes, Status]] = Counter()
+        self.has_stalled = False
         self.has_lost_stock = False
         self.avoids_presignatures = False
         self.has_reconsidered = False
@@ -199,9 +200,16 @@ class _Attempt:
 
     def _note_unfinished(self, signers: Nodes, cause: Status, awaited: list[int]) -> None:
         self.unfinished[signers, cause] += 1
-        if self.unfinished[signers, cause] >= MAX_UNFINISHED[cause]:
+        timeout = self.asking.asker.timeout
+        # A liar that mixes both statuses can use up the time and stay below both limits.
+        if self.unfinished[signers, cause] >= MAX_UNFINISHED[cause] or self.asking.left < timeout / 10:
             self.search.note_stalled(signers, awaited)
             self.stock.avoid(awaited, self.key.committee.indices)
+            # A feigned set-up takes all the time, and each new process would pick this set again.
+            if not self.has_stalled:
+                self.has_stalled = True
+                self.limit = time.monotonic() + PATIENCE * timeout
+                self.asking.left = timeout
 
     def _note_missing(self, signers: Nodes, missing: Mapping[int, tuple[str, int | None]]) -> None:
         reasons = {reason for _, reason in missing.values()}
