@@ -21,7 +21,7 @@ pub(super) struct Envelope {
 }
 
 impl Envelope {
-    /// Reads a file that is DER, or else its first PEM block with this label.
+    /// Reads a file that is DER or base64, or else its first PEM block with this label.
     pub(super) fn read(file: &[u8], label: &str) -> Result<Self, Error> {
         let what = label.to_lowercase();
         if file.len() > MAX_FILE {
@@ -76,7 +76,10 @@ pub(super) fn content(reader: BERReader<'_, '_>) -> ASN1Result<Vec<u8>> {
 fn pem_block(file: &[u8], label: &str) -> Option<Vec<u8>> {
     // keytool and Windows write NEW CERTIFICATE REQUEST (RFC 7468, §7).
     let text = text::decode(file).ok()?.replace(" NEW CERTIFICATE", " CERTIFICATE");
-    let (_, rest) = text.split_once(&format!("-----BEGIN {label}-----"))?;
-    let (body, _) = rest.split_once(&format!("-----END {label}-----"))?;
+    let body = match text.split_once(&format!("-----BEGIN {label}-----")) {
+        Some((_, rest)) => rest.split_once(&format!("-----END {label}-----"))?.0,
+        // Web forms and JSON interfaces pass the base64 alone.
+        None => text.as_str(),
+    };
     STANDARD.decode(body.split_whitespace().collect::<String>()).ok()
 }

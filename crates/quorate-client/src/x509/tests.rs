@@ -18,6 +18,21 @@ fn request(key: &KeyPair) -> Vec<u8> {
     params.serialize_request(key).unwrap().der().to_vec()
 }
 
+/// Returns a request as Java 11 writes it.
+fn with_null_parameter(der: &[u8]) -> Vec<u8> {
+    let envelope = read::Envelope::read(der, REQUEST).unwrap();
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|fields| {
+            fields.next().write_der(&envelope.body);
+            fields.next().write_sequence(|algorithm| {
+                algorithm.next().write_der(&envelope.algorithm);
+                algorithm.next().write_null();
+            });
+            fields.next().write_bitvec_bytes(&envelope.signature, envelope.signature.len() * 8);
+        });
+    })
+}
+
 #[test]
 fn requests_are_read_as_tools_write_them() {
     for algorithm in
@@ -26,7 +41,13 @@ fn requests_are_read_as_tools_write_them() {
         let key = KeyPair::generate_for(algorithm).unwrap();
         let der = request(&key);
         let text = format!("Subject: a\n{}", pem("NEW CERTIFICATE REQUEST", &der));
-        for file in [der, text.replace('\n', "\r\n").into_bytes()] {
+        let bare: String = pem(REQUEST, &der).lines().filter(|line| !line.contains('-')).collect();
+        for file in [
+            with_null_parameter(&der),
+            der,
+            bare.into_bytes(),
+            text.replace('\n', "\r\n").into_bytes(),
+        ] {
             let read = Request::parse(&file).unwrap();
             assert_eq!(read.subject_public_key_info(), key.subject_public_key_info());
         }
