@@ -5,6 +5,7 @@
 //! [`Client::with_x509_key`] hands the key to [`rcgen`].
 
 mod authority;
+mod constraints;
 mod names;
 mod profile;
 mod read;

@@ -63,7 +63,13 @@ fn intermediate_is_bound_by_its_certificate(cluster: &Cluster) {
     run(cluster, &format!("{issue} --name '*.example.org'"));
     run(cluster, "openssl verify -x509_strict -CAfile root.pem -untrusted issuing.pem www.pem");
     assert_eq!(verify(cluster, &["issuing.pem"], "a.example.org"), Ok(()));
-    run(cluster, &format!("{issue} --name bank.example"));
+    fails(cluster, &format!("{issue} --name bank.example"), 1, "do not permit bank.example");
+    // The key's user can avoid that check, but not the verifier's.
+    run(
+        cluster,
+        "client ca root --key issuing --subject CN=Issuing --out free.pem
+        client ca issue www.csr --key issuing --issuer free.pem --name bank.example --out www.pem",
+    );
     let outside = verify(cluster, &["issuing.pem"], "bank.example");
     assert_eq!(outside, Err(webpki::Error::NameConstraintViolation));
     fails(cluster, &format!("{issue} --usage authority --subject CN=a --days 1"), 1, "path length");

@@ -1,6 +1,6 @@
 //! The certificate of an authority, and what it permits its key to issue (RFC 5280, §4.1).
 
-use super::{CERTIFICATE, invalid, profile::date, read::Envelope};
+use super::{CERTIFICATE, constraints::Constraints, invalid, profile::date, read::Envelope};
 use crate::error::Error;
 use quorate_types::Millis;
 use rcgen::{
@@ -22,6 +22,7 @@ pub struct Authority {
     validity: RangeInclusive<OffsetDateTime>,
     key_id: Vec<u8>,
     path_length: Option<u64>,
+    constraints: Constraints,
 }
 
 /// The fields of a certificate that matter for issuing.
@@ -38,6 +39,7 @@ struct Extensions {
     is_authority: bool,
     path_length: Option<u64>,
     forbids_issuing: bool,
+    constraints: Constraints,
 }
 
 impl Authority {
@@ -65,7 +67,14 @@ impl Authority {
                  PrintableString or IA5String",
             )
         })?;
-        Ok(Self { spki, subject, validity, key_id, path_length: extensions.path_length })
+        Ok(Self {
+            spki,
+            subject,
+            validity,
+            key_id,
+            path_length: extensions.path_length,
+            constraints: extensions.constraints,
+        })
     }
 
     /// Returns the authority as rcgen needs it, unless it cannot vouch for this certificate.
@@ -89,6 +98,9 @@ impl Authority {
             return Err(invalid(format!(
                 "the authority's path length is {limit}, and an authority below it needs a lower one"
             )));
+        }
+        for name in &certificate.subject_alt_names {
+            self.constraints.check(name)?;
         }
         // Verifiers would take such a certificate for a self-signed one.
         if certificate.distinguished_name == self.subject {
@@ -154,6 +166,9 @@ impl Extensions {
                     Ok(())
                 })
             })?,
+            NAME_CONSTRAINTS => {
+                self.constraints = Constraints::parse(value).ok_or_else(unsupported)?
+            }
             // Verifiers enforce the other constraints.
             _ => {}
         }
@@ -195,5 +210,6 @@ fn unsupported() -> ASN1Error {
 const SUBJECT_KEY_ID: &[u64] = &[2, 5, 29, 14];
 const KEY_USAGE: &[u64] = &[2, 5, 29, 15];
 const BASIC_CONSTRAINTS: &[u64] = &[2, 5, 29, 19];
+const NAME_CONSTRAINTS: &[u64] = &[2, 5, 29, 30];
 /// Bit 5 of a key usage, counted from the top.
 const KEY_CERT_SIGN: u8 = 0x04;

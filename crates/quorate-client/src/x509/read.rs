@@ -10,7 +10,7 @@ use yasna::{ASN1Result, BERReader};
 pub const MAX_FILE: usize = 64 * 1024;
 
 /// The limit for nested elements. Certificates and requests have about eight levels.
-const MAX_DEPTH: usize = 16;
+pub(super) const MAX_DEPTH: usize = 16;
 
 /// A body with its signature, which is not verified yet.
 pub(super) struct Envelope {
@@ -49,7 +49,7 @@ impl Envelope {
 }
 
 /// Returns `None` unless every element ends within its parent.
-fn check_lengths(mut der: &[u8], depth: usize) -> Option<()> {
+pub(super) fn check_lengths(mut der: &[u8], depth: usize) -> Option<()> {
     while let Some((tag, rest)) = der.split_first() {
         let (length, rest) = match rest {
             // X.509 has no tag of more than one byte.

@@ -70,7 +70,11 @@ fn changed_request_proves_no_key() {
 
 #[test]
 fn damaged_certificates_cause_no_panic() {
-    let der = certificate(&Profile { days: 10_000, ..profile(Usage::Authority, "C=CH,CN=a") });
+    let der = certificate(&Profile {
+        days: 10_000,
+        permitted_domains: vec!["example.org".into()],
+        ..profile(Usage::Authority, "C=CH,CN=a")
+    });
     Authority::parse(&der).unwrap();
     for at in 0..der.len() {
         assert!(Authority::parse(&der[..at]).is_err());
@@ -98,6 +102,27 @@ fn authority_issues_only_within_its_own_limits() {
         let error =
             authority.issuer_for(&refused.certificate_params(NOW).unwrap(), NOW).unwrap_err();
         assert!(error.to_string().contains(rule), "{error}");
+    }
+}
+
+#[test]
+fn authority_keeps_to_its_name_constraints() {
+    let mut root = profile(Usage::Authority, "CN=Root");
+    root.permitted_domains = vec!["Example.org".into(), "b.example".into()];
+    let authority = Authority::parse(&certificate(&root)).unwrap();
+    for (name, is_permitted) in [
+        ("example.org", true),
+        ("*.a.EXAMPLE.org", true),
+        ("a.b.example", true),
+        ("a@bank.example", true),
+        ("badexample.org", false),
+        ("example.org.example", false),
+        ("10.0.0.1", false),
+        ("::1", false),
+    ] {
+        let leaf = Profile { names: vec![name.parse().unwrap()], ..Profile::new([Usage::Client]) };
+        let issuer = authority.issuer_for(&leaf.certificate_params(NOW).unwrap(), NOW);
+        assert_eq!(issuer.is_ok(), is_permitted, "{name}");
     }
 }
 

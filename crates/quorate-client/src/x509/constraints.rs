@@ -1,0 +1,96 @@
+//! The hosts and addresses for which an authority may vouch (RFC 5280, §4.2.1.10).
+//!
+//! Verifiers enforce these constraints. The issuer checks them too, so that a mistake shows before
+//! the certificate is deployed.
+
+use super::{
+    invalid,
+    read::{MAX_DEPTH, check_lengths},
+};
+use crate::error::Error;
+use rcgen::SanType;
+use std::net::IpAddr;
+use yasna::{ASN1Result, BERReader, Tag, models::TaggedDerValue};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Constraints {
+    permitted: Vec<TaggedDerValue>,
+    excluded: Vec<TaggedDerValue>,
+}
+
+impl Constraints {
+    /// Reads the value of the extension.
+    pub(super) fn parse(der: &[u8]) -> Option<Self> {
+        // The envelope's check does not look into an extension's value.
+        check_lengths(der, MAX_DEPTH)?;
+        let constraints = yasna::parse_der(der, |reader| {
+            reader.read_sequence(|fields| {
+                let permitted = fields.read_optional(|list| read_subtrees(list, 0))?;
+                let excluded = fields.read_optional(|list| read_subtrees(list, 1))?;
+                Ok(Self {
+                    permitted: permitted.unwrap_or_default(),
+                    excluded: excluded.unwrap_or_default(),
+                })
+            })
+        });
+        constraints.ok()
+    }
+
+    /// Refuses a host or an address that verifiers would refuse. Other kinds of names pass.
+    pub(super) fn check(&self, name: &SanType) -> Result<(), Error> {
+        let refused = match name {
+            SanType::DnsName(host) if !self.allow(HOST, |base| in_domain(host.as_str(), base)) => {
+                host.as_str().to_owned()
+            }
+            SanType::IpAddress(ip) if !self.allow(ADDRESS, |base| in_subnet(*ip, base)) => {
+                ip.to_string()
+            }
+            _ => return Ok(()),
+        };
+        Err(invalid(format!("the name constraints of the authority do not permit {refused}")))
+    }
+
+    fn allow(&self, kind: u64, is_within: impl Fn(&[u8]) -> bool) -> bool {
+        let permitted = bases(&self.permitted, kind);
+        // A list restricts only the kinds of names that it mentions.
+        (permitted.is_empty() || permitted.into_iter().any(&is_within))
+            && !bases(&self.excluded, kind).into_iter().any(&is_within)
+    }
+}
+
+fn read_subtrees(reader: BERReader<'_, '_>, field: u64) -> ASN1Result<Vec<TaggedDerValue>> {
+    reader.read_tagged_implicit(Tag::context(field), |list| {
+        list.collect_sequence_of(|subtree| {
+            subtree.read_sequence(|fields| fields.next().read_tagged_der())
+        })
+    })
+}
+
+fn bases(subtrees: &[TaggedDerValue], kind: u64) -> Vec<&[u8]> {
+    let of_kind = subtrees.iter().filter(|base| base.tag() == Tag::context(kind));
+    of_kind.map(TaggedDerValue::value).collect()
+}
+
+/// Returns whether a host in lower case is the domain or below it.
+fn in_domain(host: &str, domain: &[u8]) -> bool {
+    let domain = domain.to_ascii_lowercase();
+    let Some(front) = host.as_bytes().strip_suffix(domain.as_slice()) else { return false };
+    // The empty domain covers all hosts, and one with a leading dot only those below it.
+    matches!(front, [] | [.., b'.']) || matches!(domain[..], [] | [b'.', ..])
+}
+
+/// Returns whether an address is in a subnet, which is an address followed by a mask.
+fn in_subnet(address: IpAddr, subnet: &[u8]) -> bool {
+    let octets = match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    let (base, mask) = subnet.split_at(subnet.len() / 2);
+    base.len() == octets.len()
+        && octets.iter().zip(base).zip(mask).all(|((own, base), mask)| (own ^ base) & mask == 0)
+}
+
+/// The tag of a `dNSName`.
+const HOST: u64 = 2;
+/// The tag of an `iPAddress`.
+const ADDRESS: u64 = 7;
