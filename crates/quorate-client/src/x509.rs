@@ -74,7 +74,7 @@ impl Client {
         profile: &Profile,
         context: &EncryptionContext,
     ) -> Result<Document, Error> {
-        let params = profile.certificate_params((self.0.clock)())?;
+        let params = profile.self_signed_params((self.0.clock)())?;
         let certificate =
             self.with_x509_key(key, context, move |key| params.self_signed(key)).await?;
         Ok(Document { label: CERTIFICATE, der: certificate.der().to_vec() })

@@ -21,7 +21,10 @@ impl FromStr for Subject {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let parts =
-            text.strip_prefix('/').map_or_else(|| split(text, ','), |rest| split(rest, '/'));
+            text.strip_prefix('/').map_or_else(|| split(text, b','), |rest| split(rest, b'/'));
+        let parts = parts.ok_or_else(|| {
+            invalid(r"a backslash precedes punctuation, or UTF-8 in digits such as \C3\BC")
+        })?;
         let mut name = DistinguishedName::new();
         for part in parts {
             let (kind, value) = attribute(&part)?;
@@ -36,19 +39,31 @@ impl FromStr for Subject {
 }
 
 /// Splits at each separator that no backslash escapes.
-fn split(text: &str, separator: char) -> Vec<String> {
+fn split(text: &str, separator: u8) -> Option<Vec<String>> {
     let mut parts = Vec::new();
-    let mut part = String::new();
-    let mut characters = text.chars();
-    while let Some(character) = characters.next() {
-        match character {
-            '\\' => part.extend(characters.next()),
-            _ if character == separator => parts.push(std::mem::take(&mut part)),
-            _ => part.push(character),
+    let mut part = Vec::new();
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => part.push(escaped(&mut bytes)?),
+            _ if byte == separator => parts.push(std::mem::take(&mut part)),
+            _ => part.push(byte),
         }
     }
     parts.push(part);
-    parts
+    parts.into_iter().map(|part| String::from_utf8(part).ok()).collect()
+}
+
+/// Reads what follows a backslash (RFC 4514, §2.4).
+fn escaped(bytes: &mut impl Iterator<Item = u8>) -> Option<u8> {
+    let first = bytes.next()?;
+    if first.is_ascii_punctuation() || first == b' ' {
+        return Some(first);
+    }
+    // OpenSSL prints each byte beyond ASCII as two digits.
+    let high = char::from(first).to_digit(16)?;
+    let low = char::from(bytes.next()?).to_digit(16)?;
+    u8::try_from(high * 16 + low).ok()
 }
 
 fn attribute(text: &str) -> Result<(DnType, DnValue), Error> {
@@ -98,6 +113,16 @@ impl FromStr for Name {
 }
 
 impl Name {
+    /// Returns whether a TLS client could recognize a server by this name.
+    pub(super) fn identifies_server(&self) -> bool {
+        match &self.0 {
+            // SPIFFE names servers by URI, but no browser compares a URL.
+            SanType::URI(uri) => !uri.as_str().to_ascii_lowercase().starts_with("http"),
+            SanType::Rfc822Name(_) => false,
+            _ => true,
+        }
+    }
+
     /// Returns the name as a common name, if it is a host that fits into one.
     pub(super) fn common_name(&self) -> Option<&str> {
         let SanType::DnsName(host) = &self.0 else { return None };

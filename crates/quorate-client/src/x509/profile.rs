@@ -134,14 +134,23 @@ impl Profile {
         Ok(params)
     }
 
+    pub(super) fn self_signed_params(&self, now: Millis) -> Result<CertificateParams, Error> {
+        // The subject is the issuer too, which must not be empty (RFC 5280, §4.1.2.4).
+        if self.distinguished_name() == DistinguishedName::new() {
+            return Err(invalid("a self-signed certificate needs a subject"));
+        }
+        self.certificate_params(now)
+    }
+
     fn broken_rule(&self) -> Option<&'static str> {
         let is_authority = self.usages.contains(&Usage::Authority);
         if self.usages.is_empty() || (is_authority && self.usages.len() > 1) {
             return Some("a certificate is either an authority's, or has other usages");
         }
-        if self.usages.contains(&Usage::Server) && self.names.is_empty() {
+        if self.usages.contains(&Usage::Server) && !self.names.iter().any(Name::identifies_server) {
             return Some(
-                "a server's certificate needs a name; none is taken from a subject or a request",
+                "a server's certificate needs a name such as www.example.org, without https://; \
+                 none is taken from a subject or a request",
             );
         }
         if self.subject.is_none() && (is_authority || self.names.is_empty()) {

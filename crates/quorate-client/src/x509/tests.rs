@@ -9,7 +9,7 @@ fn profile(usage: Usage, subject: &str) -> Profile {
 }
 
 fn certificate(profile: &Profile) -> Vec<u8> {
-    let params = profile.certificate_params(NOW).unwrap();
+    let params = profile.self_signed_params(NOW).unwrap();
     params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
 }
 
@@ -136,6 +136,7 @@ fn contradictory_profiles_are_refused() {
         profile(Usage::Server, "CN=a.example"),
         Profile::new([Usage::Authority]),
         Profile { usages: vec![Usage::Server, Usage::Authority], ..server.clone() },
+        Profile { names: vec!["https://a.example".parse().unwrap()], ..server.clone() },
         Profile { days: 0, ..server.clone() },
         Profile { days: 399, ..server.clone() },
         Profile { path_length: 1, ..server },
@@ -166,4 +167,20 @@ fn misleading_names_are_refused() {
     for subject in ["", "Root", "CN=", "CN=a,CN=b", "C=Swiss", "CN=a\nb", "X=1"] {
         assert!(subject.parse::<Subject>().is_err(), "{subject}");
     }
+}
+
+#[test]
+fn escapes_in_subjects_are_decoded_or_refused() {
+    let printed: Subject = r"L = Z\C3\BCrich, O = a\2C b".parse().unwrap();
+    assert_eq!(printed, "/L=Zürich/O=a, b".parse::<Subject>().unwrap());
+    for subject in [r"CN=a\", r"CN=\C3", r"CN=a\00b", r"CN=CORP\user"] {
+        assert!(subject.parse::<Subject>().is_err(), "{subject}");
+    }
+}
+
+#[test]
+fn only_issued_certificates_may_lack_a_subject() {
+    let server = Profile { names: vec!["::1".parse().unwrap()], ..Profile::new([Usage::Server]) };
+    assert!(server.certificate_params(NOW).is_ok());
+    assert!(server.self_signed_params(NOW).is_err());
 }
