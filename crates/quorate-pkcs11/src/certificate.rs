@@ -8,7 +8,7 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 
-use crate::{failure::log, settings::read_text};
+use crate::{failure::log, settings::read_file};
 
 /// An X.509 certificate, with some of its fields in DER.
 #[derive(Clone, PartialEq)]
@@ -22,24 +22,26 @@ pub(crate) struct Certificate {
     pub(crate) not_after: Vec<u8>,
 }
 
-/// Returns the chain in each PEM file. It logs and skips a bad file, since keys work without it.
+/// Returns the chain in each file. It logs and skips a bad file, since keys work without it.
 pub(crate) fn read_folder(folder: &Path) -> Vec<Vec<Certificate>> {
-    let paths = pem_files(folder).unwrap_or_else(|error| {
+    let paths = certificate_files(folder).unwrap_or_else(|error| {
         log(&format!("no certificates from {}: {error}", folder.display()));
         Vec::new()
     });
     let mut chains = Vec::new();
     for path in paths {
-        match read_text(&path).map(|text| parse_pem(&text)) {
+        match read_file(&path).map(|file| parse_file(&file)) {
             Ok(Some(chain)) => chains.push(chain),
-            Ok(None) => log(&format!("{} is left out: a certificate is malformed", path.display())),
+            Ok(None) => {
+                log(&format!("{} is left out: expected certificates in PEM or DER", path.display()))
+            }
             Err(error) => log(&format!("{} is left out: {error}", path.display())),
         }
     }
     chains
 }
 
-fn pem_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+fn certificate_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for (count, entry) in fs::read_dir(folder)?.enumerate() {
         if count == MAX_FILES {
@@ -51,6 +53,14 @@ fn pem_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     // All processes then choose the same one of two certificates with equal expiry.
     paths.sort();
     Ok(paths)
+}
+
+fn parse_file(file: &[u8]) -> Option<Vec<Certificate>> {
+    // keytool and Windows export DER unless they are told otherwise.
+    match Certificate::from_der(file) {
+        Some(certificate) => Some(vec![certificate]),
+        None => parse_pem(str::from_utf8(file).ok()?),
+    }
 }
 
 /// Parses all certificates in a text, and ignores what stands between them.
@@ -119,3 +129,19 @@ const SEQUENCE: u8 = 0x30;
 const VERSION: u8 = 0xa0;
 /// Entries in the folder. Every refresh reads all files.
 const MAX_FILES: usize = 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_pem_or_der() {
+        let der = crate::fuzz::SEEDS[0];
+        let digits = STANDARD.encode(der);
+        let pem = format!("-----BEGIN CERTIFICATE-----\n{digits}\n-----END CERTIFICATE-----");
+        for file in [der, pem.as_bytes()] {
+            assert_eq!(parse_file(file).unwrap()[0].der, der);
+        }
+        assert!(parse_file(&der[..10]).is_none());
+    }
+}

@@ -54,6 +54,8 @@ impl Settings {
     /// Parses lines of the form `name = value`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut settings = Self { timeout: timing::CALL, ..Self::default() };
+        // Some editors begin a file with a byte-order mark.
+        let text = text.trim_start_matches('\u{feff}');
         for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
@@ -97,14 +99,20 @@ fn variable(name: &str) -> Option<String> {
     (!value.is_empty()).then(|| value.to_string_lossy().into_owned())
 }
 
-/// Reads a small text file.
-pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+fn read_text(path: &Path) -> io::Result<String> {
+    String::from_utf8(read_file(path)?).map_err(io::Error::other)
+}
+
+/// Reads a small file.
+pub(crate) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     // Opening a named pipe would block.
     let metadata = path.metadata()?;
     if !metadata.is_file() || metadata.len() > MAX_FILE {
         return Err(io::Error::other(format!("expected a file of at most {MAX_FILE} bytes")));
     }
-    io::read_to_string(File::open(path)?.take(MAX_FILE))
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_FILE).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 const DEFAULT_FILE: &str = "/etc/quorate/pkcs11.conf";
@@ -118,7 +126,8 @@ mod tests {
 
     #[test]
     fn file_has_comments_quotes_and_lists() {
-        let settings = Settings::parse("# ours\n\nsocket = \"api.sock\"\nkeys = a, b").unwrap();
+        let settings =
+            Settings::parse("\u{feff}# ours\n\nsocket = \"api.sock\"\nkeys = a, b").unwrap();
         assert_eq!(settings.socket, env::current_dir().unwrap().join("api.sock"));
         assert_eq!(settings.keys, ["a", "b"]);
     }
