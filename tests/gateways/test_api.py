@@ -204,7 +204,7 @@ def test_mistakes_in_signing_are_named(api: Api, keys: dict[str, str], cluster: 
         api.grpc("SignDigest", key="p256", digest=b"\1" * 32)
 
 
-def test_disabled_versions_verify_nothing(api: Api, cluster: Cluster) -> None:
+def test_disabled_versions_still_verify(api: Api, cluster: Cluster) -> None:
     key = cluster.create_key("sign")
     old = api.grpc("SignMessage", key=key, version=1).signature
     cluster.rotate(key)
@@ -213,9 +213,8 @@ def test_disabled_versions_verify_nothing(api: Api, cluster: Cluster) -> None:
     assert {entry.name: entry.version for entry in api.grpc("ListSigningKeys").keys}[key] == 2
     new = api.grpc("SignMessage", key=key).signature
     cluster.operator("key", "disable", key, "--version=2")
-    request = json_format.MessageToJson(api.messages.VerifyRequest(key=key, signature=new)).encode()
-    eventually(lambda: b'"disabled"' in api.post("verify", request)[1])
-    assert key not in [entry.name for entry in api.grpc("ListSigningKeys").keys]
+    eventually(lambda: key not in [entry.name for entry in api.grpc("ListSigningKeys").keys])
+    assert api.grpc("Verify", key=key, signature=new).version == 2
     assert api.grpc("Verify", key=key, signature=old).version == 1
 
 

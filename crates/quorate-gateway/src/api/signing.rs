@@ -176,8 +176,6 @@ impl Caller {
             0 => signed.find_signer(self.backend(), &key).await?,
             _ => signed.verify(&key).map(|()| key)?,
         };
-        // Operators disable a version when its signatures can no longer be trusted.
-        self.backend().require_enabled(&signer).await?;
         Ok(VerifyResponse { version: signer.version().get() })
     }
 

@@ -113,8 +113,6 @@ async fn verify_signatures(
     let items = batch.read(|item| read_tagged(item, "signature", options.base64));
     let results = in_groups(items, |version, group: Vec<Tagged>| async move {
         let key = request.key_version(newest, version).await?;
-        // No node is asked that could refuse a disabled version.
-        request.backend.require_enabled(&key).await?;
         let rows = group.into_iter().map(|Tagged { input, tag }| {
             let encoding = options.encoding;
             // To OpenBao, malformed ASN.1 is an error. Any other wrong signature is a result.
