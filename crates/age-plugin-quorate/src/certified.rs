@@ -99,6 +99,7 @@ impl From<CertifiedRecipient> for Recipient {
 impl fmt::Display for CertifiedRecipient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes = [vec![FORMAT], self.rosters.to_bytes(), self.record.to_bytes()].concat();
+        // Rosters and a record exceed the length that ordinary Bech32 allows.
         bech32::encode_lower_to_fmt::<LongBech32, _>(f, RECIPIENT, &bytes).map_err(|_| fmt::Error)
     }
 }

@@ -30,6 +30,7 @@ impl Recipient {
     }
 
     pub(crate) fn from_fields(fields: &[u8]) -> Option<Self> {
+        // fingerprint (32 bytes) ‖ version (4) ‖ public key (32) ‖ the key's name
         let (cluster, rest) = fields.split_first_chunk()?;
         let (version, rest) = rest.split_first_chunk()?;
         let (public_key, name) = rest.split_first_chunk()?;
@@ -54,6 +55,7 @@ impl FromStr for Recipient {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
+        // The first decoded byte tells a plain recipient from one with certificates.
         let parsed = match decode(text, RECIPIENT).as_deref() {
             Some([FORMAT, fields @ ..]) => Self::from_fields(fields),
             Some([certified::FORMAT, fields @ ..]) => {
@@ -230,7 +232,7 @@ pub(crate) mod tests {
 
         #[test]
         fn mutated_keys_fail_or_round_trip(position: Index, byte: Option<u8>) {
-            // The checksum is computed anew, or no change would reach our parser.
+            // The checksum is computed again, or no change would reach our parser.
             let mutate = |text: String, prefix| {
                 let mut bytes = decode(&text, prefix).unwrap();
                 let position = position.index(bytes.len());

@@ -60,6 +60,7 @@ async fn main() -> ExitCode {
 /// Returns the output of `--recipient` or `--inspect`.
 async fn describe(Arguments { recipient, home, inspect, .. }: Arguments) -> Result<String, Error> {
     let Some(name) = recipient else {
+        // `--inspect` needs no home, because the recipient's text carries its key.
         let certified: CertifiedRecipient = inspect.unwrap_or_default().trim().parse()?;
         let key = certified.key();
         return Ok(format!(

@@ -132,6 +132,7 @@ impl Frame {
 pub fn verify(chain: &mut Chain, mut bytes: &[u8]) -> Result<usize, FrameError> {
     let mut frames = 0;
     while !bytes.is_empty() {
+        // Each valid frame advances the chain, against which the next one is checked.
         let frame = Frame::verify(chain, bytes)?;
         bytes = &bytes[frame.len..];
         frames += 1;

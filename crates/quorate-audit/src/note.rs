@@ -139,6 +139,7 @@ impl NoteSignature {
 
 impl fmt::Display for NoteSignature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // C2SP signed-note: the line begins with an em dash (U+2014), not a hyphen.
         write!(f, "— {} {}", self.name, STANDARD.encode([&self.id[..], &self.bytes].concat()))
     }
 }
@@ -262,6 +263,7 @@ impl FromStr for VerifierKey {
 
 impl fmt::Display for VerifierKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The text form of C2SP signed-note: NAME+hex(id)+base64(algorithm ‖ key).
         let key = STANDARD.encode([&[self.algorithm][..], &self.key].concat());
         write!(f, "{}+{}+{key}", self.name, hex::encode(self.id()))
     }

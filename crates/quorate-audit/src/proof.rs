@@ -78,6 +78,7 @@ fn descend(
     let mut siblings = Vec::new();
     let mut subtree = 0..size;
     while let Some((left, right)) = children(&subtree).filter(|_| !stop_at(&subtree)) {
+        // Go into the half that has the leaf. A proof needs the hash of the other half.
         let (next, sibling) = if leaf < left.end { (left, right) } else { (right, left) };
         siblings.push(sibling);
         subtree = next;
@@ -180,7 +181,9 @@ pub fn verify_batch(
     proof: &[TreeHash],
 ) -> Result<(), ProofError> {
     let indices: Vec<u64> = leaves.iter().map(|(index, _)| *index).collect();
+    // Pair each hash of the proof with the range of leaves that it stands for.
     let mut pieces = pieces(batch_path(&indices, head.size)?, proof)?;
+    // With the leaves themselves, these ranges must cover the tree and give its root.
     pieces.extend(leaves.iter().map(|&(index, hash)| (index..index + 1, hash)));
     verify_cover(head, pieces)
 }
@@ -195,6 +198,7 @@ pub fn verify_tile(
     hashes: &[TreeHash],
     proof: &[TreeHash],
 ) -> Result<(), ProofError> {
+    // The proof covers the leaves outside the tile, and the tile's hashes cover the rest.
     let outside = pieces(tile_path(tile, head.size)?, proof)?;
     verify_cover(head, [outside, pieces(tile.subtrees(), hashes)?].concat())
 }

@@ -38,12 +38,14 @@ impl Tile {
 
     /// Returns the partial tiles of a tree, from level 0 upwards.
     pub fn partials(size: u64) -> impl Iterator<Item = Self> {
+        // A level has size / 256^level hashes. Its partial tile follows the full ones of 256.
         (0..8).filter_map(move |level| Self::in_tree(level, size >> (8 * level) >> 8, size))
     }
 
     /// Returns the leaves under each hash of a tile that [`Tile::in_tree`] has returned.
     #[must_use]
     pub fn subtrees(&self) -> Vec<Range<u64>> {
+        // A tile spans 8 levels of the tree, so each hash covers 2^height leaves.
         let height = 8 * self.level;
         let first = self.index * TILE_WIDTH;
         (first..first + u64::from(self.width)).map(|n| n << height..(n + 1) << height).collect()

@@ -54,6 +54,7 @@ pub fn tree_root(hashes: &[TreeHash]) -> TreeHash {
 /// left child has the largest power of two that leaves some for the right one.
 #[must_use]
 pub fn children(subtree: &Range<u64>) -> Option<(Range<u64>, Range<u64>)> {
+    // For n leaves, height = ⌊log₂(n − 1)⌋. So 5 leaves split into 4 and 1, and 4 into 2 and 2.
     let height = subtree.end.checked_sub(subtree.start)?.checked_sub(1)?.checked_ilog2()?;
     let middle = subtree.start + (1 << height);
     Some((subtree.start..middle, middle..subtree.end))

@@ -97,7 +97,7 @@ fn note_certificate(state: &VersionState, request: &ActivateRequest) -> Effects 
     (state.history_change(history).into_iter().collect(), ActivateAnswer::Noted)
 }
 
-/// Declines an epoch that does not follow from the one in force, with the latter's record.
+/// Declines an epoch that does not follow from the current one, with the latter's record.
 fn report_epoch_in_force(state: &VersionState) -> Result<Effects, Fault> {
     let record = state.in_force().ok_or(Fault::Alarm("nothing is in force"))?;
     Ok((Vec::new(), ActivateAnswer::Born(Box::new(record.clone()))))
@@ -121,7 +121,7 @@ pub(crate) fn own_receipt(
     // freeze the key.
     let signed = signature.is_some_and(|s| public.verifies_receipt(s));
     let held = state.attempt.as_ref().and_then(Attempt::receipt);
-    // The node has forgotten its receipts for epochs below the one in force.
+    // The node has forgotten its receipts for epochs below the current one.
     let past = state.standing.in_force.is_some_and(|e| e.number > public.epoch.number);
     if signed && !past && held.is_none_or(|receipt| receipt.public != *public) {
         return Err(impersonated(Forgery::Receipt, certificate));

@@ -43,7 +43,7 @@ pub struct Conductor {
     /// In a genesis: epochs whose attempt was repeated for members without a share. In a reshare:
     /// epochs that cannot be finished.
     revisited: BTreeSet<EpochName>,
-    /// In a reshare: the newest epoch known to be in force.
+    /// In a reshare: the newest epoch known to be current.
     descent: Option<Box<Descent>>,
     /// Dealers that lied, or did not deal in time.
     excluded: BTreeSet<NodeIndex>,
@@ -112,6 +112,7 @@ impl Conductor {
             round,
             Stage::prepare(plan),
         );
+        // A further attempt must not reuse this attempt's number.
         conductor.next = number.saturating_add(1);
         Ok(conductor)
     }
@@ -255,6 +256,7 @@ fn prepare_round(
     earlier: &[SignedOrder],
     descent: Option<&Descent>,
 ) -> Round {
+    // A schedule covers many versions, so its request must name the one to create.
     let request = PrepareRequest {
         order: plan.order().signed().clone(),
         earlier: earlier.to_vec(),

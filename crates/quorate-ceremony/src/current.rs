@@ -37,7 +37,7 @@ pub(crate) fn plan(
     Ok(plan)
 }
 
-/// Refuses forgotten attempts below the epoch in force. Call this before [`own_answer`], which
+/// Refuses forgotten attempts below the current epoch. Call this before [`own_answer`], which
 /// would take a replayed old message for a forgery.
 pub(crate) fn above(state: &VersionState, number: u64) -> Result<(), Fault> {
     let below = state.standing.in_force.is_some_and(|e| number < e.number);

@@ -27,7 +27,7 @@ pub(crate) fn deal(
     let Some(attempt) = &state.attempt else {
         return Err(Fault::TooEarly { missing: "prepare" });
     };
-    // A node deals only its share of the epoch in force, so that must be the parent.
+    // A node deals only its share of the current epoch, so that must be the parent.
     let plan = current::plan(me, state, subject, state.in_force())?;
 
     // A dealer only repeats its dealing. Under another list it would have to deal the same

@@ -106,6 +106,7 @@ fn reply_only(me: &Me<'_>, subject: &Subject, reply: &PrepareReply) -> Done {
 fn check_same_attempt(state: &VersionState, plan: &Plan, attempt: &Attempt) -> Result<(), Fault> {
     let live = state.standing.live(plan.number());
     let parent = plan.parent().map(VerifiedEpoch::name);
+    // A genesis has no parent to compare.
     let same_parent = parent.is_none() || live.is_some_and(|l| l.parent == parent);
     if attempt.prepared().order != plan.order().hash() || !same_parent {
         return Err(Fault::NumberUsed { number: plan.number(), equivocators: Vec::new() });

@@ -97,7 +97,7 @@ pub(crate) fn receive(
     store_share(me, state, &plan, dealt, request, &bundle, &values)
 }
 
-/// Checks that the bundle is under the newest known order and follows from the epoch in force.
+/// Checks that the bundle is under the newest known order and follows from the current epoch.
 /// [`crate::EpochHistory::receiving`] has the exceptions.
 fn may_receive(
     me: &Me<'_>,

@@ -29,7 +29,7 @@ pub(crate) fn retire(
     }
     let birth = birth(me, state, request, &epoch)?;
 
-    // Put the epoch in force. The same commit erases the shares that it supersedes.
+    // Make the epoch current. The same commit erases the shares that it supersedes.
     let mut adopted = Adopted::new(state);
     adopted.take(me, state, &birth, &epoch, now)?;
     let mut events = Vec::new();
@@ -53,7 +53,7 @@ pub(crate) fn retire(
         persist.push(Change::Attempt(subject.number, Box::new(attempt)));
     }
     persist.extend(state.history_change(history));
-    // After a crash the epoch is still in force here, and the node gives the same answer.
+    // After a crash the epoch is still current here, and the node gives the same answer.
     let answer = RetireAnswer::sign(public, me.index, serving, me.identity);
     Ok(Done::new(me, CeremonyStep::Retire, subject, persist, &answer).after(events))
 }
@@ -72,7 +72,7 @@ fn birth(
     if birth.has(epoch) { Ok(birth) } else { Err(Fault::OtherBirth) }
 }
 
-/// The changes from adopting a proven epoch. One commit puts the epoch in force and erases the
+/// The changes from adopting a proven epoch. One commit makes the epoch current and erases the
 /// attempts that it ends.
 pub(crate) struct Adopted {
     pub(crate) history: EpochHistory,
@@ -84,7 +84,7 @@ impl Adopted {
         Self { history: state.standing.clone(), persist: Vec::new() }
     }
 
-    /// Adopts an epoch's record, if the epoch is above the one in force.
+    /// Adopts an epoch's record, if the epoch is above the current one.
     pub(crate) fn take(
         &mut self,
         me: &Me<'_>,
@@ -105,7 +105,7 @@ impl Adopted {
                 self.persist.push(Change::Record(Box::new(birth.record().clone())));
             }
         }
-        // False for an old record, and for a birth certificate that was just put in force.
+        // False for an old record, and for a birth certificate that was just adopted.
         if self.put_in_force(me, epoch, now) {
             self.persist.push(Change::Newest(Box::new(epoch.record().clone())));
         }
@@ -162,7 +162,7 @@ fn own_active(me: &Me<'_>, state: &VersionState, record: &KeyRecord) -> Result<(
         Some(Attempt::Active(_, receipt, _)) => Some(&receipt.public),
         _ => None,
     };
-    // The node has forgotten its signatures for epochs below the one in force.
+    // The node has forgotten its signatures for epochs below the current one.
     let past = state.standing.in_force.is_some_and(|e| e.number > public.epoch.number);
     if signed && !past && genesis_epoch != Some(public) && attempt_epoch != Some(public) {
         return Err(impersonated(Forgery::Active, record));

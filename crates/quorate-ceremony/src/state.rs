@@ -35,7 +35,7 @@ pub struct VersionState {
     pub record: Option<KeyRecord>,
     /// The newest retire certificate, if that is not the birth certificate.
     pub newest: Option<KeyRecord>,
-    /// The share of the epoch in force ([`EpochHistory::in_force`]), if it is held.
+    /// The share of the current epoch ([`EpochHistory::in_force`]), if it is held.
     pub share_in_force: Option<SecretScalar>,
     /// The stored bundle of the attempt with the subject's number.
     pub bundle: Option<Vec<u8>>,
@@ -88,7 +88,7 @@ impl VersionState {
         (history != self.standing).then(|| Change::Standing(Box::new(history)))
     }
 
-    /// The proof of the epoch in force: the retire certificate, or the birth certificate.
+    /// The proof of the current epoch: the retire certificate, or the birth certificate.
     #[must_use]
     pub fn in_force(&self) -> Option<&KeyRecord> {
         self.newest.as_ref().or(self.record.as_ref())
@@ -180,6 +180,7 @@ impl Part for Dealt {
 
 impl Part for Attempt {
     fn write(&self, w: &mut Writer) {
+        // Every stage after the deal stores `dealt` first, followed by what the stage adds.
         match self {
             Self::ExpectPrepareList(answer) => {
                 w.u8(1);
@@ -386,7 +387,7 @@ pub enum Change {
     Freeze(Box<Frozen>),
     /// Erase the bundle and all secrets of an attempt, so that nothing opens them again.
     Erase(u64),
-    /// Erase as [`Self::Erase`] does, and delete the attempt too: it is below the epoch in force.
+    /// Erase as [`Self::Erase`] does, and delete the attempt too: it is below the current epoch.
     Forget(u64),
 }
 

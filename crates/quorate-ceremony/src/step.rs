@@ -107,6 +107,7 @@ impl Request {
                 Ok(Subject { key, version, number: r.number })
             }
             Self::Survey(r) => {
+                // A survey belongs to no attempt. Its number names the bundle that it asks for.
                 Ok(Subject { key: r.key.clone(), version: r.version, number: r.bundle })
             }
             Self::Deal(r) => Ok(r.subject.clone()),

@@ -10,7 +10,7 @@ use quorate_types::Format;
 
 pub(crate) fn survey(state: &VersionState, request: &SurveyRequest) -> Result<Done, Fault> {
     let history = &state.standing;
-    // Report only an epoch that a conductor could still finish: a reshare above the epoch in force,
+    // Report only an epoch that a conductor could still finish: a reshare above the current epoch,
     // or a genesis without a record.
     let active = match (&state.attempt, history.highest_active()) {
         (Some(Attempt::Active(_, _, Some(proof))), Some(_)) if request.bundle == 0 => {

@@ -247,6 +247,7 @@ pub struct OrderOut {
 /// Parses a duration such as `90s`, `15m`, `12h`, `30d` or `4 weeks` into seconds.
 fn seconds(text: &str) -> Result<u32, String> {
     let text = text.trim();
+    // The unit begins at the first character that is not a digit.
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
     let unit = unit.trim_start();

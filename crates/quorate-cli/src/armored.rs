@@ -163,6 +163,7 @@ pub fn unarmored(mut from: impl Read + Send + 'static) -> Result<Box<dyn Read + 
 
 /// Describes input that users mistake for a ciphertext, by its first bytes.
 fn foreign_format(start: &[u8]) -> Option<&'static str> {
+    // `UVJUM` is how a ciphertext begins in base64, and FF FE is the byte order mark of UTF-16.
     let formats: [(&[u8], _); 5] = [
         (b"age-encryption", "an age file: use `age -d`"),
         (b"-----BEGIN AGE", "an age file: use `age -d`"),

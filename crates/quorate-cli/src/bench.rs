@@ -112,6 +112,7 @@ fn report(measured: &Measured, threshold: u16, items: usize) -> Result<Report, F
         2 * floor.total() / u32::try_from(cores).unwrap_or(1) + Duration::from_micros(1500) + flush;
     // The best case: all cores share the mathematics, and nothing else takes time.
     let least = floor.total() / u32::try_from(cores).unwrap_or(1);
+    // The measured rate as a fraction of the best possible one, `1 / least`.
     let of_floor = least.as_secs_f64() * measured.rate();
     let ms = |d: Duration| d.as_secs_f64() * 1000.0;
     let mut lines = measured.lines();
@@ -125,6 +126,7 @@ fn report(measured: &Measured, threshold: u16, items: usize) -> Result<Report, F
         100.0 * of_floor,
         p50.as_secs_f64() / least.as_secs_f64(),
     ));
+    // Single requests are judged by latency, batches by throughput.
     if items == 1 {
         lines.push(format!("bar       {:.2} ms (2 x floor / cores + 1.5 ms + flush)", ms(bar)));
     } else {
@@ -151,6 +153,7 @@ fn plain_report(
     args: &Bench,
     measured: &Measured,
 ) -> Result<Report, Failure> {
+    // Nodes flush their logs before they answer, so the disk's speed helps to read the result.
     let flush = floor::flush(&std::env::temp_dir())
         .map_err(|e| Failure::io("the temporary directory", &e))?;
     let mut lines = measured.lines();
@@ -182,6 +185,7 @@ async fn refresh(global: &Global, args: &Bench) -> Result<Report, Failure> {
         measured.count(started.elapsed(), Ok(()));
         show(&mut progress, &measured, begun, span);
     }
+    // The last refresh ends after `span`, so the rate needs the real duration.
     measured.elapsed = begun.elapsed();
     let flush = floor::flush(&std::env::temp_dir())
         .map_err(|e| Failure::io("the temporary directory", &e))?;
@@ -216,6 +220,7 @@ async fn stream(key: Key, args: &Bench) -> Result<Report, Failure> {
     tokio::task::spawn_blocking(move || {
         let context = EncryptionContext::default();
         let begun = Instant::now();
+        // Generated input and discarded output keep the disk out of the measurement.
         let zeros = io::Read::take(io::repeat(0), size);
         key.encrypt_stream(zeros, io::sink(), &context)?;
         let sealed = begun.elapsed();

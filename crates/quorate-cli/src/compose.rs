@@ -37,6 +37,7 @@ pub fn committee(roster: &Roster, indices: &[u16], threshold: u16) -> Result<Com
         let node = NodeIndex::new(*index).ok().and_then(|i| roster.node(i)).ok_or_else(|| {
             Failure::usage(format!("node {index} is not in the roster; it has {available:?}"))
         })?;
+        // A member is bound to its identity, so a later node with this index is not a member.
         Ok(Member { index: node.index, identity: node.identity })
     };
     let members = chosen.iter().map(member).collect::<Result<Vec<_>, Failure>>()?;
@@ -60,6 +61,7 @@ pub fn first_number(heads: &Heads) -> u64 {
 pub fn q(committee: &Committee, allow_absent: u16) -> Result<u16, Failure> {
     let n = u16::try_from(committee.size()).map_err(Failure::usage)?;
     let least = committee.least_q();
+    // q = n − allow_absent
     n.checked_sub(allow_absent).filter(|q| *q >= least).ok_or_else(|| {
         let most = n - least;
         let t = committee.threshold();
@@ -79,6 +81,7 @@ pub fn create_key(
     first_number: u64,
     now: Millis,
 ) -> Result<CreateKey, Failure> {
+    // The option overrides the home's default. A majority is only suggested, never assumed.
     let threshold = args.threshold.or(default_threshold).ok_or_else(|| {
         let n = roster.nodes.len();
         Failure::usage(format!(

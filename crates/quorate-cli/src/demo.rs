@@ -90,12 +90,15 @@ struct Stage {
 
 impl Stage {
     async fn play(mut self) -> Result<(), Failure> {
+        // First, ordinary use with all nodes running.
         let key = self.start().await?;
         self.encrypt(&key).await?;
         self.sign().await?;
         self.wrap().await?;
+        // Then outages, down to the threshold and below it.
         self.lose_two().await?;
         self.lose_a_third().await?;
+        // Then parties that lie.
         self.one_lies(&key).await?;
         self.coordinator_lies(&key).await?;
         self.restart().await?;
@@ -123,6 +126,7 @@ impl Stage {
             ));
         }
         self.story.work("the nodes make a key together …");
+        // The operator orders the key, and the client fetches and verifies it.
         let operator = operator(self.cluster.home("operator-1"));
         cmd::key::create(&operator, &key_create("demo")).await?;
         let key = self.client()?.key("demo").await?;
@@ -143,6 +147,7 @@ impl Stage {
         let output = File::create(&self.sealed).map_err(|e| Failure::io("the ciphertext", &e))?;
         let key = key.clone();
         let context = context()?;
+        // Encrypting a stream blocks, so keep it off the runtime's workers.
         tokio::task::spawn_blocking(move || key.encrypt_stream(input, output, &context))
             .await
             .map_err(Failure::new)??;
@@ -161,6 +166,7 @@ impl Stage {
         let key = self.make("release", Purpose::Sign).await?;
         let signature = self.client()?.sign("release", MESSAGE).await?;
         let good = key.verify_signature(MESSAGE, &signature).is_ok();
+        // The control: the same signature must fail for another message.
         let other = key.verify_signature(b"another message", &signature).is_err();
         self.story.check(
             "Three nodes sign, and the public key verifies it: plain Ed25519, for any program.",
@@ -219,6 +225,7 @@ impl Stage {
     }
 
     async fn one_lies(&mut self, key: &Key) -> Result<(), Failure> {
+        // Restart one node with an evaluator that returns wrong partials.
         self.cluster.stop_node(LIAR).await;
         self.cluster.start_node_with(LIAR, Arc::new(Liar::default())).await?;
         // With four nodes running, three honest ones remain to form a quorum.
@@ -245,6 +252,7 @@ impl Stage {
                 break;
             }
         }
+        // No node has index 0, so the check fails if the liar was never caught.
         let (index, name) = caught.unwrap_or((0, "nobody".into()));
         self.story.check(
             &format!("The lie is noticed, {name} is named, and another node steps in."),
@@ -270,6 +278,7 @@ impl Stage {
             "The client refuses it: a key is proven by operators' and nodes' signatures.",
             refused,
         )?;
+        // The second attack is aimed at the nodes instead of the client.
         self.story.announce("… and forges a request in the client's name.");
         self.story.work("sending the forgery to every node …");
         let coordinator = self.cluster.home("coordinator");

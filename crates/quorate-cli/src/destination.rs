@@ -108,6 +108,7 @@ struct TextCheck {
 
 impl TextCheck {
     fn accepts(&mut self, bytes: &[u8]) -> bool {
+        // A character can span two writes, so its first bytes are carried over.
         let joined = Zeroizing::new([&self.unfinished[..], bytes].concat());
         let complete = std::str::from_utf8(&joined).map_or_else(|e| e.valid_up_to(), str::len);
         self.unfinished = Zeroizing::new(joined[complete..].to_vec());

@@ -130,6 +130,7 @@ fn node_json(node: &NodeRef, reason: Option<&str>) -> Value {
 
 /// The command that ends a refusal or an outage, if there is one.
 fn help(error: &Error) -> Option<&'static str> {
+    // Outages with a known cause come first: quarantine, and missing canaries.
     if let Error::NoQuorum { missing, .. } = error
         && missing.iter().any(|node| node.reason == "quarantined")
     {

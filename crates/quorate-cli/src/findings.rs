@@ -156,6 +156,7 @@ fn operators(roster: &Roster) -> Option<Finding> {
 }
 
 fn coordinators(roster: &Roster) -> Option<Finding> {
+    // The pattern matches only a roster with exactly one coordinator.
     let [only] = &roster.coordinators[..] else { return None };
     Some(Finding {
         severity: Severity::Notice,
@@ -184,6 +185,7 @@ fn silent(known: Known<'_>) -> Option<Finding> {
         1 => (Severity::Warning, format!("{} does not answer", names[0])),
         _ => (Severity::Warning, format!("{} do not answer", names.join(", "))),
     };
+    // The command can name the coordinator only if just one is silent.
     let name = if let [only] = names[..] { only } else { "NAME" };
     let mend = format!(
         "start it; if it is lost for good, quorate cluster coordinator replace {name} \

@@ -41,6 +41,7 @@ impl Floor {
     /// Processor time of the whole request.
     #[must_use]
     pub fn total(&self) -> Duration {
+        // Each of `t` nodes does the same work, and the client does its part once.
         self.node * u32::from(self.threshold) + self.client
     }
 
@@ -72,6 +73,7 @@ fn median<T>(rounds: usize, mut work: impl FnMut() -> T) -> Duration {
     let mut times: Vec<Duration> = (0..rounds)
         .map(|_| {
             let begun = Instant::now();
+            // `black_box` keeps the compiler from removing work whose result is unused.
             black_box(work());
             begun.elapsed()
         })
@@ -163,6 +165,7 @@ fn envelope(t: u16, items: usize) -> Floor {
     let client_key = IdentityKey::generate(&mut rng);
     let answer_key = AnswerKey::generate(&mut rng);
     let reply_key = ReplyKey::generate(&mut rng);
+    // Sessions are reused across requests, so their set-up is not timed.
     let session = SealingSession::new(&answer_key, &reply_key.public(), b"", &mut rng)
         .expect("a fresh reply key is no small-order point");
     let opening =
@@ -172,6 +175,7 @@ fn envelope(t: u16, items: usize) -> Floor {
     let (counter, answer) = session.seal(b"", &plain).expect("far from 2^32 answers");
 
     let mut requests = Vec::with_capacity(ROUNDS);
+    // The client signs one request and opens `t` answers.
     let client = median(ROUNDS, || {
         // Valid signatures are remembered, so each round needs another head.
         let head = requests.len().to_be_bytes().repeat(40);
@@ -180,6 +184,7 @@ fn envelope(t: u16, items: usize) -> Floor {
             black_box(opening.open(counter, b"", &answer)).expect("sealed above");
         }
     });
+    // A node verifies one request and seals one answer.
     let node = median(ROUNDS, || {
         let (signature, head) = requests.pop().expect("one for each round");
         let verified = client_key.public().verify(Label::SIG_REQUEST, &[7; 32], &head, &signature);

@@ -27,6 +27,7 @@ const CAST: [(&str, &str); 15] = [
 #[must_use]
 pub fn cast(i: usize) -> (String, String) {
     let (provider, jurisdiction) = CAST[i % CAST.len()];
+    // When the list is used up, jurisdictions repeat and providers get a number.
     let round = i / CAST.len();
     let provider =
         if round == 0 { provider.to_owned() } else { format!("{provider} {}", round + 1) };

@@ -16,6 +16,7 @@ tokio::task_local! {
 /// Defines the options.
 pub(crate) fn options() -> [Arg; 3] {
     let option = |name: &'static str| Arg::new(name).long(name).help_heading("Legal process");
+    // Authority and reference require each other, so a process is never half stated.
     [
         option(AUTHORITY)
             .value_name("NAME")

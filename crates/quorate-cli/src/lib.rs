@@ -109,6 +109,7 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
 
 async fn run_cluster(global: &Global, command: &Cluster) -> Result<Report, Failure> {
     match command {
+        // With the parties' cards, `init` makes a bundle for the operators to sign.
         Cluster::Init(args) if !args.cards.is_empty() => cmd::bundle::init(global, args),
         Cluster::Init(args) => cmd::founding::run(args),
         Cluster::Show => cmd::cluster::show(global),
@@ -203,6 +204,7 @@ async fn run_share(global: &Global, command: &Share) -> Result<Report, Failure> 
 
 async fn run_order(global: &Global, command: &Order) -> Result<Report, Failure> {
     match command {
+        // A directory stands for all orders in it.
         Order::Show { file } if file.is_dir() => cmd::order::directory::show(global, file).await,
         Order::Sign { file, yes } if file.is_dir() => {
             cmd::order::directory::sign(global, file, *yes).await

@@ -87,6 +87,7 @@ impl LocalCluster {
     /// Fails if a coordinator does not start.
     pub async fn start_coordinators(&mut self) -> Result<(), Failure> {
         self.start_coordinator().await?;
+        // The homes are numbered without gaps, so the first missing one ends the list.
         let others = (2..).map(|index| format!("coordinator-{index}"));
         let names: Vec<String> = others.take_while(|name| self.home(name).exists()).collect();
         for name in names {

@@ -63,6 +63,7 @@ pub(crate) async fn carry_out(
     before: Option<&Before>,
 ) -> Result<Fate, Failure> {
     let cluster = operator.cluster();
+    // `--order-out` always writes a file. Without it, one signature must be enough.
     let file = match (&out.order_out, cluster.roster().quorum) {
         (Some(file), _) => file,
         (None, 1) if !cluster.roster().is_operator(&operator.identity().public()) => {

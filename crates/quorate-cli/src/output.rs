@@ -39,6 +39,7 @@ impl Report {
     pub fn print(&self, output: Output) -> std::io::Result<()> {
         let mut out = std::io::stdout().lock();
         let printed = match output {
+            // An empty report prints nothing, not even a newline.
             Output::Text if self.text.is_empty() => Ok(()),
             Output::Text => writeln!(out, "{}", self.text),
             Output::Json => writeln!(out, "{:#}", self.json),
@@ -174,6 +175,7 @@ fn lines(mut rows: Vec<Vec<&str>>, columns: usize) -> Vec<Vec<String>> {
 fn line(row: &[&str], widths: &[usize]) -> String {
     let cells = row.iter().zip(widths);
     let padded = cells.map(|(cell, width)| {
+        // Count characters, since bytes would misalign names that are not ASCII.
         let padding = width - cell.chars().count() + GAP;
         format!("{cell}{}", " ".repeat(padding))
     });
@@ -185,6 +187,7 @@ fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
+            // The word and one space still fit. Widths count characters, not bytes.
             Some(line) if line.chars().count() + 1 + word.chars().count() <= columns => {
                 line.push(' ');
                 line.push_str(word);

@@ -19,6 +19,7 @@ pub fn main() -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
+            // The arguments are not parsed yet, so the output format comes from the raw words.
             let output = if asks_for_json() { Output::Json } else { Output::Text };
             return fail(&Failure::io("no threads can be started", &error), output);
         }
@@ -34,6 +35,7 @@ pub fn main() -> ExitCode {
             }
             Err(error) => {
                 return match error.print() {
+                    // A closed pipe, as in `quorate --help | head`, is no failure.
                     Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
                         fail(&Failure::io("stdout", &e), Output::Text)
                     }
@@ -45,6 +47,7 @@ pub fn main() -> ExitCode {
     let CommandLine { cli, ineffective } = line;
     ineffective.iter().for_each(|line| tell(format_args!("warning: {line}")));
     start_log(cli.global.verbose);
+    // The stated legal process is available to the whole command as a task-local value.
     match runtime.block_on(legal::PROCESS.scope(process, Box::pin(run(&cli)))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => fail(&failure, cli.global.output),

@@ -64,6 +64,7 @@ impl<R: Read> Utf8<R> {
 
 fn ends_in_high_surrogate(encoding: Encoding, bytes: &[u8]) -> bool {
     let last = bytes.last_chunk::<2>().map(|pair| encoding.unit(*pair));
+    // Such a unit is the first half of a UTF-16 pair, and cannot be decoded alone.
     last.is_some_and(|unit| (0xd800..0xdc00).contains(&unit))
 }
 
@@ -94,6 +95,7 @@ impl<R: Read> BufRead for Utf8<R> {
             Some(encoding) => encoding,
             None => self.detect()?,
         };
+        // Refill once the buffer is used up. UTF-8 needs no conversion and bypasses it.
         if self.position == self.ready.len() {
             match encoding {
                 Encoding::Utf8 => return self.from.fill_buf(),

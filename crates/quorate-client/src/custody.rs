@@ -46,7 +46,7 @@ impl Client {
         let mut versions = Vec::new();
         let mut orders = Vec::new();
         for pinned in self.versions(&newest).await? {
-            // The digest also covers each epoch in force, and a pinned epoch may be stale.
+            // The digest also covers each current epoch, and a pinned epoch may be stale.
             let (key, exports) = tokio::try_join!(
                 self.0.fresh_version(name, pinned.version()),
                 self.exports(&pinned)
@@ -107,6 +107,7 @@ impl Operator {
             |_| true,
             |coordinator| async move {
                 let relay = Arc::clone(&coordinator);
+                // The coordinator only relays queries and reports. The auditor runs here.
                 let carrier: Carrier = Arc::new(move |node, query| {
                     let relay = Arc::clone(&relay);
                     let deadline = Deadline::after(SHARE_PROOF_TIMEOUT);

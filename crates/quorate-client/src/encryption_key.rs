@@ -90,6 +90,7 @@ impl EncryptionKey {
             CiphertextHeader::new(Purpose::Decrypt.suite(), cluster, name.clone(), *version);
         let binding =
             Binding::new(cluster.as_bytes(), name.as_str().as_bytes(), version.get(), point);
+        // TDH2 binds a fresh payload key to key, context and header. That key seals the data.
         let (kem, payload_key) =
             tdh2::encapsulate(&binding, &context.label(), &header.to_bytes(), &mut rand::rng());
         let head = CiphertextHead { header, kem: kem.to_bytes() };

@@ -229,6 +229,7 @@ impl Operator {
         let mut failures = Failures::default();
         for party in &self.links().orders {
             match party.export(order, Deadline::after(EXPORT_TIMEOUT)).await {
+                // `merged` stays `None` only if no party has answered.
                 Ok(received) => merged.get_or_insert_default().merge(received),
                 Err(fault) => failures.add(Error::party(&party.party, fault)),
             }

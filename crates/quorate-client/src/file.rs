@@ -147,6 +147,7 @@ pub(crate) fn open_to_others(path: &Path) -> Result<Option<u32>, FileError> {
     };
     match quorate_host::exposure(&file).map_err(FileError::at(path))? {
         None => Ok(None),
+        // The mask keeps the bits for owner, group and others.
         Some(exposed) if exposed.is_ours() => Ok(Some(exposed.mode & 0o777)),
         Some(exposed) => {
             let error = io::Error::new(io::ErrorKind::PermissionDenied, exposed.to_string());

@@ -199,6 +199,7 @@ impl Home {
                 let ConfigFile { fingerprint, role, threshold, renew, coordinators } =
                     toml::from_str(&text)
                         .map_err(|e| bad(e.to_string().trim_end().replace('\n', " ")))?;
+                // The configuration pins the fingerprint, against which the roster is verified.
                 let config = HomeConfig { fingerprint, role, threshold, coordinators };
                 let fingerprint: Fingerprint =
                     config.fingerprint.parse().map_err(|e| bad(format!("fingerprint: {e}")))?;
@@ -390,6 +391,7 @@ fn read_roster(path: &Path, fingerprint: &Fingerprint) -> Result<Cluster, HomeEr
         .ok_or_else(|| HomeError::Missing { path: path.to_owned(), hint })?;
     let chain = RosterChain::from_text(&text)
         .map_err(|error| HomeError::Format { path: path.to_owned(), error })?;
+    // The file itself is not trusted: its chain must begin at the pinned fingerprint.
     Cluster::verify(fingerprint, &chain.0)
         .map_err(|error| HomeError::Roster { path: path.to_owned(), error })
 }

@@ -112,7 +112,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Opens the file anew for each group, so that no record goes into one that was moved away.
+    /// Opens the file again for each group, so that no record goes into one that was moved away.
     fn open(&mut self, hour: u64) -> io::Result<File> {
         let path = file_path(&self.dir, hour);
         let mut options = OpenOptions::new();

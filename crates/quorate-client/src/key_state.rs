@@ -214,10 +214,12 @@ impl Inner {
     ) -> Result<Vec<VerifiedOrder>, Error> {
         let mut orders = Vec::new();
         let mut failures = Failures::default();
+        // All orders share this flag, so the roster is refreshed at most once.
         let mut refreshed = false;
         for bytes in shown {
             match self.verify_order(transport, party, bytes, &mut refreshed).await {
                 Ok(order) => orders.push(order),
+                // A coordinator is the only source of its response, so one bad order discredits it.
                 Err(error) if transport.is_relay() => return Err(error),
                 Err(error) => failures.add(error),
             }

@@ -225,6 +225,7 @@ impl Logs {
             v1::LogTileRequest { node: node.get().into(), size, level: level.into(), index };
         let check = |answer: v1::LogTileResponse| {
             let hashes = check::hashes(&answer.hashes)?;
+            // The proof ties the tile's hashes to the root in `head`.
             verify_tile(head, &tile, hashes, check::hashes(&answer.proof)?)?;
             Ok(hashes.to_vec())
         };

@@ -67,6 +67,7 @@ impl Operator {
         let home = Home::open(home)?;
         let identity = home.identity(passphrase)?;
         let mut builder = Client::builder().home(home.dir()).identity(identity.clone());
+        // The embedded client and the operator's own calls both follow `via`.
         match via {
             Via::Node(_) => builder = builder.direct(),
             Via::Coordinator(endpoint) => builder = builder.coordinator(endpoint.clone()),

@@ -57,6 +57,7 @@ async fn all_pages(
     deadline: Deadline,
 ) -> Result<Vec<KeySummary>, Error> {
     let mut keys = Vec::new();
+    // The empty cursor asks for the first page.
     let mut next = Some(String::new());
     while let Some(after) = next {
         let page = transport.keys_page(after, deadline).await?;

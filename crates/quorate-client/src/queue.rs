@@ -137,6 +137,7 @@ impl Drop for Place<'_> {
 
 impl State {
     fn waiting(&self) -> usize {
+        // `calls` includes those that are running.
         self.calls.saturating_sub(MAX_RUNNING)
     }
 

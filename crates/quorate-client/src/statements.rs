@@ -187,6 +187,7 @@ impl Statements {
     /// it again.
     fn keep_renewed(&self, dir: &Path, new: &SignedMembership) {
         let group = new.membership.group.clone();
+        // Only `Ok(true)` means that the statement is on disk.
         let written = match keep(dir, new) {
             Err(StatementError::File(error)) => state_folder::unless_read_only(Err(error)),
             other => Ok(other.is_ok()),

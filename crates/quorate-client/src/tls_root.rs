@@ -45,6 +45,7 @@ impl Client {
             Ok(tls.get_root(deadline.request(GetTlsRootRequest {})?).await?.into_inner())
         };
         let answer = channels.call(deadline, call).await.map_err(|fault| match fault.kind {
+            // The coordinator does not offer this service. Replace gRPC's text with an explanation.
             FaultKind::Unimplemented => Fault::new(fault.kind, CLOSED),
             _ => fault,
         });

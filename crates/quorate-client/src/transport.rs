@@ -38,7 +38,7 @@ pub struct Question {
 pub struct Records {
     /// The birth certificate: canonical `KeyRecord`.
     pub birth: Vec<u8>,
-    /// The retire certificate of the epoch in force, if the shares have moved; else empty.
+    /// The retire certificate of the current epoch, if the shares have moved; else empty.
     pub newest: Vec<u8>,
     /// The orders that exported the version: canonical `SignedOrder`s.
     pub exports: Vec<Vec<u8>>,

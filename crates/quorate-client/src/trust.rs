@@ -140,7 +140,7 @@ impl Inner {
     ) -> Result<Key, Error> {
         let record = parse_record(party, name, &records.birth)?;
         let newest = match &records.newest[..] {
-            // The shares have never moved, so the birth certificate is the record in force.
+            // The shares have never moved, so the birth certificate is the current record.
             [] => None,
             bytes => Some(parse_record(party, name, bytes)?),
         };

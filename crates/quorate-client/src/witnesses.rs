@@ -83,6 +83,7 @@ impl Operator {
 
 impl Relays {
     async fn witnessed(&self, alarms_only: bool) -> WitnessedLogs {
+        // Begin with an empty record for each log, and fill them from the testimonies.
         let logs = self.cluster.roster().nodes.iter().map(|entry| WitnessedLog {
             node: entry.index,
             cosigned: Vec::new(),

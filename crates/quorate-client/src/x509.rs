@@ -96,6 +96,7 @@ impl Client {
         profile: &Profile,
         context: &EncryptionContext,
     ) -> Result<Document, Error> {
+        // Otherwise the result would not verify under the authority's certificate.
         if authority.spki != key.verifying_key()?.to_spki_der() {
             return Err(invalid(format!(
                 "the authority's certificate has another public key than {} version {}; after a \

@@ -217,6 +217,7 @@ struct Epoch {
 fn epochs(key: KeySummary, node: NodeIndex) -> impl Iterator<Item = Epoch> {
     let node = u32::from(node.get());
     let is_unsettled = !key.unsettled.is_empty();
+    // A summary has its newest version inline and the others in a list. Unify them.
     let newest = (key.version, key.epoch, key.committee.contains(&node));
     let older =
         key.older.into_iter().map(move |v| (v.version, v.epoch, v.committee.contains(&node)));

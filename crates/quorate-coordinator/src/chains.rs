@@ -69,6 +69,7 @@ impl State {
         if brought.applied > 0 {
             tracing::info!(%node, orders = brought.applied, "a node was brought older orders");
         }
+        // The node still refuses these, so log what operators can do.
         for (order, why) in &brought.refused {
             let Some(chain) = order.order().chain() else { continue };
             let order = order.hash();

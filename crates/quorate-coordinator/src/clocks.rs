@@ -27,6 +27,7 @@ pub(crate) fn compare<'a>(nodes: impl Iterator<Item = &'a mut NodeHealth>, own: 
 }
 
 fn fault(clock: u64, low: u64, high: u64) -> Option<String> {
+    // The distance from the range `low..=high`, which is zero inside it.
     let (offset, direction) = if clock > high {
         (clock - high, "ahead of")
     } else {

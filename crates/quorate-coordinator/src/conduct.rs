@@ -69,6 +69,7 @@ impl State {
             Conductor::again(self.cluster(), order.clone(), descent, self.pace(deadline))
                 .map_err(ScheduleFailure::new)?;
         let mut refusals = Refusals::default();
+        // No operator waits for a scheduled reshare, so progress goes nowhere.
         let nobody = &Reporter::nobody();
         let outcome = self.drive(&mut conductor, order, deadline, nobody, &mut refusals).await;
         match outcome.map_err(ScheduleFailure::new)? {
@@ -229,6 +230,7 @@ impl State {
         send: Send,
         deadline: Deadline,
     ) -> impl Future<Output = (Ticket, StepAnswer)> + use<> {
+        // The future owns all it needs (`use<>`), so it can outlive this borrow.
         let postman = self.postman.clone();
         async move {
             let Send { ticket, request } = send;
@@ -261,6 +263,7 @@ impl State {
             ..OrderProgress::default()
         };
         let asked = report.ask(request, deadline).await;
+        // The request is sent by now. The returned future only waits for the dealing.
         async move {
             if asked {
                 (ticket, imports::dealt(dealing, deadline).await)
@@ -307,6 +310,7 @@ impl State {
                     ..blamed(culprits)
                 })
             }
+            // A failed ceremony is a progress message too, so that it can name its culprits.
             Outcome::Failed { reason, culprits, .. } => Ok(OrderProgress {
                 step: "failed".into(),
                 message: refusals.explain(reason),
@@ -348,6 +352,7 @@ const fn culprits_of(outcome: &Outcome) -> &Vec<Culprit> {
 
 /// Lists the nodes that broke the rules and their offences, even if the ceremony succeeded.
 fn blamed(culprits: &[Culprit]) -> OrderProgress {
+    // The owner of an imported key is no node, so it gets no entry here.
     let blames = culprits.iter().filter(|c| c.node != NodeIndex::OWNER).map(|culprit| v1::Blame {
         node: u32::from(culprit.node.get()),
         what: culprit.blame.to_string().chars().take(300).collect(),
@@ -424,6 +429,7 @@ fn indices(parties: impl Iterator<Item = NodeIndex>) -> Vec<u32> {
 }
 
 fn out_of_time(progress: &Progress) -> Fault {
+    // During an import, the key's owner takes part under a reserved index.
     if progress.waiting_for == [NodeIndex::OWNER] {
         let text =
             "the key's owner has not dealt it: `quorate key import` again, with the same order";

@@ -205,6 +205,7 @@ impl Config {
             ("max_connections_per_address", self.max_connections_per_address),
             ("max_connections_per_identity", self.max_connections_per_identity),
         ];
+        // Each rule becomes a triple: the setting, whether it is valid, and the allowed values.
         let counts = counts.map(|(key, count)| (key, (1..=65_536).contains(&count), "1 to 65536"));
         let anonymous = self.max_connections_without_certificate;
         let are_hosts = self.tls_names.len() <= MAX_TLS_NAMES

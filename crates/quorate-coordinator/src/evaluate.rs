@@ -32,6 +32,7 @@ impl State {
         }
         // The head travels on as the client's own bytes, since the signature covers exactly those.
         let message = Arc::new(NodeEvaluateRequest { head, signature, items, statements, divisor });
+        // ECDSA rounds name their own signers, so no committee has to be looked up.
         if let Some(signers) = signers_with_rounds(&message) {
             return Ok(self.carry_rounds(&signers, &message, deadline).await);
         }
@@ -118,6 +119,7 @@ impl State {
         let mut nodes = self.nodes();
         nodes.retain(|node| !avoid.contains(&u32::from(node.get())));
         let want = match want as usize {
+            // No threshold is known here, so the default is to ask all.
             0 => nodes.len(),
             want => want.min(nodes.len()),
         };
@@ -155,6 +157,7 @@ impl State {
         let refused = std::mem::take(&mut *lock(&refusals));
         let deciders: BTreeSet<u32> = refused.iter().map(|r: &NodeAnswer| r.node).collect();
         answers.extend(refused);
+        // A node that has refused must not be listed as failed too.
         let failures = (outcome.failures.into_iter())
             .map(|(node, fault)| (u32::from(node.get()), fault))
             .filter(|(node, _)| !deciders.contains(node))

@@ -26,6 +26,7 @@ impl State {
         if order.map_err(|e| Fault::invalid(e.to_string()))?.export().is_none() {
             return Err(Fault::invalid("the order exports no key"));
         }
+        // The order is valid. The shares are sealed to its recipient, and unreadable here.
         let nodes = self.nodes();
         let outcome = self
             .pool

@@ -98,6 +98,7 @@ impl State {
         deadline: Deadline,
         keep: impl FnMut(&VerifiedOrder) -> bool + Send + 'static,
     ) -> Result<Gathered, Fault> {
+        // All nodes are read concurrently, and their pages merge into one bounded collection.
         let gathering = Arc::new(Mutex::new(Gathering::new(LIMITS, keep)));
         let cluster = self.cluster();
         let outcome = self
@@ -145,6 +146,7 @@ impl State {
                     let mut known = lock(&known);
                     let signed = page.iter().filter_map(|o| SignedOrder::from_bytes(o).ok());
                     known.extend(signed.map(|o| order_hash(cluster.fingerprint(), &o.0.body)));
+                    // Returning false stops the reading, which bounds what one node can send.
                     known.len() < LIMITS.per_node
                 })
                 .await
@@ -232,6 +234,7 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
                 self.cut.insert(node);
                 return false;
             }
+            // If the caller wants to know, record which node holds this order.
             if let Some(received) = &mut self.received
                 && self.seen.contains(&hash)
             {
@@ -283,6 +286,7 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
         };
         let places = self.revised.entry(subject).or_default();
         places.insert((revision, place));
+        // The set is sorted by revision, so its first element is the oldest.
         if places.len() > REVISIONS
             && let Some((_, oldest)) = places.pop_first()
             && let Some(bytes) = self.held.remove(&oldest)

@@ -122,6 +122,7 @@ pub(crate) fn drop_superseded<T>(
     order_of: impl Fn(&T) -> Option<(Revised, u64)>,
 ) {
     let mut newest: HashMap<Revised, u64> = HashMap::new();
+    // One pass finds the highest revision of each subject, and a second keeps only that.
     for (name, revision) in orders.iter().filter_map(&order_of) {
         let known = newest.entry(name).or_default();
         *known = revision.max(*known);

@@ -146,6 +146,7 @@ impl Keys for KeysService {
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
         let deadline = Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT);
+        // Only the check matters: every admitted reader gets the same status.
         self.0.reader(Caller::new(&request), deadline).await?;
         let nodes = self.0.node_health(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
         Ok(Response::new(StatusResponse {

@@ -173,6 +173,7 @@ fn make_home(args: InitArgs) -> CommandResult {
         Some(path) => std::fs::write(path, card_text(&card)).map_err(failed)?,
         None => print!("{}", card_text(&card)),
     }
+    // With named founders, the coordinator can start before the roster exists.
     if !args.founder.is_empty() {
         founding::name_founders(&args.home, &args.founder).map_err(failed)?;
         let bundle = args.home.join(cluster_bundle::FILE);
@@ -219,6 +220,7 @@ fn run(args: RunArgs) -> CommandResult {
 /// Forbids core dumps and debuggers of the same user, and aborts on a panic, so that a supervisor
 /// starts a clean process.
 fn harden() {
+    // Keep the previous hook, so that the panic's message is printed before the abort.
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         print(panic);

@@ -115,6 +115,7 @@ impl Metrics {
     /// Counts a finished client request.
     pub(crate) fn evaluated(&self, took: Duration, result: &Result<EvaluateResponse, Fault>) {
         let outcome = match result {
+            // One node's partials count as answered. Only the client knows if they suffice.
             Ok(r) if has_partials(r) => Ended::Answered,
             Ok(r) if r.answers.is_empty() => Ended::Short,
             Ok(_) => Ended::Refused,
@@ -147,6 +148,7 @@ impl Metrics {
             let appointment = canary.appointment();
             let state = canaries.state(appointment.node, now);
             let is_expiring = state == CanaryState::Expiring;
+            // The values are for canary_valid, canary_expiring and canary_appointment.
             (
                 appointment.node.get(),
                 [state.holds().into(), is_expiring.into(), appointment.number.into()],

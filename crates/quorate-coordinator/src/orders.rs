@@ -71,6 +71,7 @@ impl Orders for OrdersService {
         &self,
         request: Request<OwnerDealingRequest>,
     ) -> Result<Response<OwnerDealingResponse>, Status> {
+        // The sender is identified by its TLS key, not by anything in the message.
         let peer = quorate_rpc::Peer::from_request(&request).map(|peer| peer.key);
         let OwnerDealingRequest { order, number, dealing } = request.into_inner();
         let order = Hash(array32("order", &order)?);

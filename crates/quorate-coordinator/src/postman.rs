@@ -164,7 +164,7 @@ impl Postman {
         item: Vec<u8>,
         deadline: Deadline,
     ) -> StepAnswer {
-        // While this guard lives, batches of later steps know that a straggler is on its way.
+        // While this guard exists, batches of later steps know that a straggler is on its way.
         let _under_way = self.traffic.message(errand);
         let (answer, answered) = oneshot::channel();
         let Some(queue) = self.queue(node, errand) else {

@@ -68,6 +68,7 @@ impl State {
         let mut reachable = BTreeSet::new();
         for (node, answer) in ask(&self.former, &indices, upto, answers_due).await {
             if answer.version < upto {
+                // Each delivery gets its own time limit, within the caller's deadline.
                 let deadline = deadline.within(timing::ROSTER_TIMEOUT);
                 self.bring_rosters(&self.former, node, answer.version, upto, deadline).await;
             }
@@ -88,6 +89,7 @@ impl State {
             for (node, answer) in
                 ask(&self.pool, &self.nodes(), known.roster().version, deadline).await
             {
+                // A chain that cannot be adopted has forked. `None` means that it stays so.
                 let version = if self.adopt_from(node, &answer) {
                     Some(answer.version)
                 } else {

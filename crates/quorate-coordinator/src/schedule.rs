@@ -79,6 +79,7 @@ impl Schedules {
                     },
                 );
             }
+            // The order has no schedule, or an expired one, so the chain's schedule ends.
             _ => drop(schedules.remove(&chain)),
         }
     }
@@ -181,6 +182,7 @@ impl State {
         }
         match order.terms().and_then(|terms| terms.repeat) {
             Some(repeat) => Next { at: self.reshare_if_due(order, &repeat).await, ..next },
+            // The order has no schedule, so there is no next attempt.
             None => Next { at: NEVER, ..next },
         }
     }

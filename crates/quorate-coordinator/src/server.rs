@@ -158,6 +158,7 @@ impl Coordinator {
         let identity = read_key(&config.tls_key)?;
         let given = read_roster(&config.roster)?;
         let witnesses = cosigning::read_witnesses(&config.tls_key)?;
+        // An earlier run may have saved a newer roster than the configured file has.
         let cluster = saved_roster::newer(given.clone(), &config.tls_key);
         // A coordinator that a newer roster has removed still starts; the nodes then refuse it.
         let entry = (cluster.roster().coordinators.iter().chain(&given.roster().coordinators))
@@ -181,6 +182,7 @@ impl Coordinator {
         // Fail now rather than under load, when clients would leave no descriptors for nodes.
         check_descriptors(&[&limits], OTHER_DESCRIPTORS)?;
         let mut port = Server::builder(&identity)?.limits(limits);
+        // Callers without a certificate verify this server under a root of its own.
         if config.max_connections_without_certificate > 0 {
             let root = TlsRoot::new(&identity, &names(&state, &config))?;
             let tls = bounded!(TlsServer::new(TlsService::new(&root)), MAX_REQUEST_BYTES);

@@ -79,6 +79,7 @@ async fn audit(state: &Arc<State>, progress: &mut Progress, path: &Path) -> Resu
         // Cursor and counts are saved together, so a crash counts no page twice.
         progress.save(path).await;
     }
+    // The pass is complete. Only now do its counts replace the published ones.
     log_losses(auditor.audit());
     progress.last = std::mem::take(&mut progress.running);
     progress.since = now();

@@ -74,10 +74,12 @@ impl State {
             async move {
                 let mut peer = bounded!(EpochsClient::new(channel), MAX_REQUEST_BYTES);
                 let answer = peer.superseded(request?).await.map(tonic::Response::into_inner);
+                // A peer of an earlier release lacks this call, and counts as reporting nothing.
                 Ok(answer.or_else(empty_if_older)?.epochs)
             }
         });
         let mut picks = outcome.await.answers;
+        // Make the result independent of which peer answered first.
         picks.sort_by_key(|(peer, _)| *peer);
         picks
     }
@@ -101,6 +103,7 @@ impl State {
                     postman.send(node, StepKind::Retire, request.to_bytes(), deadline).await
                 });
             }
+            // A refusal concerns one key. An unreachable node ends the whole delivery.
             for answer in calls.join_all().await {
                 match answer {
                     StepAnswer::Done(_) => {}
@@ -132,6 +135,7 @@ impl State {
         let mut peer = bounded!(LookupsClient::new(self.pool.channel(peer)?), MAX_CEREMONY_BYTES);
         let answer = timeout_at(deadline.instant(), peer.records(request)).await.ok()?.ok()?;
         let mut results = answer.into_inner().results.into_iter();
+        // Results match the questions by position. One missing or invalid result fails all.
         epochs.iter().map(|epoch| self.verify_proof(epoch, results.next()?)).collect()
     }
 

@@ -314,6 +314,7 @@ impl Visit {
             let Findings { witnesses, quarantined, .. } = read(&answer);
             (next.witnesses, next.quarantined) = (witnesses, quarantined);
         }
+        // A change of witnesses is progress, so the count of fruitless visits starts over.
         if next.witnesses != before {
             next.fruitless = 0;
         }

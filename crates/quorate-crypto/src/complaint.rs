@@ -94,6 +94,7 @@ impl Complaint {
     /// [`ComplaintError`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, ComplaintError> {
         let length = ComplaintError::Length(bytes.len());
+        // The layout is receiver (2 bytes, big-endian) ‖ shared point (32) ‖ proof.
         let (index, rest) = bytes.split_first_chunk::<2>().ok_or(length)?;
         let (shared, rest) = rest.split_first_chunk::<32>().ok_or(length)?;
         let proof: &[u8; dleq::PROOF_LEN] = rest.try_into().map_err(|_| length)?;

@@ -43,7 +43,9 @@ impl Curve {
     #[must_use]
     pub const fn oid(self) -> &'static [u8] {
         match self {
+            // 1.2.840.10045.3.1.7
             Self::P256 => &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07],
+            // 1.3.132.0.10
             Self::Secp256k1 => &[0x2b, 0x81, 0x04, 0x00, 0x0a],
         }
     }
@@ -110,6 +112,7 @@ impl CurvePoint {
         if !matches!(bytes.first(), Some(2..=4)) {
             return Err(invalid);
         }
+        // Parsing checks that the point is on the curve. It is then kept uncompressed.
         let point = match curve {
             Curve::P256 => p256::PublicKey::from_sec1_bytes(bytes).map(|p| p.to_sec1_point(false)),
             Curve::Secp256k1 => {
@@ -145,6 +148,7 @@ impl CurvePoint {
     /// Returns `02 ‖ x` for an even `y`, and `03 ‖ x` for an odd one.
     #[must_use]
     pub fn to_compressed(&self) -> [u8; COMPRESSED_LEN] {
+        // Byte 64 is the lowest of `y`. Fill all with the tag, and then put `x` after the first.
         let mut bytes = [2 | (self.uncompressed[64] & 1); COMPRESSED_LEN];
         bytes[1..].copy_from_slice(&self.uncompressed[1..COMPRESSED_LEN]);
         bytes
@@ -221,6 +225,7 @@ impl CurveSecret {
     #[must_use]
     pub fn public(&self) -> CurvePoint {
         let bytes = self.bytes.expose();
+        // `false` selects the uncompressed form of SEC 1: 04 ‖ x ‖ y.
         let point =
             match self.curve {
                 Curve::P256 => p256::SecretKey::from_slice(bytes)
@@ -257,6 +262,7 @@ impl fmt::Debug for CurveSecret {
 fn der(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let length = u8::try_from(content.len()).expect("an encoded key has less than 256 bytes");
+    // From 128 on, DER uses the long form, in which 0x81 announces one byte of length.
     let head: &[u8] = if length < 0x80 { &[tag, length] } else { &[tag, 0x81, length] };
     [head, &content].concat()
 }

@@ -145,6 +145,7 @@ pub fn seal(
     rng: &mut impl CryptoRng,
 ) -> Result<([u8; 32], [u8; SEALED_LEN]), ExportError> {
     let recipient = PublicKey::from_bytes(recipient).map_err(|_| ExportError::Key)?;
+    // HPKE's base mode does not authenticate the sender. `info` binds the share to its context.
     let (encapsulated, mut context) = setup_sender_with_rng::<Aead, HkdfSha256, Kem>(
         &OpModeS::Base,
         &recipient,

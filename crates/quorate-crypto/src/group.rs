@@ -89,6 +89,7 @@ pub(crate) fn times_batch<'a>(
     secret: &SecretScalar,
     points: impl Iterator<Item = &'a RistrettoPoint>,
 ) -> Vec<PointBytes> {
+    // 2·((x/2)·P) = x·P
     let half = SecretScalar::new(secret.expose().div_by_2());
     let halves: Zeroizing<Vec<RistrettoPoint>> =
         Zeroizing::new(points.map(|p| half.expose() * p).collect());

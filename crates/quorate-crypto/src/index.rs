@@ -34,6 +34,7 @@ impl ShareIndex {
     pub const fn new(index: u16) -> Result<Self, IndexError> {
         match NonZeroU16::new(index) {
             Some(i) => Ok(Self(i)),
+            // The polynomial's value at 0 is the secret itself.
             None => Err(IndexError::Zero),
         }
     }

@@ -65,6 +65,7 @@ impl SecretScalar {
     /// Decodes the bytes that [`Self::to_stored`] returned.
     #[must_use]
     pub fn from_stored(stored: &[u8]) -> Option<Self> {
+        // A scalar of ECDSA follows its curve's object identifier. One mod ℓ has no prefix.
         let (tag, bytes) = stored.split_last_chunk()?;
         let curve = Curve::ALL.into_iter().find(|curve| curve.oid() == tag);
         match curve {

@@ -110,6 +110,7 @@ pub fn combine_points(
 #[must_use]
 pub fn interpolate(points: &[(ShareIndex, Element)]) -> Option<Element> {
     let indices: Vec<ShareIndex> = points.iter().map(|(index, _)| *index).collect();
+    // The macro binds `P` to the point type of the first element's group.
     with_points!(points.first()?.1.group(), P => {
         let points: Option<Vec<P>> = points.iter().map(|(_, p)| P::from_element(p)).collect();
         Some(P::vartime_sum(&lagrange(&indices).ok()?, &points?).to_element())

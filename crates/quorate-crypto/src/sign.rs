@@ -81,7 +81,7 @@ impl PublicKey {
         if !frequent::is_valid(&decode(&self.0)?, &input, &signature) {
             return Err(SignatureError::Mismatch);
         }
-        // Invalid signatures are verified anew each time.
+        // Invalid signatures are verified again each time.
         VERIFIED.put(hash, ());
         Ok(())
     }

@@ -105,6 +105,7 @@ impl Agent {
                 self.door.observe("sign", self.sign(public_key, data, peer)).await.ok()
             }
             None => {
+                // Everything else, such as adding or removing a key, is refused.
                 self.door.count("other", FailureKind::Unsupported);
                 None
             }

@@ -69,6 +69,7 @@ pub(crate) struct Settings {
 /// Checks the settings and starts to serve.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
     let mount = settings.mount.as_deref().unwrap_or("transit");
+    // The key-value store is optional, and always mounted at `kv`.
     let secrets = match (settings.kv_dir, &settings.kv_key) {
         (None, None) => None,
         (Some(_), _) if mount.trim_matches('/').split('/').next() == Some("kv") => {

@@ -95,6 +95,7 @@ pub(crate) fn take_back_group(batch: Batch, name: &GroupName) -> Batch {
 /// Returns the newest access order of a key, and the newest order of each group that it names.
 pub(crate) fn show(store: &dyn Store, name: &KeyName) -> Read<Vec<Newest>> {
     let Some(access) = revisions::newest(store, &access_key(name))? else { return Ok(Vec::new()) };
+    // A set, so that each group's order is returned once.
     let named: BTreeSet<GroupName> = match &access.action {
         Action::SetAccess(access) => access.grants.iter().filter_map(group_of).cloned().collect(),
         _ => BTreeSet::new(),

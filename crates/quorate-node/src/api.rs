@@ -254,6 +254,7 @@ impl Api {
         kind: StepKind,
         request: Request<StepRequest>,
     ) -> Result<Response<StepResponse>, Status> {
+        // Check the caller before any item is parsed.
         self.conductor(kind.as_str(), &request)?;
         let items = request.into_inner().items;
         let results = self

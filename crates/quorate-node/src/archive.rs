@@ -88,12 +88,14 @@ impl Archiver {
         let name = TileFolder::name(core.index().get(), core.me.identity.as_bytes());
         let location = settings.location.trim_end_matches('/');
         core.archive.location.get_or_init(|| format!("{location}/{name}"));
+        // Without a budget, the log may grow without limit.
         store.set_audit_budget(settings.budget.unwrap_or(u64::MAX));
         let dir = match &settings.destination {
             Destination::Folder(folder) => {
                 store.set_audit_archive(folder.join(&name));
                 folder.join(&name)
             }
+            // Tiles for an upload command are staged inside the store's folder.
             Destination::Command { .. } => store_dir.join("audit-upload"),
         };
         Self { settings, name, dir, stop }
@@ -106,6 +108,7 @@ impl Archiver {
         let mut due = Instant::now();
         let mut pause = ARCHIVE_POLL;
         while stop.run_until_cancelled(tokio::time::sleep(pause.min(interval))).await.is_some() {
+            // Between rounds only weak references are held, so this task keeps no store open.
             let Some((core, store)) = core.upgrade().zip(store.upgrade()) else { return };
             // A restored old image or a clone would overwrite the archive with its own history.
             if !matches!(quarantine::status(&core), QuarantineStatus::Free) {
@@ -118,6 +121,7 @@ impl Archiver {
                 core.archive.is_failing.store(result.is_err(), Ordering::Relaxed);
                 result
             });
+            // An early round leaves the regular time alone. A failed one is soon repeated.
             (due, pause) = match round.await {
                 Ok(Ok(())) => (if is_due { Instant::now() + interval } else { due }, ARCHIVE_POLL),
                 Ok(Err(error)) if !stop.is_cancelled() => {

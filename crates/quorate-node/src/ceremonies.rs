@@ -217,7 +217,7 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
             ecdsa::prune(core, Some(&step.persist.key));
             match result {
                 Ok(()) => core.have_changed(*before, *after),
-                // It is unknown whether this step was committed, so the figures are counted anew.
+                // It is unknown whether this step was committed, so the figures are counted again.
                 Err(_) => core.forget_key(&step.persist.key),
             }
         }

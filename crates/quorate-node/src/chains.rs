@@ -38,6 +38,7 @@ impl Promised {
         if orders.contains(&order) {
             return;
         }
+        // A full list forgets its oldest order.
         if orders.len() >= MAX_PROMISED {
             orders.pop_front();
         }
@@ -148,6 +149,7 @@ pub(crate) fn linked(core: &Core, page: &[Vec<u8>]) -> Result<Vec<VerifiedOrder>
     let mut orders: Vec<VerifiedOrder> = Vec::with_capacity(page.len());
     for bytes in page {
         let order = orders::read(core, bytes)?;
+        // A page runs from newer to older orders, all within one chain.
         if let Some(later) = orders.last()
             && (later.order().predecessor != order.hash()
                 || later.order().chain().is_none()

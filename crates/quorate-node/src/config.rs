@@ -232,6 +232,7 @@ impl Config {
 
     fn check(&self, path: &Path) -> Result<(), ConfigError> {
         let count = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
+        // Each row has the setting, its value, the allowed range, and that range in words.
         let bounds: [(&'static str, u64, std::ops::RangeInclusive<u64>, &'static str); 9] = [
             ("clock_window_seconds", self.clock_window_seconds, 1..=300, "1 to 300"),
             ("drain_seconds", self.drain_seconds, 1..=300, "1 to 300"),
@@ -282,6 +283,7 @@ impl Config {
     #[must_use]
     pub fn computing(&self) -> usize {
         match self.computing_in_flight {
+            // Zero selects the default: two for each core.
             0 => 2 * std::thread::available_parallelism().map_or(1, usize::from),
             n => n,
         }

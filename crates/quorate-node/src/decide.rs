@@ -205,6 +205,7 @@ fn is_to(grant: &KeyGrant, vouched: &Vouched) -> bool {
 /// Checks that a request is within its lifetime, allowing the clock window on both sides.
 fn check_time(core: &Core, head: &RequestHead, now: Now) -> Result<(), Denial> {
     let window = u64::try_from(core.window.as_millis()).unwrap_or(u64::MAX);
+    // A request from the future shows a wrong clock. An old one may just be delayed.
     if head.issued_at > now.wall.plus(window) {
         return Err(Denial::unlogged(RefusalReason::Clock));
     }

@@ -124,6 +124,7 @@ pub(crate) fn page(
 }
 
 fn read(key: &[u8]) -> Option<Due> {
+    // tag ‖ time (8 bytes) ‖ name. The time is big-endian, so a scan finds the earliest first.
     let (at, name) = key.get(1..)?.split_first_chunk::<8>()?;
     let name = KeyName::new(std::str::from_utf8(name).ok()?).ok()?;
     Some((Millis(u64::from_be_bytes(*at)), name))

@@ -50,6 +50,7 @@ pub(crate) fn execute(core: &Core, request: &Authentic, key: &ReadyKey, job: &Jo
     };
     let scope = &job.signers.scope;
     let fresh = new_signer(core, scope, items::share(key, scope)?)?;
+    // The epoch's existing signer is preferred, since it holds the set-up of its pairs.
     let signer = core.ecdsa.signer(scope, fresh, core.now());
     let opened = Exchange::begin(core, request, job, &signer, tasks)
         .map_err(|_| bad_item(0))
@@ -63,6 +64,7 @@ fn new_signer(core: &Core, scope: &Scope, share: &Share) -> Result<Signer, Denia
     let ShareKind::Curve { secret, commitments } = &share.kind else {
         return Err(RefusalReason::WrongPurpose.into());
     };
+    // The commitment to the polynomial's constant term is the public key.
     let key = commitments.constant().curve_point().ok_or(RefusalReason::WrongPurpose)?;
     let cluster = core.fingerprint().as_bytes();
     let t = share.public.committee.threshold();
@@ -77,6 +79,7 @@ fn sign_presigned(
     messages: &[(PresignatureHandle, Vec<u8>)],
 ) -> Words {
     let handles = messages.iter().map(|(handle, _)| handle);
+    // Remove them before signing: two signatures from one presignature reveal the key.
     let taken = core.ecdsa.take(&request.head.client, &job.signers, handles, core.now());
     if let Some(at) = taken.iter().position(Option::is_none) {
         return Err(Denial { reason: RefusalReason::NonceGone, ..bad_item(at) });
@@ -89,6 +92,7 @@ fn sign_presigned(
 /// carrier has waited for.
 pub(crate) fn conclude(core: &Core, exchange: &Exchange, late: NodeIndex) -> Result<Reply, Fault> {
     let request = &exchange.request;
+    // Only one caller can remove the exchange, so no second reply is possible.
     core.ecdsa.remove(&request.hash)?;
     let result = exchange.end(late);
     let status = result.as_ref().err().copied().unwrap_or(EcdsaStatus::Done);
@@ -103,6 +107,7 @@ pub(crate) fn conclude(core: &Core, exchange: &Exchange, late: NodeIndex) -> Res
         }
         match result {
             Ok(product) => product_words(core, exchange, product),
+            // A failed exchange is no refusal. Its status tells the client why.
             Err(status) => Ok(unfinished(status, exchange.words)),
         }
     });
@@ -113,12 +118,14 @@ fn product_words(core: &Core, exchange: &Exchange, product: Product) -> Words {
     if product.presignatures.is_empty() {
         return Ok(share_words(core, product.partials.into_iter()));
     }
+    // Presignatures never leave the node. The client gets only their handles.
     let handles = core.ecdsa.keep(exchange, product.presignatures, core.now())?;
     let handles = handles.into_iter().map(|handle| handle.0);
     Ok(std::iter::once(EcdsaStatus::Done.to_word()).chain(handles).collect())
 }
 
 fn share_words(core: &Core, partials: impl Iterator<Item = Partial>) -> Vec<[u8; 32]> {
+    // The answer is the status, followed by three words for each share.
     let mut words = vec![EcdsaStatus::Done.to_word()];
     for partial in partials {
         words.extend_from_slice(core.evaluator.ecdsa_share(partial.to_bytes()).as_chunks().0);

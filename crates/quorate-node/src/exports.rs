@@ -103,6 +103,7 @@ pub(crate) fn sweep(core: &Core) -> Result<(), Fault> {
         let (key, bytes) = record.map_err(failed)?;
         let Ok(sealed) = SealedShare::from_bytes(&bytes) else { return Err(failed(DAMAGED)) };
         let ShareScope { key: name, version, order: hash, .. } = &sealed.scope;
+        // Hold the key's lock from the check to the removal.
         let _held = core.locks.hold([locks::Subject::Key(name.clone())].into());
         let order = records::order(store, hash).map_err(failed)?.ok_or_else(|| failed(DAMAGED))?;
         let order = quorate_types::Order::from_bytes(&order.0.body).map_err(|_| failed(DAMAGED))?;
@@ -164,6 +165,7 @@ pub(crate) fn share(core: &Core, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
     let state = records::load_state(store, &subject).map_err(failed)?;
     // Check before looking for a stored share, so that repeating a call bypasses nothing.
     may_use(core, &state, &subject)?;
+    // The share is sealed once for each order. Later calls get the stored bytes.
     let key = place(tag::SEALED_SHARE, &export.name, export.version, &hash);
     let stored = records::get::<SealedShare>(store, Tree::Records, &key, "sealed share");
     let sealed = match stored.map_err(failed)? {
@@ -206,7 +208,7 @@ fn may_use(core: &Core, state: &VersionState, subject: &Subject) -> Result<(), F
     }
 }
 
-/// Seals the share of the epoch in force.
+/// Seals the share of the current epoch.
 fn seal(
     core: &Core,
     state: &VersionState,

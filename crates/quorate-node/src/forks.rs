@@ -167,12 +167,15 @@ pub(crate) fn guard(core: &Core, request: &Request, mut step: Step) -> Result<St
 
 fn refuses(core: &Core, step: &Step) -> Result<Option<ChainFault>, RecordError> {
     for change in &step.persist.list {
+        // Only changes that move the head of a chain can touch a fork.
         let Change::Head(order) = change else { continue };
         let second = order.hash();
+        // The order has lost a fork that operators resolved.
         if let Some((Verdict::Falls, by)) = verdict(core, &second)? {
             let first = stays_by(&*core.store, &by)?;
             return Ok(Some(ChainFault::Forked { first, second }));
         }
+        // Or its chain has a fork that is still open.
         if let Some(chain) = order.order().chain()
             && let Some((first, second)) = open(core, &chain)?
         {
@@ -199,6 +202,7 @@ fn advice(first: &Hash, refused: &Hash) -> String {
 /// Returns the names of the operators who signed both orders.
 fn who_signed_both(core: &Core, first: &Hash, second: &SignedOrder) -> Result<String, RecordError> {
     let cluster = core.cluster();
+    // Only valid signatures of current operators count.
     let signers = |signed: &SignedOrder| -> BTreeSet<PublicKey> {
         signed
             .0

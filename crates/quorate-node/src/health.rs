@@ -12,6 +12,7 @@ pub(crate) async fn run(core: Weak<Core>, health: ServiceHealth, stop: Cancellat
     let mut reported = None;
     loop {
         let Some(serving) = core.upgrade().map(|core| core.state() == "serving") else { return };
+        // `replace` returns the previous value, so only changes and the start are reported.
         if reported.replace(serving) != Some(serving) {
             health.report(serving).await;
         }

@@ -9,11 +9,11 @@ use quorate_crypto::Threshold;
 /// A summary of a key version at this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Holding {
-    /// The threshold of the epoch in force, if the node serves the version.
+    /// The threshold of the current epoch, if the node serves the version.
     pub(crate) threshold: Option<Threshold>,
-    /// Whether an epoch is in force that the node does not serve.
+    /// Whether there is a current epoch that the node does not serve.
     pub(crate) lacks_share: bool,
-    /// Whether the node serves any epoch, in force or not.
+    /// Whether the node serves any epoch, current or not.
     pub(crate) is_served: bool,
 }
 

@@ -187,6 +187,7 @@ impl Agenda {
 
 /// Returns `t − 1` for the greatest threshold: the peers that form a quorum with this node.
 fn peers(core: &Core) -> usize {
+    // Without any threshold, one peer must still agree.
     core.greatest_threshold().map_or(1, |threshold| threshold.as_usize() - 1)
 }
 
@@ -400,7 +401,7 @@ fn ask(core: &Core, agenda: &mut Agenda) -> Result<Vec<Due>, RecordError> {
             }
         }
     }
-    // An objection lapses unless its order is delivered again, so it cannot block for ever.
+    // An objection lapses unless its order is delivered again, so it cannot block forever.
     agenda.untaken.retain(|_, (_, until)| now.steady < *until);
     if now.steady >= agenda.again {
         let unsure = std::mem::take(&mut agenda.unsure);

@@ -181,6 +181,7 @@ pub(crate) fn seal_identity(
 ) -> Result<String, EnvelopeError> {
     let secret = keyfile::plain_bytes(identity);
     let mut rng = UnwrapErr(SysRng);
+    // The context binds the sealed key to the node's membership.
     let context = membership.context();
     let sealed = match kek {
         Kek::Key(key) => envelope::seal_with_key(key, context, &secret, &mut rng)?,

@@ -32,7 +32,7 @@ fn view(core: &Core, name: &KeyName) -> Read<KeyView> {
     let mut orders = Vec::new();
     for birth in records::births(store, name)? {
         let version = birth.certificate.public.version;
-        // Until the first reshare, the birth certificate describes the epoch in force.
+        // Until the first reshare, the birth certificate describes the current epoch.
         epochs.push(records::newest(store, name, version)?.unwrap_or(birth).certificate.public);
         let exports = exports::history(store, name, version)?;
         orders.extend(exports.iter().map(|order| order_hash(core.fingerprint(), &order.0.body)));
@@ -47,6 +47,7 @@ fn view(core: &Core, name: &KeyName) -> Read<KeyView> {
 }
 
 fn grantees(core: &Core, name: &KeyName) -> Read<BTreeSet<PublicKey>> {
+    // Without an access order, the grants of all versions' creations apply.
     let Some(access) = crate::access::held(&*core.store, name)? else {
         let creations = records::creations(&*core.store, name)?;
         return Ok(creations.iter().flat_map(|create| &create.grants).map(|g| g.client).collect());

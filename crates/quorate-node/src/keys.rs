@@ -14,7 +14,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-/// The most epochs whose shares answer one request: the one in force, and the highest ones
+/// The most epochs whose shares answer one request: the current one, and the highest ones
 /// above it.
 pub(crate) const MAX_SERVED: usize = 4;
 
@@ -80,6 +80,7 @@ impl Share {
             }
             Group::P256 | Group::Secp256k1 => {
                 let commitments = public.decode_commitments().map_err(|_| BadShare)?;
+                // The stored share must lie on the polynomial that the epoch commits to.
                 let own = secret.curve_secret().filter(|_| commitments.verify_share(node, &secret));
                 ShareKind::Curve { secret: own.ok_or(BadShare)?, commitments }
             }
@@ -147,12 +148,12 @@ impl ReadyKey {
         served.or_else(|| Some(self.create().committee.threshold()))
     }
 
-    /// The share of the epoch in force.
+    /// The share of the current epoch.
     pub(crate) fn share(&self) -> Option<&Share> {
         self.shares.first()
     }
 
-    /// The shares of all epochs that are served, the one in force first.
+    /// The shares of all epochs that are served, the current one first.
     pub(crate) fn shares(&self) -> &[Share] {
         &self.shares
     }

@@ -127,7 +127,9 @@ fn value(start: &Start) -> Vec<u8> {
 }
 
 fn start(key: &[u8], bytes: &[u8]) -> Option<Start> {
+    // The record's key is the tag ‖ the number of the start.
     let boots = u64::from_be_bytes(key.get(1..)?.try_into().ok()?);
+    // Its value is boot id (16 bytes) ‖ the store's sequence (8) ‖ the log's length (8).
     let (boot, rest) = bytes.split_first_chunk::<16>()?;
     let (sequence, length) = rest.split_first_chunk::<8>()?;
     let length = u64::from_be_bytes(length.try_into().ok()?);

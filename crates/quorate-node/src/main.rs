@@ -220,6 +220,7 @@ impl Failure {
 }
 
 fn create_home(args: InitArgs) -> Result<ExitCode, Failure> {
+    // A passphrase takes precedence. The default is a key file inside the home.
     let kek = match (args.kek_file, args.passphrase_file) {
         (_, Some(file)) => KekSource::PassphraseFile(absolute(&file)?),
         (Some(file), None) => KekSource::File(absolute(&file)?),
@@ -242,6 +243,7 @@ fn create_home(args: InitArgs) -> Result<ExitCode, Failure> {
         )
     };
     let card = init(&options).map_err(Failure::config)?;
+    // The card goes to stdout and advice to stderr, so the card can be redirected to a file.
     print!("{}", armor::write(Title::NODE, &card));
     if !args.founder.is_empty() {
         name_founders(&home, &args.founder).map_err(Failure::config)?;
@@ -288,6 +290,7 @@ fn probe_node(home: &Path, print: bool) -> Result<ExitCode, Failure> {
         }
     }
     let well = is_healthy(&health.state, &health.quarantine);
+    // A quiet probe still says why it fails.
     if !well && !print {
         eprintln!("quorate-node: {}: {}", health.state, health.detail);
     }
@@ -304,6 +307,7 @@ fn is_healthy(state: &str, quarantine: &str) -> bool {
 fn run(args: RunArgs) -> ExitCode {
     let config = match Config::load(&args.home.home) {
         Ok(mut config) => {
+            // Options on the command line override the file.
             config.roster = args.roster.unwrap_or(config.roster);
             config.orders = args.orders.unwrap_or(config.orders);
             config

@@ -30,6 +30,7 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
     let space = core.store.space();
     let outlook = core.outlooks.counted();
     let mut table = Registry::with_prefix("quorate_node");
+    // Metrics with a type or labels of their own come first.
     table.register("calls", "Calls by operation and outcome", calls.clone());
     table.register_with_unit(
         "call_duration",
@@ -45,6 +46,7 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
     );
     table.register("alarms", "Restored disk images and cloned processes found", alarms.clone());
     table.register("peer_log_alarm", "1 if a peer's log has this problem", log_alarms(core));
+    // The rest are plain gauges, whose values are read now.
     for (name, help, value) in [
         ("keys", "Key versions of which this node holds an active share", core.served_versions()),
         ("replay_entries", "Request ids in the replay cache", core.replay(|c| c.len()) as u64),

@@ -90,6 +90,7 @@ impl StartError {
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
+            // The codes are those of sysexits.h.
             Self::Enrol(EnrolError::Store(error)) => u8::try_from(error.exit_code()).unwrap_or(78),
             Self::Listen { error, .. }
             | Self::Serve(ServeError::Listener(error))
@@ -191,6 +192,7 @@ fn prepare(
     evaluator: Arc<dyn Evaluator>,
     failed: CancellationToken,
 ) -> Result<(Arc<Core>, Arc<SledStore>), StartError> {
+    // The KEK opens the identity, which finds the node's place in the roster and its store.
     let kek = kek::unlock(&config.kek, &config.identity)?;
     let (identity, membership) = kek::open(&config.identity, &kek)?;
     let place = enrol::find_place(config, home, &identity, membership)?;

@@ -208,6 +208,7 @@ impl Table {
 
     /// Drops the pairs that have expired.
     fn expire(&mut self, now: Now) {
+        // Pairs are numbered by age, so the first one that is still valid ends the search.
         while let Some((number, waiting)) = self.pairs.first_key_value() {
             if waiting.until > now.steady {
                 return;

@@ -51,6 +51,7 @@ where
         let pause = match verified {
             Ok(Some(next)) => {
                 (from, failures, is_second_look) = (next, 0, false);
+                // Rest in proportion to the work, which leaves the disk to requests.
                 begun.elapsed() * PAUSE
             }
             Ok(None) => {

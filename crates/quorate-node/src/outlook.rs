@@ -82,6 +82,7 @@ impl Outlooks {
 pub(crate) async fn run(core: Weak<Core>, stop: CancellationToken) {
     loop {
         let node = core.clone();
+        // Counting reads the store, which blocks.
         let counted = tokio::task::spawn_blocking(move || count(&node)).await;
         match counted {
             Ok(Ok(true)) | Err(_) => {}

@@ -93,6 +93,7 @@ impl Quarantine {
 /// a node that is behind refuses.
 pub(crate) fn check(core: &Core, threshold: Option<Threshold>) -> Result<(), Fault> {
     let findings = lock(&core.quarantine.0);
+    // The node counts itself, so a threshold of `t` needs `t − 1` peers.
     let needed = threshold.map_or(0, peers);
     if findings.proof.is_none() && findings.by.len() >= needed {
         return Ok(());
@@ -149,6 +150,7 @@ pub(crate) fn describe(core: &Core, status: &QuarantineStatus) -> String {
         }
         QuarantineStatus::Behind(behind) => behind,
     };
+    // The node is behind. Set its own position against the one that a peer has seen.
     let cluster = core.cluster();
     let by = cluster.roster().node(behind.by);
     let by = by.map_or_else(|| format!("node {}", behind.by), |n| n.name.to_string());
@@ -259,6 +261,7 @@ fn furthest(
     condition: impl Fn(&Checkpoint) -> bool,
 ) -> Option<&SignedCheckpoint> {
     let matching = sighting.checkpoints().filter(|c| condition(&c.checkpoint));
+    // The store's sequence decides, and the log's length breaks ties.
     matching.max_by_key(|c| (c.checkpoint.extent.sequence, c.checkpoint.extent.length))
 }
 

@@ -171,6 +171,7 @@ pub(crate) fn list_orders(
                     reads
                 }
             },
+            // An order without a key is visible only to the client that it concerns.
             None => action.client() == Some(client),
         };
         if is_own {
@@ -205,6 +206,7 @@ pub(crate) fn readable(core: &Core, request: &ReadableRequest) -> Result<Readabl
     }
     let mut own = Vec::new();
     let mut unknown = Vec::new();
+    // The response refers to keys by their positions in the request.
     for (at, name) in (0..).zip(&request.keys) {
         match reader.reads_named(core, name)? {
             Relation::Own => own.push(at),

@@ -78,6 +78,7 @@ pub(crate) fn named(tag: u8, name: &KeyName) -> Vec<u8> {
 
 /// Builds the record key `tag ‖ key name ‖ 0 ‖ version`.
 pub(crate) fn version_key(tag: u8, name: &KeyName, version: KeyVersion) -> Vec<u8> {
+    // No name contains a zero byte, so the records of `a` never mix with those of `ab`.
     [&[tag], name.as_str().as_bytes(), &[0], &version.get().to_be_bytes()].concat()
 }
 

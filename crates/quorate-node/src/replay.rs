@@ -167,6 +167,7 @@ impl ReplayCache {
 
     /// Drops the id that expires first.
     fn drop_first(&mut self) {
+        // `Reverse` makes the heap yield the earliest end.
         let Some(Reverse((_, client, id))) = self.ends.pop() else { return };
         if let Some(ids) = self.clients.get_mut(&client) {
             ids.remove(&id);

@@ -117,6 +117,7 @@ impl Granted {
         let Some(share) = self.key.share() else {
             return Err(Fault::new(FaultKind::Internal, "granted without a share"));
         };
+        // A request to sign names its epoch. Others are logged under that of the key's share.
         Ok(match &self.task {
             Task::Partials(_) => share.public.epoch,
             Task::Draw(order) => order.epoch,
@@ -307,6 +308,7 @@ fn answer_for_epoch(
             ShareKind::Ristretto { own, .. } => {
                 items.prove(&context, &share.secret, own, &partials, &mut rng)
             }
+            // Signature shares never come with this kind of proof.
             ShareKind::Edwards(_) | ShareKind::Curve { .. } => None,
         };
         let proof = proof

@@ -46,6 +46,7 @@ pub(crate) fn holds(
     }
     let next = old.saturating_add(1);
     let text = match new.cmp(&old) {
+        // Revisions may skip numbers, since each order states the whole value.
         std::cmp::Ordering::Greater => return Ok(false),
         std::cmp::Ordering::Equal => format!(
             "revision {old} of {subject} was ordered otherwise (order {}); order revision {next}",

@@ -35,6 +35,7 @@ pub(crate) fn load(core: &Core) -> Result<(), LoadError> {
 fn take_file(core: &Core, file: &Cluster) -> Result<(), Fault> {
     let refused = match core.cluster().extended(file.chain()) {
         Ok(Some(next)) => match take(core, next) {
+            // A refused chain only earns a warning. Other faults are returned.
             Err(fault) if fault.kind == FaultKind::FailedPrecondition => fault.to_string(),
             taken => return taken,
         },

@@ -19,7 +19,7 @@ pub(crate) fn list(core: &Core, after: Option<&ServedEpoch>) -> Result<Vec<Serve
     page.collect::<Read<_>>().map_err(|e| e.fault(core))
 }
 
-/// Returns those of a peer's epochs that are below the epoch in force here.
+/// Returns those of a peer's epochs that are below the current epoch here.
 pub(crate) fn superseded(core: &Core, epochs: Vec<ServedEpoch>) -> Result<Vec<ServedEpoch>, Fault> {
     if epochs.len() > PAGE {
         return Err(Fault::invalid(format!("at most {PAGE} epochs at once, got {}", epochs.len())));
@@ -55,6 +55,7 @@ fn parse(epoch: &ServedEpoch) -> Result<(KeyName, KeyVersion), Fault> {
 }
 
 fn decode((place, number): &Record) -> Option<ServedEpoch> {
+    // The record's key is tag ‖ name ‖ 0 ‖ version, and its value is the epoch's number.
     let ([_tag, name @ .., 0], version) = place.split_last_chunk::<4>()? else { return None };
     Some(ServedEpoch {
         key: String::from_utf8(name.to_vec()).ok()?,

@@ -48,6 +48,7 @@ pub(crate) fn answer(core: &Core, question: &[u8]) -> Result<Vec<u8>, Fault> {
 fn is_disk_intact(core: &Core, nonce: &[u8; 32]) -> Result<bool, Fault> {
     // The lock is held during the check, since two checks must not overlap.
     let mut checks = lock(&core.disk_checks.0);
+    // All queries of one audit carry the same nonce.
     if let Some((_, is_intact)) = checks.iter().find(|(known, _)| known == nonce) {
         return Ok(*is_intact);
     }
@@ -74,6 +75,7 @@ fn is_disk_intact(core: &Core, nonce: &[u8; 32]) -> Result<bool, Fault> {
 
 fn list(core: &Core, only: Option<&KeyName>, after: Option<&ShareId>) -> Read<ShareReport> {
     let store = &*core.store;
+    // Each key version has one birth record, so scanning those lists all versions.
     let prefix = only.map_or(vec![tag::BIRTH], |name| versions_prefix(tag::BIRTH, name));
     let start =
         after.map_or(prefix.clone(), |after| version_key(tag::BIRTH, &after.key, after.version));
@@ -84,6 +86,7 @@ fn list(core: &Core, only: Option<&KeyName>, after: Option<&ShareId>) -> Read<Sh
         if !place.starts_with(&prefix) {
             break;
         }
+        // A page ends by count or by size. The record in hand shows that more follow.
         if records.len() == PAGE || size > MAX_PAGE_BYTES {
             return Ok(ShareReport::Listed { records, has_more: true });
         }
@@ -92,6 +95,7 @@ fn list(core: &Core, only: Option<&KeyName>, after: Option<&ShareId>) -> Read<Sh
         let public = &birth.certificate.public;
         // A destroyed key keeps its certificates, but has no shares to prove.
         if states::tombstone(store, &public.key)?.is_none() {
+            // A version whose shares never moved is still in its first epoch.
             let record = records::newest(store, &public.key, public.version)?.unwrap_or(birth);
             size += record.to_bytes().len();
             records.push(record);

@@ -57,6 +57,7 @@ pub(crate) fn sign_items(
         let item = SignItem::from_bytes(bytes).map_err(|_| bad_item(at))?;
         let Ready { share, .. } = ready(key, &item.epoch)?;
         let committee = &share.public.committee;
+        // The signers must be at least `t` members of this epoch's committee.
         let members = item.signers.iter().all(|s| committee.member(s.node).is_some());
         let enough = item.signers.len() >= committee.threshold().as_usize();
         // RFC 9591 §5.2: a signer must find itself in the list of commitments.

@@ -107,6 +107,7 @@ fn refill_replay(core: &Core) -> Result<(), Fault> {
             if entry.at < oldest {
                 break 'read;
             }
+            // A request that still matters but is not remembered leaves a gap.
             if let Some((head, hash)) = remembered(core, &entry) {
                 complete &= core
                     .replay(|cache| !cache.matters(&head, now) || cache.remember(&head, hash, now));

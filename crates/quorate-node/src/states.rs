@@ -53,6 +53,7 @@ pub(crate) fn held(store: &dyn Store, name: &KeyName) -> Read<Option<StateOrder>
     let Some(bytes) = store.get(Tree::Orders, &named(tag::KEY_STATE, name))? else {
         return Ok(None);
     };
+    // The record holds only the order's hash. The state is read from the order itself.
     let hash = Hash(bytes[..].try_into().map_err(|_| damaged())?);
     let signed = records::order(store, &hash)?.ok_or_else(damaged)?;
     match Order::from_bytes(&signed.0.body).map_err(|_| damaged())?.action {

@@ -43,6 +43,7 @@ impl Unlogged {
     /// next start finds the orders in the log.
     pub(crate) fn sweep(&self, batch: Batch) -> Batch {
         let mut marks = lock(&self.0);
+        // Take at most `SWEPT` marks, so that the batch stays small.
         let keep = marks.logged.len().saturating_sub(SWEPT);
         marks.logged.split_off(keep).iter().fold(batch, records::delete_mark)
     }
@@ -115,9 +116,11 @@ pub(crate) fn settle(core: &Core) -> Result<(), Fault> {
 /// Whether the log has an order's entry within [`MAX_SEARCHED`] entries of its mark. Giving up can
 /// duplicate an entry, but never loses one.
 fn is_logged(core: &Core, order: &Hash, length: u64) -> Result<bool, Fault> {
+    // The mark holds the log's length at its time, so the entry cannot be earlier.
     let mut from = length;
     while from < length.saturating_add(MAX_SEARCHED) {
         let leaves = core.store.audit_read(from, CHUNK).map_err(|e| core.store_fault(&e))?;
+        // An empty read is the end of the log.
         let Some((last, _)) = leaves.last() else { return Ok(false) };
         from = last + 1;
         for (_, leaf) in &leaves {

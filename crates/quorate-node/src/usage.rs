@@ -75,6 +75,7 @@ impl Used {
         limited.into_iter().find_map(|(window, most)| {
             let (at, counted) = *self.at(window, now);
             let left = most?.saturating_sub(counted);
+            // Windows are fixed, and `at` is this one's number. Retry when the next begins.
             let retry_at = Millis((at + 1) * window.length());
             (items > left).then_some(Why::Limit { window, left, retry_at })
         })
@@ -209,6 +210,7 @@ pub(crate) async fn run(core: Weak<Core>, stop: CancellationToken) {
             () = stop.cancelled() => return,
         }
         let Some(core) = core.upgrade() else { return };
+        // Saving writes to the store, which blocks.
         let stored = tokio::task::spawn_blocking(move || save(&core)).await;
         match stored {
             Ok(Ok(())) => {}
@@ -296,6 +298,7 @@ fn read_counts(core: &Core) -> Read<()> {
         let (key, bytes) = record?;
         let id = id(&key).ok_or(RecordError::Damaged("client of a limit"))?;
         let used = Used::from_bytes(&bytes).map_err(|_| RecordError::Damaged("use of a limit"))?;
+        // Today's counts survive a restart. Those of earlier days are deleted.
         if used.day.0 >= today {
             lock(&core.usage.0).used.insert(id, used);
         } else {
@@ -323,6 +326,7 @@ fn count_log(core: &Core, mut from: u64) -> Result<(), Fault> {
         from = last + 1;
         for (_, leaf) in &leaves {
             let Some((at, head)) = granted(leaf) else { continue };
+            // Only keys with a limit need counts. Look that up once for each key.
             let has_limits = match limited.get(&head.key) {
                 Some(known) => *known,
                 None => {
@@ -363,6 +367,7 @@ fn place((key, client): &Id) -> Vec<u8> {
 }
 
 fn id(place: &[u8]) -> Option<Id> {
+    // tag ‖ name ‖ 0 ‖ client. The client has a fixed size, so split from the end.
     let (name, client) = place.get(1..)?.split_last_chunk::<32>()?;
     let name = KeyName::new(std::str::from_utf8(name.strip_suffix(&[0])?).ok()?).ok()?;
     Some((name, PublicKey::from_bytes(*client).ok()?))

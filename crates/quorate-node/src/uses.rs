@@ -76,6 +76,7 @@ fn authenticate(
     if peer != query.reader && !core.conducts(&peer) {
         return Err(Fault::denied("queries come from their reader or a coordinator of the roster"));
     }
+    // The signature proves the reader, whichever party has delivered the query.
     let signature = Signature(array64("signature", &request.signature)?);
     (query.reader.verify(
         Label::SIG_USE_QUERY,
@@ -95,6 +96,7 @@ fn authenticate(
 /// Refuses an unknown key and a key of others. An empty page would say that nobody has used it.
 fn admit_key(core: &Core, sight: &mut Sight<'_>, key: &KeyName) -> Result<(), Fault> {
     let store = &*core.store;
+    // A destroyed key counts as existing, since its uses are still in the log.
     let exists = records::head(store, &ChainId::Key(key.clone()))
         .and_then(|head| Ok(head.is_some() || states::tombstone(store, key)?.is_some()));
     if !exists.map_err(|e| e.fault(core))? {
@@ -183,6 +185,7 @@ fn committee_orders(core: &Core, key: &KeyName, until: Option<Millis>) -> Read<V
     let store = &*core.store;
     let mut orders = Vec::new();
     let mut bytes = 0;
+    // Walk both chains backwards from their heads, until the page is full.
     for chain in [ChainId::Rotation(key.clone()), ChainId::Key(key.clone())] {
         let mut next = records::head_order(store, &chain)?;
         while let Some(signed) = next.filter(|_| orders.len() < MAX_PAGE && bytes < PAGE_BYTES) {

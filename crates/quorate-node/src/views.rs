@@ -39,6 +39,7 @@ pub(crate) fn get_key(core: &Core, name: &str, version: u32) -> Result<GetKeyRes
         let text = "this node has no record of the key or version";
         return Err(Fault::new(FaultKind::NotFound, text));
     };
+    // `newest` stays empty if the shares have never moved.
     let newest = records::newest(store, &name, version).map_err(failed)?;
     let newest = newest.map(|r| r.to_bytes()).unwrap_or_default();
     let exports = exports::history(store, &name, version).map_err(failed)?;
@@ -74,6 +75,7 @@ pub(crate) fn list_keys(
     }
     let mut has_more = names.len() > size;
     names.truncate(size);
+    // Now summarise these keys, until the page's bytes are used up.
     let mut keys = Vec::with_capacity(names.len());
     let mut bytes = 0;
     let mut last = None;
@@ -100,6 +102,7 @@ const LIST_BYTES: usize = 512 * 1024;
 
 /// Estimates the encoded size of a summary.
 fn weight(key: &KeySummary) -> usize {
+    // The constants allow for protobuf's tags and lengths, and for the small fields.
     let tags: usize = key.tags.iter().map(|t| t.name.len() + t.value.len() + 8).sum();
     let aliases: usize = key.aliases.iter().map(|a| a.len() + 4).sum();
     let older: usize = key.older.iter().map(|v| 32 + 4 * v.committee.len()).sum();
@@ -130,6 +133,7 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
         let record = records::newest(store, name, version)?.unwrap_or(birth);
         older.push(older_version(core, &record.certificate.public)?);
     }
+    // For the newest version, the latest reshare takes precedence over the creation.
     let moved = records::newest(store, name, version)?;
     let epochs = records::epochs(store, name, version)?;
     let record = moved.as_ref().or(newest.as_ref()).map(|r| &r.certificate.public);
@@ -139,6 +143,7 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
     let serves = epoch.is_some_and(|epoch| epochs.holds_active(epoch));
     // Shares of a further epoch mean that a move has not finished or was abandoned.
     let others = epochs.live.iter().any(|l| l.epoch.is_some() && l.epoch != epoch);
+    // Last, what operators have ordered about its state and its grants.
     let refuses = states::refuses(store, name, version)?;
     let state = states::held(store, name)?.map(|held| held.state);
     let state = state.unwrap_or_else(|| SetKeyState::initial(name.clone()));
@@ -182,6 +187,7 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
 fn older_version(core: &Core, public: &EpochPublic) -> Result<VersionSummary, RecordError> {
     let epochs = records::epochs(&*core.store, &public.key, public.version)?;
     let epoch = public.epoch;
+    // `unsettled` means that this node also holds another epoch of the version.
     Ok(VersionSummary {
         version: public.version.get(),
         epoch: epoch.number,
@@ -220,6 +226,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
     );
     let status = quarantine::status(core);
     let held = quarantine::describe(core, &status);
+    // Only one piece of advice is shown, so a serving node's problems are ordered by urgency.
     let detail = match state {
         "quarantined" => held.as_str(),
         "serving" if !core.store.space().allows_writes() => {

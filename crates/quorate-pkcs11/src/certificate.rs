@@ -66,6 +66,7 @@ fn parse_file(file: &[u8]) -> Option<Vec<Certificate>> {
 /// Parses all certificates in a text, and ignores what stands between them.
 pub(crate) fn parse_pem(text: &str) -> Option<Vec<Certificate>> {
     let mut chain = Vec::new();
+    // The first piece is the text before any certificate.
     for block in text.split("-----BEGIN CERTIFICATE-----").skip(1) {
         let (lines, _) = block.split_once("-----END CERTIFICATE-----")?;
         let der = STANDARD.decode(lines.split_whitespace().collect::<String>()).ok()?;
@@ -81,6 +82,7 @@ impl Certificate {
         let fields = &mut take(&mut certificate.content, SEQUENCE)?.content;
         // A certificate of version 1 lacks this field.
         let _version = take(fields, VERSION);
+        // PKCS#11 wants serial, issuer and subject in DER, with their tags and lengths.
         let serial = take(fields, INTEGER)?.der.to_vec();
         let _algorithm = take(fields, SEQUENCE)?;
         let issuer = take(fields, SEQUENCE)?.der.to_vec();
@@ -90,6 +92,7 @@ impl Certificate {
         let subject = take(fields, SEQUENCE)?.der.to_vec();
         let spki = take(fields, SEQUENCE)?.der.to_vec();
         let der = certificate.der.to_vec();
+        // Nothing may follow the certificate. Its signature is not checked here.
         input.is_empty().then_some(Self { der, serial, issuer, subject, spki, not_after })
     }
 }

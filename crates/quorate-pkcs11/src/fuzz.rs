@@ -21,6 +21,7 @@ pub const SEEDS: [&[u8]; 4] = [
 pub fn parse(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let key = serde_json::from_slice(bytes).ok().as_ref().and_then(Key::from_json);
+    // An array instead of `||`, so that every parser runs on every input.
     [
         Certificate::from_der(bytes).is_some(),
         certificate::parse_pem(&text).is_some_and(|chain| !chain.is_empty()),

@@ -35,6 +35,7 @@ pub(crate) struct Key {
 impl Key {
     /// Returns `None` for an algorithm that only a newer gateway knows.
     pub(crate) fn from_json(json: &Value) -> Option<Self> {
+        // ECDSA points are uncompressed: 04 ‖ x ‖ y.
         let (algorithm, point_len) = match text(json, "algorithm")? {
             "ecdsa-p256" => (Algorithm::P256, 65),
             "ecdsa-secp256k1" => (Algorithm::Secp256k1, 65),
@@ -54,6 +55,7 @@ impl Key {
 
 /// Fetches the newest version of each key that the token shows.
 pub(crate) fn keys(settings: &Settings) -> Result<Vec<Key>> {
+    // Without the setting `keys`, show all that the gateway lists.
     if settings.keys.is_empty() {
         let answer = call(settings, "list-signing-keys", &json!({}))?;
         let keys = answer.get("keys").and_then(Value::as_array).ok_or_else(wrong_door)?;
@@ -63,6 +65,7 @@ pub(crate) fn keys(settings: &Settings) -> Result<Vec<Key>> {
     for name in &settings.keys {
         match call(settings, "get-signing-key", &json!({ "key": name })) {
             Ok(answer) => keys.extend(answer.get("key").and_then(Key::from_json)),
+            // An outage must not look like a token with fewer keys.
             Err(outage) if outage.code == CKR_DEVICE_ERROR => return Err(outage),
             // One deleted key must not hide the others.
             Err(failure) => failure.log("a key is left out"),
@@ -73,6 +76,7 @@ pub(crate) fn keys(settings: &Settings) -> Result<Vec<Key>> {
 
 /// Signs with exactly this version of the key. The gateway refuses if it is not the newest.
 pub(crate) fn sign(settings: &Settings, key: &Key, input: &Input) -> Result<[u8; SIGNATURE_LEN]> {
+    // `kind` names both the JSON field and the call: `sign-message` or `sign-digest`.
     let (kind, data) = encode(input);
     let request = json!({ "key": key.name, "version": key.version, kind: data });
     let answer = call(settings, &format!("sign-{kind}"), &request)?;
@@ -108,6 +112,7 @@ fn call(settings: &Settings, name: &str, request: &Value) -> Result<Value> {
         http::post(socket, name, &request.to_string(), settings.timeout).map_err(|error| {
             Failure::new(CKR_DEVICE_ERROR, format!("the gateway at {}: {error}", socket.display()))
         })?;
+    // The API door answers in JSON even on failure, so anything else is another service.
     let answer: Value = serde_json::from_slice(&response.body).map_err(|_| wrong_door())?;
     if response.status == 200 {
         return Ok(answer);
@@ -125,6 +130,7 @@ fn call(settings: &Settings, name: &str, request: &Value) -> Result<Value> {
         _ => text(&answer, "message").unwrap_or_default(),
     };
     let key = text(request, "key").map(|key| format!(" with key {key}")).unwrap_or_default();
+    // The reason reads `CALL with key NAME: denied: …`.
     Err(Failure::new(code, format!("{name}{key}: {word}: {message}")))
 }
 

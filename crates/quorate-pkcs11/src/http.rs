@@ -36,6 +36,7 @@ pub(crate) fn post(socket: &Path, call: &str, body: &str, limit: Duration) -> io
             result => return result,
         };
         thread::sleep(timing::RECONNECT);
+        // The wait for a restart counts from the first failure, within the call's own limit.
         let absence = gone_since.get_or_insert_with(Instant::now).elapsed();
         if absence >= timing::RESTART || deadline.remaining().is_err() {
             return Err(error);
@@ -50,6 +51,7 @@ fn is_gone(error: &io::Error) -> bool {
 }
 
 fn exchange(address: &SockAddr, mut request: &[u8], deadline: &Deadline) -> io::Result<Response> {
+    // Each call has its own connection, so threads and forked children share none.
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     deadline.run(&socket, || socket.connect(address))?;
     while !request.is_empty() {
@@ -59,6 +61,7 @@ fn exchange(address: &SockAddr, mut request: &[u8], deadline: &Deadline) -> io::
     }
     let mut received = Vec::new();
     let mut chunk = [0; 4096];
+    // `parse` limits head and body, which also bounds this buffer.
     loop {
         match deadline.run(&socket, || (&socket).read(&mut chunk))? {
             0 => return Err(io::Error::new(ErrorKind::UnexpectedEof, "it closed the connection")),
@@ -76,14 +79,17 @@ pub(crate) fn parse(bytes: &[u8]) -> io::Result<Option<Response>> {
     let mut head = httparse::Response::new(&mut headers);
     let body = match head.parse(bytes) {
         Ok(httparse::Status::Complete(length)) => bytes.get(length..).unwrap_or_default(),
+        // Wait for the rest of the head only while it is within the limit.
         Ok(httparse::Status::Partial) if bytes.len() <= MAX_HEAD => return Ok(None),
         _ => return Err(io::Error::other("its response is not HTTP")),
     };
+    // Chunked bodies are not supported, so the length must be stated.
     let header = head.headers.iter().find(|h| h.name.eq_ignore_ascii_case("content-length"));
     let length = header.and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
     let (Some(status), Some(length @ 0..=MAX_BODY)) = (head.code, length) else {
         return Err(io::Error::other(format!("expected a Content-Length of at most {MAX_BODY}")));
     };
+    // `None` until the whole body has arrived.
     Ok(body.get(..length).map(|body| Response { status, body: body.to_vec() }))
 }
 

@@ -11,6 +11,7 @@ use crate::{
 pub(crate) const CRYPTOKI_VERSION: CK_VERSION = CK_VERSION { major: 2, minor: 40 };
 
 pub(crate) fn library() -> Result<CK_INFO> {
+    // The slot is always right, so this checks only that the module is initialized.
     check_slot(SLOT)?;
     Ok(CK_INFO {
         cryptokiVersion: CRYPTOKI_VERSION,
@@ -80,6 +81,7 @@ pub(crate) fn mechanism(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE) -> Result<CK_
     if !mechanisms(slot)?.contains(&kind) {
         return Err(CKR_MECHANISM_INVALID.into());
     }
+    // PKCS#11 states the size of an elliptic-curve key as the bits of its field.
     let (bits, curves) = match kind {
         CKM_EDDSA => (255, CKF_EC_CURVENAME),
         _ => (256, CKF_EC_OID | CKF_EC_UNCOMPRESS),
@@ -91,6 +93,7 @@ pub(crate) fn mechanism(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE) -> Result<CK_
 pub(crate) fn session(handle: CK_SESSION_HANDLE) -> Result<CK_SESSION_INFO> {
     token::with(|token| {
         let flags = token.session(handle)?.flags;
+        // In PKCS#11 a login applies to all of an application's sessions with the token.
         let state = match (flags & CKF_RW_SESSION != 0, token.is_logged_in) {
             (false, false) => CKS_RO_PUBLIC_SESSION,
             (false, true) => CKS_RO_USER_FUNCTIONS,

@@ -42,6 +42,7 @@ impl Mechanism {
     pub(crate) fn new(kind: CK_MECHANISM_TYPE, algorithm: Algorithm) -> Result<Self> {
         let mechanism = match kind {
             CKM_EDDSA => Self::Eddsa(Vec::new()),
+            // With plain CKM_ECDSA, the application has hashed the data itself.
             CKM_ECDSA => Self::Prehashed(Vec::new()),
             CKM_ECDSA_SHA224 => Self::Sha224(Sha224::new()),
             CKM_ECDSA_SHA256 => Self::ShortSha256(Vec::new()),
@@ -52,6 +53,7 @@ impl Mechanism {
                 return Err(Failure::new(CKR_MECHANISM_INVALID, reason));
             }
         };
+        // A known mechanism with the wrong kind of key has an error code of its own.
         if !allowed(algorithm).contains(&kind) {
             let reason = "CKM_EDDSA is for Ed25519 keys, and the other mechanisms for ECDSA keys";
             return Err(Failure::new(CKR_KEY_TYPE_INCONSISTENT, reason));
@@ -79,6 +81,7 @@ impl Mechanism {
 
     pub(crate) fn finish(self) -> Result<Input> {
         match self {
+            // These go to the nodes whole. All others become digests, which need `sign-digest`.
             Self::Eddsa(message) | Self::ShortSha256(message) => Ok(Input::Message(message)),
             Self::Prehashed(digest) => fit(&digest),
             Self::Sha224(hash) => fit(&hash.finalize()),
@@ -105,6 +108,7 @@ fn fit(digest: &[u8]) -> Result<Input> {
         return Err(Failure::new(CKR_DATA_LEN_RANGE, "the digest is empty"));
     }
     let mut number = [0; 32];
+    // Copy from the right, so that a short digest gets leading zeros and keeps its value.
     for (target, byte) in number.iter_mut().rev().zip(digest.iter().take(32).rev()) {
         *target = *byte;
     }

@@ -68,6 +68,7 @@ fn public_attribute(key: &Key, kind: CK_ATTRIBUTE_TYPE) -> Option<Vec<u8>> {
         CKA_CLASS => number(CKO_PUBLIC_KEY),
         CKA_VERIFY => vec![CK_TRUE],
         CKA_ENCRYPT | CKA_WRAP | CKA_VERIFY_RECOVER | CKA_TRUSTED => vec![CK_FALSE],
+        // The remaining attributes are the same for the private and the public key.
         _ => return key_attribute(key, kind),
     })
 }

@@ -50,6 +50,7 @@ impl Objects {
 /// Returns the object behind a handle.
 pub(crate) fn object(session: CK_SESSION_HANDLE, handle: CK_OBJECT_HANDLE) -> Result<Arc<Object>> {
     token::with(|token| {
+        // Objects belong to the token, but the session must be valid all the same.
         token.session(session)?;
         token.objects.get(handle).ok_or(CKR_OBJECT_HANDLE_INVALID.into())
     })
@@ -60,15 +61,18 @@ pub(crate) fn begin(
     session: CK_SESSION_HANDLE,
     template: &[(CK_ATTRIBUTE_TYPE, &[u8])],
 ) -> Result<()> {
+    // A session has at most one search at a time.
     if token::with(|token| Ok(token.session(session)?.search.is_some()))? {
         return Err(CKR_OPERATION_ACTIVE.into());
     }
     refresh()?;
     let listed = token::with(|token| Ok(Arc::clone(&token.objects.listed)))?;
+    // An empty template matches every object.
     let matching = listed.iter().filter(|(_, object)| {
         template.iter().all(|(kind, value)| object.attribute(*kind).as_deref() == Ok(value))
     });
     let handles: Vec<_> = matching.map(|(handle, _)| *handle).collect();
+    // The result is fixed now, and `C_FindObjects` hands it out in portions.
     token::with(|token| {
         token.session(session)?.search = Some(handles.into_iter());
         Ok(())
@@ -94,6 +98,7 @@ fn refresh() -> Result<()> {
         return Ok(());
     }
     let settings = token::settings().ok_or(CKR_CRYPTOKI_NOT_INITIALIZED)?;
+    // Ask the gateway outside `token::with`, so that other threads are not held up.
     let entries = match load(&settings) {
         Ok(entries) => Some(entries),
         Err(failure) if refreshed.is_none() => return Err(failure),
@@ -107,6 +112,7 @@ fn refresh() -> Result<()> {
         if let Some(entries) = entries {
             token.objects.replace(entries);
         }
+        // Also after a failure, so that not every search waits for an absent gateway.
         token.objects.refreshed = Some(Instant::now());
         Ok(())
     })

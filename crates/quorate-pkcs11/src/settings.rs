@@ -31,6 +31,7 @@ impl Settings {
         let path = named_file.as_deref().unwrap_or(DEFAULT_FILE);
         let text = match read_text(Path::new(path)) {
             Ok(text) => text,
+            // The default file is optional. One that the user has named must exist.
             Err(error) if error.kind() == io::ErrorKind::NotFound && named_file.is_none() => {
                 String::new()
             }
@@ -42,6 +43,7 @@ impl Settings {
                 settings.set(name, &value)?;
             }
         }
+        // The socket has no default.
         if settings.socket.as_os_str().is_empty() {
             return Err(format!(
                 "name the socket of `quorate-gateway api` in QUORATE_PKCS11_SOCKET, or as \
@@ -61,6 +63,7 @@ impl Settings {
                 continue;
             }
             let result = match line.split_once('=') {
+                // Quotation marks around a value are optional.
                 Some((name, value)) => settings.set(name.trim(), value.trim().trim_matches('"')),
                 None => Err("expected `name = value`".to_owned()),
             };

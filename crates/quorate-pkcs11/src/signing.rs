@@ -47,9 +47,11 @@ pub(crate) fn begin(
             operations.remove(&direction);
             return Ok(());
         };
+        // A session can have one signature and one verification under way.
         if operations.contains_key(&direction) {
             return Err(CKR_OPERATION_ACTIVE.into());
         }
+        // Only a private key object signs, and only a public one verifies.
         let key = match (object.as_deref(), direction) {
             (Some(Object::PrivateKey(key)), Direction::Sign)
             | (Some(Object::PublicKey(key)), Direction::Verify) => key.clone(),
@@ -77,6 +79,7 @@ impl Operation {
     /// Returns the operation to its session.
     pub(crate) fn keep(self) -> Result<()> {
         token::with(|token| {
+            // Another thread may have closed the session while the operation was out of it.
             let session = token.session(self.session).map_err(|_| CKR_SESSION_CLOSED)?;
             session.operations.insert(self.direction, self);
             Ok(())

@@ -30,7 +30,7 @@ enum Phase {
     #[default]
     Unconfigured,
     Initialized,
-    /// A parent process has initialized the token. This one may use it, or initialize it anew.
+    /// A parent process has initialized the token. This one may use it, or initialize it again.
     Inherited,
     Finalized,
 }
@@ -53,6 +53,7 @@ pub(crate) fn initialize() -> Result<()> {
     if token.phase == Phase::Initialized {
         return Err(CKR_CRYPTOKI_ALREADY_INITIALIZED.into());
     }
+    // The child of a `fork` may still have its parent's sessions.
     token.close_sessions();
     token.settings = settings;
     token.phase = Phase::Initialized;
@@ -78,6 +79,7 @@ pub(crate) fn settings() -> Option<Arc<Settings>> {
 pub(crate) fn with<T>(step: impl FnOnce(&mut Token) -> Result<T>) -> Result<T> {
     let mut token = ffi::lock_token();
     match token.phase {
+        // The child of a `fork` may go on without calling `C_Initialize`.
         Phase::Initialized | Phase::Inherited => step(&mut token),
         Phase::Unconfigured | Phase::Finalized => Err(CKR_CRYPTOKI_NOT_INITIALIZED.into()),
     }
@@ -126,6 +128,7 @@ impl Token {
         match user {
             CKU_USER if self.is_logged_in => return Err(CKR_USER_ALREADY_LOGGED_IN.into()),
             CKU_USER => self.is_logged_in = true,
+            // A login for a single operation leaves the token's state as it is.
             CKU_CONTEXT_SPECIFIC => {}
             _ => return Err(CKR_USER_TYPE_INVALID.into()),
         }

@@ -122,6 +122,7 @@ impl<L: SignerLink> Courier<L> {
             if let Some(answer) = response.answer {
                 return Ok(answer);
             }
+            // Post this node's letters, and wait for those that its peers address to it.
             self.mailbox.post(self.node, round, response.letters)?;
             let until = self.closing.within(MAX_LETTER_WAIT);
             let mut letters = match self.mailbox.collect(self.node, round, until).await {
@@ -136,6 +137,7 @@ impl<L: SignerLink> Courier<L> {
                 if wait_millis == 0 {
                     return self.close(request, self.node).await;
                 }
+                // Deliver a page at a time. After the last, empty pages poll for the result.
                 let page = take_page(&mut letters);
                 let more = !letters.is_empty();
                 let request = request.clone();

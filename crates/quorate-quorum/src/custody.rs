@@ -61,6 +61,7 @@ impl Pool {
             async move { Ok(node.attest(request?).await?.into_inner()) }
         };
         let answers = answers(self.ask_all(&self.indices(), deadline, call).await)?;
+        // Take one view from each node, however many it has sent.
         Ok(AttestResponse { views: answers.filter_map(|mut answer| answer.views.pop()).collect() })
     }
 }

@@ -73,7 +73,7 @@ impl ShareAuditor {
         let (epochs, next) = self.list(after.clone()).await?;
         let mut doubtful = self.settle(epochs.into_values().collect(), |_| false).await;
         // A refresh may have erased a share since the list was made. So a share counts as missing
-        // only if it is missing twice, and its epoch is still in force after that.
+        // only if it is missing twice, and its epoch is still current after that.
         for round in 1..=MAX_ROUNDS {
             if doubtful.is_empty() {
                 break;
@@ -89,7 +89,7 @@ impl ShareAuditor {
                     // rightly.
                     Some(_) if round == MAX_ROUNDS => self.audit.add(shortfall.while_moving()),
                     Some(newer) => again.push(newer),
-                    // The epoch is still in force, and its second proof has confirmed the loss.
+                    // The epoch is still current, and its second proof has confirmed the loss.
                     None if is_repeated => self.audit.add(shortfall),
                     None if round == MAX_ROUNDS => self.audit.add(shortfall.while_moving()),
                     None => {

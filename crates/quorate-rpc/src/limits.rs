@@ -195,6 +195,7 @@ pub fn check_descriptors(ports: &[&Limits], others: u64) -> Result<(), Descripto
     let soft = quorate_host::raise_open_files();
     match soft {
         Some(soft) if soft < needed => Err(DescriptorError { soft, needed }),
+        // `None` means that there is no limit.
         _ => Ok(()),
     }
 }

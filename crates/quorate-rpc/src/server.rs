@@ -169,6 +169,7 @@ impl ServerBuilder {
         let max_anonymous = self.open.as_ref().map_or(0, |open| open.max_connections.min(share));
         let patience = self.open.as_ref().map_or(Duration::ZERO, |open| open.patience);
         let admission = Admission::new(self.limits.clone(), max_anonymous);
+        // Only an open port accepts callers without a certificate, who show passes instead.
         let (tls, passes) = match self.open {
             None => (self.identity.server_config(self.allow)?, None),
             Some(open) => {
@@ -176,6 +177,7 @@ impl ServerBuilder {
                 (self.identity.open_server_config(self.allow, &open.root)?, Some(passes))
             }
         };
+        // The acceptor completes TLS, and sorts connections into these two queues.
         let (ready, connections) = mpsc::channel(READY_QUEUE);
         let (anonymous, anonymous_connections) = mpsc::channel(READY_QUEUE);
         let stop = self.stop;

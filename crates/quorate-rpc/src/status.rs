@@ -93,6 +93,7 @@ impl FaultKind {
             Self::OutOfRange => Code::OutOfRange,
             Self::Unimplemented => Code::Unimplemented,
             Self::ResourceExhausted => Code::ResourceExhausted,
+            // gRPC has no codes for a wrong peer or for quarantine.
             Self::Unavailable | Self::WrongPeer | Self::Quarantined => Code::Unavailable,
             Self::DeadlineExceeded => Code::DeadlineExceeded,
             Self::Internal => Code::Internal,

@@ -139,6 +139,7 @@ fn provider() -> CryptoProvider {
 
 /// Encodes an identity as PKCS #8 version 1: a fixed prefix and the seed (RFC 8410).
 fn pkcs8(identity: &IdentityKey) -> Zeroizing<[u8; 48]> {
+    // SEQUENCE { INTEGER 0, SEQUENCE { OID 1.3.101.112 }, OCTET STRING { OCTET STRING of 32 } }
     const PREFIX: [u8; 16] = [
         0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04,
         0x20,

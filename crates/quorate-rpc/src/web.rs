@@ -117,6 +117,7 @@ impl WebTarget {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
+        // The builder defers errors, so an invalid header shows only here.
         let request = request.body(body).map_err(|_| WebError::Header)?;
         let response = tokio::time::timeout(timeout, self.send(request)).await;
         response.map_err(|_| WebError::Timeout(timeout))?
@@ -173,6 +174,7 @@ fn broken(error: impl fmt::Display) -> WebError {
 }
 
 fn connector(ca_file: Option<&Path>) -> Result<TlsConnector, WebError> {
+    // The first that applies: the given file, OpenSSL's variable, the system's bundle.
     let path = (ca_file.map(Path::to_owned))
         .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from))
         .or_else(|| SYSTEM_ROOTS.iter().map(PathBuf::from).find(|path| path.exists()))

@@ -302,6 +302,7 @@ impl AuditLog {
 impl Durable {
     /// The closed segment with this entry, and its number.
     fn closed_with(&self, entry: u64) -> Option<(usize, Arc<Closed>)> {
+        // Skip the segments that end before the entry. If all do, it is in none of them.
         let number = self.closed.partition_point(|closed| closed.after().length() <= entry);
         self.closed.get(number).map(|closed| (number, Arc::clone(closed)))
     }

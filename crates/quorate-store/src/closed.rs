@@ -188,11 +188,13 @@ impl Closing {
     }
 
     fn parse(key: &[u8], body: &[u8]) -> Option<Self> {
+        // The record's key holds the index of the segment's first entry.
         let mut k = Reader::new(key.strip_prefix(CLOSING_PREFIX)?);
         let first = k.u64()?;
         k.end()?;
         let mut r = Reader::new(body);
         r.u8()?;
+        // The body holds the chain's length and head after the segment, and its size in bytes.
         let after = Chain::resume(r.u64()?, r.array()?);
         let bytes = r.u64()?;
         r.end()?;

@@ -112,6 +112,7 @@ impl Engine {
         }
         let written =
             self.watch.over(|| self.db().apply_batch(batch).and_then(|()| self.db().flush()));
+        // After a failed write the disk's state is unknown, so all later calls must fail.
         written
             .map_err(|e| self.disk.poison(&format!("{}: cannot write: {e}", self.dir.display())))?;
         #[cfg(test)]

@@ -95,6 +95,7 @@ impl Format {
         out.extend_from_slice(&self.node.to_be_bytes());
         out.extend_from_slice(&self.cluster);
         out.extend_from_slice(&self.identity);
+        // Tag 1 is a plain key. Tag 2 is a passphrase, followed by Argon2's costs and the salt.
         match &self.stretch {
             None => out.push(1),
             Some(s) => {
@@ -105,6 +106,7 @@ impl Format {
                 out.extend_from_slice(&s.salt);
             }
         }
+        // The checksum covers everything before it.
         let check = check(&out);
         out.extend_from_slice(&check);
         out
@@ -115,6 +117,7 @@ impl Format {
         r.take(KIND.len())?;
         let version = r.u16()?;
         let node = r.u16()?;
+        // Index 0 is no node's.
         ShareIndex::new(node).ok()?;
         let cluster = r.array()?;
         let identity = r.array()?;
@@ -128,6 +131,7 @@ impl Format {
             }
             _ => return None,
         };
+        // Trailing bytes make the file invalid.
         r.end()?;
         Some(Self { version, node, cluster, identity, stretch })
     }

@@ -23,6 +23,7 @@ impl Heads {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
+            // Each key follows its length, which has four bytes.
             let (length, tail) = rest.split_first_chunk()?;
             let (key, tail) = tail.split_at(u32::from_be_bytes(*length) as usize);
             rest = tail;

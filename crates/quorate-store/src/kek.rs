@@ -133,6 +133,7 @@ impl Stretch {
 
     /// Whether costs from a disk are high enough to slow down guessing, and low enough to run.
     pub(crate) fn is_sane(&self) -> bool {
+        // Memory from 8 MiB to 1 GiB.
         (8 << 10..=1 << 20).contains(&self.memory_kib)
             && (1..=16).contains(&self.passes)
             && (1..=8).contains(&self.lanes)

@@ -194,6 +194,7 @@ fn encode(
     generation: u64,
     keys: &BTreeMap<EpochId, SecretBytes<32>>,
 ) -> Vec<u8> {
+    // The header names the owner, and has the root key sealed under the KEK.
     let mut out = KIND.to_vec();
     out.extend_from_slice(&VERSION.to_be_bytes());
     out.extend_from_slice(&owner.node.get().to_be_bytes());
@@ -211,6 +212,7 @@ fn encode(
         block.extend_from_slice(key.expose());
     }
     debug_assert_eq!(block.len(), length);
+    // One block follows, after its length: all epoch keys, sealed under the root key.
     let sealed = u32::try_from(length + SEAL_OVERHEAD).expect("a node holds far fewer epochs");
     out.reserve_exact(4 + length + SEAL_OVERHEAD);
     out.extend_from_slice(&sealed.to_be_bytes());
@@ -227,6 +229,7 @@ fn version(header: &[u8]) -> Option<u16> {
 
 fn decode_header<'a>(header: &'a [u8], owner: &Owner) -> Option<(u64, &'a [u8])> {
     let mut r = Reader::new(header);
+    // A key file of another node or cluster is refused here, before any decryption.
     let is_expected = r.array()? == *KIND
         && r.u16()? == VERSION
         && r.u16()? == owner.node.get()
@@ -312,6 +315,7 @@ fn open_entry(
 fn decode_block(plain: &[u8]) -> Option<BTreeMap<EpochId, SecretBytes<32>>> {
     let mut keys = BTreeMap::new();
     let mut rest = plain;
+    // Each entry is length (2 bytes) ‖ epoch id ‖ key (32).
     while !rest.is_empty() {
         let mut r = Reader::new(rest);
         let len = usize::from(r.u16()?);

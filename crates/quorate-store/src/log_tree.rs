@@ -58,6 +58,7 @@ impl LogTree {
 
     /// Ends a segment. Returns the leaf hashes of the tiles that it completed, which leave memory.
     pub(crate) fn close(&mut self) -> Vec<TreeHash> {
+        // The hashes of an incomplete last tile stay, for the next segment to continue.
         let tiles = self.recent.len() / WIDTH;
         self.first_recent += tiles as u64;
         self.recent.drain(..tiles * WIDTH).collect()
@@ -148,6 +149,7 @@ impl LogRecords {
             // The part's number ends the key, so the parts arrive in their sequence.
             self.trees.entry(first).or_default().extend_from_slice(body()?.as_chunks().0);
         } else if key == ARCHIVED_KEY {
+            // This record has the index of the first entry that is still on this disk.
             self.first = Reader::new(body()?).u64().ok_or_else(changed)?;
         }
         Ok(())

@@ -114,6 +114,7 @@ impl Slots {
     pub(crate) fn write(&self, disk: &Disk, manifest: &Manifest) -> Result<(), StoreError> {
         let mut slot = manifest.bytes().to_vec();
         slot.extend_from_slice(&check(manifest.bytes()));
+        // Even and odd sequence numbers alternate, so a torn write damages only one slot.
         disk.write_at(&self.file, SLOT * (manifest.sequence % 2), &slot)?;
         disk.sync(&self.file)
     }

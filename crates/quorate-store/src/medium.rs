@@ -116,6 +116,7 @@ fn compare(
     for entry in engine.range(Bound::Unbounded) {
         let (key, value) = entry?;
         if key != MANIFEST_KEY {
+            // A record cancels its own earlier entry, so equal sets leave a sum of zero.
             difference.toggle(&record::leaf(&key, &value).ok_or_else(|| changed(engine, &key))?);
             count += 1;
         }
@@ -142,6 +143,7 @@ impl Difference {
     }
 
     fn toggle(&mut self, leaf: &[u8; 32]) {
+        // An XOR of plain hashes could be made to cancel. The secret key prevents that.
         let hash = sha256(Label::STORE_CHECK, &[self.key.expose(), leaf]);
         self.sum.iter_mut().zip(hash).for_each(|(sum, byte)| *sum ^= byte);
     }

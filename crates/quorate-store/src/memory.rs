@@ -100,6 +100,7 @@ impl Store for MemStore {
                     state.records.insert((*tree, key.clone()), (None, value.clone().into()));
                 }
                 Change::Seal { tree, key, epoch, value } => {
+                    // Nothing is encrypted here. The epoch lets `Erase` find the record.
                     let record = (Some(epoch.clone()), value.clone());
                     state.records.insert((*tree, key.clone()), record);
                 }

@@ -112,6 +112,7 @@ pub(crate) fn place(key: &[u8]) -> Hash {
 }
 
 fn bucket_of(place: &Hash) -> usize {
+    // The first 12 bits select one of 4,096 buckets.
     usize::from(u16::from_be_bytes([place[0], place[1]]) >> 4)
 }
 

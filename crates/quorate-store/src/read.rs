@@ -135,6 +135,7 @@ type Entry = (sled::IVec, sled::IVec);
 fn send_entries(engine: &Engine, sender: &mpsc::SyncSender<Vec<Entry>>) -> Result<(), StoreError> {
     let mut entries = engine.range(Bound::Unbounded).fuse();
     loop {
+        // Send in chunks, so that the channel's cost is not paid for each entry.
         let chunk = entries.by_ref().take(256).collect::<Result<Vec<_>, _>>()?;
         if chunk.is_empty() || sender.send(chunk).is_err() {
             return Ok(());

@@ -71,6 +71,7 @@ pub(crate) fn encode(
         .expect("a value of at most MAX_VALUE has at most 1093 pieces");
     let (first, rest) = body.split_at(body.len().min(PIECE));
     let mut head = Vec::with_capacity(first.len() + MAX_PHYSICAL - PIECE);
+    // version ‖ kind (1 plain, 2 sealed) ‖ length ‖ pieces ‖ sequence ‖ epoch? ‖ first piece
     head.extend_from_slice(&[VERSION, if epoch.is_some() { 2 } else { 1 }]);
     head.extend_from_slice(&(body.len() as u32).to_be_bytes());
     head.extend_from_slice(&pieces.to_be_bytes());
@@ -81,6 +82,7 @@ pub(crate) fn encode(
     }
     head.extend_from_slice(first);
     let mut out = vec![with_check(head_key(tree, key), head)];
+    // The head counts as piece 0. Each further piece is an entry with its own check.
     for (number, piece) in (1..).zip(rest.chunks(PIECE)) {
         out.push(with_check(piece_key(tree, key, number), piece.to_vec()));
     }
@@ -97,6 +99,7 @@ pub(crate) fn decode_head(value: &[u8]) -> Option<Head> {
     let length = r.u32()? as usize;
     let pieces = r.u16()?;
     let sequence = r.u64()?;
+    // Only a sealed record (kind 2) names an epoch.
     let epoch = match kind {
         1 => None,
         2 => {
@@ -122,6 +125,7 @@ pub(crate) fn decode_piece(value: &[u8]) -> Option<&[u8]> {
 pub(crate) fn leaf(key: &[u8], value: &[u8]) -> Option<[u8; 32]> {
     let (body, check) = value.split_last_chunk::<CHECK>()?;
     let leaf = leaf_hash(key, body);
+    // The check is the start of the leaf's hash, so one hash serves both purposes.
     (leaf[..CHECK] == *check).then_some(leaf)
 }
 
@@ -150,6 +154,7 @@ pub(crate) fn describe(physical: &[u8]) -> String {
         return "a record about the audit log".into();
     }
     let Some((byte, rest)) = physical.split_first() else { return "a record without key".into() };
+    // The first byte names the tree, with a flag for the pieces of a large record.
     let tree =
         Tree::from_byte(byte & !PIECES_FLAG).map_or("unknown tree".into(), |t| t.to_string());
     let part = if byte & PIECES_FLAG == 0 { "record" } else { "piece of a record" };

@@ -220,6 +220,7 @@ fn header(owner: &Owner, chain: &Chain) -> Vec<u8> {
     out.extend_from_slice(&VERSION.to_be_bytes());
     out.extend_from_slice(&owner.node.get().to_be_bytes());
     out.extend_from_slice(&owner.cluster);
+    // The chain's state before the first entry links this segment to the previous one.
     out.extend_from_slice(&chain.length().to_be_bytes());
     out.extend_from_slice(chain.head());
     let check = check(&out);
@@ -238,6 +239,7 @@ pub(crate) fn first_index(path: &Path) -> Option<u64> {
 fn read_at(file: &DiskFile, at: u64, len: usize) -> Result<(Vec<u8>, u64), StoreError> {
     let unreadable = |e: std::io::Error| unreadable(&file.path, "read", &e);
     let total = file.file.metadata().map_err(unreadable)?.len();
+    // A file that ends early gives fewer bytes, not an error.
     let available = usize::try_from(total.saturating_sub(at)).unwrap_or(usize::MAX);
     let mut bytes = vec![0; len.min(available)];
     file.file.read_exact_at(&mut bytes, at).map_err(unreadable)?;

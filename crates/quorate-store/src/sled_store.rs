@@ -167,7 +167,7 @@ impl SledStore {
         Ok(self.audit.excess())
     }
 
-    /// Removes whole segments before entry `end` for good, but never the two newest. The caller
+    /// Removes whole segments before entry `end` permanently, but never the two newest. The caller
     /// must have archived their entries. It works on a disk that is too full for other writes.
     ///
     /// # Errors

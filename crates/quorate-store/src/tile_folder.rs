@@ -130,6 +130,7 @@ impl TileFolder {
         let (name, width) = (stored.entries_path(), usize::from(stored.width));
         match split_bundle(&bundle).filter(|entries| entries.len() == width) {
             Some(entries) => {
+                // The stored bundle can be wider than the tile that was asked for.
                 Ok(entries.into_iter().take(tile.width.into()).map(leaf_hash).collect())
             }
             None => Err(self.invalid(&name, format!("it must have {width} whole entries"))),

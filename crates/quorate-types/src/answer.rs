@@ -299,6 +299,7 @@ impl Part for Refusal {
         self.request.write(w);
         self.at.write(w);
         w.u16(self.reason.code());
+        // An optional field: a flag, and then the item's position if there is one.
         w.bool(self.item.is_some());
         if let Some(item) = self.item {
             w.u16(item);

@@ -199,6 +199,7 @@ impl Part for AuditEntry {
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
         let at = Part::read(r)?;
+        // Code 7 is not in use.
         let event = match r.u8("audit event")? {
             1 => Event::Started,
             2 => Event::Request {

@@ -1,6 +1,6 @@
 //! Canaries: the expiring declaration of a node's administrator that nothing compels them.
 //!
-//! Operators appoint the administrator, so whoever seizes a node cannot name another one. The
+//! Operators appoint the administrator, so anyone who seizes a node cannot name another one. The
 //! administrator signs over time stamps of several nodes, so no declaration can be signed ahead of
 //! its time. Every node keeps the canaries of all nodes, and [`Canaries`] merges their reports.
 
@@ -280,6 +280,7 @@ impl VerifiedCanary {
 impl Part for Canary {
     fn write(&self, w: &mut Writer) {
         self.appointment.write(w);
+        // An appointment can stand alone, until its administrator first signs.
         w.bool(self.act.is_some());
         if let Some((act, signature)) = &self.act {
             act.write(w);
@@ -299,6 +300,7 @@ impl Format for Canary {
 
 impl Part for Act {
     fn write(&self, w: &mut Writer) {
+        // A withdrawal is just this flag. Only a declaration has fields.
         w.bool(*self == Self::Withdraw);
         if let Self::Declare { roster_version, stamps, life } = self {
             w.u32(*roster_version);

@@ -306,7 +306,7 @@ impl Sighting {
         // often the lower one, and would be ignored.
         let proof = self.checkpoints().find(|held| {
             let held = &held.checkpoint;
-            // A known proof is replaced only by a stronger one, so one split is not reported anew.
+            // A known proof is replaced only by a stronger one, so one split is not reported again.
             let improves =
                 known_split.is_none() || held.split(&next.checkpoint) == Split::TwoProcesses;
             held.contradicts(&next.checkpoint) && improves

@@ -236,6 +236,7 @@ impl Format for HeadWithClaims {
             return Err(CodecError::Kind { expected: Self::KIND });
         }
         match r.u16("format version")? {
+            // Version 1 is the bare head. Version 2 adds the claims.
             RequestHead::VERSION => Ok(Self { head: Part::read(r)?, claims: Claims::new() }),
             Self::VERSION => {
                 let request = Self::read(r)?;

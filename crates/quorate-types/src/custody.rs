@@ -34,7 +34,7 @@ impl KeyView {
     }
 }
 
-/// Hashes the newest roster, the epoch in force of each version, and the key's orders: the newest
+/// Hashes the newest roster, the current epoch of each version, and the key's orders: the newest
 /// about its access and its state, and every export.
 #[must_use]
 pub fn digest<'a>(
@@ -62,7 +62,7 @@ pub fn challenge(asker: &PublicKey, nonce: &[u8; 32]) -> [u8; 32] {
 pub struct KeyCustody {
     /// The roster chain under which everything is verified.
     pub cluster: Cluster,
-    /// The birth and the epoch in force of each version, ascending. It is never empty.
+    /// The birth and the current epoch of each version, ascending. It is never empty.
     pub versions: Vec<(VerifiedKey, VerifiedEpoch)>,
     /// The newest orders about the key's access and state, and all its exports.
     pub orders: Vec<VerifiedOrder>,
@@ -134,7 +134,7 @@ impl KeyCustody {
         &self.epoch().public().key
     }
 
-    /// Returns the epoch in force of the newest version.
+    /// Returns the current epoch of the newest version.
     #[must_use]
     pub fn epoch(&self) -> &VerifiedEpoch {
         &self.newest().1

@@ -108,6 +108,7 @@ impl PrepareAnswer {
         commitment: Option<[u8; 32]>,
         identity: &IdentityKey,
     ) -> Self {
+        // The statement does not cover the signature, so zeros can stand in for it.
         let mut answer = Self {
             node,
             number: attempt.number,

@@ -187,6 +187,7 @@ impl EcdsaStatus {
             Self::Accuses(node) => (3, node.get()),
             Self::Spoiled => (4, 0),
         };
+        // The word is code (1 byte) ‖ node (2, big-endian, 0 for none) ‖ 29 zero bytes.
         let mut word = [0; 32];
         word[0] = code;
         word[1..3].copy_from_slice(&node.to_be_bytes());

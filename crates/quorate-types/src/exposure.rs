@@ -1,4 +1,4 @@
-//! How few holders could use a key, and how many it can lose: counted, and said in sentences.
+//! Counts and describes how few holders could use a key, and how many it can lose.
 
 use crate::{
     coalition::{Holder, Ownership},
@@ -87,6 +87,7 @@ impl Exposure {
                 let losses: Vec<String> = (kinds.into_iter().filter(|(spare, _)| *spare > 0))
                     .map(|(spare, kind)| format!("any {}", counted(spare as u64, kind)))
                     .collect();
+                // For example: "It survives the loss of any 2 nodes, or any 2 providers."
                 format!("It survives the loss of {}.", losses.join(", or "))
             }
         }

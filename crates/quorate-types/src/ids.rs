@@ -35,6 +35,7 @@ macro_rules! text_type {
             /// [`NameError`] with the rule for these names.
             pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
                 let text = text.into();
+                // The annotation gives the macro's closure its argument type.
                 let valid: fn(&str) -> bool = $valid;
                 if !text.is_empty() && text.len() <= $max && valid(&text) {
                     Ok(Self(text))

@@ -62,6 +62,7 @@ impl Part for ImportKey {
         self.dealer.write(w);
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        // The encoding of `CreateKey` has no rights, so they stand before it.
         let rights = r.option("rights")?.unwrap_or(Rights::NONE);
         Ok(Self {
             create: CreateKey { rights, ..Part::read(r)? },

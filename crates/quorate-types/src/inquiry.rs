@@ -22,7 +22,7 @@ pub const MAX_MISSED: usize = 2048;
 pub struct Inquiry {
     /// The node that asks.
     pub node: NodeIndex,
-    /// Random bytes that the asking process draws anew for each question, so that no report can be
+    /// Random bytes that the asking process draws for each question, so that no report can be
     /// used for a later one.
     pub nonce: [u8; 32],
     /// The keys whose deletion is due at the node, ascending by name.

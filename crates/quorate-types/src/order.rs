@@ -241,6 +241,7 @@ impl CreateKey {
 
 impl Part for CreateKey {
     fn write(&self, w: &mut Writer) {
+        // `rights` is not written here. The enclosing action encodes it.
         self.name.write(w);
         self.version.write(w);
         self.suite.write(w);

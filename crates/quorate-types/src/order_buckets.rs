@@ -18,6 +18,7 @@ pub const EMPTY: Digest = [0; 16];
 /// Returns the bucket of an order.
 #[must_use]
 pub fn bucket(order: &Hash) -> u32 {
+    // The hash's first 12 bits select one of 4,096 buckets.
     u32::from(u16::from_be_bytes([order.0[0], order.0[1]]) >> 4)
 }
 

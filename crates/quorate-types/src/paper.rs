@@ -29,6 +29,7 @@ type Symbols = Zeroizing<Vec<u8>>;
 #[must_use]
 pub fn write(key: &IdentityKey) -> Vec<Zeroizing<String>> {
     let symbols = spread(&key.seed());
+    // Each line gets check characters that depend on its position, so a swap is noticed.
     symbols
         .chunks(DATA)
         .enumerate()
@@ -154,6 +155,7 @@ fn text(symbols: &[u8]) -> Zeroizing<String> {
 fn check(at: usize, data: &[u8]) -> [u8; CHECK] {
     let hash =
         Zeroizing::new(hash32(Label::PAPER_CHECK, &[&[u8::try_from(at).unwrap_or(u8::MAX)], data]));
+    // Five bits of each byte make one check character.
     [hash[0] & 31, hash[1] & 31, hash[2] & 31]
 }
 
@@ -167,6 +169,7 @@ fn spread(seed: &[u8; 32]) -> Symbols {
 
 /// Returns the bit at a position of the seed, or 0 after its end.
 fn bit(seed: &[u8; 32], position: usize) -> u8 {
+    // Position 0 is the highest bit of the first byte.
     seed.get(position / 8).map_or(0, |byte| byte >> (7 - position % 8) & 1)
 }
 
@@ -175,6 +178,7 @@ fn join(symbols: &[u8]) -> Option<Zeroizing<[u8; 32]>> {
     let mut seed = Zeroizing::new([0; 32]);
     for (at, value) in symbols.iter().enumerate() {
         for place in 0..5 {
+            // Symbols and bytes are both read from their highest bit down.
             let bit = value >> (4 - place) & 1;
             let position = 5 * at + place;
             match seed.get_mut(position / 8) {

@@ -19,6 +19,7 @@ impl Rights {
 /// The encoding is one byte of flags. It is never 0: formats omit the rights of a key without any.
 impl Part for Rights {
     fn write(&self, w: &mut Writer) {
+        // Bit 0 allows an export, and bit 1 a quick deletion.
         w.u8(u8::from(self.exportable) | u8::from(self.quick_deletion) << 1);
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {

@@ -357,6 +357,7 @@ impl Cluster {
         let hash = roster_hash(&fingerprint, &genesis.0.body);
         let mut cluster =
             Self { fingerprint, rosters: vec![(first, hash)], signed: vec![genesis.clone()] };
+        // Each later roster is verified against the one before it.
         for next in later {
             cluster.extend(next)?;
         }

@@ -57,6 +57,7 @@ impl Cluster {
         let Some((_, here)) = self.roster_at(version).filter(|_| version > 1) else {
             return does_not_follow(version, "another roster is known in this version");
         };
+        // The other chain must contain a roster that resolves this very fork.
         let Some((chain, end_signers)) =
             self.end_of_fork(other, Fork { version, here, there: other_hash })
         else {

@@ -117,6 +117,7 @@ impl Part for RotateKey {
         self.until.write(w);
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        // As in an import, the rights precede the `CreateKey` that they belong to.
         let rights = r.option("rights")?.unwrap_or(Rights::NONE);
         Ok(Self {
             create: CreateKey { rights, ..Part::read(r)? },

@@ -40,7 +40,7 @@ impl From<&EpochPublic> for ShareId {
 /// A verifier's question to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShareQuery {
-    /// Asks for the records of the epochs in force, ascending by key and version.
+    /// Asks for the records of the current epochs, ascending by key and version.
     List {
         /// The verifier's fresh challenge.
         nonce: [u8; 32],
@@ -72,7 +72,7 @@ impl ShareQuery {
 pub enum ShareReport {
     /// One page of the list.
     Listed {
-        /// The records of the epochs in force.
+        /// The records of the current epochs.
         records: Vec<KeyRecord>,
         /// Whether further records follow.
         has_more: bool,
@@ -127,6 +127,7 @@ impl Part for ShareQuery {
         }
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        // Both kinds of query begin with a nonce.
         match (r.u8("share query")?, r.array("nonce")?) {
             (1, nonce) => {
                 Ok(Self::List { nonce, only: r.option("key")?, after: r.option("cursor")? })
@@ -152,6 +153,7 @@ impl Part for ShareReport {
             Self::Proved { shares, proofs } => {
                 w.u8(2);
                 w.list(shares);
+                // There are always two proofs, so they need no count.
                 proofs.iter().for_each(|proof| w.raw(&proof.0));
             }
             Self::Damaged => w.u8(3),

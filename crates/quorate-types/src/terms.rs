@@ -113,6 +113,7 @@ impl<'a> Terms<'a> {
     }
 
     fn of_new_key(c: &'a CreateKey) -> Self {
+        // A new version has no public key yet, and no earlier epoch to keep serving.
         Self {
             name: &c.name,
             version: c.version,

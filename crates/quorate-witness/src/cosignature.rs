@@ -46,6 +46,7 @@ impl Cosignature {
     /// Returns the cosignature as a line of a note, under the witness's key.
     #[must_use]
     pub fn line(&self, key: &VerifierKey) -> NoteSignature {
+        // C2SP tlog-cosignature puts the time, in seconds, before the signature.
         key.signature([&self.seconds.to_be_bytes()[..], &self.signature.0].concat())
     }
 }
@@ -110,6 +111,7 @@ impl CosignedHead {
     pub fn note(&self, cluster: &Cluster, log: &NodeLog) -> Note {
         let mut note = self.head.note(log);
         for cosignature in &self.cosignatures {
+            // A witness outside the roster has no known key, so its line is left out.
             if let Some(witness) = NodeLog::find(cluster, cosignature.witness) {
                 note.add(cosignature.line(&witness.witness_key()));
             }

@@ -6,7 +6,7 @@ use std::fmt;
 
 /// Two statements of one node that contradict each other.
 ///
-/// Evidence depends on no clock and on nobody else's word. Whoever has the roster can verify it,
+/// Evidence depends on no clock and on nobody else's word. Anyone who has the roster can verify it,
 /// and nobody can assemble it from the statements of an honest node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {

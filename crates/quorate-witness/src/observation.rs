@@ -93,6 +93,7 @@ impl Observation {
     #[must_use]
     pub fn is_valid(&self, cluster: &Cluster, witness: NodeIndex) -> bool {
         let Some(log) = NodeLog::find(cluster, self.node) else { return false };
+        // No node witnesses itself. Evidence and cosignature are optional, but must verify.
         self.node != witness
             && self.evidence.as_ref().is_none_or(|evidence| evidence.convicts(&log))
             && self.cosigned.is_none_or(|(head, cosignature)| {

@@ -73,6 +73,7 @@ impl Offer {
     /// Returns whether the node of `log` has signed the offer and its checkpoint.
     #[must_use]
     pub fn is_signed(&self, log: &NodeLog) -> bool {
+        // The links are not signed: they are proofs, which the receiver checks by hashing.
         let body = body(self.node, &self.nonce, &self.head);
         let cluster = log.cluster.as_bytes();
         self.node == log.node

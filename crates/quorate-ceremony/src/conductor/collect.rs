@@ -22,7 +22,7 @@ pub(super) enum Taken {
     Out,
     /// The key version already exists.
     Born(Box<VerifiedOrder>, Box<KeyRecord>),
-    /// A higher epoch is in force.
+    /// A higher epoch is current.
     Past(Box<KeyRecord>),
     /// A receiver has proven that this dealer cheated it.
     Cheated(NodeIndex),
@@ -212,6 +212,7 @@ impl Conductor {
         let Stage::ExpectReceipts { plan, request, .. } = &self.stage else {
             return Ok(Taken::Out);
         };
+        // A valid complaint convicts one of the two: the dealer, or the node that raised it.
         match judge(plan, request, node, complaint) {
             Ok(Verdict::DealerLied) => Ok(Taken::Cheated(complaint.dealer)),
             Ok(Verdict::ReceiverLied) => Err(Blame::FalseComplaint { dealer: complaint.dealer }),
@@ -244,6 +245,7 @@ impl Conductor {
                 self.verify_newer_epoch(&record).map_err(|e| bad_answer(step, e))
             }
             ActivateAnswer::Born(record) => {
+                // The version exists already, if this record verifies and is about it.
                 let key = record.verify(&self.cluster).map_err(|e| bad_answer(step, e))?;
                 let born = key.public();
                 if (&born.key, born.version) != (&public.key, public.version) {

@@ -140,7 +140,7 @@ pub enum Outcome {
         /// Members that broke the rules during the ceremony.
         culprits: Vec<Culprit>,
     },
-    /// The new epoch is in force. Earlier epochs are unusable once their shares are erased.
+    /// The new epoch is current. Earlier epochs are unusable once their shares are erased.
     Moved {
         /// The proof: the retire certificate of every lower epoch.
         record: Box<KeyRecord>,
@@ -194,7 +194,7 @@ pub enum FailReason {
     /// Too few members hold a share of a reshare's parent epoch.
     #[error("{}", few_shares(*.epoch, .holders, *.needed, .silent))]
     FewShares {
-        /// The epoch in force.
+        /// The current epoch.
         epoch: u64,
         /// Members that offered to deal.
         holders: Vec<NodeIndex>,

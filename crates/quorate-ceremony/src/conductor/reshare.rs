@@ -27,7 +27,7 @@ const MAX_SURVEYS: u32 = 16;
 pub(super) struct Found {
     /// The highest epoch in force.
     in_force: Option<VerifiedEpoch>,
-    /// Epochs that somebody has signed active and that are not in force.
+    /// Epochs that somebody has signed active and that are not current.
     active: By<Signed>,
 }
 
@@ -233,7 +233,7 @@ impl Conductor {
         }
     }
 
-    /// Begins an attempt at the next number, with the epoch in force as its parent.
+    /// Begins an attempt at the next number, with the current epoch as its parent.
     pub(super) fn attempt(&mut self) {
         let Some(parent) = self.parent() else { return self.fail(FailReason::Overtaken) };
         // The parent may come from the same schedule, which has then used the lower numbers.
@@ -267,7 +267,7 @@ impl Conductor {
         true
     }
 
-    /// Verifies a member's claim that an epoch above the parent is in force.
+    /// Verifies a member's claim that an epoch above the parent is current.
     pub(super) fn verify_newer_epoch(&self, record: &KeyRecord) -> Result<Taken, String> {
         let epoch = self.verify_record(record)?;
         match self.parent() {
@@ -328,6 +328,7 @@ impl Conductor {
             }
             return self.survey();
         }
+        // The order is carried out. Report who lacks the new share, and who may keep an old one.
         let committee = &record.certificate.public.committee;
         let absent = committee.indices().filter(|n| !reports.serving.contains(n)).collect();
         let unerased = reports.leaving.iter().filter(|(_, (_, e))| !e).map(|(n, _)| *n).collect();

@@ -425,7 +425,7 @@ impl Conductor {
     fn too_few(&mut self, possible: usize, needed: usize) {
         let step = self.round.step;
         match &self.stage {
-            // This epoch may never be finished. Skip it, and find out which one is in force.
+            // This epoch may never be finished. Skip it, and find out which one is current.
             Stage::ExpectActives { certificate, .. } if certificate.public.parent.is_some() => {
                 self.revisited.insert(certificate.public.epoch);
                 self.survey();

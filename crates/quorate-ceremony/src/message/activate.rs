@@ -49,6 +49,7 @@ impl Certified {
     pub fn verify(&self, cluster: &Cluster) -> Result<VerifiedOrder, CertificateError> {
         let order = VerifiedOrder::verify(cluster, &self.order)?;
         self.certificate.verify(&order)?;
+        // The certificate is valid. It remains to check that a member has activated it.
         if self.certificate.public.verifies_active(&self.active) {
             Ok(order)
         } else {
@@ -77,7 +78,7 @@ pub enum ActivateAnswer {
     Noted,
     /// The node has signed another public key of this version active, and signs one only.
     Other(Box<Certified>),
-    /// The record of the epoch in force at the node, which rules out the requested epoch.
+    /// The record of the current epoch at the node, which rules out the requested epoch.
     Born(Box<KeyRecord>),
 }
 

@@ -53,6 +53,7 @@ impl Part for PrepareRequest {
         self.order.write(w);
         w.list(&self.earlier);
         w.u64(self.number);
+        // One tag covers both options: 0 for neither, 1 for a descent, 2 for a scheduled version.
         match (&self.descent, &self.scheduled) {
             (Some(descent), _) => {
                 w.u8(1);
@@ -73,6 +74,7 @@ impl Part for PrepareRequest {
             descent: None,
             scheduled: None,
         };
+        // The tag selects at most one of the two optional fields.
         match r.u8("descent")? {
             0 => {}
             1 => request.descent = Some(Box::new(Part::read(r)?)),
@@ -97,7 +99,7 @@ pub enum PrepareReply {
     Certified(Box<Certified>),
     /// The key version already exists.
     Born(Box<KeyRecord>),
-    /// In a reshare: the record of the epoch in force at the node, which is not the parent.
+    /// In a reshare: the record of the current epoch at the node, which is not the parent.
     Past(Box<KeyRecord>),
 }
 

@@ -6,7 +6,7 @@ use super::statement;
 use quorate_crypto::{IdentityKey, PublicKey, Signature, hash::Label};
 use quorate_types::{CodecError, EpochPublic, Format, KeyRecord, NodeIndex, Part, Reader, Writer};
 
-/// Asks a node to put an epoch in force.
+/// Asks a node to make an epoch current.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetireRequest {
     /// Order, certificate and at least `q` active signatures.

@@ -48,7 +48,7 @@ pub struct SurveyAnswer {
     pub birth: Option<KeyRecord>,
     /// The newest retire certificate, if that is not the birth certificate.
     pub newest: Option<KeyRecord>,
-    /// The highest epoch that the node has signed active and that is not in force.
+    /// The highest epoch that the node has signed active and that is not current.
     pub active: Option<Certified>,
     /// The newest certificate of an epoch of which the node holds no share.
     pub noted: Option<ActivateRequest>,
@@ -59,13 +59,13 @@ pub struct SurveyAnswer {
 }
 
 impl SurveyAnswer {
-    /// The proof of the epoch in force here.
+    /// The proof of the current epoch here.
     #[must_use]
     pub fn in_force(&self) -> Option<&KeyRecord> {
         self.newest.as_ref().or(self.birth.as_ref())
     }
 
-    /// Whether the node reports that it serves the epoch in force.
+    /// Whether the node reports that it serves the current epoch.
     #[must_use]
     pub fn serves(&self) -> bool {
         let epoch = self.in_force().map(|r| r.certificate.public.epoch);

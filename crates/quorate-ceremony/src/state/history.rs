@@ -52,7 +52,7 @@ impl Proof for ActivateRequest {
     }
 }
 
-/// A node's epochs of one key version: the one in force, open attempts, and its promises.
+/// A node's epochs of one key version: the current one, open attempts, and its promises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EpochHistory<A = Certified, N = ActivateRequest> {
     /// The only genesis epoch that the node has signed active. Never changes once set.
@@ -128,18 +128,18 @@ impl Part for Live {
 pub enum End {
     /// Erase its secrets, and remember that its number is used.
     Erase(u64),
-    /// Erase the whole attempt, since numbers below the epoch in force are refused anyway.
+    /// Erase the whole attempt, since numbers below the current epoch are refused anyway.
     Forget(u64),
 }
 
 /// Whether a node may take its share out of a verified bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Receiving {
-    /// Yes: the epoch is in force here, or certified.
+    /// Yes: the epoch is current here, or certified.
     Always,
     /// Only if its order is the newest that the node knows.
     UnderNewestOrder,
-    /// No: the epoch is not a child of the one in force.
+    /// No: the epoch is not a child of the current one.
     Never,
 }
 
@@ -148,7 +148,7 @@ pub enum Receiving {
 pub enum Activation {
     /// The epoch is already active here: give the same signature.
     Again,
-    /// The epoch is neither in force nor a child of the one in force.
+    /// The epoch is neither current nor a child of the current one.
     Past,
     /// The node has signed another genesis epoch active.
     Other,
@@ -172,8 +172,8 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         self.live(number).is_some()
     }
 
-    /// The epochs whose shares answer requests, ascending: the one in force, and every higher
-    /// reshare that the node has signed active. Until an epoch is in force, the node serves the
+    /// The epochs whose shares answer requests, ascending: the current one, and every higher
+    /// reshare that the node has signed active. Until an epoch is current, the node serves the
     /// genesis epoch that it has signed active.
     pub fn serves(&self) -> impl Iterator<Item = EpochName> + '_ {
         self.live.iter().filter(|l| l.active).filter_map(|l| {
@@ -181,7 +181,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
             let serves = match self.in_force {
                 None => true,
                 Some(in_force) => {
-                    // Any higher active epoch may be in force elsewhere already. A higher genesis
+                    // Any higher active epoch may be current elsewhere already. A higher genesis
                     // epoch cannot be: it has another public key.
                     epoch == in_force || (l.number > in_force.number && l.parent.is_some())
                 }
@@ -190,7 +190,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         })
     }
 
-    /// The highest epoch that is signed active but not in force. A survey reports it.
+    /// The highest epoch that is signed active but not current. A survey reports it.
     #[must_use]
     pub fn highest_active(&self) -> Option<u64> {
         let above = |l: &&Live| {
@@ -258,7 +258,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
     /// force, without it.
     #[must_use]
     pub fn receiving(&self, public: &A::Of, in_force: Option<&A::Of>) -> Receiving {
-        // This case comes first: the epoch in force is not its own child, and would be refused.
+        // This case comes first: the current epoch is not its own child, and would be refused.
         if in_force == Some(public) {
             return Receiving::Always;
         }
@@ -302,7 +302,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         if signed {
             return Activation::Again;
         }
-        // Once an epoch is in force, only that epoch and its children can be activated.
+        // Once an epoch is current, only that epoch and its children can be activated.
         if !self.descends(epoch.number, parent) && in_force.is_some_and(|e| e != public) {
             return Activation::Past;
         }
@@ -328,7 +328,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
     }
 
     /// Completes the adoption of an epoch's record, and returns whether the node serves the epoch.
-    /// A node that `holds` a share of the epoch in force serves it even if it missed the activate
+    /// A node that `holds` a share of the current epoch serves it even if it missed the activate
     /// step.
     pub fn retire(&mut self, epoch: EpochName, holds: bool) -> bool {
         // The record makes a certificate of this or a lower epoch obsolete.
@@ -349,8 +349,8 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         }
     }
 
-    /// Puts an epoch with a verified record in force, and returns the attempts that this ends.
-    /// Returns `None` if the epoch is not above the one in force.
+    /// Makes an epoch with a verified record current, and returns the attempts that this ends.
+    /// Returns `None` if the epoch is not above the current one.
     ///
     /// `member` is true if the node is in the epoch's committee.
     pub fn put_in_force(&mut self, epoch: EpochName, member: bool) -> Option<Vec<End>> {
@@ -372,7 +372,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
             let keep = match (birth, l.parent) {
                 // The node has promised to keep the genesis epoch that it signed active.
                 (true, None) => promised == Some(l.number),
-                // An active signature binds the node until a higher epoch is in force. Other
+                // An active signature binds the node until a higher epoch is current. Other
                 // attempts can only succeed as children of the new epoch.
                 _ if l.number > epoch.number => l.active || l.parent == Some(epoch),
                 // Lower epochs are retired, and the node has no part in the one with this number.

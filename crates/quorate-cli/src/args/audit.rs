@@ -142,6 +142,7 @@ fn outcome(text: &str) -> Result<Outcome, &'static str> {
 
 /// Parses an age, a date, or a time as in RFC 3339 whose seconds and offset are optional.
 fn moment(text: &str) -> Result<Millis, &'static str> {
+    // An age counts back from now.
     let age =
         seconds(text).ok().map(|age| Millis(time::now().0.saturating_sub(1000 * u64::from(age))));
     age.or_else(|| timestamp(text.trim()))
@@ -149,9 +150,11 @@ fn moment(text: &str) -> Result<Millis, &'static str> {
 }
 
 fn timestamp(text: &str) -> Option<Millis> {
+    // Split `2026-03-01T12:00:00+02:00` into day, clock and zone. A day alone is valid too.
     let Some((day, clock)) = text.split_once(['T', 't', ' ']) else { return time::date(text) };
     let (clock, zone) = clock.split_at(clock.find(['Z', 'z', '+', '-']).unwrap_or(clock.len()));
     let local = time::date(day)?.0 + time_of_day(clock)?;
+    // UTC = local time − offset. A time without a zone is UTC.
     match zone.split_at_checked(1) {
         None | Some(("Z" | "z", "")) => Some(Millis(local)),
         Some(("+", offset)) => local.checked_sub(time_of_day(offset)?).map(Millis),
@@ -166,8 +169,10 @@ fn time_of_day(text: &str) -> Option<u64> {
     let (hours, rest) = text.split_once(':')?;
     let (minutes, rest) = rest.split_once(':').unwrap_or((rest, "0"));
     let (seconds, fraction) = rest.split_once('.').unwrap_or((rest, "0"));
+    // Second 60 is allowed, for leap seconds.
     let seconds = 3600 * number(hours, 24)? + 60 * number(minutes, 60)? + number(seconds, 61)?;
     number(fraction, u64::MAX)?;
+    // Cut or pad the fraction to three digits: `.5` is 500 ms, and `.1239` is 123.
     Some(1000 * seconds + number(&format!("{fraction:0<3.3}"), 1000)?)
 }
 

@@ -81,6 +81,7 @@ pub(super) fn jwk() -> Arg {
 
 /// Adds these options to their command.
 pub(super) fn apply(command: Command, matches: &ArgMatches) -> Command {
+    // The options are among the matches of the innermost subcommand.
     if let Some((_, inner)) = matches.subcommand() {
         return apply(command, inner);
     }
@@ -89,6 +90,7 @@ pub(super) fn apply(command: Command, matches: &ArgMatches) -> Command {
             Command::Key(Key::ShowJwk(args))
         }
         Command::Sign(args) => {
+            // The formats for ssh and minisign are in `args` already.
             let format = stated_format(matches).filter(|_| args.format == SignatureForm::Raw);
             match (SignOptions { format, digest: matches.get_one("digest").copied() }) {
                 SignOptions { format: None, digest: None } => Command::Sign(args),

@@ -38,6 +38,7 @@ pub(super) fn with_place(mut error: Error, command: &Command, words: &[OsString]
 fn find(command: &Command, option: &str, path: &str, places: &mut Vec<String>) {
     for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
         let path = format!("{path}{}", sub.get_name());
+        // Global options are accepted everywhere, so they cannot be in the wrong place.
         if sub.get_arguments().any(|arg| !arg.is_global_set() && is_called(arg, option)) {
             places.push(path.clone());
         }
@@ -71,5 +72,6 @@ fn tip(option: &str, places: &[String], words: &[OsString]) -> Option<String> {
 /// Whether the command line contains this command's path.
 fn is_stated(place: &str, words: &[OsString]) -> bool {
     let place: Vec<&str> = place.split(' ').collect();
+    // The path's words must be adjacent and in order, as in `key create`.
     words.windows(place.len()).any(|window| place.iter().zip(window).all(|(a, b)| *b == **a))
 }

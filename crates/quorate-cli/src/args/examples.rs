@@ -15,9 +15,11 @@ pub(crate) fn lines(path: &str) -> impl Iterator<Item = &'static str> {
 
 /// Adds examples to the help of the command at `path`, and of all its subcommands.
 pub(super) fn attach(command: Command, path: &str) -> Command {
+    // `{style}` turns on the style of clap's headings, and `{style:#}` resets it.
     let style = command.get_styles().get_header();
     let mut help = format!("{style}Examples:{style:#}");
     help.extend(lines(path).map(|line| format!("\n  {line}")));
+    // `after_help` replaces an existing footer, so carry that over.
     if let Some(footer) = command.get_after_help() {
         help = format!("{help}\n\n{footer}");
     }

@@ -75,14 +75,17 @@ pub(super) fn parse(
     let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
     let parsed = command.try_get_matches_from_mut(words);
     let matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
+    // Check the combinations of values that clap has let through.
     if let Some(text) = suite_conflict(&matches) {
         return Err(command.error(ErrorKind::ArgumentConflict, text));
     }
     let ineffective = ineffective(&matches);
+    // These options have no field in `Cli`, so read them from the raw matches.
     session::set_journal(matches.get_one("journal").cloned());
     let process = legal::stated(&matches);
     let scale = scale::value(&matches);
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    // Some options turn a command into another variant, such as `Sign` into `SignWith`.
     cli.command = ecdsa::apply(scale::apply(cli.command, scale), &matches);
     Ok((CommandLine { cli, ineffective }, process))
 }
@@ -92,8 +95,10 @@ fn suite_conflict(matches: &ArgMatches) -> Option<String> {
     if let Some((_, inner)) = matches.subcommand() {
         return suite_conflict(inner);
     }
+    // The first `?` leaves if the command has no such option, the second if it is unset.
     let suite: &Suite = matches.try_get_one("suite").ok()??;
     let purpose: &Purpose = matches.try_get_one("purpose").ok()??;
+    // The default purpose contradicts no suite.
     let is_stated = matches.value_source("purpose") == Some(ValueSource::CommandLine);
     (is_stated && !suite.allows(*purpose))
         .then(|| format!("--suite {suite} cannot be used with --purpose {purpose}"))

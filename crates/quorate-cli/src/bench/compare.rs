@@ -143,6 +143,7 @@ impl Row {
     }
 
     fn of_floor(&self, machine: &Machine) -> f64 {
+        // The measured rate over the ideal one, which is cores / floor.
         (self.floor.total() / machine.cores).as_secs_f64() * self.measured.rate()
     }
 

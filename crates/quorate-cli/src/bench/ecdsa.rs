@@ -52,17 +52,21 @@ pub(super) async fn run(
         Run { client, message: vec![0x5a; args.size], span: Duration::from_secs_f64(args.seconds) };
     let mut progress = Progress::new();
     progress.show("pairing and presigning …");
+    // Pair the nodes first, so that this one-time cost stays out of the measurements.
     client.prepare_signing(key, RESERVE).await?;
     let presigning = run.presign(key).await?;
     progress.show("signing …");
+    // Stop when the new presignatures are used up.
     let mut rows = vec![("presigned", run.measure(key, Way::Presigned, presigning.count).await?)];
     if let Some(baseline) = baseline {
         // Ed25519 gets the same advantage: its nonces are ready too.
         client.prepare_signing(baseline, presigning.count + RESERVE).await?;
         rows.push(("ed25519", run.measure(baseline, Way::Ed25519, presigning.count).await?));
     }
+    // The median of ECDSA over that of Ed25519, if there is a baseline.
     let ratio = (rows.get(1))
         .map(|(_, ed25519)| rows[0].1.quantile(0.5).div_duration_f64(ed25519.quantile(0.5)));
+    // One trial signature shows whether the grant allows digests.
     match run.sign(key, Way::Digest).await {
         Err(error) if error.unmet() == Some(Why::Operation) => {
             eprintln!("digests are not measured: the grant does not name sign-digest");
@@ -90,6 +94,7 @@ impl Run<'_> {
         let before = busy_time();
         let begun = Instant::now();
         let mut count = 0;
+        // Raise the stock step by step. At least one step runs, since `count` is a divisor below.
         while count == 0 || (count < MAX_SAMPLES && begun.elapsed() < self.span) {
             count += STEP;
             self.client.prepare_signing(key, RESERVE + count).await?;
@@ -102,6 +107,7 @@ impl Run<'_> {
     async fn measure(&self, key: &Key, way: Way, most: usize) -> Result<Measured, Failure> {
         let mut measured = Measured::new()?;
         let begun = Instant::now();
+        // Sign one at a time, until `most` samples are taken or the time is up.
         for _ in 0..most {
             let started = Instant::now();
             self.sign(key, way).await?;

@@ -77,6 +77,7 @@ impl Measured {
                 ms(1.0),
             ),
         ];
+        // One line for each class of errors that occurred.
         lines.extend(self.failed.iter().map(|(class, n)| format!("failed    {n} ({class})")));
         lines
     }

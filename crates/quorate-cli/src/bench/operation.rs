@@ -50,6 +50,7 @@ impl Operation {
     ) -> Result<Arc<Self>, Failure> {
         let message = vec![0x5a; size];
         let mut ciphertexts = Vec::new();
+        // Decryption needs ciphertexts, which are made before the clock starts.
         if let Kind::Decrypt(items) = kind {
             let plaintexts = vec![message.clone(); POOL.max(items)];
             (ciphertexts, _) =
@@ -77,6 +78,7 @@ impl Operation {
             }
             Kind::Decrypt(items) => {
                 let results = client.decrypt_batch(&ciphertexts[..items], context).await?;
+                // One failed item makes the whole batch count as failed.
                 results.into_iter().try_for_each(|result| result.map(drop))
             }
             Kind::Wrap => {
@@ -116,6 +118,7 @@ impl Operation {
     pub(super) fn floor(&self) -> Floor {
         let t = self.key.public().committee.threshold().get();
         match (self.kind, self.key.public().purpose) {
+            // A wrap key decrypts with one-time keys, which need proofs only for wrapping.
             (Kind::Decrypt(items), Purpose::Wrap) => operations::one_time_keys(t, items, false),
             (Kind::Decrypt(items), _) => floor::decrypt(t, items),
             (Kind::Wrap, _) => operations::one_time_keys(t, 1, true),

@@ -70,10 +70,12 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
         operation.request(client, 0).await?;
     }
     closed_loop(first, &operation, KNEE_AT_ONCE, timing::BENCH_WARM_UP.min(span)).await?;
+    // The knee is the rate that the cluster sustains when callers wait for their answers.
     let knee = closed_loop(first, &operation, KNEE_AT_ONCE, span).await?.rate();
 
     let mut cells = vec![HEADINGS.map(String::from).to_vec()];
     let mut rows = Vec::new();
+    // Offer a multiple of that rate, first from one client and then spread over many.
     for count in [1, CROWD] {
         progress.show(&format!("overload from {count} of {CROWD} clients"));
         let flood = flood(&clients[..count], &operation, FACTOR * knee, span).await?;
@@ -144,6 +146,7 @@ impl Flood {
     fn least_over_mean(&self) -> f64 {
         let least = self.by_client.iter().copied().min().unwrap_or(0);
         let total = self.by_client.iter().sum::<u32>().max(1);
+        // least / (total / clients): 1 is perfectly fair, and 0 means that a client starved.
         f64::from(least) * self.by_client.len() as f64 / f64::from(total)
     }
 

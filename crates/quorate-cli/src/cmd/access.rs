@@ -26,6 +26,7 @@ pub async fn grant(global: &Global, args: &KeyGrant) -> Result<Report, Failure> 
     let until = end(args)?;
     let key = operator.client().key(&args.name).await?;
     let purpose = key.public().purpose;
+    // Refuse operations that the key cannot perform, before anybody signs an order.
     if let Some(other) = args.operations.iter().find(|o| !purpose.allows(**o)) {
         let text =
             format!("{} has the purpose {purpose}, so a grant cannot allow {other}", args.name);
@@ -47,6 +48,7 @@ pub async fn grant(global: &Global, args: &KeyGrant) -> Result<Report, Failure> 
     let claims = super::claims::required_claims(&args.claim)?;
     let limits = Limits { per_minute: args.per_minute, per_day: args.per_day };
     let to = grantees(&operator, &args.client, &args.group).await?;
+    // Whether the command names a condition or limit decides if an expired grant is renewed.
     let names_terms = !(operations.is_empty() && required.is_empty() && claims.is_empty())
         || limits.per_minute.or(limits.per_day).is_some();
     change(&operator, &args.name, &args.order, |access| {
@@ -84,6 +86,7 @@ fn kept_expiry(grant: &quorate_types::KeyGrant, names_terms: bool) -> Option<Mil
         return Some(until);
     }
     if !names_terms {
+        // No expiry: the expired grant becomes one without an end.
         return None;
     }
     eprintln!(
@@ -208,6 +211,7 @@ async fn change(
     let head = operator.heads(Some(&name)).await?.key;
     match make(operator, Action::SetAccess(access.clone()), head, out).await? {
         Fate::Written(text) => {
+            // The order shows only the resulting grants, so append what changes.
             let text = format!("{text}\n{}", changes.join("\n"));
             Ok(Report::new(text, json!({ "done": false })))
         }
@@ -227,6 +231,7 @@ async fn warn_of_others(client: &Client, access: &SetAccess) -> Result<(), Failu
     let newest = client.key(access.name.as_str()).await?;
     for key in client.versions(&newest).await? {
         for grant in &key.ordered().grants {
+            // The old grant is still valid, and the new order does not name its client.
             if access.of(grant.client).next().is_none() && grant.expires_at > now() {
                 eprintln!(
                     "warning: {} may use version {} of {} only, and no version from now on; to let it \
@@ -264,6 +269,7 @@ fn end(args: &KeyGrant) -> Result<Option<Millis>, Failure> {
 fn entry(text: &str) -> Result<Required, Failure> {
     let (name, value) = match text.split_once('=') {
         Some((name, value)) => (name, Some(value.to_owned())),
+        // A name alone requires the entry to be present, with any value.
         None => (text, None),
     };
     if name.is_empty() {
@@ -317,6 +323,7 @@ pub(super) fn client(
         let text = format!("client {text} was revoked permanently: give its owner a new key");
         return Err(Failure::usage(text));
     }
+    // Nothing matches, so list the names that would.
     let names: Vec<&str> = known
         .iter()
         .filter(|c| !c.revoked)

@@ -39,6 +39,7 @@ pub async fn tail(global: &Global, node: u16, count: u32) -> Result<Report, Fail
     };
     let mut lines = Vec::new();
     let mut values = Vec::new();
+    // Entries do not carry their numbers; they count up from `first`.
     for (number, entry) in (first..).zip(&entries) {
         let (text, mut json) = describe(entry);
         lines.push(format!("{number:>6}  {}  {text}", render::time(entry.at)));
@@ -53,6 +54,7 @@ pub async fn tail(global: &Global, node: u16, count: u32) -> Result<Report, Fail
 async fn explain_failure(operator: &Operator, index: NodeIndex, error: Error) -> Failure {
     let mut failure = Failure::from(error);
     let status = operator.status().await;
+    // If the status fails too, the original error stands.
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
     if nodes.iter().any(|node| node.node == u32::from(index.get()) && !node.reachable) {
         let node = render::nodes(operator.cluster().roster(), &[index]);
@@ -111,6 +113,7 @@ fn vouched(statement: &[u8]) -> (String, Value) {
     let membership = signed.membership;
     let client = membership.client.to_string();
     let until = render::time(membership.until);
+    // The text shortens the issuer's key. The JSON has all of it.
     let text = format!(
         "issuer {} says that {} {client} is in group {} until {until}",
         &issuer[..8],
@@ -143,6 +146,7 @@ fn request(head: &[u8], decision: &Decision) -> (String, Value) {
     let client = head.client.to_string();
     let stated =
         if claims.is_empty() { String::new() } else { format!("; the client claims {claims}") };
+    // For example: `3fa1c09e decrypt of 2 with payroll version 1 [app=hr]: granted, epoch 4`.
     let text = format!(
         "{} {} of {} with {} version {} [{}]: {outcome}{stated}",
         &client[..8],

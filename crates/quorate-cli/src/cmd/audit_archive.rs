@@ -26,6 +26,7 @@ pub(crate) async fn run(global: &Global, args: &AuditArchive) -> Result<Report, 
     let nodes = select(cluster.roster().nodes.iter().collect(), &args.logs)?;
     fs::create_dir_all(&args.dir).map_err(|e| Failure::io(args.dir.display(), &e))?;
     let mut summary = Summary::default();
+    // The summary collects failures, so that the remaining logs are still archived.
     for node in nodes {
         let log = ArchivedLog::new(&cluster, node, &args.dir);
         summary.add(&log, extend(&logs, node, &log).await);
@@ -61,12 +62,14 @@ fn select<'a>(
     mut nodes: Vec<&'a NodeEntry>,
     names: &[String],
 ) -> Result<Vec<&'a NodeEntry>, Failure> {
+    // A node can be given by name or by index.
     let has = |node: &NodeEntry, name: &str| {
         node.name.as_str() == name || name.parse() == Ok(node.index.get())
     };
     if let Some(name) = names.iter().find(|name| !nodes.iter().any(|node| has(node, name))) {
         return Err(Failure::usage(format!("the roster has no node {name:?}")));
     }
+    // No names select all nodes.
     nodes.retain(|node| names.is_empty() || names.iter().any(|name| has(node, name)));
     Ok(nodes)
 }
@@ -140,7 +143,7 @@ async fn check_continues(
             view.head.size, old.size
         )));
     }
-    // An incomplete last tile is written anew, which needs its entries from the start.
+    // An incomplete last tile is written again, which needs its entries from the start.
     if old.size - old.size % TILE_WIDTH < view.first {
         return Err(Failure::new(format!(
             "the node has moved its entries before {} to its own archive: copy {} to {dir}, and \
@@ -149,6 +152,7 @@ async fn check_continues(
             if view.archive.is_empty() { "that" } else { &view.archive }
         )));
     }
+    // The node's tree, cut back to the archived size, must have the archived root.
     if logs.head_at(view.node, &view.head, old.size).await? != *old {
         return Err(Failure::verification(format!(
             "the log was forked: its first {} entries are not those that the node has signed in {dir}",
@@ -181,6 +185,7 @@ impl Summary {
             Ok(Archived { head, added }) => {
                 let entries = count(head.size, "entry", "entries");
                 let state = added.map_or("all verified".into(), |added| format!("{added} new"));
+                // For example: `node-1: 1200 entries, 35 new, in DIR`.
                 self.lines.push(format!("{name}: {entries}, {state}, in {dir}"));
                 json["size"] = json!(head.size);
                 json["root"] = json!(Hash(head.root).to_string());

@@ -35,6 +35,7 @@ pub async fn verify(global: &Global, args: &AuditVerify) -> Result<Report, Failu
     let cluster = operator.cluster();
     let roster = cluster.roster();
 
+    // Report a row for each log, and then each finding with its remedy.
     let mut rows = vec![["LOG", "ENTRIES", "CHECKED", "COSIGNED BY"].map(String::from).to_vec()];
     rows.extend(logs.iter().map(|log| row(roster, log)));
     let mut lines = Vec::from_iter((!logs.is_empty()).then(|| table(&rows)));
@@ -81,6 +82,7 @@ fn verdict(roster: &Roster, findings: &[LogFinding]) -> Option<Failure> {
 }
 
 fn row(roster: &Roster, log: &VerifiedLog) -> Vec<String> {
+    // A node does not witness its own log, so it has one peer fewer than the roster has nodes.
     let mut witnesses =
         vec![format!("{} of {} peers", log.witnesses.len(), roster.nodes.len() - 1)];
     witnesses.extend(log.outside.iter().map(|(name, _)| name.clone()));
@@ -124,6 +126,7 @@ fn finding_json(roster: &Roster, finding: &LogFinding) -> Value {
         "text": sentence(roster, finding), "mend": remedy(finding),
     });
     match &finding.problem {
+        // Include the proof itself, so that others can check it.
         Problem::Convicted(evidence) => {
             json["evidence"] = json!(armor::write(EVIDENCE, &**evidence))
         }

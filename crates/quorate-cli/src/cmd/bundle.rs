@@ -56,6 +56,7 @@ pub fn init(global: &Global, args: &ClusterInit) -> Result<Report, Failure> {
         )));
     }
 
+    // The cards give the first roster, and the orders that register the clients.
     let founding = founding(&cards, &key)?;
     let cluster = cluster_init::roster(args, &founding)?;
     let orders = first_orders(&cards.clients, &cluster, &key)?;
@@ -153,6 +154,7 @@ fn signatures(cluster: &Cluster) -> (usize, u16) {
 /// Describes everything that an operator approves by signing the bundle.
 fn summary(bundle: &ClusterBundle, cluster: &Cluster) -> Result<Vec<String>, Failure> {
     let roster = cluster.roster();
+    // First the roster: every party, and how many operators must sign.
     let mut lines = vec![format!("CLUSTER {} of {} nodes:", roster.cluster, roster.nodes.len())];
     lines.extend(roster.nodes.iter().map(|n| {
         format!("  node {:<3} {} at {}", n.index.get(), render::node(roster, n.index), n.endpoint)
@@ -162,6 +164,7 @@ fn summary(bundle: &ClusterBundle, cluster: &Cluster) -> Result<Vec<String>, Fai
     let m = roster.quorum;
     let k = roster.operators.len();
     lines.push(format!("  {m} of {k} operators make an order"));
+    // Then the orders that come with the roster.
     for signed in &bundle.orders {
         let order = Order::from_bytes(&signed.0.body).map_err(Failure::verification)?;
         lines.push(match &order.action {
@@ -170,6 +173,7 @@ fn summary(bundle: &ClusterBundle, cluster: &Cluster) -> Result<Vec<String>, Fai
             _ => render::order(&order, roster).0.join("\n"),
         });
     }
+    // Last, the weak points of this roster, and the fingerprint that all parties will pin.
     lines.extend(findings(Known::from_roster(roster)).iter().map(Finding::line));
     lines.push(format!("fingerprint {}", cluster.fingerprint()));
     Ok(lines)

@@ -67,6 +67,7 @@ async fn approve(global: &Global, file: &Path, yes: bool) -> Result<Report, Fail
     if !appointment.is_current(&operator.cluster()) {
         return Err(Failure::verification(CanaryError::Roster));
     }
+    // Show what the signature approves before asking for it.
     eprintln!("node           {}", render::node(operator.cluster().roster(), appointment.node));
     eprintln!("administrator  {}={}", appointment.name, appointment.administrator);
     if let Some(previous) = appointment.replaces {
@@ -103,6 +104,7 @@ async fn sign_appointment(
 async fn sign(client: &Client, index: u16, seconds: u32, yes: bool) -> Result<Report, Failure> {
     client.refresh_roster().await?;
     let node = node(client, index)?;
+    // The administrator must see the declaration's full wording before signing it.
     eprintln!(
         "As the administrator of {}, for {}:\n{DECLARATION}",
         node.name,
@@ -124,6 +126,7 @@ async fn withdraw(
     confirm(yes)?;
     let withdrawn = client.withdraw_canary(node.index).await?;
     match out {
+        // A withdrawal in a file has no effect until somebody submits it.
         Some(file) => write(file, withdrawn.canary(), "to publish it: quorate canary submit FILE"),
         None => publish(client, withdrawn.canary()).await,
     }

@@ -30,6 +30,7 @@ impl Cards {
                     cards.add_file(&file)?;
                 }
             } else if cards.add_file(path)? == 0 {
+                // A file that the user named explicitly must contain a card.
                 return Err(Failure::usage(format!("{} holds no card", path.display())));
             }
         }
@@ -40,6 +41,7 @@ impl Cards {
     fn add_file(&mut self, path: &Path) -> Result<usize, Failure> {
         let text = text_file::read(path)?;
         let mut found = 0;
+        // One file can hold several cards, one after another.
         for part in armor::parts(&text) {
             if !self
                 .add(part)

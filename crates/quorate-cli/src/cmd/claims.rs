@@ -17,6 +17,7 @@ pub(super) fn required_claims(options: &[String]) -> Result<Vec<RequiredClaim>, 
             let text = format!("--claim {name} accepts any value: omit it or --claim {option}");
             return Err(Failure::usage(text));
         }
+        // A name without a value leaves its list empty, which accepts any value.
         accepted.entry(name).or_default().extend(value);
     }
     if accepted.len() > MAX_CLAIMS {

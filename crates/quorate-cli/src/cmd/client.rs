@@ -147,6 +147,7 @@ pub async fn list(global: &Global) -> Result<Report, Failure> {
     let clients = session::operator(global)?.clients().await?;
     let mut rows = vec![["NAME", "KEY", "STATE", "MAY USE"].map(String::from).to_vec()];
     rows.extend(clients.iter().map(|c| {
+        // Each grant reads `payroll`, or `payroll until TIME` if it expires.
         let grants: Vec<String> = c
             .grants
             .iter()

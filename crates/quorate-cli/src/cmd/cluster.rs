@@ -167,6 +167,7 @@ pub async fn status_checking(global: &Global, check: Option<Severity>) -> Result
     ];
     rows.extend(nodes.iter().map(row));
     let serving = nodes.iter().filter(|n| n.reachable && n.state == "serving").count();
+    // From top to bottom: the coordinator, the table, a summary, nodes' details, findings.
     let mut lines =
         vec![format!("coordinator {} {}", status.coordinator, status.software), table(&rows)];
     lines.extend(summary(nodes, &health.keys, threshold));
@@ -233,12 +234,14 @@ fn summary(nodes: &[NodeStatus], keys: &[ListedKey], threshold: Option<u16>) -> 
 }
 
 fn row(n: &NodeStatus) -> Vec<String> {
+    // The machine's jurisdiction, followed by the provider's if that differs.
     let place = if n.home == n.location {
         n.location.clone()
     } else {
         format!("{}, {}", n.location, n.home)
     };
     let latency = match n.latency_micros {
+        // Zero means that no latency was measured.
         0 => "-".into(),
         us => format!("{:.1} ms", f64::from(us) / 1000.0),
     };

@@ -78,6 +78,7 @@ pub(super) fn refuse_to_replace(path: &Path) -> Result<(), Failure> {
     if !path.metadata().is_ok_and(|found| found.is_file() && found.len() > 0) {
         return Ok(());
     }
+    // The file is refused in any case. Parsing it only improves the message.
     let cluster = text_file::read_armored::<RosterChain>(Title::ROSTER, path).ok();
     let cluster = cluster.and_then(|chain| Cluster::from_genesis(&chain.0).ok());
     let content = match cluster {
@@ -104,6 +105,7 @@ fn found_local(args: &ClusterInit, n: u16) -> Result<Founding, Failure> {
     // One call picks all ports, so that no two parties get the same one.
     let ports = free_ports(usize::from(n) + usize::from(count))?;
     let (node_ports, coordinator_ports) = ports.split_at(usize::from(n));
+    // Create a home with fresh keys for every server.
     let nodes = (1..=n)
         .zip(node_ports)
         .map(|(index, port)| local_node(&args.dir, index, *port))
@@ -112,6 +114,7 @@ fn found_local(args: &ClusterInit, n: u16) -> Result<Founding, Failure> {
         .zip(coordinator_ports)
         .map(|(index, port)| local_coordinator(&args.dir, index, *port))
         .collect::<Result<_, Failure>>()?;
+    // Only the first operator's name can be chosen; the others are numbered.
     let operators = (1..=args.operators.unwrap_or(1))
         .map(|i| match i {
             1 => new_operator(&args.operator_name),
@@ -138,6 +141,7 @@ fn local_coordinator(dir: &Path, index: u16, port: u16) -> Result<CoordinatorEnt
 }
 
 fn local_node(dir: &Path, index: u16, port: u16) -> Result<NodeEntry, Failure> {
+    // Local nodes get invented providers and jurisdictions.
     let (provider, jurisdiction) = cast(usize::from(index) - 1);
     let name = party(&format!("node-{index}"))?;
     let place = Jurisdiction::new(jurisdiction).map_err(Failure::new)?;
@@ -160,6 +164,7 @@ fn found_from_files(args: &ClusterInit) -> Result<Founding, Failure> {
     if args.coordinator_file.is_empty() {
         return Err(Failure::usage("say --coordinator-file FILE too: a cluster needs one"));
     }
+    // The servers have made their own keys. Their cards carry the public halves.
     let mut nodes = Vec::new();
     for path in &args.node_file {
         let card: NodeCard = text_file::read_armored(Title::NODE, path)?;
@@ -177,6 +182,7 @@ fn found_from_files(args: &ClusterInit) -> Result<Founding, Failure> {
         let operators = given.collect::<Result<_, _>>()?;
         return Ok(Founding { nodes, coordinators, operators, client: None });
     }
+    // Otherwise create one operator and one client here.
     let operators = vec![new_operator(&args.operator_name)?];
     let client = Some((party(&args.client_name)?, new_key()));
     Ok(Founding { nodes, coordinators, operators, client })
@@ -265,6 +271,7 @@ fn create_home(
 fn write_public(args: &ClusterInit, founding: &Founding, cluster: &Cluster) -> Result<(), Failure> {
     let mut roster_files: Vec<PathBuf> = args.roster_out.iter().cloned().collect();
     let mut order_dirs: Vec<PathBuf> = args.orders_out.iter().cloned().collect();
+    // The homes of a local cluster are on this machine, so deliver to them directly.
     if args.local.is_some() {
         for node in &founding.nodes {
             let home = args.dir.join(node.name.as_str());
@@ -316,6 +323,7 @@ fn report(args: &ClusterInit, founding: &Founding, cluster: &Cluster) -> Report 
     }));
     lines.push(format!("fingerprint {}", cluster.fingerprint()));
     let dir = args.dir.display();
+    // The next steps depend on whether the servers already have their roster.
     if args.local.is_some() {
         lines.push("Start each in a terminal or service of its own:".into());
         lines.extend(
@@ -331,12 +339,14 @@ fn report(args: &ClusterInit, founding: &Founding, cluster: &Cluster) -> Report 
             args.roster_out.clone().unwrap_or_else(|| args.dir.join("operator-1/roster.json"));
         let file = file.display();
         lines.push(format!("Give {file} to every node and coordinator, start them, then:"));
+        // Operators whose private keys are elsewhere must complete their own homes.
         let elsewhere = founding.operators.iter().filter(|(_, key)| key.is_none());
         lines.extend(elsewhere.map(|(operator, _)| {
             let name = &operator.name;
             format!("  quorate operator keygen --dir DIR --name {name} --roster {file}")
         }));
     }
+    // Suggest first commands only for the homes that were created here.
     if local_operator_keys(founding).next().is_some() {
         lines.push(format!("  quorate --home {dir}/operator-1 key create demo"));
     }

@@ -50,6 +50,7 @@ pub async fn encrypt(global: &Global, args: &Encrypt) -> Result<(), Failure> {
     }
     check_before_sealing(&client, &key, &context).await?;
     let input = input(args.path())?;
+    // With `--jsonl`, each line is a plaintext of its own.
     if args.jsonl {
         let output = Destination::open(args.out.as_deref(), Content::Public)?;
         let seal = async |items: Vec<[Item; 1]>| {
@@ -60,6 +61,7 @@ pub async fn encrypt(global: &Global, args: &Encrypt) -> Result<(), Failure> {
         };
         return jsonl::run(input, output, ["plaintext"], seal).await;
     }
+    // Otherwise the whole input becomes one ciphertext, as a stream.
     let output = Sealed::open(args.out.as_deref(), *armor)?;
     let streamed = client.encrypt_stream(&key, input, output, &context).await?;
     warn(&client, &streamed.report);
@@ -110,12 +112,14 @@ pub async fn reencrypt(global: &Global, args: &Reencrypt) -> Result<(), Failure>
     let key = client.key(&args.key).await?;
     check_before_sealing(&client, &key, &to).await?;
     let input = input(args.path())?;
+    // With `--jsonl`, each line is a ciphertext of its own.
     if args.jsonl {
         let output = Destination::open(args.out.as_deref(), Content::Public)?;
         let work =
             async |items: Vec<[Item; 1]>| reencrypt_batch(&client, &key, &items, &from, &to).await;
         return jsonl::run(input, output, [SEALED], work).await;
     }
+    // Otherwise the input is one ciphertext, binary or armoured.
     let input = unarmored(input)?;
     let output = Sealed::open(args.out.as_deref(), args.armor)?;
     let streamed = client.reencrypt_stream(input, output, &from, &key, &to).await?;

@@ -28,6 +28,7 @@ pub async fn run(global: &Global, args: &DataKey) -> Result<(), Failure> {
     let content = if args.wrapped_only { Content::Public } else { Content::Secret };
     let mut output = Destination::open(args.out.as_deref(), content)?;
     let mut left = args.count;
+    // Work in batches, so that memory does not grow with `--count`.
     while left > 0 {
         let count = left.min(BATCH_SIZE);
         let (data_keys, report) = client.data_keys(&key, count as usize, &context).await?;

@@ -37,6 +37,7 @@ pub async fn run(global: &Global, args: &Derive) -> Result<(), Failure> {
         Some(version) => client.key_version(&args.key, version).await?,
         None => client.key(&args.key).await?,
     };
+    // With `--jsonl`, each line gives one secret.
     if args.jsonl {
         let derive = async |items: Vec<[Item; 1]>| {
             let inputs: Vec<&[u8]> = items.iter().map(|[i]| &i[..]).collect();
@@ -48,6 +49,7 @@ pub async fn run(global: &Global, args: &Derive) -> Result<(), Failure> {
         let from = input(args.path())?;
         return jsonl::run(from, output, ["input"], derive).await;
     }
+    // Otherwise the whole input gives a single secret.
     let input = read_all(args)?;
     let (derived, report) = client.derive_with_report(&key, &[&input[..]], &context).await?;
     let [secret] = &derived[..] else { return Err(Failure::new("the input has no result")) };

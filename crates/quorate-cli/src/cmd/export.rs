@@ -34,6 +34,7 @@ pub fn keygen(out: &Path) -> Result<Report, Failure> {
     let text = Zeroizing::new(armor::encode(TITLE, &key.to_bytes()[..]));
     text_file::write_secret(out, text.as_bytes())?;
     let public = hex::encode(key.public());
+    // The public key has the first line to itself, ready for `--recipient`.
     let text = format!(
         "{public}\nthe private half is in {}: whoever has it and the sealed shares has the exported \
          key",
@@ -49,6 +50,7 @@ pub fn keygen(out: &Path) -> Result<Report, Failure> {
 pub async fn export(global: &Global, args: &KeyExport) -> Result<Report, Failure> {
     let operator = up_to_date(global).await?;
     let name = KeyName::new(args.name.as_str()).map_err(Failure::usage)?;
+    // By default, close the version that was exported, or export the newest one.
     let version = match args.version.map(KeyVersion::new) {
         Some(version) => version.ok_or_else(|| Failure::usage("--version begins at 1"))?,
         None => match &args.close {
@@ -77,6 +79,7 @@ pub async fn export(global: &Global, args: &KeyExport) -> Result<Report, Failure
         (None, None) => return Err(Failure::usage("say --recipient KEY, or --close ORDER")),
     };
     let closes = matches!(step, ExportStep::Close { .. });
+    // Both steps become an order in the key's own chain.
     let heads = operator.heads(Some(&name)).await?;
     let action = Action::ExportKey(ExportKey { name, version, step });
     match make(&operator, action, heads.key, &args.order).await? {
@@ -225,6 +228,7 @@ pub(super) async fn history(client: &Client, versions: &[Key]) -> (Vec<String>, 
                 return (lines, Value::Null);
             }
         };
+        // Name the version only if the key has several.
         let suffix = match versions {
             [_] => String::new(),
             _ => format!(" (version {})", key.version()),

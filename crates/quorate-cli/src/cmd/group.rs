@@ -46,8 +46,10 @@ pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
             change(&operator, name, order, |group| {
                 for text in clients {
                     let before = group.members.len();
+                    // A member can be given by name or by public key.
                     let is = |m: &GroupMember| m.name.as_str() == text || m.client.to_string() == *text;
                     group.members.retain(|m| !is(m));
+                    // A mistyped name must not look like a successful removal.
                     if group.members.len() == before {
                         return Err(Failure::usage(format!(
                             "{text} is no member of {} by an order; what an issuer has said of it ends by \
@@ -141,6 +143,7 @@ pub fn issue(global: &Global, args: &Issue) -> Result<Report, Failure> {
         "name": statement.membership.name.as_str(), "until": statement.membership.until.0,
         "statement": armor::write(Title::MEMBERSHIP, &statement),
     });
+    // Without `--into`, print the statement for the issuer to pass on.
     let Some(dir) = &args.into else {
         return Ok(Report::new(armor::write(Title::MEMBERSHIP, &statement).trim_end(), json));
     };

@@ -60,6 +60,7 @@ fn choose<'a>(
     name: Option<&str>,
 ) -> Result<&'a CoordinatorEntry, Failure> {
     let chosen = match (name, coordinators) {
+        // With a single coordinator, the name can be left out.
         (None, [only]) => Some(only),
         (None, _) => None,
         (Some(name), all) => all.iter().find(|entry| entry.name.as_str() == name),

@@ -26,6 +26,7 @@ use std::path::Path;
 pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
     let bad = |e: KeyFileFault| Failure::usage(format!("{}: {e}", args.from.display()));
     let file = KeyFile::read(&args.from).map_err(bad)?;
+    // The option overrides a key id in the file.
     let id = args.minisign_key_id.or(file.key_id().map(KeyId));
     let reading = match (args.seed, args.scalar) {
         (true, _) => Some(Reading::Seed),
@@ -189,6 +190,7 @@ fn confirm_dealing<'a>(
     order: &'a Order,
     file: &Path,
 ) -> Result<&'a ImportKey, Failure> {
+    // The order must be an import, and of the key that the command names.
     let Action::ImportKey(import) = &order.action else {
         return Err(Failure::usage(format!("{}: the order imports no key", file.display())));
     };

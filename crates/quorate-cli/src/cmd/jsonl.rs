@@ -108,6 +108,7 @@ async fn each<const N: usize>(
         let mut faults = Vec::new();
         let mut bytes = 0;
         let mut first_line = 0;
+        // Fill a batch, up to a number of lines or of bytes.
         while ids.len() < MAX_ITEMS && bytes < MAX_BYTES {
             let Some(line) = lines.next()? else { break };
             bytes += line.len();
@@ -181,10 +182,12 @@ fn write(
     failed: &mut Failed,
 ) -> Result<(), Failure> {
     let mut line = Map::new();
+    // Echo the input's `id`, so that callers can match results to their lines.
     line.extend(id.map(|id| ("id".to_owned(), id)));
     match result {
         Ok(fields) => line.extend(fields),
         Err(failure) => {
+            // A failed item still gets its line, with the error in place of a result.
             line.insert("error".into(), json!(failure.to_string()));
             line.insert("exit_code".into(), json!(failure.code));
             failed.note(failure.code);
@@ -243,6 +246,7 @@ impl<R: Read> Lines<R> {
             // Without a limit, input that has no newline would be read into memory whole.
             let mut limited = (&mut self.from).take(MAX_LINE + 1);
             limited.read_until(b'\n', &mut line).map_err(|e| Failure::io("input", &e))?;
+            // Even a blank line has its newline, so nothing at all means the end of the input.
             if line.is_empty() {
                 return Ok(None);
             }
@@ -257,6 +261,7 @@ impl<R: Read> Lines<R> {
             if line.trim_ascii().is_empty() {
                 continue;
             }
+            // `line` counts all lines, for messages; `number` leaves out the blank ones.
             self.number += 1;
             return Ok(Some(line));
         }

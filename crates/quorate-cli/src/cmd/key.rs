@@ -127,6 +127,7 @@ pub(super) fn announce_creation(key: &VerifiedKey) -> String {
         .iter()
         .map(|g| format!("{} {}", g.name, render::until(g, issued_at)))
         .collect();
+    // A key without grants is unusable, so show the command that grants it.
     let clients = if clients.is_empty() {
         format!("nobody (quorate key grant {} --client NAME)", create.name)
     } else {

@@ -76,6 +76,7 @@ pub async fn enable(global: &Global, args: &KeyAble) -> Result<Report, Failure> 
 pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Failure> {
     let KeyDescribe { name, description, tag, untag, alias, unalias, order } = args;
     let key = KeyEditor::read(global, name).await?;
+    // An order replaces the whole state, so edit a copy of the current one.
     let mut state = key.next();
     if let Some(text) = description {
         state.description.clone_from(text);
@@ -91,12 +92,14 @@ pub async fn describe(global: &Global, args: &KeyDescribe) -> Result<Report, Fai
         state.tags.retain(|t| t.name != name);
         state.tags.push(Tag { name, value });
     }
+    // Removals come after additions, so `--untag` wins if both name a tag.
     for name in untag {
         refuse_reserved(name)?;
         state.tags.retain(|t| t.name.as_str() != name);
     }
     for name in alias {
         let name = KeyName::new(name).map_err(Failure::usage)?;
+        // Remove it first, so that an existing alias does not appear twice.
         state.aliases.retain(|a| *a != name);
         state.aliases.push(name);
     }
@@ -157,6 +160,7 @@ pub async fn require(global: &Global, args: &KeyRequire) -> Result<Report, Failu
 /// Fails if the user declines, or the order is refused.
 pub async fn schedule_deletion(global: &Global, args: &KeyDelete) -> Result<Report, Failure> {
     let key = KeyEditor::read(global, &args.name).await?;
+    // The waiting period in milliseconds. `--after` takes precedence over `--days`.
     let wait = match args.after {
         Some(seconds) => u64::from(seconds) * 1000,
         None => u64::from(args.days) * Millis::DAY,

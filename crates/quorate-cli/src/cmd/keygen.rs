@@ -111,6 +111,7 @@ pub(super) fn own_key(dir: &Path, role: Role) -> Result<IdentityKey, Failure> {
         Failure::new(format!("{}: {e}; `quorate {role} keygen` makes a key", path.display()))
     })?;
     let opens = |candidate: &[u8]| keyfile::read(&text, Some(candidate), &Cost::FLOOR).is_ok();
+    // Ask for a passphrase only if the file is sealed.
     let passphrase =
         keyfile::is_sealed(&text).then(|| passphrase::ask("Passphrase: ", opens)).transpose()?;
     keyfile::read(&text, passphrase.as_ref().map(|p| p.as_slice()), &Cost::FLOOR)
@@ -159,9 +160,12 @@ pub(super) fn report(
             (args.dir.join(CLIENT_CARD), armor::write(Title::CLIENT, &card))
         }
     };
+    // A card holds only public values, so everybody may read it.
     quorate_client::file::replace(&path, card.as_bytes(), 0o644).map_err(Failure::new)?;
     let path = path.display().to_string();
+    // The first line has the form NAME=KEY, which other commands accept.
     let mut lines = vec![format!("{name}={public}")];
+    // Say which command takes the card, if one still has to.
     match (role, cluster) {
         (Role::Operator, None) => {
             lines.push(format!(
@@ -174,6 +178,7 @@ pub(super) fn report(
         (Role::Client, None) => lines.push(format!("for `quorate cluster init`: {path}")),
         (_, Some(_)) => {}
     }
+    // Then say how the home gets its roster, unless it has one.
     match cluster {
         Some(cluster) => lines.push(format!("pinned cluster {}", cluster.fingerprint())),
         None if args.founder.is_empty() => {

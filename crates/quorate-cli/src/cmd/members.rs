@@ -21,6 +21,7 @@ use std::path::Path;
 /// # Errors
 /// Fails if the roster is invalid or refused, or the user declines.
 pub async fn operator(global: &Global, args: &ClusterOperator) -> Result<Report, Failure> {
+    // Each closure edits the next roster, which `change` then has signed.
     match args {
         ClusterOperator::Add { operators, quorum, how } => {
             change(global, signing(how), |cluster, roster| {
@@ -52,6 +53,7 @@ pub async fn operator(global: &Global, args: &ClusterOperator) -> Result<Report,
             change(global, signing(how), |cluster, roster| {
                 let at = operator_at(roster, operator)?;
                 let new = new_operator(cluster, by)?;
+                // One roster swaps both keys, so the quorum need not change.
                 roster.operators[at] = new.entry.clone();
                 refuse_unproven(cluster, roster, &[new])
             })
@@ -105,6 +107,7 @@ pub async fn coordinator(global: &Global, args: &ClusterCoordinator) -> Result<R
         ClusterCoordinator::Endpoint { name, endpoint, how } => {
             change(global, signing(how), |_, roster| {
                 let at = coordinator_at(roster, name)?;
+                // Only the address changes. The coordinator keeps its TLS key.
                 roster.coordinators[at].endpoint =
                     Endpoint::new(endpoint).map_err(Failure::usage)?;
                 Ok(())
@@ -131,6 +134,7 @@ fn set_quorum(roster: &mut Roster, wanted: Option<u16>) {
 fn new_operator(cluster: &Cluster, given: &str) -> Result<Newcomer, Failure> {
     let new = Newcomer::read(given)?;
     let operator = &new.entry;
+    // Search all rosters before the current one.
     let rosters = (1..cluster.roster().version).filter_map(|version| cluster.at(version));
     let left = !cluster.roster().is_operator(&operator.key)
         && rosters.into_iter().any(|(roster, _)| roster.is_operator(&operator.key));

@@ -48,6 +48,7 @@ impl Newcomer {
         })?;
         let key = parse_public_key(key).map_err(Failure::usage)?;
         let name = PartyName::new(name).map_err(Failure::usage)?;
+        // Unlike a card, NAME=KEY has no signature to show that anybody holds the key.
         Ok(Self { entry: OperatorEntry { name, key }, proven: false })
     }
 }
@@ -86,6 +87,7 @@ fn has_key(cluster: &Cluster, newcomers: &[Newcomer], operator: &OperatorEntry) 
         return new.proven;
     }
     let is_founder = cluster.at(1).is_some_and(|(first, _)| first.is_operator(&operator.key));
+    // One valid signature on any roster of the chain is proof enough.
     is_founder
         || cluster.chain().iter().any(|roster| {
             roster

@@ -53,6 +53,7 @@ pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
         .collect();
     let hash = order_hash(cluster.fingerprint(), &signed.0.body);
     lines.push(format!("  hash          {hash}"));
+    // List every operator, so that the reader sees whose signature is missing.
     for o in &roster.operators {
         let mark = if valid.contains(&o.key) { "signed" } else { "-" };
         lines.push(format!("  {:<14}{mark}", o.name.as_str()));
@@ -182,6 +183,7 @@ pub async fn list(global: &Global) -> Result<Report, Failure> {
     let mut entries = Vec::new();
     for order in &orders {
         let (text, mut json) = render::order(order.order(), cluster.roster());
+        // The first line of a description is its headline, such as `ADD CLIENT billing`.
         let headline = text.first().cloned().unwrap_or_default();
         let at = render::time(order.order().issued_at);
         let fell = fallen.contains(&order.hash());

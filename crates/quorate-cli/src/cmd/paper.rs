@@ -89,6 +89,7 @@ fn page(home: &Home, key: &IdentityKey) -> Zeroizing<String> {
         }
         Role::Client => String::new(),
     };
+    // Reserve the whole page, since a growing string would leave copies of the key behind.
     let mut page = Zeroizing::new(String::with_capacity(PAGE));
     page.push_str(&format!(
         "{}\n\nWhoever reads this page {}.\n\n\
@@ -140,6 +141,7 @@ pub fn restore(args: &Restore, role: Role) -> Result<Report, Failure> {
 fn doubt(cluster: &Cluster, key: &IdentityKey, role: Role) -> Option<&'static str> {
     let public = key.public();
     let is_operator = cluster.roster().is_operator(&public);
+    // Earlier rosters tell a replaced operator from a key that never was one.
     let mut rosters = (1..=cluster.roster().version).filter_map(|version| cluster.at(version));
     let was_operator = rosters.any(|(roster, _)| roster.is_operator(&public));
     match role {
@@ -162,6 +164,7 @@ fn doubt(cluster: &Cluster, key: &IdentityKey, role: Role) -> Option<&'static st
 fn read_page(path: &Path, role: Role) -> Result<(Vec<Zeroizing<String>>, Role), Failure> {
     let text = text_file::read(path)?;
     let mut roles = [Role::Operator, Role::Client].into_iter();
+    // The page's own title overrides the role that the command assumes.
     let stated = roles.find(|role| text.contains(title(*role)));
     let lines = (1..=paper::LINES)
         .map(|number| numbered_line(path, &text, number))

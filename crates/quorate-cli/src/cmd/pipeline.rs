@@ -48,6 +48,7 @@ where
     let mut under_way = JoinSet::new();
     let mut may_retry = true;
     loop {
+        // Fill the free slots, and then wait for any one task.
         while under_way.len() < at_once.max(1)
             && let Some((name, item)) = items.pop_front()
         {
@@ -71,6 +72,7 @@ where
             // A task that panics takes its item's name with it.
             Err(error) => panicked.push((format!("one of the {unit}"), Failure::new(error))),
         }
+        // Estimate the remaining time from the average rate so far.
         let rest = items.len() + under_way.len();
         let rate = (total - rest) as f64 / begun.elapsed().as_secs_f64().max(0.001);
         line.show(&format!(

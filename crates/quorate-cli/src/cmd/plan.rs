@@ -99,6 +99,7 @@ fn touched(key: &HeldVersion) -> Option<(String, Value)> {
     Some(match then {
         Ok((nodes, _)) => {
             let named: Vec<String> = nodes.iter().map(|i| name(roster, *i)).collect();
+            // Show the committee twice, as `now   3 of 5: …` and `then  3 of 5: …`.
             let line = format!(
                 "{}\n  now   {t} of {}: {old}\n  then  {t} of {}: {}",
                 key.title(),
@@ -112,6 +113,7 @@ fn touched(key: &HeldVersion) -> Option<(String, Value)> {
             });
             (line, json)
         }
+        // A key that cannot move is listed with the reason, and does not end the plan.
         Err(failure) => {
             let line = format!(
                 "{}\n  now   {t} of {}: {old}\n  CANNOT FOLLOW: {failure}",
@@ -223,6 +225,7 @@ async fn committees(
     let mut line = Progress::new();
     let mut under_way = JoinSet::new();
     loop {
+        // Keep up to `AT_ONCE` lookups running. Results arrive in any order.
         while under_way.len() < AT_ONCE
             && let Some(name) = names.pop_front()
         {

@@ -33,6 +33,7 @@ use std::{io::IsTerminal, path::Path, sync::Arc};
 pub async fn add(global: &Global, file: &NodeFile, out: &RosterOut) -> Result<Report, Failure> {
     change(global, Change::for_nodes(out, LOSES_NONE), |cluster, roster| {
         let mut entry = newcomer(cluster, &file.node_file)?;
+        // The card's index is only a preference.
         entry.index = free_index(cluster, entry.index)?;
         roster.nodes.push(entry);
         Ok(())
@@ -109,6 +110,7 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
     let cluster = operator.cluster();
     let (follows, roster) = next_of(&cluster, &chain)?;
     require_operator(&operator)?;
+    // Show what changes, including the schedules that a new roster ends.
     if !yes {
         let mut lines = describe_roster(&follows, &roster);
         lines.extend(Ending::for_roster(&operator, &roster).await.warning());
@@ -287,6 +289,7 @@ async fn refuse_lost_keys(operator: &Arc<Operator>, then: &Roster) -> Result<(),
         return Ok(());
     }
     const SHOWN: usize = 5;
+    // Name only the first few keys. The message has the full count.
     let mut names: Vec<&str> = lost.iter().take(SHOWN).map(String::as_str).collect();
     if lost.len() > SHOWN {
         names.push("…");
@@ -336,6 +339,7 @@ pub(super) async fn submit_chain(
 
 /// The steps that bring a new roster's new parties into service.
 fn next_steps(before: &Roster, after: &Roster) -> Vec<String> {
+    // Parties are compared by key, so a replacement under an old name counts as new.
     let new = after.coordinators.iter().filter(|c| !before.is_coordinator(&c.tls_key));
     let mut lines: Vec<String> = new
         .map(|c| {
@@ -350,6 +354,7 @@ fn next_steps(before: &Roster, after: &Roster) -> Vec<String> {
             o.name, o.name
         )
     }));
+    // A change of nodes can require shares to move.
     if before.nodes != after.nodes || lines.is_empty() {
         lines.push("next: quorate cluster plan".into());
     }

@@ -28,6 +28,7 @@ pub async fn run(global: &Global, stays: Option<&str>, how: &Changing) -> Result
             format!("no fork: the nodes that answer follow one chain, up to version {version}");
         return Ok(Report::new(text, json!({ "forked": false, "version": version })));
     };
+    // Without a chosen side, only show the fork.
     if stays.is_none() {
         return Ok(sides.report());
     }
@@ -144,8 +145,10 @@ async fn end(operator: &Operator, sides: &Sides<'_>, how: &Changing) -> Result<R
     let mut signed = SignedRoster(Signed::unsigned(roster.to_bytes()));
     signed.0.sign(operator.identity(), Label::SIG_ROSTER, cluster.fingerprint());
     let (present, needed) = sides.signed(&signed);
+    // The resolving roster extends the chain of the side that stays.
     let mut chain = cluster.chain().to_vec();
     chain.push(signed);
+    // Without a file to pass on, this operator's signature must be enough.
     let Some(file) = &how.out.roster_out else {
         if present < needed {
             let text = format!(

@@ -134,6 +134,7 @@ pub(super) async fn grants(
         let known = known_clients(operator).await?;
         return compose::grants(&known, client, compose::end_of_grants(days, now()));
     }
+    // No client is named, so carry the old grants over, except those of revoked clients.
     let issued_at = newest.verified().order().order().issued_at;
     let clients = operator.clients().await?;
     let revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
@@ -165,6 +166,7 @@ pub(super) async fn grants(
 fn newcomers(before: &Key, create: &CreateKey) -> Option<String> {
     let new = create.grants.iter().filter(|g| before.ordered().grant(&g.client).is_none());
     let names: Vec<&str> = new.map(|g| g.name.as_str()).collect();
+    // The same names as options, for a command that can be pasted.
     let clients: String = names.iter().map(|name| format!(" --client {name}")).collect();
     (!names.is_empty()).then(|| {
         format!(

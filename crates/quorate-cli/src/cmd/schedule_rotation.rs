@@ -38,6 +38,7 @@ pub async fn run(global: &Global, args: &KeyScheduleRotation) -> Result<Report, 
     };
     let before = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
     let (rotate, newest) = match args.every {
+        // `--every` orders a new schedule, and `--again` renews an earlier one.
         Some(every) => {
             let newest = operator.key_in_force(&name).await?;
             let times = Times::from_args(args, every, now());
@@ -96,6 +97,7 @@ async fn order(
     times: &Times,
     args: &KeyScheduleRotation,
 ) -> Result<RotateKey, Failure> {
+    // The schedule begins with the version after the newest existing one.
     let next = newest.version().get() + 1;
     let Some(version) = KeyVersion::new(next).filter(|v| v.get() <= MAX_VERSIONS) else {
         let text = format!("a key has at most {MAX_VERSIONS} versions: make another key");
@@ -110,6 +112,7 @@ async fn order(
         );
         return Err(Failure::usage(text));
     }
+    // Compose one creation, which is the template for every scheduled version.
     let grants = grants(operator, newest, &args.new.client, args.new.grant_days).await?;
     let cluster = operator.cluster();
     let first = first_number(heads);

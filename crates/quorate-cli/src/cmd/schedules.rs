@@ -68,6 +68,7 @@ impl Schedule {
     pub(super) fn line(&self) -> String {
         let text = self.text();
         let again = self.command();
+        // Only a schedule that was cut short gets the command that renews it.
         match &self.ended {
             None => format!("scheduled: {text}"),
             Some(Ended::Time) => format!("its schedule is over: {text}"),
@@ -223,13 +224,15 @@ impl Ending {
         }
     }
 
-    /// The commands that renew the schedules once the roster is in force.
+    /// The commands that renew the schedules once the roster takes effect.
     pub(super) fn next(&self, cluster: &Cluster) -> Vec<String> {
         let Self::Known { ends, versions, before } = self else {
             return vec!["`quorate share status` says which schedules have ended".into()];
         };
         let mut lines = Vec::new();
+        // If several operators must sign, the suggested commands have to write files.
         let dir = if cluster.roster().quorum > 1 { " --order-out DIR" } else { "" };
+        // Keys that must move keep their schedules through the move. The others need new orders.
         let (moved, stay): (Vec<_>, Vec<_>) = ends.iter().partition(|(_, moves)| *moves);
         if !moved.is_empty() {
             lines.push(format!(
@@ -256,6 +259,7 @@ impl Ending {
             ));
             lines.extend(versions.iter().take(SHOWN).map(|v| format!("  {}", v.command())));
         }
+        // For more than one schedule, offer the command that renews them all.
         if ends.len() + versions.len() + before > 1 {
             lines.push("or, for all that rosters have ended, as they were:".into());
             lines.push(format!("  quorate share schedule --ended{dir}"));
@@ -320,6 +324,7 @@ impl RotationSchedule {
     /// Finds the unfinished schedules of all keys that still exist.
     pub(crate) fn all(orders: &[VerifiedOrder], keys: &[KeySummary], roster: &Roster) -> Vec<Self> {
         let fallen = fallen(orders);
+        // First find each key's newest schedule, ignoring orders that lost a fork.
         let mut newest: BTreeMap<&KeyName, (&VerifiedOrder, &RotateKey)> = BTreeMap::new();
         for order in orders.iter().filter(|o| !fallen.contains(&o.hash())) {
             let Some(rotate) = order.rotation() else { continue };
@@ -333,6 +338,7 @@ impl RotationSchedule {
             let key = keys.iter().find(|k| k.name == name.as_str() && !k.is_destroyed());
             key.map(|k| k.version)
         };
+        // Then keep those that still have a version to create.
         let is_unfinished = |rotate: &RotateKey| {
             // `times` is zero in an order that ends a schedule.
             let last = rotate.last_in_time().filter(|_| rotate.times > 0 && now() < rotate.until);

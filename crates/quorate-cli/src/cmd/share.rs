@@ -51,6 +51,7 @@ pub(crate) async fn refresh_paced(
 /// # Errors
 /// As [`refresh`].
 pub(crate) async fn refresh_once(operator: &Operator, name: &KeyName) -> Result<(), Failure> {
+    // The order must follow the current head of the key's chain.
     let heads = operator.heads(Some(name)).await?;
     let chain = Chain::from_heads(&heads)?
         .ok_or_else(|| Failure::usage(format!("no order has made a key {name}")))?;

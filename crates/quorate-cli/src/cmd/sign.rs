@@ -88,6 +88,7 @@ pub(crate) async fn sign_with(
     let from = input(args.message.path())?;
     let needs_ecdsa = options.digest.is_some()
         || matches!(options.format, Some(SignFormat::Der | SignFormat::Recoverable));
+    // The key's suite selects the scheme: ECDSA, or else Ed25519.
     match signer.key.ecdsa_public_key() {
         Some(_) if args.jsonl => ecdsa::sign_lines(signer, from, args).await,
         Some(_) => ecdsa::sign_file(signer, from, args, options, json).await,
@@ -193,6 +194,7 @@ impl Signer<'_> {
         &mut self,
         messages: &[&[u8]],
     ) -> Result<Vec<Signature>, quorate_client::Error> {
+        // A version that the user has named must not be replaced by a newer one.
         let (signatures, report) = if self.exactly {
             self.client.sign_with_report(&self.key, messages, self.context).await?
         } else {

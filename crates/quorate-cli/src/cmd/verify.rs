@@ -69,6 +69,7 @@ async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
         let format = verify_ecdsa(key, &public, from, &file, &args.namespace)?;
         return Ok(Some(report(key, format, None)));
     }
+    // Of the formats for Ed25519, only minisign has a signed comment.
     let mut trusted = None;
     let format = match parse(&file).map_err(malformed)? {
         ParsedSignature::Raw(signature) => {
@@ -80,6 +81,7 @@ async fn verify(key: &Key, args: &Verify) -> Result<Option<Report>, Failure> {
             // The file contains a public key too, which counts only if it is the verified one.
             let (signature, hash) =
                 ssh::read_hashed(&text, public, &args.namespace).map_err(malformed)?;
+            // An ssh signature covers the namespace and the file's hash, not the file itself.
             let message =
                 ssh::message_hashed(&args.namespace, from, hash).map_err(|e| read_failure(&e))?;
             key.verify_signature(&message, &signature)?;
@@ -115,6 +117,7 @@ fn verify_ecdsa(
     file: &[u8],
     namespace: &str,
 ) -> Result<SignFormat, Failure> {
+    // Only an ssh signature has armour. Anything else is taken for a bare one.
     let Some(text) = text::decode(file).ok().filter(|text| ssh::looks_so(text)) else {
         return verify_bare_ecdsa(key, public, from, file);
     };
@@ -172,6 +175,7 @@ fn verify_line(key: &Key, [message, signature]: &[Item; 2]) -> LineResult {
     if let Some(public) = key.ecdsa_public_key() {
         return verify_bare_ecdsa(key, &public, &message[..], signature).map(|_| good);
     }
+    // Otherwise the signature is Ed25519's: R ‖ S, with 32 bytes each.
     let signature: Signature = signature[..].try_into().map_err(|_| {
         let length = signature.len();
         malformed(FormatError(format!("a raw signature has 64 bytes, got {length}")))
@@ -182,6 +186,7 @@ fn verify_line(key: &Key, [message, signature]: &[Item; 2]) -> LineResult {
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
+    // One byte beyond the limit tells an oversized file from one that just fits.
     input(Some(path))?
         .take(MAX_SIGNATURE_FILE + 1)
         .read_to_end(&mut bytes)

@@ -37,6 +37,7 @@ pub(crate) async fn run(global: &Global, args: &WhoOwns) -> Result<Report, Failu
         }
         custody => custody?,
     };
+    // The cluster has answered, so add the details and what the logs show.
     let history = History::read(&client, &custody, args.uses.into()).await;
     let mut shown = sections::details(&custody, now());
     shown.push(Section::list("Last uses", history.uses.lines.clone()));

@@ -71,6 +71,7 @@ fn log_json((log, keys): (&WitnessedLog, &NodeLog)) -> Value {
 pub(super) fn findings(roster: &Roster, all: &WitnessedLogs) -> Vec<Finding> {
     let finding = |log: &WitnessedLog| {
         let name = render::nodes(roster, &[log.node]);
+        // Evidence proves misconduct. An overdue log may be a mere outage, so it only warns.
         let (severity, text, mend) = match &log.evidence {
             Some(evidence) => (
                 Severity::Critical,

@@ -53,9 +53,11 @@ async fn root(global: &Global, args: &CaRoot) -> Result<(), Failure> {
 }
 
 async fn issue(global: &Global, args: &CaIssue) -> Result<(), Failure> {
+    // Read both files first, so that bad input fails before the cluster is contacted.
     let authority = read(Some(&args.issuer), Authority::parse)?;
     let request = read(args.request.as_deref(), Request::parse)?;
     let mut profile = profile(&args.holder);
+    // An intermediate authority has a default lifetime of its own.
     let usual_days =
         if profile.usages == [Usage::Authority] { AUTHORITY_DAYS } else { profile.days };
     profile.days = args.days.unwrap_or(usual_days);
@@ -105,6 +107,7 @@ impl Signer {
         warn_of_suspects(&self.client, &self.key);
         let mut text = document.to_pem();
         if global.output == Output::Json {
+            // `sha256` is the usual fingerprint: the hash of the DER encoding.
             let json = json!({
                 "key": self.key.name().as_str(),
                 "version": self.key.version().get(),

@@ -18,6 +18,7 @@ pub(super) async fn logs(operator: &Operator) -> Result<Value, Error> {
 fn log_json(log: &WitnessedLog, view: &Result<LogView, Error>) -> Value {
     let size = view.as_ref().ok().map(|view| view.head.size);
     let is_short = size.is_some_and(|size| log.cosigned.iter().any(|c| c.size > size));
+    // The strongest sign wins: evidence, then an invalid checkpoint, then a short log.
     let alarm = match (&log.evidence, view) {
         (Some(evidence), _) => Some(evidence.to_string()),
         (None, Err(error @ Error::Verification { .. })) => {

@@ -15,6 +15,7 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
     let client = sources.operator.client();
     let mut filter = UseFilter::default();
     filter.key = Some(name.clone());
+    // The three lookups are independent, so they run concurrently.
     let (custody, state, last) = tokio::join!(
         client.custody(name.as_str()),
         client.key_state(name.as_str()),

@@ -28,7 +28,7 @@ pub(super) async fn fetch(sources: &Sources) -> Result<Value, Error> {
 struct Move<'a> {
     order: &'a Order,
     reshare: &'a Reshare,
-    /// The number of the epoch in force.
+    /// The number of the current epoch.
     epoch: u64,
     /// The nodes that hold shares of other epochs.
     unsettled: &'a [u32],
@@ -74,7 +74,7 @@ impl<'a> Move<'a> {
     fn steps(&self, answer: &SurveyAnswer) -> u8 {
         let first = self.reshare.first_number;
         let in_force = answer.in_force().map_or(0, |record| record.certificate.public.epoch.number);
-        // Only the newest attempt counts, if it is under this order and not yet in force.
+        // Only the newest attempt counts, if it is under this order and not yet current.
         match answer.live.last().filter(|live| live.number >= first && live.number > in_force) {
             Some(live) if live.active => 4,
             Some(live) if live.epoch.is_some() => 3,

@@ -55,6 +55,7 @@ impl Sources {
     /// Fills the feeds, and never returns.
     pub(super) async fn poll(&self) {
         let operator = &self.operator;
+        // Each feed has its own loop, so a slow source does not delay the others.
         tokio::join!(
             self.repeat(&self.nodes, CONSOLE_BRISK, || self.fetch_nodes()),
             self.repeat(&self.silent_coordinators, CONSOLE_SLOW, || operator.silent_coordinators()),

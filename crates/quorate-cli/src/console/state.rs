@@ -27,6 +27,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         now: now(),
         ..Known::from_roster(roster)
     });
+    // Every role gets these feeds. Operators get three more.
     let mut feeds = json!({
         "nodes": sources.nodes.json(|nodes| nodes.iter().map(health).collect()),
         "keys": sources.keys.json(|keys| json!(keys.iter().filter(|k| !k.is_destroyed()).count())),
@@ -76,6 +77,7 @@ fn endings(
     keys: &[ListedKey],
     schedules: &[Schedule<'_>],
 ) -> Value {
+    // The time comes first in each tuple, so that sorting orders by it.
     let mut ends: Vec<(u64, &str, &str)> = Vec::new();
     for key in keys.iter().filter(|key| !key.is_destroyed()) {
         ends.extend(key.deletion.map(|at| (at, "deletion", key.name.as_str())));

@@ -41,6 +41,7 @@ impl Follower {
     pub(super) async fn advance(&mut self, client: &Client) -> Result<Window, Error> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
+            // The first call loads the recent past and opens the stream.
             None => {
                 let all = UseFilter::default();
                 // The cursor comes first, so that no use falls between the past and the stream.
@@ -51,6 +52,7 @@ impl Follower {
                 self.stream.insert(client.follow_uses(&all, &cursor).await?)
             }
         };
+        // Read a bounded number of batches. The window is behind unless the stream runs dry.
         self.window.is_behind = true;
         for _ in 0..BATCHES {
             let Some(batch) = stream.next_batch().await? else {
@@ -122,6 +124,7 @@ pub(super) fn list_json(uses: &[Use], orders: Option<&Orders>) -> Value {
 fn use_json(used: &Use, orders: Option<&Orders>) -> Value {
     let mut granted = BTreeSet::new();
     let mut refusals = BTreeSet::new();
+    // Reduce the nodes' entries to who granted the use, and the distinct reasons for refusals.
     for entry in &used.entries {
         match &entry.decision {
             Decision::Granted(_) => granted.insert(entry.node.get()),

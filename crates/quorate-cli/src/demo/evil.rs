@@ -98,6 +98,7 @@ pub(super) async fn forged_request(
     let fingerprint = victim.cluster().fingerprint();
 
     let context = EncryptionContext::default();
+    // Use a valid ciphertext, so that the signature is the request's only flaw.
     let sealed = key.encrypt(b"wanted", &context)?;
     let (head, _) = CiphertextHead::split(&sealed).map_err(Failure::new)?;
     let items = vec![head.to_bytes()];
@@ -121,6 +122,7 @@ pub(super) async fn forged_request(
     .to_bytes();
     let signature = forge(&attacker, fingerprint.as_bytes(), &head);
 
+    // Connect with the coordinator's key, which the nodes accept for TLS.
     let pool = Pool::of(roster, &attacker).map_err(Failure::new)?;
     let deadline = Deadline::after(timing::DEMO_FORGERY_TIMEOUT);
     let outcome = pool

@@ -11,12 +11,14 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use quorate_client::{Client, Operation, Purpose, SecretBytes, Suite, file};
 use std::path::Path;
 
-/// Creates what is missing in the cluster's directory, and returns the text with the commands.
+/// Creates missing keys and credentials, and returns the text with the commands.
 pub(super) async fn prepare(dir: &Path) -> Result<String, Failure> {
+    // Each key has one purpose, and the doors need keys of all kinds.
     for purpose in [Purpose::Sign, Purpose::Derive, Purpose::Wrap] {
         ensure_key(dir, &format!("{KEY}-{purpose}"), purpose, None).await?;
     }
     ensure_ecdsa_key(dir).await?;
+    // Then the credentials with which callers authenticate to the doors.
     let secret = || hex::encode(SecretBytes::<32>::random(&mut rand::rng()).expose());
     let credentials = format!(
         "[default]\naws_access_key_id = QUORATEDEVELOPMENTONLY\naws_secret_access_key = {}\n",
@@ -43,6 +45,7 @@ async fn ensure_ecdsa_key(dir: &Path) -> Result<(), Failure> {
     if client.access(&name).await?.order.is_some() {
         return Ok(());
     }
+    // Digests can be signed only under a grant that names the operation.
     let grant = KeyGrant {
         name,
         client: vec![client.identity().to_string()],

@@ -53,12 +53,14 @@ impl Copies {
     /// The newest roster chain among the copies.
     pub(super) fn cluster(&self) -> Result<Arc<Cluster>, Failure> {
         let clusters = self.nodes.iter().map(SeizedNode::cluster);
+        // Disks can be seized at different times, and then know different rosters.
         let newest = clusters.max_by_key(|cluster| cluster.roster().version);
         newest.ok_or_else(|| Failure::usage("name a node to seize"))
     }
 
     /// Creates a transport that knows the addresses of the copies and no others.
     pub(super) fn transport(&self, identity: &IdentityKey) -> Result<NodesTransport, Failure> {
+        // Keep the copied nodes' identities, and replace their addresses with the local ones.
         let mut roster = self.cluster()?.roster().clone();
         roster.coordinators.clear();
         roster.nodes.clear();

@@ -69,6 +69,7 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
 /// Finds the nodes that a word names. A word with several meanings loses them all.
 fn select(roster: &Roster, text: &str) -> Result<Vec<NodeIndex>, Failure> {
     let text = text.trim();
+    // The same word is tried as a country, a provider, a node's name and an index.
     let country = Jurisdiction::new(text.to_ascii_uppercase()).ok().map(|code| code.country());
     let firm = ProviderName::new(text).ok().map(|provider| provider.firm());
     let matches = |node: &&NodeEntry| {
@@ -96,6 +97,7 @@ fn client_of(global: &Global, operator: &Operator, nodes: &[NodeIndex]) -> Resul
     let identity = operator.identity();
     let cluster = (*operator.cluster()).clone();
     let mut builder = Client::builder().home(home.dir()).identity(identity.clone());
+    // Use the home's usual route, with each transport restricted to `nodes`.
     if global.direct {
         let direct = NodesTransport::new(identity, cluster.roster())?;
         builder = builder.transport(Subset::new(Arc::new(direct), nodes));
@@ -195,6 +197,7 @@ impl<'a> Outlook<'a> {
             (true, true) => "yes",
         };
         let left = format!("{}, needs {}", self.holders.len(), self.threshold);
+        // The columns are KEY, VERSION, NODES LEFT, WORKS, CAN MOVE and REQUEST.
         vec![self.name(), self.version.to_string(), left, works, movable.into(), self.trial.text()]
     }
 
@@ -220,6 +223,7 @@ fn report(
         let head = ["KEY", "VERSION", "NODES LEFT", "WORKS", "CAN MOVE", "REQUEST"];
         parts.push(short_table(&head, outlooks.iter().map(Outlook::row)));
     }
+    // Each version is out of reach, proven by a request, or only reported to work.
     let out_of_reach = outlooks.iter().filter(|outlook| !outlook.works()).count();
     let proven = outlooks.iter().filter(|o| matches!(o.trial, Trial::Worked(_))).count();
     let counted = outlooks.len() - out_of_reach - proven;

@@ -39,6 +39,7 @@ async fn seize(
     let context = args.scope.request_context("seize")?;
     let identity = home.map(session::identity).transpose()?;
     let mut progress = Progress::new();
+    // Work on copies, so that the drill cannot change the real nodes.
     for node in &args.nodes {
         progress.show(&format!("copying {} …", node.display()));
         copies.add(&find_home(node, home)?).await?;
@@ -53,6 +54,7 @@ async fn seize(
     let journal = copies.dir().to_owned();
     let adversary = Adversary { cluster, identity, transport, context, journal };
     let mut results = Vec::new();
+    // Try the shares of every key, but send requests only for the first `tries`.
     for haul in unseal(copies, &args.scope)? {
         progress.show(&format!("trying {} …", haul.public.key));
         results.push(adversary.attack(haul, results.len() < args.scope.tries).await?);
@@ -85,6 +87,7 @@ fn unseal(copies: &Copies, scope: &DrillScope) -> Result<Vec<Haul>, Failure> {
         shares.extend(found.into_iter().map(|share| (node.handle().entry().index, share)));
     }
     let hauls = Haul::group(shares);
+    // A mistyped key name must not look like a key that withstood the seizure.
     match scope.missing(|name| hauls.iter().any(|haul| haul.public.key.as_str() == name)) {
         Some(name) => Err(Failure::new(format!("these nodes hold no share of a key {name:?}"))),
         None => Ok(hauls),
@@ -117,6 +120,7 @@ struct Attempt {
 
 impl Adversary {
     async fn attack(&self, haul: Haul, with_requests: bool) -> Result<Attack, Failure> {
+        // A failed attack means something only if the shares are genuine.
         if !haul.passes_control() {
             return Err(Failure::verification(format!(
                 "the control failed: the seized shares of {} do not fit its public key",
@@ -129,6 +133,7 @@ impl Adversary {
         let counts = if haul.lacks() == 0 { vec![t - 1, t] } else { vec![holders.len()] };
         let mut attempts = Vec::new();
         for shares in counts.into_iter().filter(|shares| *shares > 0) {
+            // Each attempt tries two ways: asking these copies, and combining their shares.
             let subset = Subset::new(Arc::clone(&self.transport), &holders[..shares]);
             let trial = if with_requests {
                 self.ask(&haul, subset.clone()).await?
@@ -216,6 +221,7 @@ fn report(copies: &Copies, attacks: &[Attack], scope: &DrillScope) -> Result<Rep
         let rows: Vec<_> = attacks.iter().flat_map(Attack::rows).collect();
         parts.push(short_table(&head, rows.into_iter()));
     }
+    // One key that withstood serves as the example of the traces that a use would leave.
     if let Some(safe) = attacks.iter().find(|attack| !attack.is_exposed()) {
         parts.push(format!("{CONTROL}\n{}", safe.traces(cluster.roster())));
     }

@@ -44,6 +44,7 @@ impl Trial {
                 format!("no quorum: {} of {needed}", count(got, "answer", "answers"))
             }
             Self::Refused(reason) => format!("refused: {reason}"),
+            // Control characters in an error would break the table.
             Self::Failed(error) => format!("failed: {}", error.replace(char::is_control, " ")),
             Self::Skipped(reason) | Self::Hopeless(reason) => format!("not tried: {reason}"),
         }

@@ -14,6 +14,7 @@ pub(super) fn shares(keys: &[ListedKey], down: &BTreeSet<u32>) -> Vec<Finding> {
     let mut behind = Vec::new();
     for key in keys.iter().filter(|k| k.state == "active" && !k.is_destroyed()) {
         let lacks = || key.versions().iter().any(|v| v.missing().any(|n| !down.contains(&n)));
+        // `spare` counts serving nodes beyond the threshold, and is negative below it.
         match key.spare() {
             ..0 => out_of_reach.push(&key.name[..]),
             0 => no_spare.push(&key.name[..]),
@@ -21,6 +22,7 @@ pub(super) fn shares(keys: &[ListedKey], down: &BTreeSet<u32>) -> Vec<Finding> {
             _ => {}
         }
     }
+    // One finding covers all keys with the same problem.
     let about = [
         (
             out_of_reach,
@@ -69,6 +71,7 @@ pub(super) fn uses(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
             _ => {}
         }
     }
+    // One finding for each kind, with the earliest date among its keys.
     let about = [
         (
             deleted,

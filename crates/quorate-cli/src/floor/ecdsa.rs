@@ -45,6 +45,7 @@ impl Signers {
         let rng = &mut rand::rng();
         let committee = test_key(t);
         let threshold = committee.threshold;
+        // A local dealer shares a throwaway key, so no ceremony is needed.
         let secret = SecretScalar::random_in(curve.group(), rng);
         let polynomial = Polynomial::random(threshold, &secret, rng).expect(HONEST);
         let key = secret.curve_secret().expect(HONEST).public();
@@ -64,6 +65,7 @@ impl Signers {
         let id: [u8; 32] = rand::random();
         let mut attempts = Vec::new();
         let mut letters: Vec<Letter> = Vec::new();
+        // Every signer begins the same attempt, and posts its first letters.
         for ((node, _), signer) in self.members.iter().zip(&self.signers) {
             let begun = signer.begin(&id, &self.members, Task::Sign(DIGEST), &mut rand::rng());
             let (attempt, sent) = begun.expect(HONEST);

@@ -22,6 +22,7 @@ pub(crate) fn one_time_keys(t: u16, items: usize, proves: bool) -> Floor {
     let public = EncodedPoint::new(share.public()).expect(HONEST);
     let scope = Scope::new(&[7; 32], b"bench", 1, b"");
     let points = || (0..items).map(|_| scope.point(&[1; 16]).expect(HONEST)).collect::<Vec<_>>();
+    // A node computes a partial for each item, and at most one proof for all of them.
     let node = || {
         let points = points();
         let partials = wrap::partials(share, &points);
@@ -32,6 +33,7 @@ pub(crate) fn one_time_keys(t: u16, items: usize, proves: bool) -> Floor {
     let (proof, partials) = node();
     let quorum = vec![partials[0]; key.shares.len()];
     let wrappings = vec![Wrapping { header: b"", nonce: [1; 16], partials: &quorum }; items];
+    // The client verifies the proofs of `t` nodes, if there are any, and combines the partials.
     let client = || {
         if let Some(proof) = &proof {
             let points = points();
@@ -40,6 +42,7 @@ pub(crate) fn one_time_keys(t: u16, items: usize, proves: bool) -> Floor {
         }
         scope.keys(&Combiner::new(key.threshold, &key.nodes()).expect(HONEST), &wrappings)
     };
+    // A batch takes longer, so it gets fewer rounds.
     let rounds = if items == 1 { ROUNDS } else { 7 };
     envelope(t, items).plus(median(rounds, node), median(rounds, client))
 }
@@ -90,11 +93,13 @@ pub(crate) fn sign(t: u16) -> Floor {
 fn sign_at_all(shares: &[(ShareIndex, KeyShare)]) -> (SigningSet, Vec<(ShareIndex, [u8; 32])>) {
     let mut signers = BTreeMap::new();
     let mut pairs = Vec::new();
+    // Round one of FROST: each signer commits to a pair of nonces.
     for (node, share) in shares {
         let (pair, commitments) = frost::commit(share, b"", &mut rand::rng());
         signers.insert(*node, commitments);
         pairs.push(pair);
     }
+    // Round two: each signs the message under the commitments of all.
     let set = SigningSet::new(b"message", signers);
     let signed = (shares.iter().zip(pairs))
         .map(|((node, share), pair)| (*node, frost::sign(pair, &set, share).expect(HONEST)))

@@ -99,6 +99,7 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
     let left: Vec<NodeIndex> = create.committee.indices().filter(|n| !away.contains(n)).collect();
     // Without spaces, so that the list can be pasted after `--committee`.
     let others = render::nodes(roster, &left).replace(", ", ",");
+    // Suggest a smaller committee only if the remaining nodes reach the threshold.
     let without = if left.len() >= create.committee.threshold().as_usize() {
         format!("; or make the key with the others: --committee {others}")
     } else {
@@ -107,6 +108,7 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
     let mut failure = Failure::new(format!(
         "{name} is not born: {cause}. Start {nodes} and run the same command again{without}"
     ));
+    // Name the absent nodes in the JSON error too.
     failure.details.nodes = away
         .iter()
         .map(|node| {

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 #[must_use]
 pub fn terms(grant: &KeyGrant, now: Millis) -> String {
     let mut parts = Vec::new();
+    // An empty list is no condition, so it is not mentioned.
     if !grant.operations.is_empty() {
         let operations: Vec<&str> = grant.operations.iter().map(|o| o.as_str()).collect();
         parts.push(format!("to {} only", operations.join(" and ")));
@@ -52,6 +53,7 @@ fn grant_line(grant: &KeyGrant, now: Millis) -> String {
 #[must_use]
 pub fn changes(before: &SetAccess, after: &SetAccess, now: Millis) -> Vec<String> {
     let mut lines = Vec::new();
+    // The new list shows who gains or changes; only the old one shows who loses.
     for grant in &after.grants {
         let to = &grant.to;
         match grant_to(before, to) {
@@ -97,6 +99,7 @@ pub fn json_of(access: &SetAccess) -> Value {
 }
 
 fn grant_json(grant: &KeyGrant) -> Value {
+    // Every grant has all three fields, with null for those that do not apply.
     let (client, key, group) = match &grant.to {
         Grantee::Client { name, client } => (Some(name.as_str()), Some(client.to_string()), None),
         Grantee::Group(name) => (None, None, Some(name.as_str())),
@@ -134,6 +137,7 @@ pub fn group_lines(group: &SetGroup) -> Vec<String> {
         .iter()
         .map(|m| format!("  client        {} ({})", m.name, m.client))
         .collect();
+    // Issuers stand out in capitals, because they admit clients without any order.
     lines.extend(group.issuers.iter().map(|issuer| {
         let longest = span(issuer.longest);
         format!(

@@ -52,6 +52,7 @@ pub(crate) fn findings(canaries: &Canaries, roster: &Roster, now: Millis) -> Vec
         let state = canaries.state(node.index, now);
         let renew = format!("its administrator runs quorate canary sign {name}");
         let drain = format!("quorate share drain {name}");
+        // A lapsed or withdrawn canary may mean compulsion, so the remedy moves shares away.
         let (severity, mend) = match state {
             CanaryState::Valid => return None,
             CanaryState::Unappointed => {

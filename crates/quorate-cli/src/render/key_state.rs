@@ -26,6 +26,7 @@ pub(crate) fn state_lines(state: &SetKeyState) -> Vec<String> {
     if !state.description.is_empty() {
         lines.push(format!("description {}", state.description));
     }
+    // Demands are stored as reserved tags, which `ordinary_tags` leaves out.
     lines.extend(state.ordinary_tags().map(|t| format!("tag         {}={}", t.name, t.value)));
     lines.extend(state.aliases.iter().map(|a| format!("alias       {a}")));
     lines
@@ -79,6 +80,7 @@ pub(crate) fn describe_state(current: &KeyState, roster: &Roster) -> (Vec<String
                 "HAS NOT DESTROYED IT YET: the other nodes must agree first; bring silent ones back"
                     .into()
             }
+            // The remaining nodes have nothing to report.
             _ => continue,
         };
         lines.push(format!("node        {}: {text}", name(node.node)));

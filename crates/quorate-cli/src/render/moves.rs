@@ -48,6 +48,7 @@ impl Before {
     pub fn new(key: &Key, order: &Hash) -> Self {
         let public = key.public();
         let epoch = public.epoch.number;
+        // This very order made the current epoch, so there is nothing to compare.
         if key.epoch().order().hash() == *order {
             return Self::CarriedOut { epoch };
         }
@@ -173,6 +174,7 @@ fn members_not_in(committee: &Committee, other: &Committee) -> Vec<Member> {
 /// The line that names the state which the order is compared with.
 fn baseline(before: &Before) -> String {
     match before {
+        // `seen_last` is set if the current epoch could not be fetched, and holds the reason.
         Before::InForce { epoch, seen_last: None, .. } => {
             format!("  before        epoch {epoch}, in force now")
         }
@@ -294,6 +296,7 @@ fn member_indices(members: &[Member]) -> Vec<u16> {
 pub(super) fn coalitions(roster: &Roster, committee: &Committee) -> Vec<String> {
     const SHOWN: usize = 4;
     let coalitions = all_coalitions(roster, committee);
+    // One coalition on each line, with its holders joined by ` + `.
     let mut lines: Vec<String> =
         coalitions.iter().take(SHOWN).map(|c| format!("    {}", c.join(" + "))).collect();
     if coalitions.len() > SHOWN {

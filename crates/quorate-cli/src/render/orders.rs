@@ -56,6 +56,7 @@ fn describe_order(
         Action::SetAccess(set) => access::order(set, now()),
         Action::SetGroup(group) => access::group_order(group),
     };
+    // Every order ends with the same lines: where and when it is valid, and what it follows.
     lines.extend([
         format!("  cluster       {} ({})", roster.cluster, order.fingerprint),
         format!("  roster        version {} ({})", order.roster_version, order.roster_hash.short()),
@@ -147,6 +148,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         format!("  born when     {} nodes have signed it active", create.q),
     ];
     lines.extend(bounds(action));
+    // Each party's full key stands below its name, for operators to compare.
     for m in create.committee.members() {
         lines.push(format!("  node {:<9}{}", m.index.get(), node(roster, m.index)));
         lines.push(format!("                {}", m.identity));
@@ -158,6 +160,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
     if create.grants.is_empty() {
         lines.push("  client        none: nobody may use it".into());
     }
+    // Show every risk that the order accepts, and every right that it gives.
     if create.danger_concentrated {
         lines.push("  DANGER        one provider or jurisdiction may hold enough shares".into());
     }
@@ -219,6 +222,7 @@ fn rotate_key(rotate: &RotateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         dates.push(format!("  version {last:<6}is due {}, and is the last", due(last)));
     }
     dates.push(format!("  ends          {}", time(rotate.until)));
+    // The empty range inserts the dates below the headline, and removes nothing.
     lines.splice(1..1, dates);
     lines.push("  can use each of them, at the least:".into());
     lines.extend(coalitions(roster, &rotate.create.committee));
@@ -232,6 +236,7 @@ fn rotate_key(rotate: &RotateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
 }
 
 fn import_key(import: &ImportKey, roster: &Roster, issued_at: Millis) -> (Vec<String>, Value) {
+    // An import is a creation with another headline, a stated public key and a dealer.
     let (mut lines, mut json) = create_key(&import.create, roster, issued_at);
     let name = &import.create.name;
     let version = import.create.version;

@@ -15,6 +15,7 @@ pub fn node(roster: &Roster, index: NodeIndex) -> String {
             if n.home == n.location {
                 format!("{} ({}, {})", n.name, n.provider, n.location)
             } else {
+                // Two jurisdictions reach this node: the machine's and the provider's.
                 format!("{} ({}, {} and {})", n.name, n.provider, n.location, n.home)
             }
         },
@@ -37,6 +38,7 @@ pub fn former(cluster: &Cluster, indices: &[NodeIndex]) -> String {
     let departed = cluster.departed();
     let name = |i: &NodeIndex| {
         let before = departed.iter().find(|n| n.index == *i).map(|n| &n.name);
+        // Compare who has the index now with who had it before.
         match (cluster.roster().node(*i).map(|n| &n.name), before) {
             (Some(now), None) => now.to_string(),
             (Some(now), Some(before)) => format!("{before} or {now}, which has its place"),

@@ -20,6 +20,7 @@ pub(crate) fn text(result: &Reconciliation, cluster: &Cluster) -> String {
         METHOD.to_owned(),
         scope(result, cluster),
     ];
+    // Each kind of finding has its own section.
     parts.extend(section(IMPERSONATED, &result.impersonated, line));
     parts.extend(section(FOREIGN, &result.foreign, line));
     parts.extend(section(EXPORTS, &result.exports, line));
@@ -69,6 +70,7 @@ pub(crate) fn json(result: &Reconciliation, cluster: &Cluster) -> Value {
 }
 
 fn verdict(result: &Reconciliation) -> (&'static str, &'static str) {
+    // The word is for JSON, the sentence for people. Findings outweigh missing records.
     if result.has_findings() {
         ("findings", "THE RECORDS DIFFER. The findings below need an explanation.")
     } else if result.is_complete() {
@@ -110,6 +112,7 @@ fn scope(result: &Reconciliation, cluster: &Cluster) -> String {
         result.requests, result.matched
     ));
     lines.push(format!("Answers:  {} found in the logs of their nodes", result.confirmed));
+    // The separator indents every line but the heading.
     lines.join("\n  ")
 }
 
@@ -119,6 +122,7 @@ fn section<T>(
     line: impl Fn(&T) -> String,
 ) -> Option<String> {
     let mut lines: Vec<String> = list.items.iter().map(line).collect();
+    // `items` is bounded, while `total` counts every finding.
     let omitted = list.total - lines.len() as u64;
     if omitted > 0 {
         lines.push(format!("and {omitted} more; a shorter period lists them"));
@@ -131,6 +135,7 @@ fn limits(result: &Reconciliation, cluster: &Cluster) -> Vec<String> {
     let answers = |identity, number| {
         format!("{} of {}", count(number, "answer", "answers"), node(identity, cluster))
     };
+    // Each entry is an item under the heading "What this report could not check".
     let mut limits: Vec<String> = result.unread.iter().map(uses::unread_line).collect();
     for key in &result.denied_keys {
         limits.push(format!("others' uses of key {key}: the reader has no valid grant for it"));
@@ -164,6 +169,7 @@ fn limits(result: &Reconciliation, cluster: &Cluster) -> Vec<String> {
 
 fn unlogged_line(answer: &UnloggedAnswer, cluster: &Cluster) -> String {
     let UnloggedAnswer { at, operation, key, .. } = answer;
+    // The receipt is the node's own signed promise, so print it whole as evidence.
     let proof = answer.receipt.as_ref().map_or_else(
         || "No valid receipt arrived, so only the journal shows this.".to_owned(),
         |receipt| {

@@ -12,6 +12,7 @@ pub fn differences(before: &Roster, after: &Roster) -> Vec<String> {
         after.cluster, before.version, after.version
     )];
     lines.extend(nodes(before, after));
+    // Reduce each party to a name and a description, and compare those.
     let coordinators = [&before.coordinators, &after.coordinators];
     lines.extend(parties(
         "coordinator",
@@ -43,6 +44,7 @@ pub fn differences(before: &Roster, after: &Roster) -> Vec<String> {
 
 fn nodes(before: &Roster, after: &Roster) -> Vec<String> {
     let mut lines = Vec::new();
+    // Nodes are matched by index: first the old roster's, then those that are new.
     for n in &before.nodes {
         match after.node(n.index) {
             None => lines.push(format!("  node {:<4} LEAVES      {}", n.index, node_details(n))),
@@ -86,6 +88,7 @@ type Parties = Vec<(String, String)>;
 
 fn parties(kind: &str, [before, after]: [Parties; 2]) -> Vec<String> {
     let mut lines = Vec::new();
+    // Parties are matched by name, so a new key under an old name is a change.
     for (name, description) in &before {
         match after.iter().find(|(n, _)| n == name) {
             None => lines.push(format!("  {kind} {name} LEAVES: {description}")),

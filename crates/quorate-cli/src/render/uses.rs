@@ -66,6 +66,7 @@ pub fn unread_json(unread: &Unread) -> Value {
 }
 
 pub(crate) fn rfc3339(at: Millis) -> String {
+    // `2027-01-31 14:00:00Z` becomes `2027-01-31T14:00:00.123Z`.
     at.to_string().replace(' ', "T").replace('Z', &format!(".{:03}Z", at.0 % 1000))
 }
 
@@ -75,6 +76,7 @@ fn result(used: &Use, roster: &Roster) -> String {
     };
     if used.outcome() == Outcome::Refused {
         let nodes = names(used.entries.iter().map(|entry| entry.node).collect());
+        // Nodes usually refuse for the same reason, which the set lists once.
         let reasons: BTreeSet<_> = used.entries.iter().filter_map(reason).collect();
         return format!("REFUSED by {nodes}: {}", Vec::from_iter(reasons).join("; "));
     }
@@ -85,6 +87,7 @@ fn result(used: &Use, roster: &Roster) -> String {
         Coverage::Undecided => "undecided, ",
         _ => "",
     };
+    // For example: `granted at 3 (node-1, node-2, node-4), 3 needed`.
     format!("{verdict}granted at {} ({}){needed}", used.granted_at(), names(used.granted_by()))
 }
 

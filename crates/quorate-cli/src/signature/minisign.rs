@@ -63,8 +63,10 @@ impl std::str::FromStr for KeyId {
                     the public key itself (RW…) is taken too";
         if text.len() == 16 {
             let id = u64::from_str_radix(text, 16).map_err(|_| bad(rule))?;
+            // minisign prints the id as a number, and stores it little-endian.
             return Ok(Self(id.to_le_bytes()));
         }
+        // A public key is algorithm (2 bytes) ‖ id (8) ‖ key (32).
         let key: [u8; 42] = decoded(text, rule)?;
         let id = key.strip_prefix(KEY).and_then(|rest| rest.first_chunk());
         id.map(|id| Self(*id)).ok_or_else(|| bad(rule))
@@ -134,7 +136,9 @@ impl Signatures {
     /// Formats the signature file with the given id.
     #[must_use]
     pub fn write_with(&self, id: KeyId, name: &str) -> String {
+        // The second line is algorithm (2 bytes) ‖ key id (8) ‖ signature (64).
         let line = STANDARD.encode([&PREHASHED[..], &id.0, &self.file].concat());
+        // The global signature covers the file's signature and the trusted comment.
         let global = STANDARD.encode(self.global);
         let comment = &self.comment;
         format!("{UNTRUSTED}signature by {name}\n{line}\n{TRUSTED}{comment}\n{global}\n")

@@ -8,6 +8,7 @@ const PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 
 /// Encodes an Ed25519 public key as PEM.
 #[must_use]
 pub fn pem(public_key: &[u8; 32]) -> String {
+    // The key has a fixed size, so all DER before it is constant. PEM lines have 64 columns.
     armored("PUBLIC KEY", &[&PREFIX[..], public_key].concat(), 64)
 }
 

@@ -108,10 +108,12 @@ pub(crate) fn ecdsa_signature(
 fn frame(key_blob: &[u8], namespace: &str, algorithm: &[u8], signature: &[u8]) -> String {
     let mut out = MAGIC.to_vec();
     out.extend(VERSION.to_be_bytes());
+    // The signature is itself a pair of strings: the algorithm's name, and the bytes.
     let mut inner = Vec::new();
     string(&mut inner, algorithm);
     string(&mut inner, signature);
     let hash = Hash::Sha512.name();
+    // OpenSSH's PROTOCOL.sshsig: public key, namespace, a reserved field, hash, signature.
     for part in [key_blob, namespace.as_bytes(), b"", hash, &inner] {
         string(&mut out, part);
     }
@@ -228,6 +230,7 @@ fn string(out: &mut Vec<u8>, part: &[u8]) {
 }
 
 fn take<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    // An SSH string is a big-endian length of four bytes, followed by that many bytes.
     let (length, tail) = rest.split_first_chunk::<4>()?;
     let (part, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
     *rest = tail;

@@ -174,6 +174,7 @@ impl Transport for NodesTransport {
                 let name = name.to_string();
                 let reading = reading.clone();
                 async move {
+                    // On the wire, version 0 asks for the newest.
                     let version = version.map_or(0, KeyVersion::get);
                     let request =
                         reading.request(v1::GetKeyRequest { name, version, fresh: true })?;
@@ -181,6 +182,7 @@ impl Transport for NodesTransport {
                 }
             };
             let outcome = self.pool.ask(&nodes, want, deadline, call).await;
+            // One answer is enough to go on, since the caller verifies the records.
             if outcome.answers.is_empty() {
                 return Err(most_informative(outcome.failures));
             }
@@ -340,6 +342,7 @@ impl Transport for NodesTransport {
                 let request = request.clone();
                 async move { Ok(node(channel).evaluate(deadline.request(request)?).await?.into_inner()) }
             };
+            // ECDSA signers exchange letters first. In direct mode this client carries them.
             let mut outcome = match signers_with_rounds(&request) {
                 Some(signers) => self.pool.carry_rounds(&signers, &request, deadline).await,
                 None => self.pool.ask(&nodes, question.want, deadline, call).await,

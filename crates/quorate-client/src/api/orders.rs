@@ -77,6 +77,7 @@ impl From<Fault> for Ended {
 
 impl From<v1::OrderProgress> for Progress {
     fn from(p: v1::OrderProgress) -> Self {
+        // The message comes from another party, so it is reduced to one line.
         Self {
             step: p.step,
             done: p.done,
@@ -130,6 +131,7 @@ impl OrdersApi {
         let reading = Reading::new(&self.statements, deadline).await;
         let request = reading.request(v1::HeadsRequest { key })?;
         let heads = within(deadline, self.client().heads(request)).await?;
+        // The orders stay raw bytes here. Their typed fields are filled after verification.
         Ok(Heads {
             policy: head_hash("policy_head", &heads.policy_head)?,
             key: head_hash("key_head", &heads.key_head)?,

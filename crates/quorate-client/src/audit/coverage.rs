@@ -58,12 +58,14 @@ impl Committees {
 
     /// Sets the threshold and the coverage of a use.
     pub(super) async fn judge(&mut self, logs: &Logs, used: &mut Use) {
+        // Drawing nonces yields no signature, and a refusal nothing, so neither needs a quorum.
         let draws =
             used.request.as_ref().is_some_and(|r| r.head.operation == Operation::SignCommit);
         if draws || used.outcome() == Outcome::Refused {
             used.coverage = Coverage::NotNeeded;
             return;
         }
+        // The orders are only a cache, which starts over when it is full.
         if self.orders.len().max(self.asked.len()) > MAX_KEYS {
             *self = Self::default();
         }

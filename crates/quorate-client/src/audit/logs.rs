@@ -148,6 +148,7 @@ impl Logs {
     pub(super) fn unread(&self) -> Vec<Unread> {
         let unread = |log: &Log| match (&log.failure, log.archived_until) {
             (Some((unread, _)), _) => Some(unread.clone()),
+            // A log that answers is incomplete too, if part of the period is archived.
             (None, Some(_)) => Some(Unread {
                 node: NodeRef::from_roster(self.cluster.roster(), log.node.index),
                 reason: "its older entries of this period are archived".into(),

@@ -120,6 +120,7 @@ impl Use {
     pub(super) fn new(logged: LoggedUse, node: NodeIndex, index: u64, logged_at: Millis) -> Self {
         let LoggedUse { id, at, key, version, request, export, decision, .. } = logged;
         let entries = vec![UseEntry { node, index, at: logged_at, decision }];
+        // A use begins with one node's entry. Threshold and coverage are determined later.
         Self {
             id,
             at,

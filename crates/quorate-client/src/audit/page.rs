@@ -48,6 +48,7 @@ pub(super) async fn fetch(
 ) -> Result<UsePage, Error> {
     let fingerprint = *client.cluster().fingerprint();
     let bytes = query.to_bytes();
+    // The query is signed, so the node knows its reader even through a coordinator.
     let signature = client.0.identity.sign(Label::SIG_USE_QUERY, fingerprint.as_bytes(), &bytes);
     let signed = &(bytes, signature);
     let open = |(bytes, signature): SignedBytes| {
@@ -66,6 +67,7 @@ pub(super) async fn fetch(
             open(response.map_err(|fault| Error::party(&party, fault))?).ok_or_else(|| {
                 Error::coordinator(&party, "sent a page that the node did not sign for this query")
             })?;
+        // Later pages try this route first.
         client.0.routes.prefer(&route);
         Ok(page)
     };
@@ -117,6 +119,7 @@ impl Verifier {
     }
 
     fn verify_inclusion(&self, node: &Member, page: &UsePage) -> Result<u64, String> {
+        // First, the node must have signed the checkpoint.
         let key = VerifierKey::for_node(
             self.fingerprint.as_bytes(),
             node.index.get(),
@@ -125,6 +128,7 @@ impl Verifier {
         let checkpoint = Note::parse(&page.checkpoint)
             .and_then(|note| LogCheckpoint::open(&note, &key))
             .map_err(|_| "sent an invalid log checkpoint")?;
+        // Then one proof must place all of the page's entries in that tree.
         let leaves: Vec<_> =
             page.entries.iter().map(|entry| (entry.index, leaf_hash(&entry.leaf))).collect();
         if !leaves.is_empty() {
@@ -175,7 +179,7 @@ fn check_progress(query: &UseQuery, page: &UsePage, size: u64) -> Result<(), Str
         return Err(format!("rewound its log from {known} entries to {size}"));
     }
     let (rest, end) = (&page.rest, end.min(size));
-    // The remaining range must shrink, or the node could keep the reader asking for ever.
+    // The remaining range must shrink, or the node could keep the reader asking forever.
     let has_advanced = if query.newest_first {
         rest.start >= start && rest.end < end
     } else {

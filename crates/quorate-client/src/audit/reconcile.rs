@@ -67,6 +67,7 @@ impl<'a> Comparison<'a> {
     ) -> Result<Self, Error> {
         let cluster = client.cluster();
         let journals = Journals::open(paths, *cluster.fingerprint())?;
+        // The scope defaults to the keys in the journals, from their earliest record on.
         let mut keys = if scope.keys.is_empty() { journals.keys.clone() } else { [].into() };
         for name in &scope.keys {
             keys.insert(client.logged_name(name).await?);
@@ -122,7 +123,7 @@ impl<'a> Comparison<'a> {
         // From journals to logs: the answers that are left have shown no entry so far.
         self.find_unlogged(&mut uses.logs, requests).await;
         for unread in uses.unread() {
-            // Each period reads the logs anew. List each kind of failure once for a node.
+            // Each period reads the logs again. List each kind of failure once for a node.
             if !self.report.unread.iter().any(|known| {
                 known.node == unread.node && known.is_proven_fault == unread.is_proven_fault
             }) {
@@ -185,6 +186,7 @@ impl<'a> Comparison<'a> {
                     .roster()
                     .node_by_identity(&node)
                     .map(|entry| Member { index: entry.index, identity: node });
+                // A missing entry is a finding only if the reader could have seen it.
                 if !is_visible || !member.is_some_and(|member| logs.covers(&member, at)) {
                     *self.report.unchecked.entry(node).or_default() += 1;
                     continue;
@@ -228,6 +230,7 @@ impl<'a> Comparison<'a> {
 /// Removes the answers that their nodes have logged at the promised index, and counts them.
 fn remove_logged(cluster: &Cluster, record: &mut JournalRecord, used: &Use) -> u64 {
     let before = record.answers.len();
+    // Without a receipt no index was promised, so any grant by that node counts.
     record.answers.retain(|answer| {
         !used.entries.iter().any(|entry| {
             entry.is_granted()

@@ -45,6 +45,7 @@ impl Uses {
         from: Option<&UseCursor>,
     ) -> Self {
         let mut logs = Logs::new(client, selection);
+        // With a cursor the stream follows the logs, and resumes the uses that were still open.
         let follower = from.map(|cursor| {
             logs.resume(&cursor.positions);
             Follower {
@@ -64,7 +65,7 @@ impl Uses {
     }
 
     /// Returns the next uses, or `None` at the end of the logs. A follower pauses and calls again
-    /// after `None` or an error. If it drops a running call, it must start anew from a cursor.
+    /// after `None` or an error. If it drops a running call, it must restart from a cursor.
     ///
     /// # Errors
     /// [`Error::Party`] or [`Error::Verification`] if no log at all can be read.

@@ -112,7 +112,9 @@ impl Inner {
     }
 
     async fn recent_canaries(&self, since: Option<Instant>) -> Result<Arc<Canaries>, Error> {
+        // The lock is held during the fetch, so concurrent callers can share its result.
         let mut cached = self.canary_demands.canaries.lock().await;
+        // The cache must be recent, and no older than `since`.
         if let Some((at, canaries)) = &*cached
             && at.elapsed() < CANARY_LIFETIME
             && since.is_none_or(|since| *at >= since)

@@ -85,12 +85,14 @@ fn wrong_clock(ahead: i64) -> Option<String> {
         return None;
     }
     let rounded = |unit: u64| (seconds + unit / 2) / unit;
+    // Use the largest unit that fits at least twice.
     let span = match seconds {
         0..120 => format!("{seconds} s"),
         120..7200 => format!("{} min", rounded(60)),
         7200..172_800 => format!("{} h", rounded(3600)),
         _ => format!("{} days", rounded(86_400)),
     };
+    // `ahead` is the nodes' lead, so a positive value means that this clock is slow.
     let direction = if ahead > 0 { "behind" } else { "ahead of" };
     Some(format!(
         "this machine's clock is {span} {direction} the nodes' clocks: set it right (timedatectl set-ntp true)"

@@ -166,6 +166,7 @@ impl KeyFile {
         if let Some(fault) = foreign_format(text) {
             return Err(fault);
         }
+        // What remains is one of the binary formats, written as text.
         let digits = digits(text).ok_or(KeyFileFault::Form)?;
         if matches!(digits.len(), 32 | 64) {
             raw(&digits)?.map(held).ok_or(KeyFileFault::Form)
@@ -285,6 +286,7 @@ impl KeyFile {
                 let bytes = bytes.expose();
                 let secret =
                     SecretScalar::from_bytes(bytes).ok_or(ImportFileError::NotCanonical)?;
+                // Zero is a canonical scalar, but its public key would be the identity.
                 if secret.is_zero() {
                     return Err(ImportFileError::Zero);
                 }
@@ -361,6 +363,7 @@ fn foreign_format(text: &str) -> Option<KeyFileFault> {
                 "jq -r .d FILE | tr _- /+ | sed 's/$/=/' > NUMBER",
             );
         }
+        // The command turns the field `d` from base64url into padded base64.
         return convert("a JSON Web Key", "jq -r .d FILE | tr _- /+ | sed 's/$/=/' > SEED");
     }
     if text.starts_with("AGE-SECRET-KEY-") {

@@ -110,6 +110,7 @@ impl Journals {
         if self.files.get(file).is_some_and(|scanned| scanned.length == length) {
             return Ok(());
         }
+        // Keep only an index: the hours in this file, the keys, and each client's first record.
         let mut hours = BTreeSet::new();
         let damaged = read(file, &self.fingerprint, |record| {
             hours.insert(hour(record.at));
@@ -174,6 +175,7 @@ fn read(
 /// Decodes a line, and removes its checksum if that is correct.
 fn checked(line: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = STANDARD.decode(line).ok()?;
+    // A line is base64(record ‖ checksum), and the checksum is the start of the record's hash.
     let checksum = bytes.split_off(bytes.len().checked_sub(CHECKSUM)?);
     hash32(Label::JOURNAL_RECORD, &[&bytes]).starts_with(&checksum).then_some(bytes)
 }

@@ -43,7 +43,7 @@ impl Signer {
         }
         let note = Note::parse(&answer.checkpoint)?;
         let head = LogCheckpoint::open(&note, &self.key())?.head;
-        // A checkpoint stays valid for ever. Only the statement shows that it is the newest.
+        // A checkpoint stays valid forever. Only the statement shows that it is the newest.
         if head != (TreeHead { size: state.size, root: state.root.0 }) {
             return Err("its checkpoint is not the newest".into());
         }
@@ -109,7 +109,7 @@ fn rest(query: &LogQuery, size: u64, covered: &Range<u64>) -> Checked<Option<Log
         rest.from = covered.end;
         covered.start == asked.start && covered.end < asked.end
     };
-    // A page without progress would keep the caller asking for ever.
+    // A page without progress would keep the caller asking forever.
     if adjoins && !covered.is_empty() {
         Ok(Some(rest))
     } else {
@@ -143,6 +143,7 @@ fn proven(
 ) -> Checked<Vec<LogEntry>> {
     let entries = indices.into_iter().zip(entries).map(|(index, bytes)| LogEntry { index, bytes });
     let entries: Vec<LogEntry> = entries.collect();
+    // Hash the received bytes here, so that the proof covers their content.
     let leaves: Vec<_> =
         entries.iter().map(|entry| (entry.index, leaf_hash(&entry.bytes))).collect();
     verify_batch(head, &leaves, hashes(proof)?)?;

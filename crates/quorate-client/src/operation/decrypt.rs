@@ -138,6 +138,7 @@ impl Client {
                 }
                 Err(error) => return Err(error),
             };
+            // A group that exceeds one request takes several.
             while !group.places.is_empty() {
                 let rest = group.split_off(group.places.len().min(max_items(&key)));
                 let (opened, batch_report) = self.open_group(&key, group, context).await?;
@@ -229,6 +230,7 @@ impl Client {
         let header = head.header();
         let purpose = head.purpose();
         let key = self.named_key(&header.key, header.version, purpose).await?;
+        // A single ciphertext takes the path of a batch with one item.
         let mut group = Group::new(purpose);
         group.push(0, head)?;
         let (mut opened, report) = self.open_group(&key, group, context).await?;
@@ -326,6 +328,7 @@ impl Group {
                 return Err(CiphertextError::Head(defect));
             }
         }
+        // Remember its position in the caller's batch, where its result belongs.
         self.places.push(at);
         Ok(())
     }

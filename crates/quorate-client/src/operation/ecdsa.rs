@@ -151,7 +151,7 @@ impl Client {
             )));
         }
         let epoch = self.in_newest_epoch(key).public().epoch;
-        // Counted once, or concurrent signatures could keep this loop running for ever.
+        // Counted once, or concurrent signatures could keep this loop running forever.
         let mut lacking = count.saturating_sub(self.0.stocks.for_key(key).available(epoch));
         while lacking > 0 {
             let job = Job { goal: Goal::Presign(lacking), context };
@@ -175,6 +175,7 @@ impl Client {
                 tracing::debug!(%error, "cannot draw presignatures in advance");
                 stock.forget_uses();
             }
+            // Naming the guard moves it into the task, which holds it until the refill ends.
             drop(refill);
         });
     }
@@ -184,6 +185,7 @@ impl Client {
     fn in_newest_epoch(&self, key: &Key) -> Key {
         let keys = self.0.keys.lock().unwrap_or_else(PoisonError::into_inner);
         let newer = keys.get(&(key.name().clone(), key.version())).filter(|known| {
+            // A reshare never changes the public key, so another one is not the same key.
             known.public().epoch > key.public().epoch && known.public_key() == key.public_key()
         });
         newer.unwrap_or(key).clone()

@@ -140,7 +140,7 @@ impl Client {
         let mut report = Report::default();
         // Items contain their messages, so the longest one decides the size of a batch.
         let longest = messages.iter().map(|m| m.as_ref().len()).max().unwrap_or(0);
-        // While this guard lives, refills count this call's messages towards their target.
+        // While this guard exists, refills count this call's messages towards their target.
         let demand = Demand::new(self, key, messages.len());
         for batch in messages.chunks(max_messages(key, longest)) {
             let messages: Vec<&[u8]> = batch.iter().map(AsRef::as_ref).collect();

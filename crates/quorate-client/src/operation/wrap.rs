@@ -85,6 +85,7 @@ impl Wrapped {
         if bytes.len() > most {
             return Err(wrong());
         }
+        // The layout is nonce ‖ ciphertext ‖ tag.
         let (nonce, rest) = bytes.split_first_chunk().ok_or_else(wrong)?;
         let (ciphertext, tag) = rest.split_last_chunk().ok_or_else(wrong)?;
         Ok(Self { nonce: *nonce, ciphertext: ciphertext.to_vec(), tag: *tag })
@@ -172,6 +173,7 @@ impl Client {
         key.must_allow(Operation::Wrap)?;
         let mut keys = Vec::with_capacity(inputs.len());
         let mut report = Report::default();
+        // One request holds a limited number of items, so a long list takes several.
         for batch in inputs.chunks(max_items(key)) {
             let work = Proven { inputs: batch, context };
             let (batch_keys, batch_report) =
@@ -304,6 +306,7 @@ impl Unwrapping<'_> {
         inputs: &[&KeyInput],
         quorum: &Quorum,
     ) -> Vec<Result<SecretBytes<32>, CiphertextError>> {
+        // A combined key counts only if it matches the commitment in its ciphertext.
         let keys = combine(call, inputs, quorum)
             .into_iter()
             .zip(self.items)

@@ -62,6 +62,7 @@ async fn answers(routes: Vec<CoordinatorTransport>) -> bool {
     while let Some(answer) = probes.join_next().await {
         if answer.is_ok_and(|answer| answer.map_or_else(|fault| !is_silence(fault.kind), |_| true))
         {
+            // Dropping the set cancels the remaining probes.
             return true;
         }
     }

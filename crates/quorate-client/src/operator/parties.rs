@@ -136,6 +136,7 @@ impl Parties {
     /// Returns the number of the roster's coordinators that a call tries; `None` if it uses none.
     pub(crate) fn coordinators_asked(&self, roster: &Roster) -> Option<usize> {
         match &self.selection {
+            // An empty list means all coordinators of the roster.
             Selection::Coordinators(endpoints) if endpoints.is_empty() => {
                 Some(roster.coordinators.len())
             }

@@ -42,6 +42,7 @@ impl Client {
         let entry = reader.clients().await?.into_iter().find(|entry| entry.client == client);
         let expires_at = Grant::endless((self.0.clock)());
         let grant = entry.and_then(|entry| Some(Grant { client, name: entry.name?, expires_at }));
+        // The proposal is cautious: all members must take part, and it accepts no risk.
         let create = CreateKey {
             name,
             version: KeyVersion::FIRST,

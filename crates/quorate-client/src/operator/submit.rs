@@ -190,6 +190,7 @@ impl Operator {
     /// Converts the last step of a failed order into an error that names the nodes concerned.
     fn failure(&self, last: &Progress) -> Error {
         let cluster = self.cluster();
+        // Culprits make this a failed verification. Absent nodes only make it a failed ceremony.
         if !last.culprits.is_empty() {
             return Error::Verification {
                 culprit: Culprit::Nodes(node_refs(cluster.roster(), &last.culprits)),

@@ -352,6 +352,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                 }
             }
         }
+        // The node has answered, but only under other epochs.
         if let Some(node) = other {
             self.serves_elsewhere(node);
         }
@@ -461,6 +462,7 @@ impl<'c, 'a> Collection<'c, 'a> {
 
     /// Describes why a node gave no usable answer, by the strongest evidence.
     fn describe_absence(&self, node: NodeIndex) -> String {
+        // What the node sent comes first. Failures to reach it are the fallback.
         if self.call.findings.liars.contains(&node) {
             return "answered wrongly".into();
         }

@@ -68,6 +68,7 @@ fn read_in_thread(output: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>>
     thread::spawn(move || {
         let mut output = output.take(MAX_TEXT);
         let mut piece = [0; 1024];
+        // A length of 0 or an error ends the loop, and so does a receiver that has left.
         while let Ok(length @ 1..) = output.read(&mut piece) {
             if send.send(piece[..length].to_vec()).is_err() {
                 break;

@@ -84,7 +84,7 @@ impl EntryCheck {
             return Ok(None);
         }
         let page = logs.entries(self.log.node, &self.tree, from, PAGE).await?;
-        // An empty page before the end would keep `read` at the same index for ever.
+        // An empty page before the end would keep `read` at the same index forever.
         if page.is_empty() {
             return Err(Error::coordinator("the cluster", "sent an empty page of a log"));
         }
@@ -92,6 +92,7 @@ impl EntryCheck {
     }
 
     fn flaws(&self, page: &[LogEntry]) -> Vec<(u64, Flaw)> {
+        // Without the fingerprint, the check skips the clients' signatures.
         let cluster = self.signatures.then_some(&self.log.cluster);
         let flaw = |entry: &LogEntry| {
             Some((entry.index, self.timeline.check(entry.index, &entry.bytes, cluster).err()?))

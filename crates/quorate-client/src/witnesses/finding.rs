@@ -88,6 +88,7 @@ impl fmt::Display for Problem {
             Self::Entries { flaw, count, first } => {
                 let first: Vec<String> = first.iter().map(u64::to_string).collect();
                 let entries = if *count == 1 { "entry that is" } else { "entries that are" };
+                // `first` has only the first few indices, and `count` the total.
                 let more = if *count > first.len() as u64 { ", …" } else { "" };
                 write!(f, "has {count} {entries} {} (at {}{more})", flaw.as_str(), first.join(", "))
             }
@@ -101,6 +102,7 @@ impl fmt::Display for Problem {
                 write!(f, "has {size} entries, but most witnesses have cosigned fewer")
             }
             Self::Silent(reason) => write!(f, "gave no testimony about its peers ({reason})"),
+            // The ranges exclude their end, but the text names the last entry.
             Self::Unread(Range { start, end }, reason) => {
                 write!(
                     f,

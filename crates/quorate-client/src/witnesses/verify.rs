@@ -169,6 +169,7 @@ impl Audit<'_> {
         sizes: Vec<u64>,
     ) -> Option<Offer> {
         let Err(Silence { reason, .. }) = offer else { return offer.ok() };
+        // If the node answers when asked directly, the fault lies with the relays.
         let is_willing = self.relays.offers_directly(&self.log, sizes).await;
         self.problems.push(if is_willing {
             Problem::NotRelayed(reason)
@@ -183,6 +184,7 @@ impl Audit<'_> {
         let fetch =
             |size| async move { relays.clone().offer(log, rand::random(), vec![size]).await.ok() };
         let mut cosigned = Vec::new();
+        // A witness that fails becomes a finding, and the others are still asked.
         for witness in &self.options.outside {
             let name = witness.name().to_owned();
             match witness.cosign(&log, 0, fetch).await {

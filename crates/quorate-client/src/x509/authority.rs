@@ -14,7 +14,7 @@ use yasna::{
 };
 
 /// The certificate of a root or an intermediate authority. Its own signature is not checked: that
-/// is for whoever verifies the chain.
+/// is for anyone who verifies the chain.
 #[derive(Clone, Debug)]
 pub struct Authority {
     pub(super) spki: Vec<u8>,
@@ -58,6 +58,7 @@ impl Authority {
                 "the certificate is no authority's: it needs CA:TRUE and keyCertSign",
             ));
         }
+        // Issued certificates refer to their issuer by this identifier and by its subject.
         let key_id = extensions
             .key_id
             .ok_or_else(|| invalid("the authority's certificate has no subject key identifier"))?;
@@ -83,6 +84,7 @@ impl Authority {
         certificate: &CertificateParams,
         now: Millis,
     ) -> Result<CertificateParams, Error> {
+        // A chain is valid only while all of its certificates are.
         if !self.validity.contains(&date(now)?) || !self.validity.contains(&certificate.not_after) {
             return Err(invalid(format!(
                 "the authority's certificate is valid from {} to {}, which must cover the time \
@@ -92,6 +94,7 @@ impl Authority {
                 certificate.not_after.date()
             )));
         }
+        // A path length limits the authorities below, so it must fall at each level.
         if let IsCa::Ca(BasicConstraints::Constrained(below)) = certificate.is_ca
             && let Some(limit) = self.path_length.filter(|limit| u64::from(below) >= *limit)
         {
@@ -106,6 +109,7 @@ impl Authority {
         if certificate.distinguished_name == self.subject {
             return Err(invalid("the certificate needs another subject than its authority"));
         }
+        // The new certificate refers to its issuer by these two fields.
         let mut issuer = CertificateParams::default();
         issuer.distinguished_name = self.subject.clone();
         issuer.key_identifier_method = KeyIdMethod::PreSpecified(self.key_id.clone());
@@ -114,6 +118,7 @@ impl Authority {
 }
 
 fn read_body(reader: BERReader<'_, '_>) -> ASN1Result<Body> {
+    // The fields of a TBSCertificate, in the sequence of RFC 5280, section 4.1.
     reader.read_sequence(|fields| {
         let _version = fields.next().read_tagged(Tag::context(0), |version| version.read_u8())?;
         let _serial = fields.next().read_der()?;
@@ -141,6 +146,7 @@ fn read_time(reader: BERReader<'_, '_>) -> ASN1Result<OffsetDateTime> {
 fn read_extensions(reader: BERReader<'_, '_>) -> ASN1Result<Extensions> {
     let mut extensions = Extensions::default();
     reader.read_sequence_of(|extension| {
+        // An Extension is an identifier, an optional flag, and DER inside an OCTET STRING.
         extension.read_sequence(|fields| {
             let id = fields.next().read_oid()?;
             let _critical = fields.read_optional(|critical| critical.read_bool())?;
@@ -156,10 +162,12 @@ impl Extensions {
             SUBJECT_KEY_ID => self.key_id = Some(yasna::parse_der(value, |id| id.read_bytes())?),
             KEY_USAGE => {
                 let (bits, _) = yasna::parse_der(value, |bits| bits.read_bitvec_bytes())?;
+                // Without this extension all usages are allowed. With it, the bit must be set.
                 self.forbids_issuing = bits.first().is_none_or(|byte| byte & KEY_CERT_SIGN == 0);
             }
             BASIC_CONSTRAINTS => yasna::parse_der(value, |constraints| {
                 constraints.read_sequence(|fields| {
+                    // DER omits the flag if it has its default, which is false.
                     self.is_authority =
                         fields.read_optional(|flag| flag.read_bool())? == Some(true);
                     self.path_length = fields.read_optional(|length| length.read_u64())?;
@@ -181,6 +189,7 @@ fn read_name(reader: BERReader<'_, '_>) -> ASN1Result<DistinguishedName> {
     let mut name = DistinguishedName::new();
     for set in reader.collect_sequence_of(|set| set.collect_set_of(read_attribute))? {
         match &set[..] {
+            // rcgen keeps one value for each kind, and writes one attribute in each set.
             [(kind, value)] if name.get(kind).is_none() => name.push(kind.clone(), value.clone()),
             _ => return Err(unsupported()),
         }
@@ -192,6 +201,7 @@ fn read_attribute(reader: BERReader<'_, '_>) -> ASN1Result<(DnType, DnValue)> {
     reader.read_sequence(|fields| {
         let kind = DnType::from_oid(fields.next().read_oid()?.components());
         let text = fields.next();
+        // Keep the string type, since verifiers may compare issuer and subject byte by byte.
         let value = match text.lookahead_tag()? {
             TAG_PRINTABLESTRING => {
                 text.read_printable_string()?.try_into().map(DnValue::PrintableString)

@@ -67,6 +67,7 @@ fn escaped(bytes: &mut impl Iterator<Item = u8>) -> Option<u8> {
 }
 
 fn attribute(text: &str) -> Result<(DnType, DnValue), Error> {
+    // Without `=`, the kind is empty and gets the error below.
     let (kind, value) = text.split_once('=').unwrap_or_default();
     let value = value.trim();
     let kind = match kind.trim().to_ascii_uppercase().as_str() {

@@ -54,6 +54,7 @@ impl Usage {
             Self::Server => Some(ExtendedKeyUsagePurpose::ServerAuth),
             Self::Client => Some(ExtendedKeyUsagePurpose::ClientAuth),
             Self::CodeSigning => Some(ExtendedKeyUsagePurpose::CodeSigning),
+            // An authority has no extended usage, which would restrict what it can certify.
             Self::Authority => None,
         }
     }
@@ -97,6 +98,7 @@ impl Profile {
         if let Some(rule) = self.broken_rule() {
             return Err(invalid(rule));
         }
+        // Begin with an end entity's fields, which an authority then extends.
         let mut params = CertificateParams::default();
         params.distinguished_name = self.distinguished_name();
         params.subject_alt_names = self.names.iter().map(|name| name.0.clone()).collect();
@@ -153,6 +155,7 @@ impl Profile {
                  none is taken from a subject or a request",
             );
         }
+        // RFC 5280 allows an empty subject only for an end entity with alternative names.
         if self.subject.is_none() && (is_authority || self.names.is_empty()) {
             return Some("this certificate needs a subject; none is taken from a request");
         }

@@ -27,6 +27,7 @@ impl Request {
         let envelope = Envelope::read(file, REQUEST)?;
         let ((key_algorithm, public_key), spki) = yasna::parse_der(&envelope.body, read_body)
             .map_err(|_| invalid("the certificate request is damaged"))?;
+        // Guess the algorithm from the key's shape. An uncompressed point is 04 ‖ x ‖ y.
         let algorithm = match public_key[..] {
             _ if public_key.len() == 32 => &rcgen::PKCS_ED25519,
             [4, ..] if public_key.len() == 65 => &rcgen::PKCS_ECDSA_P256_SHA256,
@@ -40,6 +41,7 @@ impl Request {
                 "the request's key must be RSA, Ed25519, or an uncompressed point of P-256 or P-384",
             ));
         }
+        // Verify with an algorithm of webpki that matches both identifiers in the request.
         let is_signed = webpki::ALL_VERIFICATION_ALGS.iter().any(|known| {
             known.public_key_alg_id()[..] == key_algorithm[..]
                 && without_null(&known.signature_alg_id()[..]) == without_null(&envelope.algorithm)
@@ -81,6 +83,7 @@ type KeyInfo = (Vec<u8>, Vec<u8>);
 
 /// Returns the `SubjectPublicKeyInfo` of a request, in parts and as a whole.
 fn read_body<'a>(reader: BERReader<'a, '_>) -> ASN1Result<(KeyInfo, &'a [u8])> {
+    // The CertificationRequestInfo of RFC 2986. Only its key is taken over.
     reader.read_sequence(|fields| {
         let _version = fields.next().read_u8()?;
         let _subject = fields.next().read_der()?;

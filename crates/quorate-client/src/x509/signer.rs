@@ -77,6 +77,7 @@ impl Client {
         // `sign` waits for the nodes, which a worker of the runtime must never do.
         let task = tokio::task::spawn_blocking(move || {
             work(&signer).map_err(|error| {
+                // rcgen's error cannot carry ours, so prefer the one that the signer has stored.
                 signer.failure.take().unwrap_or_else(|| invalid(error.to_string()))
             })
         });
@@ -109,6 +110,7 @@ impl PublicKeyData for QuorumKey {
 impl SigningKey for QuorumKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
         self.runtime.block_on(self.signature(message)).map_err(|error| {
+            // rcgen's error has no room for a cause, so keep ours for `with_x509_key`.
             self.failure.replace(Some(error));
             rcgen::Error::RemoteKeyError
         })

@@ -21,10 +21,12 @@ pub(crate) fn spawn_tasks(
     let mut tasks = JoinSet::new();
     tasks.spawn(sweep_regularly(Arc::clone(state)));
     tasks.spawn(release_answers(Arc::clone(state)));
+    // Each outside witness has its own task, so a slow one delays no other.
     for witness in witnesses {
         tasks.spawn(submit_to(Arc::clone(state), witness));
     }
     let stop = stop.clone();
+    // This task owns the set, which would abort all others if it were dropped here.
     tokio::spawn(async move {
         stop.cancelled().await;
         tasks.shutdown().await;

@@ -93,6 +93,7 @@ impl State {
             // A node without digests could hold any order, so the caller must read the full lists.
             let answer = answer?;
             self.inventory.is_large.fetch_or(answer.orders > MANY_ORDERS, Ordering::Relaxed);
+            // A node that sends anything but one digest for each bucket is left out.
             if let (digests, []) = answer.digests.as_chunks()
                 && digests.len() == BUCKETS
             {
@@ -159,6 +160,7 @@ impl State {
 pub(crate) fn distinct(digests: &Digests) -> Wanted {
     let mut wanted = Wanted::new();
     for (node, digests) in digests {
+        // The key is a bucket's number and digest, so nodes with equal content share it.
         for bucket in (0..).zip(digests.iter().copied()).filter(|(_, digest)| *digest != EMPTY) {
             wanted.entry(bucket).or_default().push(*node);
         }

@@ -32,6 +32,7 @@ impl State {
         );
         let cluster = self.cluster();
         let awaited = self.overdue_schedules().concat();
+        // Go by the roster, not by the answers, so that silent nodes get an entry too.
         let nodes = cluster.roster().nodes.iter().map(|node| {
             let mut health =
                 self.describe(node, reports.remove(&node.index), failed.get(&node.index));
@@ -68,6 +69,7 @@ impl State {
                 detail(report.as_ref(), fault, split, node.index)
             },
             quarantine: match (split, &report) {
+                // An alarm known here overrides what the node says about itself.
                 (Some(split), _) => split.word().to_owned(),
                 (None, Some(report)) => report.quarantine.clone(),
                 (None, None) => String::new(),
@@ -98,6 +100,7 @@ fn detail(
         (None, None) => String::new(),
     };
     match split {
+        // Add the alarm only if the node does not report it already.
         Some(split) if !reported.contains(split.as_str()) => {
             let alarm = format!("ALARM: {}: quorate cluster replace {node}", split.as_str());
             if reported.is_empty() { alarm } else { format!("{alarm}; it says: {reported}") }

@@ -142,6 +142,7 @@ fn merge_version(versions: &mut BTreeMap<u32, VersionSummary>, mut reported: Ver
     if rank(known) < rank(&reported) {
         std::mem::swap(known, &mut reported);
     }
+    // `known` is now the higher one. Nodes that serve a lower epoch count as unsettled.
     if known.epoch == reported.epoch {
         known.serving.append(&mut reported.serving)
     } else {

@@ -73,6 +73,7 @@ impl State {
         });
         let answers = outcome.await.answers;
         let cluster = self.cluster();
+        // One valid order is enough, since a node cannot forge the operators' signatures.
         answers
             .iter()
             .filter_map(|(_, order)| SignedOrder::from_bytes(order).ok())

@@ -155,6 +155,7 @@ impl State {
                 Err(_) => {}
             }
         }
+        // Every node must end up in one of the two lists.
         for node in nodes.iter().filter(|n| !applied.contains(n)) {
             failed.entry(*node).or_insert_with(|| Fault::unavailable("the call was ended"));
         }
@@ -198,7 +199,7 @@ impl Delivery {
     }
 
     fn most_useful_fault(&self) -> Fault {
-        // A refusal explains what is wrong with the order, and an outage does not.
+        // A refusal explains the order's fault, and an outage does not.
         let refusal = self.failed.values().find(|fault| fault.kind.is_decision());
         let fault = refusal.or_else(|| self.failed.values().next());
         fault.cloned().unwrap_or_else(|| Fault::unavailable("no node was asked"))

@@ -48,6 +48,7 @@ impl State {
         let agree = chains.iter().all(|heads| heads.iter().all(|head| *head == heads[0]));
         let predecessors = if agree { BTreeMap::new() } else { self.predecessors(deadline).await };
         let [policy, key, rotation] = chains.map(|heads| furthest(&heads, &predecessors));
+        // Take each head's order from a node that has reported that head.
         let key_order = answers.iter().find(|a| a.key_head == key.0).map(|a| &a.key_order);
         let rotation_order =
             answers.iter().find(|a| a.rotation_head == rotation.0).map(|a| &a.rotation_order);

@@ -27,6 +27,7 @@ pub(super) struct Delay {
 impl Delay {
     /// Records an epoch number, and returns the milliseconds since that number last grew.
     fn epoch_age(&mut self, number: u64, at: Millis) -> u64 {
+        // A higher number restarts the count. An equal or lower one leaves it running.
         self.epoch.take_if(|(known, _)| *known < number);
         let (_, since) = self.epoch.get_or_insert((number, at));
         at.0.saturating_sub(since.0)

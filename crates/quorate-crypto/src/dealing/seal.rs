@@ -55,6 +55,7 @@ pub(super) fn seal(
     value: &SecretScalar,
 ) -> Option<[u8; SEALED_LEN]> {
     let mut out = [0; SEALED_LEN];
+    // The result is encrypted value (32 bytes) ‖ tag.
     let (body, tag) = out.split_at_mut(32);
     body.copy_from_slice(&value.to_bytes()[..]);
     let sealed = cipher(shared, binding)?.encrypt_inout_detached(
@@ -99,6 +100,7 @@ pub(super) fn open(
 fn cipher(shared: &RistrettoPoint, binding: &[u8; 64]) -> Option<ChaCha20Poly1305> {
     let ikm = Zeroizing::new(encode_point(shared));
     let mut key = Zeroizing::new([0; 32]);
+    // key = HKDF-SHA-512(salt: the label, secret: the shared point, info: the binding)
     Hkdf::<Sha512>::new(Some(Label::DEALING_SEAL.as_bytes()), &ikm[..])
         .expand(binding, &mut key[..])
         .ok()?;

@@ -114,6 +114,7 @@ impl Dealing {
         let n = self.values.len();
         // The 164 bytes are two counts, two proofs and E.
         let mut out = Vec::with_capacity(164 + 32 * t + (2 + SEALED_LEN) * n);
+        // count ‖ commitments ‖ proof of knowledge ‖ E ‖ count ‖ (index ‖ sealed value)…
         push_count(&mut out, t);
         out.extend(self.commitments.as_flattened());
         out.extend_from_slice(&self.knowledge.0);

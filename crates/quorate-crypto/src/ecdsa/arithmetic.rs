@@ -20,6 +20,7 @@ pub(super) fn reduce<C: Arithmetic>(bytes: &[u8; 32]) -> C::Scalar {
     let mut repr = FieldBytes::<C>::default();
     repr.copy_from_slice(bytes);
     let scalar = <C::Scalar as Reduce<FieldBytes<C>>>::reduce(&repr);
+    // The number can be a secret, so wipe this copy.
     repr[..].zeroize();
     scalar
 }

@@ -70,6 +70,7 @@ impl Attempt {
     }
 
     fn by_peer<'a>(&self, letters: &'a [Letter]) -> Result<Vec<&'a [u8]>, AttemptError> {
+        // With the right count and a letter from every peer, none can be surplus or doubled.
         if letters.len() + 1 != self.plan.signers.len() {
             return Err(AttemptError::Delivery);
         }
@@ -83,6 +84,7 @@ impl Attempt {
 
     fn run(self, letters: &[&[u8]]) -> Result<Step, AttemptError> {
         match self.stage {
+            // Round 1: each peer's signed hello yields an encrypted channel to that peer.
             Stage::ExpectHellos { engine, handshakes } => {
                 let mut channels = Vec::with_capacity(letters.len());
                 let mut links = Vec::with_capacity(letters.len());
@@ -91,6 +93,7 @@ impl Attempt {
                     channels.push(channel);
                     links.push(link);
                 }
+                // The signing protocol itself begins, and its first messages are round 2.
                 let progress = engine.start(self.plan.clone(), links)?;
                 Ok(next_step(self.plan, 2, channels, progress))
             }
@@ -116,6 +119,7 @@ impl fmt::Debug for Attempt {
 fn next_step(plan: Plan, round: u8, channels: Vec<Channel>, progress: Progress) -> Step {
     match progress {
         Progress::Send(rounds, bodies) => {
+            // Channels and bodies are in the same order, with one for each peer.
             let letters = channels
                 .iter()
                 .zip(&bodies)

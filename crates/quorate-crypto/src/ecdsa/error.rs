@@ -47,7 +47,7 @@ impl AttemptError {
         }
     }
 
-    /// Returns the peer with which the attempt failed, whoever is at fault.
+    /// Returns the peer with which the attempt failed, regardless of fault.
     #[must_use]
     pub const fn peer(self) -> Option<ShareIndex> {
         match self {

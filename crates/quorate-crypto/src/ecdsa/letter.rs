@@ -60,6 +60,7 @@ pub(super) struct Route {
 impl Route {
     /// Returns the bytes that the sender of a hello signs.
     fn statement(&self, from: ShareIndex, to: ShareIndex, hello: &[u8]) -> Vec<u8> {
+        // The attempt and both indices keep a hello from being redirected or reflected.
         [&self.attempt[..], &from.get().to_be_bytes(), &to.get().to_be_bytes(), hello].concat()
     }
 }
@@ -89,6 +90,7 @@ impl Handshake {
         rng: &mut impl CryptoRng,
     ) -> (Self, Letter) {
         let ephemeral = SecretScalar::random(rng);
+        // The hello is ephemeral point ‖ tag, followed by a signature that binds it to the route.
         let mut hello = [encode_point(&ephemeral.public()), own_tag].concat();
         let own_statement = route.statement(route.own, route.peer, &hello);
         hello.extend(identity.sign(Label::SIG_ECDSA_HELLO, &route.fingerprint, &own_statement).0);
@@ -101,6 +103,7 @@ impl Handshake {
     pub(super) fn finish(&self, letter: &[u8]) -> Result<(Channel, Link), AttemptError> {
         let Route { own, peer, .. } = self.route;
         let unreadable = AttemptError::Unreadable(peer);
+        // The letter is ephemeral point (32 bytes) ‖ tag (32) ‖ signature (64).
         let (hello, signature) = letter.split_last_chunk::<64>().ok_or(unreadable)?;
         let ([point, peer_tag], []) = hello.as_chunks::<32>() else { return Err(unreadable) };
         let statement = self.route.statement(peer, own, hello);
@@ -113,12 +116,15 @@ impl Handshake {
                 &Signature(*signature),
             )
             .map_err(|_| unreadable)?;
+        // Until here the carrier could be at fault. A bad point that is signed is the peer's lie.
         let point = decode_point(point).map_err(|_| AttemptError::Lie(peer))?;
+        // Diffie–Hellman between the two ephemeral keys.
         let shared = Zeroizing::new(encode_point(&(self.ephemeral.expose() * point)));
 
         // Every key depends on both hellos. After a replayed hello, no letter opens.
         let outward = [&self.own_statement[..], &statement[..]];
         let inward = [&statement[..], &self.own_statement[..]];
+        // Both sides need the same seed for their shares of zero, so order the hellos by index.
         let ascending = if own < peer { outward } else { inward };
         let channel = Channel {
             own,
@@ -138,6 +144,7 @@ pub(super) fn stated_tag(hello: &[u8]) -> &[u8] {
 
 fn derive(shared: &[u8; 32], label: Label, statements: &[&[u8]]) -> SecretBytes<32> {
     let mut key = Zeroizing::new([0; 32]);
+    // key = HKDF-SHA-512(salt: label, secret: shared, info: H(label, statements…))
     Hkdf::<Sha512>::new(Some(label.as_bytes()), shared)
         .expand(&hash(label, statements), &mut key[..])
         .expect("HKDF can produce 32 bytes");
@@ -154,6 +161,7 @@ pub(super) struct Channel {
 
 impl Channel {
     pub(super) fn seal(&self, round: u8, body: &[u8]) -> Letter {
+        // The letter is ciphertext ‖ tag. Both sides know the round, so no nonce is sent.
         let mut bytes = Vec::with_capacity(body.len() + TAG_LEN);
         bytes.extend_from_slice(body);
         let tag = ChaCha20Poly1305::new(self.sending.expose().into())
@@ -170,6 +178,7 @@ impl Channel {
         }
         let (sealed, tag) = letter.split_last_chunk::<TAG_LEN>().ok_or(unreadable)?;
         let mut body = Zeroizing::new(sealed.to_vec());
+        // Each direction of an attempt has its own key, so the round's number suffices as a nonce.
         ChaCha20Poly1305::new(self.receiving.expose().into())
             .decrypt_inout_detached(
                 &nonce(round),

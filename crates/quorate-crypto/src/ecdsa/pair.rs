@@ -63,6 +63,7 @@ impl<C: Arithmetic> Pairs<C> {
     pub(super) fn tag(&self, peer: ShareIndex, fresh: [u8; 32]) -> [u8; 32] {
         let mut slots = self.slots();
         let slot = slots.entry(peer).or_insert(Slot { tag: fresh, pair: None });
+        // A new tag tells the peer that the old pair is gone.
         if slot.pair.as_ref().is_some_and(|pair| pair.is_erased()) {
             *slot = Slot { tag: fresh, pair: None };
         }
@@ -72,8 +73,10 @@ impl<C: Arithmetic> Pairs<C> {
     /// Returns the pair with the link's tags. Concurrent attempts get the same one.
     pub(super) fn select(&self, link: &Link) -> Result<Arc<Pair<C>>, AttemptError> {
         let mut slots = self.slots();
+        // If this side's tag has changed since the hello, the attempt is out of date.
         let slot = slots.get_mut(&link.peer).filter(|slot| slot.tag == link.own_tag);
         let slot = slot.ok_or(AttemptError::Stale(link.peer))?;
+        // Each direction has an id: H(epoch, sender's index ‖ tag, receiver's index ‖ tag).
         let own = [&self.own.get().to_be_bytes()[..], &link.own_tag].concat();
         let peer = [&link.peer.get().to_be_bytes()[..], &link.peer_tag].concat();
         let sending = hash32(Label::ECDSA_PAIR, &[&self.epoch, &own, &peer]);
@@ -146,6 +149,7 @@ impl<C: Arithmetic> Pair<C> {
     pub(super) fn lock(&self) -> Result<LockedPair<'_, C>, AttemptError> {
         match self.state.lock() {
             Ok(state) if !self.is_erased() => Ok(LockedPair { pair: self, state }),
+            // A poisoned lock counts like an erasure, since the state may be half updated.
             _ => Err(AttemptError::Stale(self.peer)),
         }
     }
@@ -177,6 +181,7 @@ impl<C: Arithmetic> LockedPair<'_, C> {
 
     /// Returns this side's offer, which is empty once the peer is known to have it.
     pub(super) fn offer(&mut self) -> Result<Body, AttemptError> {
+        // An offer is drawn once for each pair. Later attempts repeat it.
         if let State::Offered { offer, .. } | State::Ready { offer, .. } = &*self.state {
             return Ok(offer.clone());
         }
@@ -213,6 +218,7 @@ impl<C: Arithmetic> LockedPair<'_, C> {
             self.erase();
             return Err(AttemptError::Stale(self.peer()));
         }
+        // The peer evidently has this side's offer, so stop sending it.
         if let State::Ready { offer, .. } = &mut *self.state {
             *offer = Body::default();
         }
@@ -265,6 +271,7 @@ impl<C: Arithmetic> OfferSecrets<C> {
         peer_offer: &[u8],
     ) -> Option<(MulSender<C>, MulReceiver<C>)> {
         let offer: Offer<C> = wire::decode(peer_offer)?;
+        // OT extension swaps the roles: the multiplication's sender is the base OT's receiver.
         let sender = MulSender::<C>::init_phase2(
             &self.ot_receiver,
             &pair.sending,
@@ -274,6 +281,7 @@ impl<C: Arithmetic> OfferSecrets<C> {
             &offer.gadget_nonce,
         )
         .ok()?;
+        // A pair multiplies in both directions, so set up the opposite role too.
         let receiver = MulReceiver::<C>::init_phase2(
             &self.ot_sender,
             &pair.receiving,

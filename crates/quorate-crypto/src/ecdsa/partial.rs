@@ -72,7 +72,7 @@ impl Presignature {
     /// Signs a message, in constant time for the secrets.
     ///
     /// # Security
-    /// There is no form for a digest. Whoever knows the nonce point and then chooses a digest
+    /// There is no form for a digest. Anyone who knows the nonce point and then chooses a digest
     /// freely can turn its signature into one of any message.
     #[must_use]
     pub fn sign(self, message: &[u8]) -> Partial {
@@ -122,6 +122,7 @@ pub fn combine(
     }
     let signature =
         Signature::from_bytes([first.r, s].as_flattened()).map_err(|_| CombineError::Invalid)?;
+    // Partials carry no proofs, so only the finished signature shows a wrong one.
     verify_digest(key, digest, &signature).map_err(|_| CombineError::Invalid)?;
     Ok(signature)
 }
@@ -132,10 +133,13 @@ fn low_s<C: Arithmetic>(partials: &[(ShareIndex, Partial)]) -> Result<[u8; 32], 
     let mut w = <C::Scalar as Field>::ZERO;
     for (signer, partial) in partials {
         let malformed = CombineError::Malformed(*signer);
+        // `r` is not summed, but must be a canonical scalar too.
         decode_scalar::<C>(&partial.r).ok_or(malformed)?;
         u += decode_scalar::<C>(&partial.u).ok_or(malformed)?;
         w += decode_scalar::<C>(&partial.w).ok_or(malformed)?;
     }
+    // With nonce k and mask φ, u = k·φ and w = (digest + r·key)·φ, so the mask cancels.
     let s = w * Field::invert(&u).into_option().ok_or(CombineError::Invalid)?;
+    // Both s and −s are valid. Some verifiers, such as Bitcoin's, accept only the lower one.
     Ok(encode_scalar::<C>(&if bool::from(s.is_high()) { -s } else { s }))
 }

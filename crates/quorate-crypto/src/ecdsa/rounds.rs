@@ -83,6 +83,7 @@ impl<C: Arithmetic> Engine for CurveEngine<C> {
     }
 
     fn start(self: Arc<Self>, plan: Plan, links: Vec<Link>) -> Result<Progress, AttemptError> {
+        // Find the pair for each peer, and send its offer, which is empty after the set-up.
         let pairs: Vec<_> =
             links.iter().map(|link| self.pairs.select(link)).collect::<Result<_, _>>()?;
         let offers = pairs.iter().map(|pair| pair.lock()?.offer()).collect::<Result<_, _>>()?;
@@ -144,6 +145,7 @@ impl<C: Arithmetic> Rounds for ExpectCommits<C> {
         let mut kept = Vec::with_capacity(committed.len());
         let mut replies: Vec<Multiply<C>> = vec![Vec::new(); bodies.len()];
         session.check(|pairs| {
+            // Letters arrive by peer. Regroup their messages by slot, one slot for each signature.
             let mut inbox = vec![Vec::new(); committed.len()];
             for (pair, body) in pairs.iter_mut().zip(bodies) {
                 let commit: Commit = wire::decode(body).ok_or(AttemptError::Lie(pair.peer()))?;
@@ -158,6 +160,7 @@ impl<C: Arithmetic> Rounds for ExpectCommits<C> {
                     .sign_phase2(&session.data(slot), own, by_peer, &inbox[slot])
                     .map_err(|abort| session.judge(&abort))?;
                 kept.push((own, by_peer));
+                // Regroup the other way: each peer gets one letter for all slots.
                 for (reply, message) in replies.iter_mut().zip(messages) {
                     reply.push(message);
                 }
@@ -178,6 +181,7 @@ impl<C: Arithmetic> Rounds for ExpectProducts<C> {
     fn advance(self: Box<Self>, bodies: &[Body]) -> Result<Progress, AttemptError> {
         let Self { session, kept } = *self;
         session.check(|pairs| {
+            // Regroup the peers' messages by slot, as in the round before.
             let mut inbox = vec![Vec::new(); kept.len()];
             for (peer, body) in session.plan.peers().zip(bodies) {
                 let messages: Multiply<C> = wire::decode(body).ok_or(AttemptError::Lie(peer))?;
@@ -191,12 +195,15 @@ impl<C: Arithmetic> Rounds for ExpectProducts<C> {
                 let (x, shares) = party
                     .sign_phase3(&session.data(slot), own, by_peer, &inbox[slot])
                     .map_err(|abort| session.judge(&abort))?;
+                // r is the x coordinate of the joint nonce point, modulo the group's order.
                 let r = reduce::<C>(&decode_hex(&x).ok_or(AttemptError::Internal)?);
                 let [r, u, w] = [&r, &shares.u, &shares.w].map(encode_scalar::<C>);
                 let partial = Partial { r, u, w };
+                // A task to sign has a single slot, so this share is the whole result.
                 if let Task::Sign(_) = session.plan.task {
                     return Ok(Progress::Done(Step::Signed(partial)));
                 }
+                // Keep the mask, which is needed to add a digest to `w` later.
                 presignatures.push(Presignature::new(session.engine.curve, partial, mask));
             }
             Ok(Progress::Done(Step::Presigned(presignatures)))
@@ -261,9 +268,11 @@ impl<C: Arithmetic> Session<C> {
                 | AbortReason::CommitmentMismatch { counterparty }
                 | AbortReason::TrivialInstancePoint { counterparty },
             ) => counterparty,
+            // Only the sum over all signers is wrong, which identifies nobody.
             (_, AbortReason::PolynomialInconsistency) => return AttemptError::Inconsistent,
             _ => return AttemptError::Internal,
         };
+        // Translate the engine's number back into a node's index.
         let liar = self.plan.peers().find(|peer| self.number(*peer) == *liar);
         liar.map_or(AttemptError::Internal, AttemptError::Lie)
     }
@@ -272,7 +281,9 @@ impl<C: Arithmetic> Session<C> {
     fn party(&self, pairs: &[LockedPair<'_, C>]) -> Result<Party<C>, AttemptError> {
         let Plan { signers, position, .. } = &self.plan;
         let count = u8::try_from(signers.len()).map_err(|_| AttemptError::Internal)?;
+        // The engine numbers the signers from 1. The factor adapts the share to that numbering.
         let factor = renumbering::<C>(signers, *position).ok_or(AttemptError::Internal)?;
+        // One side of a pair adds what its seed yields and the other subtracts it, giving zero.
         let seeds = self.links.iter().map(|link| SeedPair {
             lowest_index: self.plan.own() < link.peer,
             index_counterparty: self.number(link.peer),
@@ -298,6 +309,7 @@ impl<C: Arithmetic> Session<C> {
             },
             address: String::new(),
         };
+        // Add the multipliers from the set-up with each peer, one for each direction.
         for pair in pairs {
             let (sender, receiver) = pair.multipliers()?;
             party.mul_senders.insert(self.number(pair.peer()), sender);
@@ -313,6 +325,7 @@ impl<C: Arithmetic> Session<C> {
             counterparties: self.plan.peers().map(|peer| self.number(peer)).collect(),
             message_hash: match self.plan.task {
                 Task::Sign(digest) => digest,
+                // With a zero digest, `w` lacks only the message's term, which is added later.
                 Task::Presign(_) => [0; 32],
             },
         }
@@ -320,6 +333,7 @@ impl<C: Arithmetic> Session<C> {
 
     /// Returns the position, from 1, by which the crate knows a signer.
     fn number(&self, signer: ShareIndex) -> PartyIndex {
+        // The list is sorted, so this counts the signers up to and including this one.
         let position = self.plan.signers.partition_point(|other| *other <= signer);
         let number = u8::try_from(position).ok().and_then(|number| PartyIndex::new(number).ok());
         number.expect("a signer is one of at most 64")

@@ -44,10 +44,11 @@ impl Task {
 /// Returns the most presignatures that one attempt of so many signers draws.
 #[must_use]
 pub fn max_batch(signers: usize) -> usize {
+    // Each presignature needs multiplications with every peer, so more peers mean fewer.
     (BATCH_MULTIPLICATIONS / signers.saturating_sub(1).max(1)).max(1)
 }
 
-/// A node's share of one epoch of a key, with the set-up of its pairs. It lives in memory only.
+/// A node's share of one epoch of a key, with the set-up of its pairs. It is kept in memory only.
 ///
 /// Clones and attempts refer to the same secrets, and the last of them wipes these.
 #[derive(Clone)]
@@ -100,8 +101,10 @@ impl Signer {
         rng: &mut impl CryptoRng,
     ) -> Result<(Attempt, Vec<Letter>), AttemptError> {
         let mut signers = signers.to_vec();
+        // Sorting gives all signers the same plan, however their lists were ordered.
         signers.sort_unstable();
         let plan = self.plan(id, &signers, task)?;
+        // The peers remain, and each gets a hello of its own.
         signers.remove(plan.position);
         // A vector that grows would leave copies of the ephemeral secrets behind.
         let mut handshakes = Vec::with_capacity(signers.len());
@@ -137,12 +140,14 @@ impl Signer {
         task: Task,
     ) -> Result<Plan, AttemptError> {
         let signers: Vec<_> = sorted.iter().map(|(index, _)| *index).collect();
+        // A strictly ascending list has no index twice.
         let distinct = signers.is_sorted_by(|a, b| a < b);
         if !distinct || signers.len() != self.threshold.as_usize() || signers.len() > MAX_COMMITTEE
         {
             return Err(AttemptError::Signers);
         }
         let own = (self.index, self.identity.public());
+        // This node must be listed under both its index and its identity.
         let position = sorted.binary_search(&own).map_err(|_| AttemptError::Signers)?;
         let max = max_batch(signers.len());
         if !(1..=max).contains(&task.count()) {
@@ -153,6 +158,7 @@ impl Signer {
             members.extend_from_slice(&index.get().to_be_bytes());
             members.extend_from_slice(identity.as_bytes());
         }
+        // Hellos are bound to this hash, so signers who disagree on any input cannot proceed.
         let hash = hash32(Label::ECDSA_ATTEMPT, &[&self.epoch, id, &members, &task.encode()]);
         Ok(Plan { hash, signers, position, task })
     }

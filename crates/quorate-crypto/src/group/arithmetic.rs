@@ -68,6 +68,7 @@ pub(crate) trait GroupScalar: PrimeField + FromUniformBytes<64> + Zeroize {
         let mut repr = Self::Repr::default();
         repr.as_mut().copy_from_slice(bytes);
         let scalar = Self::from_repr(repr);
+        // The bytes can be a share, so wipe this copy.
         repr.as_mut().zeroize();
         scalar.into()
     }

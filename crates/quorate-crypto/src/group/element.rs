@@ -52,6 +52,7 @@ impl Group {
         match self {
             Self::Ristretto255 => decode_point(bytes).map(Element::Ristretto),
             Self::Edwards25519 => decode_edwards(bytes).map(Element::Edwards),
+            // A point on these curves has 33 bytes, so no 32 bytes encode one.
             Self::P256 | Self::Secp256k1 => Err(DecodeError::Point),
         }
     }

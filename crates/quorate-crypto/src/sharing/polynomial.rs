@@ -104,6 +104,7 @@ impl Polynomial {
         bytes: &[u8],
     ) -> Result<Self, PolynomialError> {
         let expected = 32 * t.as_usize();
+        // The empty pattern requires that no bytes remain after the last whole scalar.
         let (chunks, []) = bytes.as_chunks::<32>() else {
             return Err(PolynomialError::Length { expected, got: bytes.len() });
         };

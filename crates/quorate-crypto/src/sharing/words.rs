@@ -14,6 +14,7 @@ impl Group {
     /// Returns the number of 32-byte words that encode `t` commitments.
     #[must_use]
     pub const fn commitment_words(self, t: usize) -> usize {
+        // On ECDSA's curves: one word for the key's digest, then 33 bytes a point, rounded up.
         if self.curve().is_some() { 1 + (COMPRESSED_LEN * t).div_ceil(32) } else { t }
     }
 }
@@ -24,6 +25,7 @@ pub(super) fn encode(points: &[Element]) -> Vec<PointBytes> {
     if group.curve().is_none() {
         return points.iter().map(Element::encode).collect();
     }
+    // Points of 33 bytes fit no word: digest of the first ‖ all points ‖ zero padding.
     let mut bytes = points[0].encode().to_vec();
     bytes.extend(points.iter().flat_map(Element::to_bytes));
     bytes.resize(32 * group.commitment_words(points.len()), 0);

@@ -200,6 +200,7 @@ fn weight_seed(statements: &[&Statement], rng: &mut impl CryptoRng) -> [u8; 64] 
 /// Returns two independent 128-bit weights for item `i`.
 fn weights(seed: &[u8; 64], i: u64) -> (Scalar, Scalar) {
     let wide = hash(Label::TDH2_WEIGHTS, &[seed, &i.to_be_bytes()]);
+    // The weights are bytes 0..16 and 16..32 of the hash.
     let [p, q] = [0, 16].map(|at| {
         let mut low = [0; 16];
         low.copy_from_slice(&wide[at..at + 16]);

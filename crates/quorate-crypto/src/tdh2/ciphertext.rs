@@ -72,6 +72,7 @@ impl Ciphertext {
     #[must_use]
     pub fn to_bytes(&self) -> [u8; CIPHERTEXT_LEN] {
         let mut out = [0; CIPHERTEXT_LEN];
+        // All fields have fixed sizes, so they follow each other without lengths.
         let fields: [&[u8]; 7] =
             [&self.u, &self.u2, &self.w, &self.w2, &self.z, &self.commitment, &self.wrapped];
         let mut unfilled = &mut out[..];

@@ -125,6 +125,7 @@ impl Combiner {
     ) -> Vec<Result<SecretBytes<32>, OpenError>> {
         let partials: Vec<&[PointBytes]> = items.iter().map(|(_, _, partials)| *partials).collect();
         let mut opened = Vec::with_capacity(items.len());
+        // Combine the partials of all items at once. A bad item fails only its own result.
         for (shared, (header, ciphertext, _)) in self.shared_batch(&partials).iter().zip(items) {
             let shared = shared.as_ref().map_err(|e| *e);
             opened.push(shared.and_then(|s| unwrap(binding, label, header, ciphertext, s)));

@@ -49,6 +49,7 @@ struct NonceSeed<'a> {
 impl NonceSeed<'_> {
     /// Returns `r` for 0 and `s` for 1.
     fn scalar(&self, which: u8) -> SecretScalar {
+        // With all inputs in the hash, a repeated seed alone does not repeat the scalars.
         let parts: [&[u8]; 9] = [
             &[which],
             self.seed.expose(),
@@ -103,6 +104,7 @@ fn commitments(
 ) -> ([PointBytes; 4], PointBytes) {
     let half_r = SecretScalar::new(r.expose().div_by_2());
     let half_s = SecretScalar::new(s.expose().div_by_2());
+    // Halves of U = r·B, Ū = r·B2, W = s·B, W̄ = s·B2 and r·Y.
     let mut halves = [
         half_r.public(),
         half_r.expose() * &*B2_TABLE,
@@ -128,6 +130,7 @@ fn response(s: &SecretScalar, e: Scalar, r: &SecretScalar) -> ScalarBytes {
 /// ciphertext.
 fn wrap(dem: &[u8; 64], header: &[u8], payload_key: &SecretBytes<32>) -> [u8; WRAPPED_LEN] {
     let mut wrapped = [0; WRAPPED_LEN];
+    // The result is encrypted key (32 bytes) ‖ tag, with the header as associated data.
     let (body, tag) = wrapped.split_at_mut(32);
     body.copy_from_slice(payload_key.expose());
     tag.copy_from_slice(

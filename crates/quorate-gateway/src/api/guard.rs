@@ -87,6 +87,7 @@ fn parse_tokens(text: &str) -> Result<Tokens, String> {
             continue;
         }
         if line.len() < MIN_TOKEN || !line.bytes().all(|byte| byte.is_ascii_graphic()) {
+            // The error names only the line's number, since its content is a secret.
             return Err(format!(
                 "line {number}: a token has at least {MIN_TOKEN} ASCII characters and no spaces"
             ));

@@ -51,6 +51,7 @@ impl Caller {
         request: EncryptBatchRequest,
     ) -> Result<EncryptBatchResponse> {
         check_batch(&request.plaintexts)?;
+        // The limit is for the sum, since the whole batch is held in memory.
         if request.plaintexts.iter().map(Bytes::len).sum::<usize>() > MAX_PLAINTEXT {
             let message = format!("a call encrypts at most {MAX_PLAINTEXT} bytes: use a stream");
             return Err(Failure::new(FailureKind::TooLarge, message));
@@ -152,6 +153,7 @@ impl Caller {
 
     pub(super) async fn wrap(&self, request: WrapRequest) -> Result<WrapResponse> {
         let context = caller_context(request.context)?;
+        // Version 0 selects the newest, which the response names for the later unwrap.
         let key = self.fixed_key(&request.key, 0).await?;
         let item = ToWrap { plaintext: &request.plaintext, other_data: &request.associated_data };
         let (wrapped, _) = self.client.wrap(&key, &[item], &context).await?;

@@ -118,6 +118,7 @@ impl Caller {
         context: HashMap<String, String>,
     ) -> Result<SignatureResponse> {
         let (mut key, encoding) = self.resolve(&target).await?;
+        // Version 0 means the newest, even if a rotation happens during the call.
         let request = ToSign {
             inputs: &[input],
             context: &caller_context(context)?,

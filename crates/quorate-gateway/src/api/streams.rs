@@ -101,8 +101,10 @@ impl Input {
     /// Returns at least `length` unread bytes, or fewer at the end of the input.
     async fn peek(&mut self, length: usize) -> Result<&[u8], Failure> {
         while self.unread.len() < length {
+            // The limit applies to each piece, so a long stream is fine while it keeps moving.
             let next = timeout(STREAM_STALL, self.pieces.next()).await.map_err(|_| stalled())?;
             let Some(piece) = next.transpose()? else { break };
+            // Copy only if the wanted bytes span pieces.
             self.unread = if self.unread.is_empty() {
                 piece
             } else {

@@ -113,6 +113,7 @@ impl Replays {
             }
             None => false,
         };
+        // Retries of this kind can share a signature, but each attempt counts only once.
         if matches!(arrival.id, CallId::UnsignedAttempt(..)) {
             let attempt =
                 (arrival.signed_at, self.hasher.hash_one((arrival.signature, arrival.id)));
@@ -153,6 +154,7 @@ impl Replays {
         while self.ledgers.values().map(|ledger| ledger.uses.len()).sum::<usize>() > self.capacity
             && let Some(busiest) = self.ledgers.values_mut().max_by_key(|ledger| ledger.uses.len())
         {
+            // Drop its oldest signature, and note up to which time repeats can no longer be seen.
             let dropped = busiest.uses.pop_first().map(|((signed_at, _), _)| signed_at);
             busiest.forgotten = busiest.forgotten.max(dropped);
         }
@@ -164,7 +166,7 @@ pub(crate) fn used_signature() -> Failure {
     refusal("this signature has been used")
 }
 
-/// Reports throttling, after which AWS's libraries sign the request anew and retry.
+/// Reports throttling, after which AWS's libraries sign the request again and retry.
 fn refusal(reason: &str) -> Failure {
     Failure::new(FailureKind::Throttled, format!("{reason}: sign the request again"))
 }

@@ -49,6 +49,7 @@ impl<'a> Authorization<'a> {
         now: SystemTime,
     ) -> Result<Self, Rejection> {
         let header = header_text(head, "authorization").ok_or(Rejection::Missing)?;
+        // Credential=ACCESS_KEY_ID/DATE/REGION/SERVICE/aws4_request
         let (access_key_id, scope) =
             field(header, "Credential=")?.split_once('/').ok_or(Rejection::Scope(service))?;
         let signed_headers = field(header, "SignedHeaders=")?;

@@ -163,6 +163,7 @@ async fn generate_data_key(call: &Call) -> Result<Output, KmsError> {
         }
     })?;
     let destination = Destination::new(call, &request.key_id, request.encryption_context).await?;
+    // The data key is drawn here, and encrypted like any other plaintext.
     let output = destination.encrypt(call, &plaintext).await?;
     Ok(Output { plaintext: Some(plaintext), ..output })
 }

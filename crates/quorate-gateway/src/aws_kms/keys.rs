@@ -17,6 +17,7 @@ pub(super) async fn describe(call: &Call) -> Result<Response, KmsError> {
     let request: KeyRequest = call.parameters()?;
     let named = call.key(&request.key_id).await?;
     let name = named.key.name().as_str();
+    // AWS lists algorithms under a field whose name depends on the key's usage.
     let (spec, usage, algorithms_field, algorithm) = match named.key.public().purpose {
         Purpose::Decrypt | Purpose::Wrap => {
             (SYMMETRIC_DEFAULT, "ENCRYPT_DECRYPT", "EncryptionAlgorithms", SYMMETRIC_DEFAULT)
@@ -31,6 +32,7 @@ pub(super) async fn describe(call: &Call) -> Result<Response, KmsError> {
         }
     };
     let state = call.client.key_state(name).await?.state;
+    // AWS has one state for a key, so a pending deletion hides that it is disabled.
     let key_state = match state.deletion {
         Some(_) => "PendingDeletion",
         None if state.disabled.includes(named.key.version()) => "Disabled",
@@ -87,6 +89,7 @@ pub(super) async fn list_aliases(call: &Call) -> Result<Response, KmsError> {
     let listing: Listing = call.parameters()?;
     let mut keys = visible_keys(call).await?;
     if let Some(id) = &listing.key_id {
+        // The id can be an alias or an ARN, so resolve it to the key's name.
         let named = call.key(id).await?;
         keys.retain(|key| key.name == named.key.name().as_str());
     }
@@ -130,7 +133,9 @@ impl Listing {
     fn page(self, field: &str, entries: BTreeMap<String, Value>) -> Result<Response, KmsError> {
         let limit = self.limit.unwrap_or(DEFAULT_PAGE);
         check_range("Limit", limit, MAX_PAGE)?;
+        // A marker is the name of its page's first entry, so no state is kept between calls.
         let mut rest = entries.range(self.marker.unwrap_or_default()..);
+        // `by_ref` leaves the iterator usable, to see below whether more entries follow.
         let page: Vec<_> = rest.by_ref().take(limit).map(|(_, entry)| entry).collect();
         Ok(reply(&match rest.next() {
             Some((next, _)) => json!({ field: page, "Truncated": true, "NextMarker": next }),

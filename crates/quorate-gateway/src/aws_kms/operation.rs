@@ -59,6 +59,7 @@ fn advice(operation: &str) -> &'static str {
         | "UntagResource"
         | "UpdateKeyDescription" => "operators change keys; see `quorate key --help`",
         "GenerateMac" | "VerifyMac" => "nodes cannot compute an HMAC from shares of its key",
+        // Word stems cover whole families, such as RotateKeyOnDemand and EnableKeyRotation.
         _ if mentions("Rotat") => "operators rotate keys, with `quorate key rotate`",
         _ if mentions("Import") => "operators import keys, with `quorate key import`",
         _ if mentions("Grant") || mentions("Polic") => {

@@ -46,6 +46,7 @@ impl ClientSettings {
             builder = builder.journal(journal);
         }
         if let Some(path) = &self.passphrase_file {
+            // Only the first line counts, so a final newline is no part of the passphrase.
             builder = builder.passphrase(read_secret(path)?.lines().next().unwrap_or_default());
         }
         for address in &self.coordinator {

@@ -75,6 +75,7 @@ pub(crate) fn is_serving(node: &NodeStatus) -> bool {
 fn node_status(node: &NodeEntry, reported: &[NodeStatus]) -> NodeStatus {
     let index = node.index.get().into();
     let status = reported.iter().find(|status| status.node == index).cloned();
+    // A node that the report omits counts as unreachable.
     NodeStatus {
         node: index,
         name: node.name.to_string(),

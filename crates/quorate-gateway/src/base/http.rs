@@ -112,6 +112,7 @@ async fn respond(
 
 fn connection_builder() -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
+    // A connection can speak either version of HTTP, so both get limits.
     builder
         .http1()
         .timer(TokioTimer::new())

@@ -157,6 +157,7 @@ impl Listen {
     fn check(&self, access: Access) -> Result<(), &'static str> {
         let has_tls = self.tls_cert.is_some();
         let is_mutual = self.tls_client_ca.is_some();
+        // First refuse incomplete options, and then addresses that are too open for this door.
         if has_tls != self.tls_key.is_some() || (is_mutual && !has_tls) {
             return Err("TLS needs both --tls-cert and --tls-key");
         }

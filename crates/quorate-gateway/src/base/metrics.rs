@@ -53,6 +53,7 @@ impl Metrics {
             grant_ends,
             ..
         } = &mut metrics;
+        // A clone shares its values with the original, so the registry sees every update.
         registry.register("requests", "Requests by outcome", requests.clone());
         registry.register("request_duration_seconds", "Time to answer", durations.clone());
         registry.register("nodes_serving", "Nodes that serve", nodes_serving.clone());

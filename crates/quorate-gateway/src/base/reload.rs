@@ -91,7 +91,7 @@ impl<T: 'static> SecretFile<T> {
                 }
             }
         }
-        // Whoever removed or broke the file may have meant to revoke a credential.
+        // The person who removed or broke the file may have meant to revoke a credential.
         let is_stale = now.duration_since(loaded.confirmed) > RELOAD_GRACE;
         Arc::clone(self.empty.as_ref().filter(|_| is_stale).unwrap_or(&loaded.value))
     }
@@ -100,6 +100,7 @@ impl<T: 'static> SecretFile<T> {
         let stamps = stamps(&self.paths);
         if stamps != loaded.stamps {
             loaded.value = Arc::new((self.load)()?);
+            // The stamps change only after a success, so a failed load is tried again.
             loaded.stamps = stamps;
             tracing::info!(files = ?self.paths, "reloaded");
         }

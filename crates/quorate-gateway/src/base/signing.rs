@@ -105,6 +105,7 @@ impl ToSign<'_> {
         client: &Client,
         key: &mut Key,
     ) -> Result<(Vec<Vec<u8>>, Report), Error> {
+        // Only the ECDSA suites have a `curve`.
         if key.public().suite.curve().is_some() {
             let (signatures, report) = if self.follows_rotation {
                 client.sign_ecdsa_newest(key, self.inputs, self.context).await?
@@ -114,6 +115,7 @@ impl ToSign<'_> {
             let encoded = signatures.iter().map(|signature| self.encoding.encode(signature));
             return Ok((encoded.collect(), report));
         }
+        // Ed25519 hashes the message together with its nonce point, so it cannot take a digest.
         let messages: Vec<_> = self.inputs.iter().map(whole_message).collect::<Result<_, _>>()?;
         let (signatures, report) = if self.follows_rotation {
             client.sign_newest(key, &messages, self.context).await?
@@ -138,6 +140,7 @@ impl ToVerify<'_> {
             let signature = self.encoding.decode(self.signature)?;
             return Ok(key.verify_ecdsa_digest(&self.input.digest(), &signature)?);
         }
+        // Ed25519 has one encoding, and needs the message itself.
         let message = whole_message(&self.input)?;
         let signature = Signature::try_from(self.signature)
             .map_err(|_| Failure::new(FailureKind::BadSignature, NOT_RAW))?;

@@ -44,6 +44,7 @@ impl Tls {
         client_ca: Option<&Path>,
         client_names: ClientNames,
     ) -> Result<Self, StartError> {
+        // The files are watched together, so a change to any of them reloads all.
         let paths = [cert, key].into_iter().chain(client_ca).map(Path::to_owned).collect();
         let source = Source {
             cert: cert.to_owned(),
@@ -117,6 +118,7 @@ impl Source {
             WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into())
                 .build()
                 .map_err(|error| unusable(path, error))?;
+        // webpki verifies the chain, and the wrapper then checks the client's name.
         Ok(Arc::new(NamedClients { chain, names: self.client_names.clone() }))
     }
 }

@@ -124,6 +124,7 @@ impl Name {
             Value::Text(name) => name,
             _ => item.required(tag::ATTRIBUTE_NAME)?.to_text()?,
         };
+        // KMIP 2 names the vendor in a field. KMIP 1 marks a client's attributes with `x-`.
         if let Some(vendor) = item.optional(tag::VENDOR_IDENTIFICATION) {
             return Ok(Self::Custom { vendor: vendor.to_text()?.into(), name: name.into() });
         }
@@ -136,6 +137,7 @@ impl Name {
 
     pub(super) fn to_item(&self, version: Version) -> Item {
         match self {
+            // KMIP 1 names attributes by text, and KMIP 2 by reference.
             _ if !version.has_tagged_attributes() => tag::ATTRIBUTE_NAME.text(self),
             Self::Standard(name) => tag::ATTRIBUTE_REFERENCE.enumeration(name.0),
             Self::Custom { vendor, name } => {
@@ -153,6 +155,7 @@ impl Name {
             Self::Standard(tag::COMMENT | tag::DESCRIPTION) => version >= Version(1, 4),
             Self::Standard(tag::OPERATION_POLICY_NAME) => version < Version(2, 0),
             Self::Standard(_) => true,
+            // KMIP 1 has no field for a vendor, only the prefix `x-`.
             Self::Custom { vendor, .. } => vendor == "x" || version >= Version(2, 0),
         }
     }

@@ -53,6 +53,7 @@ impl<'a> Cipher<'a> {
             .with(stored.cloned().unwrap_or(Value::Structure(Vec::new())));
         let mode = Mode::parse(payload.optional(tag::CRYPTOGRAPHIC_PARAMETERS).unwrap_or(&stored))?;
         let bytes = |name| payload.optional(name).map(Item::to_bytes).transpose();
+        // An empty IV counts as none.
         let iv = bytes(tag::IV_COUNTER_NONCE)?.filter(|iv| !iv.is_empty());
         if iv.is_some_and(|iv| iv.len() != mode.iv_len()) {
             let length = mode.iv_len();

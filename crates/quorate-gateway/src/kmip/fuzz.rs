@@ -12,6 +12,7 @@ pub fn ttlv(bytes: &[u8]) {
     let Ok(item) = Item::decode(bytes) else { return };
     assert_eq!(item.encode().len(), bytes.len());
     assert_eq!(Item::decode(&item.encode()).ok().as_ref(), Some(&item));
+    // The parsers may refuse the item, but must not panic.
     let _ = Attribute::parse_all(&item);
     let _ = Search::parse(&item);
     let _ = item.required(tag::UNIQUE_IDENTIFIER).and_then(Item::to_text).map(DerivedId::parse);

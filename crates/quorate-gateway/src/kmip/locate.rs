@@ -32,6 +32,7 @@ impl Search {
     }
 
     pub(super) fn matches(&self, object: &Object, now: i64) -> bool {
+        // Storage Status Mask has a bit for each status. A destroyed object has no material.
         let storage = if object.material.is_some() { ONLINE } else { DESTROYED };
         let attributes = object.attributes(now);
         let is_met = |criterion| attributes.iter().any(|actual| self.meets(actual, criterion));

@@ -45,6 +45,7 @@ impl Version {
 /// Performs the operations of a request, and returns the response.
 pub(super) async fn answer(server: &Server, peer: &Peer, request: &Item) -> Item {
     let count = |_: &Error| server.door.count("message", FailureKind::Invalid);
+    // The version comes first, so that later errors are encoded as the client expects.
     let version = match Version::negotiate(request).inspect_err(count) {
         Ok(version) => version,
         Err(error) => return rejection(error),

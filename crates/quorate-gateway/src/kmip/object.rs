@@ -245,6 +245,7 @@ impl Object {
     }
 
     fn push(&mut self, attribute: Attribute) -> Result<usize> {
+        // An attribute's index counts the earlier values of the same name.
         let index = self.attributes.iter().filter(|other| other.name == attribute.name).count();
         if attribute.rule()? != Rule::Multiple && index > 0 {
             return Err(Error::invalid(format!("{} has a value already", attribute.name)));

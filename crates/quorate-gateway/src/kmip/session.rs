@@ -197,6 +197,7 @@ impl<'a> Session<'a> {
 
     async fn modify_attribute(&self, payload: &Item) -> Result<Vec<Item>> {
         let (new, index) = new_attribute(payload)?;
+        // KMIP 1 selects the old value by its index, and KMIP 2 by stating it.
         let current =
             enclosed(payload, tag::CURRENT_ATTRIBUTE).map(Attribute::parse).transpose()?;
         let modify =
@@ -220,6 +221,7 @@ impl<'a> Session<'a> {
     fn query(&self, payload: &Item) -> Vec<Item> {
         let asks =
             |code| payload.all(tag::QUERY_FUNCTION).any(|f| f.value == Value::Enumeration(code));
+        // A registered secret is stored wrapped, so Register needs a wrap key.
         let can_register = self.server.settings.wrap_key.is_some();
         let mut fields = Vec::new();
         if asks(QUERY_OPERATIONS) {

@@ -41,6 +41,7 @@ enum Record<T> {
 impl Store {
     /// Fails unless the directory has been opened as a store before.
     pub(super) fn require(dir: &Path) -> std::result::Result<(), StartError> {
+        // Opening a store creates the lock file, so an empty mount point has none.
         if dir.join(LOCK).try_exists().map_err(|error| StartError::io(dir.display(), &error))? {
             return Ok(());
         }
@@ -97,6 +98,7 @@ impl Store {
                 let message = format!("the store is full: it holds {MAX_OBJECTS} objects");
                 return Err(Error::new(Reason::GeneralFailure, message));
             }
+            // Number the object after all existing ones, which records the order of creation.
             object.sequence =
                 objects.values().map(|other| other.sequence.saturating_add(1)).max().unwrap_or(0);
             self.commit(objects, object, visible)

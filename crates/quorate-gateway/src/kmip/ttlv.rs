@@ -134,6 +134,7 @@ impl Value {
     }
 
     fn kind_and_length(&self) -> (u8, usize) {
+        // The Item Type codes of TTLV. A length excludes the value's own padding to eight bytes.
         match self {
             Self::Structure(fields) => (1, fields.iter().map(|f| f.value.encoded_len()).sum()),
             Self::Integer(_) => (2, 4),
@@ -197,6 +198,7 @@ fn decode_next(input: &mut &[u8], depth: u8) -> Option<Item> {
         1 => {
             let mut fields = Vec::new();
             while !content.is_empty() {
+                // `depth` limits the nesting, so that no input can exhaust the stack.
                 fields.push(decode_next(&mut content, depth.checked_sub(1)?)?);
             }
             Value::Structure(fields)

@@ -73,6 +73,7 @@ async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value>
                 encoding: Encoding::Der,
                 follows_rotation: false,
             };
+            // The claim shows in the nodes' logs that the use came through this plugin.
             let client =
                 backend.client().with_claims(Claims::from_pairs([("gateway", "sigstore")])?);
             let (signatures, _) = request.sign::<Failure>(&client, &mut key).await?;
@@ -84,6 +85,7 @@ async fn use_key(backend: &Backend, method: &str, call: &Value) -> Result<Value>
                 Payload::read(Scheme::from_key(&key)?, call, &call[method]["verifyOptions"])?;
             let input = payload.as_input();
             ToVerify { input, signature: &signature, encoding: Encoding::Der }.verify(&key)?;
+            // An empty result means that the signature is valid.
             Ok(json!({}))
         }
         _ => Err(format!("the method {method} is not supported").into()),

@@ -48,6 +48,7 @@ fn certificate(data: &[u8]) -> Option<Claims> {
     for _ in 0..key_fields {
         reader.string()?;
     }
+    // After the key come the serial number, the type, the key id and the principals.
     let serial = u64::from_be_bytes(reader.array()?);
     let purpose = match u32::from_be_bytes(reader.array()?) {
         1 => "user-certificate",

@@ -42,6 +42,7 @@ pub(super) fn identities<'a>(keys: impl ExactSizeIterator<Item = (&'a [u8], &'a 
         message.extend(string(public_key));
         message.extend(string(comment.as_bytes()));
     }
+    // The agent protocol frames a message like a string: its length, then its bytes.
     string(&message)
 }
 
@@ -61,6 +62,7 @@ pub(super) fn failure() -> Vec<u8> {
 }
 
 fn sign_response(algorithm: &[u8], signature: &[u8]) -> Vec<u8> {
+    // Two lengths nest: that of the whole message, and that of the signature's blob.
     string(&[vec![SIGN_RESPONSE], string(&blob(algorithm, signature))].concat())
 }
 

@@ -155,7 +155,7 @@ fn parse_roles(text: &str) -> Result<Vec<Role>, String> {
         let [name, role_id, secret_id] = *words else {
             return Err("expected NAME ROLE_ID SECRET_ID");
         };
-        // Whoever sees a login token can test guesses of the secret ID offline.
+        // Anyone who sees a login token can test guesses of the secret ID offline.
         if secret_id.len() < MIN_SECRET {
             return Err("a secret ID needs at least 16 random characters");
         }

@@ -27,6 +27,7 @@ impl<'a> Batch<'a> {
     /// Reads a batch whose status is 200 even if items fail.
     pub(super) fn lenient(fields: Fields<'a>) -> Result<Self, Failure> {
         let items = fields.batch_input()?;
+        // Without `batch_input`, the request's own fields are the only item.
         Ok(Self {
             is_single: items.is_none(),
             items: items.unwrap_or_else(|| vec![fields]),

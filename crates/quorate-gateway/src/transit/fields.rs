@@ -96,6 +96,7 @@ impl<'a> Fields<'a> {
     /// Returns the items of `batch_input`, if the request has that field.
     pub(super) fn batch_input(self) -> Result<Option<Vec<Self>>, Failure> {
         match &self.0["batch_input"] {
+            // Indexing gives `Null` for a missing field too.
             Value::Null => Ok(None),
             Value::Array(items) if items.is_empty() => {
                 Err(Failure::invalid("missing batch input to process"))

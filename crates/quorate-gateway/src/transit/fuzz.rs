@@ -17,11 +17,13 @@ pub fn transit(bytes: &[u8]) {
     let target = String::from_utf8_lossy(target);
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     let path = route::normalize(&format!("/v1/transit/{path}"));
+    // No path below the mount may reach a route that needs no token.
     for method in [Method::GET, Method::PUT, Method::DELETE] {
         assert!(matches!(Route::new(&method, &path, Some(query), "transit"), Route::Protected(_)));
     }
     let Ok(json) = fields::parse(body) else { return };
     let Ok(fields) = Fields::new(&json.0) else { return };
+    // The results do not matter here, only that nothing panics.
     let _ = (fields.bytes("context"), fields.number("key_version"), fields.is_set("derived"));
     let parse = |text: &str| versioned::parse(&BASE64_STANDARD, "ciphertext", text).ok();
     if let Some((version, bytes)) = fields.text("ciphertext").ok().flatten().and_then(parse) {

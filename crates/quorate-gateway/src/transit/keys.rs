@@ -198,6 +198,7 @@ async fn describe(request: &KeyRequest<'_>, key: &Key) -> Result<Reply, Failure>
         "min_encryption_version": 0,
         "soft_deleted": false,
     });
+    // An HMAC key reports its size instead of a list of versions.
     if usage == Usage::Hmac {
         data["key_size"] = 32.into();
     } else {

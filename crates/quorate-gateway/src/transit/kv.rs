@@ -51,6 +51,7 @@ impl Secrets {
             KvOperation::Write => self.write(path, body, client).await?,
             KvOperation::Delete => self.delete(path, client).await?,
         }
+        // Like Vault, answer a write or a deletion with 204 and no body.
         Ok(Reply::bare(StatusCode::NO_CONTENT, Value::Null))
     }
 

@@ -72,6 +72,7 @@ impl<'a> Route<'a> {
         let Some(path) = path.strip_prefix("v1/") else {
             return Self::Protected(Protected::Unknown);
         };
+        // The arms that return early are the only routes without a token.
         Self::Protected(match (verb, path) {
             (Verb::Read, "sys/health") => return Self::Health,
             (Verb::Read, "sys/seal-status") => return Self::SealStatus,
@@ -133,6 +134,7 @@ impl Verb {
 /// Routes a path below the mount.
 fn engine_route(verb: Verb, path: &str) -> Protected<'_> {
     let (first, rest) = path.split_once('/').unwrap_or((path, ""));
+    // Only sign, hmac and verify take an algorithm after the key's name.
     let (name, algorithm) = split_algorithm(rest);
     let route = match first {
         "keys" => return keys_route(verb, rest),
@@ -184,6 +186,7 @@ fn keys_route(verb: Verb, path: &str) -> Protected<'_> {
         Verb::List if path.is_empty() => Protected::ListKeys,
         _ if path.is_empty() => Protected::WrongMethod,
         Verb::Read => Protected::Key(KeyOperation::Read, path),
+        // Key names can contain slashes, so only a known last segment is an action.
         Verb::Write => match path.rsplit_once('/') {
             Some((name, "rotate")) => Protected::Key(KeyOperation::Rotate, name),
             Some((_, action)) if KEY_ACTIONS.contains(&action) => {

@@ -77,6 +77,7 @@ pub(super) async fn hmac(
     let algorithm = Algorithm::requested(algorithm, request.fields)?;
     let newest = &request.key(Usage::Hmac).await?;
     let items = batch.read(|item| Ok((request.requested_version(item)?, input(item)?)));
+    // Items can ask for different versions. Those of one version are computed together.
     let results = in_groups(items, |version, inputs: Vec<Bytes>| async move {
         let key = request.key_version(newest, version).await?;
         let macs = compute_macs(request, &key, algorithm, &inputs).await?;

@@ -15,6 +15,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 pub(super) fn random(path: &str, fields: Fields<'_>) -> Result<Reply, Failure> {
     let length = match path.split_once('/').unwrap_or((path, "")) {
         ("" | "platform" | "all", "") => fields.number("bytes")?.or(Some(32)),
+        // A single segment that names no source is the length.
         ("platform" | "all", length) | (length, "") => length.parse().ok(),
         _ => return Err(unsupported("unsupported entropy source: use platform")),
     };

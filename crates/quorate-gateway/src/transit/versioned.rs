@@ -17,6 +17,7 @@ pub(super) fn parse(
     text: &str,
 ) -> Result<(KeyVersion, Bytes), Failure> {
     let invalid = |reason| Failure::invalid(format!("invalid {what}: {reason}"));
+    // The form is `vault:vVERSION:BASE64`.
     let rest = text.strip_prefix("vault:v").ok_or_else(|| invalid("no prefix"))?;
     let (version, encoded) =
         rest.split_once(':').ok_or_else(|| invalid("wrong number of fields"))?;

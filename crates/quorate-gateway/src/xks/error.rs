@@ -40,6 +40,7 @@ impl IntoResponse for XksError {
         };
         let body = json!({ "errorName": name, "errorMessage": printable(&self.to_string()) });
         let mut response = json_response(status, &body);
+        // HTTP requires a 405 to list the allowed methods.
         if status == StatusCode::METHOD_NOT_ALLOWED {
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         }

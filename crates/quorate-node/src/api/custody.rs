@@ -28,6 +28,7 @@ impl Custody for Api {
         let reader = self.reader("attest", &request)?;
         let request = request.into_inner();
         let view = self.run("attest", move |core| {
+            // The signed view reveals facts about the key, so it needs the right to read it.
             reader.must_read(core, &request.key)?;
             key_view::attest(core, &request)
         });

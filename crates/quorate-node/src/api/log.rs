@@ -130,6 +130,7 @@ fn tile(core: &Core, request: &LogTileRequest) -> Result<LogTileResponse, Fault>
 }
 
 fn search(core: &Core, request: &LogSearchRequest) -> Result<LogSearchResponse, Fault> {
+    // On the wire, an empty name means all keys.
     let key = (!request.key.is_empty()).then(|| KeyName::new(&request.key));
     let key = key.transpose().map_err(|error| Fault::invalid(error.to_string()))?;
     // This comes first: the statement must not cover entries that were appended after the search.

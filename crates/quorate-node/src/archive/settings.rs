@@ -13,7 +13,7 @@ use std::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Settings {
     pub(crate) destination: Destination,
-    /// The place that readers are told.
+    /// The archive's location, as reported to readers.
     pub(crate) location: String,
     /// The bytes of log above which archived entries leave the store.
     pub(crate) budget: Option<u64>,
@@ -60,6 +60,7 @@ impl Settings {
 
     fn parse(text: &str, home: &Path) -> Result<Self, String> {
         let written: Written = toml::from_str(text).map_err(|error| error.to_string())?;
+        // Relative paths start at the node's home.
         let destination = match (written.folder, written.command.split_first()) {
             (Some(folder), None) => Destination::Folder(home.join(folder)),
             (None, Some((program, arguments))) => Destination::Command {

@@ -126,15 +126,18 @@ impl Exchange {
     pub(crate) fn deliver(&self, delivery: AdvanceRequest, now: Now) -> bool {
         let mut state = lock(&self.state);
         state.touched = now.steady;
+        // Deliveries outside the collection of their round are ignored, so repeats are harmless.
         let Stage::Collecting(round) = &mut state.stage else { return false };
         if round.number != delivery.round {
             return false;
         }
         for letter in delivery.letters {
             if let Some(peer) = self.peer(letter.peer) {
+                // Each peer gets an equal part of the inbox, so none can crowd out another.
                 round.accept(peer, letter, MAX_INBOX / self.peers.len());
             }
         }
+        // Letters can come in several pages. The last one completes the round.
         if !delivery.more {
             state.stage = Stage::Queued(mem::take(round));
         }
@@ -171,6 +174,7 @@ impl Exchange {
         let mut next = Round { number: round.number + 1, ..Round::default() };
         let mut product = Product::default();
         for (number, attempt) in (0..).zip(round.attempts) {
+            // An attempt needs a letter from every peer. The first one missing is reported.
             let mut letters = Vec::new();
             for &peer in &self.peers {
                 let body = round.inbox.remove(&(peer, number)).ok_or(EcdsaStatus::Waiting(peer))?;
@@ -249,6 +253,7 @@ impl Round {
     /// Keeps a peer's first letter for each attempt. Each peer has its own `room`, so that long
     /// letters of one cannot make another look silent.
     fn accept(&mut self, peer: NodeIndex, letter: SealedLetter, room: usize) {
+        // The inbox is sorted by peer, so this range is all that it holds from this one.
         let held = self.inbox.range((peer, 0)..=(peer, u32::MAX));
         let held: usize = held.map(|(_, body)| body.len()).sum();
         if (letter.attempt as usize) < self.attempts.len() && held + letter.body.len() <= room {

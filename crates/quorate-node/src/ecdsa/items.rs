@@ -44,9 +44,11 @@ pub(crate) fn check(
     key: &ReadyKey,
 ) -> Result<Job, Denial> {
     let items = parse(head, items)?;
+    // All items have the same epoch and signers, so the first stands for them.
     let first = items.first().ok_or(bad_item(0))?;
     let signers = Arc::new(signer_set(core, head, first, key)?);
     let t = first.signers.len();
+    // The task sets how many items are allowed, and how many presignatures need room.
     let (most, presignatures) = match first.task {
         EcdsaTask::Presign { count } => (1, usize::from(count)),
         EcdsaTask::Presigned { .. } => (MAX_PRESIGNED, 0),
@@ -62,6 +64,7 @@ pub(crate) fn check(
         }
         core.ecdsa.check_room(&head.client, presignatures)?;
     }
+    // The answer's size without its status: a word for each handle, or the shares.
     let words = if presignatures > 0 { presignatures } else { SHARE_WORDS * items.len() };
     Ok(Job { signers, work: work(items, t)?, words })
 }
@@ -115,6 +118,7 @@ fn work(items: Vec<EcdsaItem>, signers: usize) -> Result<Work, Denial> {
             EcdsaTask::Presign { count } => {
                 let count = usize::from(count);
                 let batch = max_batch(signers);
+                // Split the count into full batches and a remainder.
                 let starts = (0..count).step_by(batch);
                 tasks.extend(starts.map(|start| Task::Presign(batch.min(count - start))));
             }

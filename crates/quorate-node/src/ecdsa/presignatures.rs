@@ -75,6 +75,7 @@ impl<P> Presignatures<P> {
     fn retain(&mut self, keep: impl Fn(&Entry<P>) -> bool) {
         self.0.retain(|_, entries| {
             entries.retain(|_, entry| keep(entry));
+            // Drop a group with its last entry, so that empty ones do not pile up.
             !entries.is_empty()
         });
     }

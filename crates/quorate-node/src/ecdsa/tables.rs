@@ -66,6 +66,7 @@ impl Tables {
     /// Returns the signer of an epoch, which is `fresh` if there is none yet.
     pub(crate) fn signer(&self, scope: &Scope, fresh: Signer, now: Now) -> Signer {
         let mut entries = lock(&self.0);
+        // A full table makes room by dropping the epoch that was used least recently.
         if entries.signers.len() >= MAX_EPOCHS && !entries.signers.contains_key(scope) {
             let oldest = entries.signers.iter().min_by_key(|(_, (_, used))| *used);
             if let Some(oldest) = oldest.map(|(scope, _)| scope.clone()) {
@@ -116,9 +117,11 @@ impl Tables {
     ) -> Result<Vec<PresignatureHandle>, Denial> {
         let client = exchange.request.head.client;
         let mut entries = lock(&self.0);
+        // The epoch's signer may have been dropped while the rounds ran.
         if !entries.signers.contains_key(&exchange.signers.scope) {
             return Err(RefusalReason::NoShare.into());
         }
+        // Other requests may have taken the room since this one was admitted.
         if !entries.presignatures.has_room(&client, presignatures.len()) {
             return Err(RefusalReason::TooManyNonces.into());
         }
@@ -178,6 +181,7 @@ impl Tables {
 impl Entries {
     fn check_exchanges(&self, client: &PublicKey) -> Result<(), Denial> {
         let own = self.exchanges.values().filter(|e| e.request.head.client == *client).count();
+        // One limit for each client and one for the node, so that no client takes all room.
         if own >= MAX_OPEN || self.exchanges.len() >= MAX_EXCHANGES {
             return Err(Denial::unlogged(RefusalReason::Busy));
         }

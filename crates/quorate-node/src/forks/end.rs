@@ -102,6 +102,7 @@ fn branch(core: &Core, chain: &ChainId, oldest: &Hash) -> Result<Vec<VerifiedOrd
         return Ok(Vec::new());
     }
     let mut orders = Vec::new();
+    // Follow the predecessors from the head. A chain's first order names the zero hash.
     let mut at = records::head(store, chain)?.unwrap_or_default();
     while at != Hash::default() && orders.len() < MAX_CUT {
         let order = applied(core, &at)?;
@@ -139,6 +140,7 @@ fn joining(
     }
     let order = records::verified(core, &signed)?;
     let head = if *head == Hash::default() { None } else { Some(applied(core, head)?) };
+    // A key's two chains constrain each other, so the check needs both heads.
     let beside = match fork.chain.beside() {
         Some(chain) => records::head_order(store, &chain)?,
         None => None,

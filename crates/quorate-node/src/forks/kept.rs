@@ -50,6 +50,7 @@ pub(crate) fn verdict(store: &dyn Store, order: &Hash) -> Read<Option<(Verdict, 
         return Ok(None);
     };
     let damaged = || RecordError::Damaged("verdict");
+    // The value is a code (1 byte) ‖ the hash of the resolving order (32).
     let (code, by) = bytes.split_first().ok_or_else(damaged)?;
     let verdict = match code {
         1 => Verdict::Stays,

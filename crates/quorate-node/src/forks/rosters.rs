@@ -122,6 +122,7 @@ fn sort(core: &Core, next: &Cluster) -> Read<Sorted> {
         let order = records::parse_order(&signed)?;
         let hash = order_hash(core.fingerprint(), &signed.0.body);
         sorted.newest = sorted.newest.max(order.issued_at);
+        // Orders outside the new chain of rosters fall. Those involved in forks are set aside.
         if !is_under(next, &order) {
             sorted.fallen.insert(hash, Fallen { sequence, order });
         } else if kept::is_cut(&*core.store, &hash)?
@@ -206,6 +207,7 @@ fn restate_one(
             }
             states::put(store, batch, order, state, arrival)?
         }
+        // No earlier revision remains, so the state is removed.
         (Revised::KeyState(name), _) => states::take_back(store, batch, name)?,
         (Revised::Access(_), Some((order, Action::SetAccess(set)))) => {
             access::put(core, batch, order, set)?
@@ -221,6 +223,7 @@ fn restate_one(
 /// Reopens the forks that discarded orders had resolved. Unlists and returns the orders that they
 /// cut, and earlier resolutions of the same forks, so that these are applied again.
 fn undecide(steps: &mut Steps<'_>, sorted: &Sorted) -> Read<Vec<SignedOrder>> {
+    // Collect both sides of each fork whose resolution is discarded.
     let mut undecided = BTreeSet::new();
     for fallen in sorted.fallen.values() {
         if let Action::ResolveFork(fork) = &fallen.order.action {
@@ -266,6 +269,7 @@ fn forget(
     fallen: &Fallen,
     known: &BTreeSet<PublicKey>,
 ) -> Read<Batch> {
+    // Remove a client that this order added, unless it is in `known` or revoked.
     if let Action::AddClient { client, .. } = &fallen.order.action
         && !known.contains(client)
         && records::client(&*core.store, client)? == Some(ClientStatus::Known)

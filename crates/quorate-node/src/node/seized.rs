@@ -65,7 +65,7 @@ impl SeizedNode {
     }
 
     /// Unseals the shares of the wanted keys, including disabled ones and those of epochs that are
-    /// not in force: an adversary obeys no policy.
+    /// not current: an adversary obeys no policy.
     ///
     /// # Errors
     /// Fails if the store cannot be read.
@@ -102,6 +102,7 @@ impl SeizedNode {
     /// Fails if the log cannot be read.
     pub fn new_entries(&self) -> Result<Vec<(u64, AuditEntry)>, Fault> {
         let core = &self.0.core;
+        // The log's length at this start is the index of the first new entry.
         let mut next = core.life.this.began.length;
         let mut entries = Vec::new();
         loop {

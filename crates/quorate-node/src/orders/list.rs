@@ -46,6 +46,7 @@ type Numbered = Vec<(u64, SignedOrder)>;
 fn in_buckets(core: &Core, buckets: &[u32], after: u64, limit: usize) -> Read<Numbered> {
     let buckets: BTreeSet<u32> = buckets.iter().copied().collect();
     let mut found = Vec::new();
+    // Scan the hashes, and load only the orders in the requested buckets.
     for listed in records::order_hashes(&*core.store, after) {
         let (sequence, hash) = listed?;
         if buckets.contains(&order_buckets::bucket(&hash)) {
@@ -69,6 +70,7 @@ fn added_clients(core: &Core, after: u64, limit: usize) -> Read<Numbered> {
         let order = records::parse_order(&signed)?;
         let status = order.action.client().and_then(|client| core.clients.status(client));
         steps += 1;
+        // Skip what earlier pages covered, and orders about revoked clients.
         if steps > after && !matches!(status, Some(ClientStatus::Revoked)) {
             found.push((steps, signed));
         }

@@ -10,7 +10,7 @@ use quorate_store::{Batch, EpochId, Store, StoreError, Tree};
 use quorate_types::{ChainId, Format, KeyName, KeyVersion, share_proof::ShareId};
 use std::collections::BTreeSet;
 
-/// Loads the state of a key version with the secrets of an attempt, and the share in force.
+/// Loads the state of a key version with the secrets of an attempt, and the current share.
 pub(crate) fn load_state(store: &dyn Store, subject: &Subject) -> Read<VersionState> {
     let mut state = load_public(store, subject)?;
     // A reshare deals from this share, which belongs to an earlier attempt than the step's.
@@ -31,6 +31,7 @@ pub(crate) fn load_for_step(
 ) -> Read<VersionState> {
     match request {
         Request::Deal(_) => load_state(store, subject),
+        // The ceremony key opens the shares that were dealt to this node.
         Request::Receive(_) => {
             let mut state = load_public(store, subject)?;
             load_secret(store, subject, SecretKind::CeremonyKey, &mut state)?;
@@ -142,6 +143,7 @@ pub(crate) fn put_changes(
             Change::Erase(number) => batch
                 .erase_epoch(&epoch(*number)?)
                 .delete(Tree::Records, attempt(tag::BUNDLE, *number)),
+            // Like `Erase`, but the attempt's own record goes too.
             Change::Forget(number) => batch
                 .erase_epoch(&epoch(*number)?)
                 .delete(Tree::Records, attempt(tag::BUNDLE, *number))

@@ -18,6 +18,7 @@ pub(crate) fn clients(store: &dyn Store) -> Read<Vec<(PublicKey, ClientStatus)>>
     Scan::new(store, Tree::Orders, tag::CLIENT)
         .map(|record| {
             let (key, value) = record?;
+            // The record's key is the tag (1 byte) ‖ the client's public key.
             let client = key.get(1..).and_then(|k| PublicKey::from_bytes(k.try_into().ok()?).ok());
             client.zip(client_status(&value)).ok_or(RecordError::Damaged("client"))
         })

@@ -144,6 +144,7 @@ pub(crate) fn marks(store: &dyn Store) -> Read<Vec<(Hash, u64)>> {
     Scan::new(store, Tree::Orders, tag::UNLOGGED)
         .map(|record| {
             let (key, length) = record?;
+            // The record's key is the tag (1 byte) ‖ the order's hash.
             let order = key.get(1..).and_then(|k| k.try_into().ok()).map(Hash);
             let length = length[..].try_into().ok().map(u64::from_be_bytes);
             order.zip(length).ok_or(RecordError::Damaged("mark of an order"))

@@ -69,6 +69,7 @@ fn pending_creation(
     name: &KeyName,
     version: KeyVersion,
 ) -> Read<Option<SignedOrder>> {
+    // A version comes from a single order, or from a rotation schedule.
     for chain in [ChainId::Key(name.clone()), ChainId::Rotation(name.clone())] {
         let Some(signed) = head_order(store, &chain)? else { continue };
         let order = parse_order(&signed)?;

@@ -71,7 +71,7 @@ pub(crate) fn newest_order(
 ) -> Read<Option<SignedOrder>> {
     let Some(hash) = head(store, &ChainId::Key(name.clone()))? else { return Ok(None) };
     // Orders are stored by hash, so a pass over all keys would load a page for each. Usually the
-    // record of the epoch in force contains the same order.
+    // record of the current epoch contains the same order.
     if let Some(birth) = birth {
         let record = newest(store, name, birth.certificate.public.version)?.unwrap_or(birth);
         if record.certificate.public.order == hash {
@@ -102,6 +102,7 @@ pub(crate) fn newest_version(store: &dyn Store, name: &KeyName) -> Read<Option<K
 /// Returns the lowest created version above `version`.
 fn version_after(store: &dyn Store, name: &KeyName, version: u32) -> Read<Option<KeyVersion>> {
     let prefix = versions_prefix(tag::BIRTH, name);
+    // Versions are big-endian in record keys, so the next key has the next version.
     let after = [&prefix[..], &version.to_be_bytes()].concat();
     let page = store.scan(Tree::Records, &prefix, Some(&after), 1)?;
     let Some((key, _)) = page.first() else { return Ok(None) };

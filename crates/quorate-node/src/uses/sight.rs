@@ -1,7 +1,7 @@
 //! Decides which uses a reader may see.
 //!
 //! An owner of a key is a client with an unexpired grant for it. It sees the requests that this
-//! grant would permit, whoever made them, and the key's exports. So a grant for one tenant's
+//! grant would permit, from any client, and the key's exports. So a grant for one tenant's
 //! context shows nothing about other tenants. Every client also sees its own requests.
 
 use crate::{
@@ -60,7 +60,7 @@ impl<'a> Sight<'a> {
             version.is_none_or(|version| version == logged.version)
                 // An export has no request, and concerns every owner of the version.
                 && request.is_none_or(|r| {
-                    // Whoever may sign must see every signature, also one over a digest.
+                    // Anyone who may sign must see every signature, also one over a digest.
 let operations: &[Operation] = match &r.head.operation {
 Operation::SignDigest => &[Operation::SignDigest, Operation::Sign],
 other => std::slice::from_ref(other),
@@ -82,6 +82,7 @@ operations.iter().any(|o| grant.covers(*o, &r.head.context, &r.claims, now).is_o
     fn load(&self, key: &KeyName) -> Read<Vec<HeldGrant>> {
         let Some((client, vouched)) = &self.client else { return Ok(Vec::new()) };
         let store = &*self.core.store;
+        // An access order covers all versions (`None`); a creation covers only its own.
         let lists = match access::held(store, key)? {
             Some(access) => vec![(None, access)],
             // The issue time only tells "never" from a distant end, and both lie ahead.
@@ -94,6 +95,7 @@ operations.iter().any(|o| grant.covers(*o, &r.head.context, &r.claims, now).is_o
                 && match &grant.to {
                     Grantee::Client { .. } => true,
                     Grantee::Group(group) => {
+                        // A member is named by an order, or vouched for by an issuer.
                         self.core.groups.has(group, client) || vouched.contains(group)
                     }
                 }

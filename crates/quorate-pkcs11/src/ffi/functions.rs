@@ -306,8 +306,10 @@ fn check_locking(arguments: &CK_C_INITIALIZE_ARGS) -> Result<()> {
         arguments.LockMutex.is_some(),
         arguments.UnlockMutex.is_some(),
     ];
+    // PKCS#11 requires all four callbacks or none.
     match callbacks {
         _ if !arguments.pReserved.is_null() => Err(CKR_ARGUMENTS_BAD.into()),
+        // The application insists on its own mutexes, which this module does not use.
         [true, true, true, true] if arguments.flags & CKF_OS_LOCKING_OK == 0 => {
             Err(Failure::new(CKR_CANT_LOCK, "the module needs CKF_OS_LOCKING_OK"))
         }

@@ -50,6 +50,7 @@ pub(super) fn attributes(
         let reason = format!("expected a template of at most {MAX_TEMPLATE} attributes");
         return Err(Failure::new(CKR_ARGUMENTS_BAD, reason));
     }
+    // This only computes addresses. Dereferencing them is the caller's unsafe step.
     Ok((0..count as usize).map(move |index| template.wrapping_add(index)))
 }
 

@@ -52,9 +52,11 @@ impl Mailbox {
         deadline: Deadline,
     ) -> Result<Vec<SealedLetter>, NodeIndex> {
         let mut changes = self.0.subscribe();
+        // Wait until all have posted, or the awaited signer has left and never will.
         let settled = changes
             .wait_for(|outboxes| late(outboxes, round).is_none_or(|node| outboxes[&node].has_left));
         let _ = timeout_at(deadline.instant(), settled).await;
+        // The state decides, whether the wait ended by a change or by the deadline.
         if let Some(node) = late(&self.0.borrow(), round) {
             return Err(node);
         }
@@ -63,6 +65,7 @@ impl Mailbox {
             for (sender, outbox) in outboxes {
                 let letters = outbox.rounds.entry(round).or_default();
                 let addressed = letters.extract_if(.., |l| l.peer == u32::from(receiver.get()));
+                // `peer` names the receiver in an outbox, and the sender on delivery.
                 collected
                     .extend(addressed.map(|l| SealedLetter { peer: sender.get().into(), ..l }));
             }

@@ -23,12 +23,14 @@ impl ShareAuditor {
             only: self.only.clone(),
             after: after.clone(),
         };
+        // Each node knows only its own keys, so ask all of them for the same page.
         let mut calls = JoinSet::new();
         for node in self.responsive() {
             let asker = self.asker.clone();
             let query = query.clone();
             calls.spawn(async move { (node, asker.ask(node, &query).await) });
         }
+        // Merge the pages, and note where each one ends.
         let mut epochs = Epochs::new();
         let mut ends = Vec::new();
         for (node, report) in calls.join_all().await {

@@ -100,13 +100,16 @@ impl Asker {
             ShareReport::Proved { shares, proofs } if shares.len() == batch.len() => {
                 (shares, proofs)
             }
+            // A damaged store counts as the loss of every share in the batch.
             ShareReport::Damaged => return Ok(Some(vec![Some(Loss::Damaged); batch.len()])),
             _ => return Err(invalid_answer()),
         };
         let context = query.context(self.cluster.fingerprint(), node);
+        // Only the shares that the node claims to hold need a proof.
         let held = batch.iter().zip(&claims).filter(|(_, claim)| **claim == Presence::Held);
         let held: Vec<Element> = held.map(|(owed, _)| owed.verifying_key).collect();
         let groups = proven_groups(held.iter().map(Element::group));
+        // One proof covers all of those shares that are in the same group.
         let holds = groups.into_iter().zip(&proofs).all(|(group, proof)| {
             let keys = held.iter().copied().filter(|key| key.group() == group);
             possession::verify(group, &context, &keys.collect::<Vec<_>>(), proof).is_ok()

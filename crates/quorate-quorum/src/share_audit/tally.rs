@@ -34,7 +34,7 @@ pub struct NodeTally {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Shortfall {
-    /// The key version and its epoch in force.
+    /// The key version and its current epoch.
     pub share: ShareId,
     /// The number of shares that a use needs.
     pub threshold: usize,
@@ -123,6 +123,7 @@ impl Shortfall {
         if let Some(loss) = loss {
             self.failed.insert(node, loss);
         } else {
+            // A later proof clears an earlier failure.
             self.failed.remove(&node);
             self.proven.push(node);
             self.proven.sort();

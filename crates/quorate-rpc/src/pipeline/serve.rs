@@ -86,7 +86,7 @@ impl<H: PipelineHandler> Pipeline for PipelineService<H> {
         let port = Arc::clone(&self.0);
         let session = Session { port, peer, replies, last_id: 0, running: Vec::new() };
         tokio::spawn(session.run(request.into_inner()));
-        // The slot lives as long as unread replies take up memory.
+        // The slot is held as long as unread replies take up memory.
         let replies = ReceiverStream::new(queued).map(move |reply| {
             let _slot = &slot;
             reply

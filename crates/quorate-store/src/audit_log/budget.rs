@@ -100,6 +100,7 @@ impl AuditLog {
     /// Keeps the newest hashes of removed segments, up to half of the budget.
     fn trim_hashes(&self, first: u64) {
         let mut bytes = 0;
+        // Add up from newest to oldest. Once the sum is too large, all older files go.
         for closed in self.split(first).0.iter().rev() {
             let file = self.hash_file(closed);
             bytes += file.len();
@@ -137,5 +138,5 @@ fn count(closed: &Closed) -> u64 {
 const ROW: u64 = ROW_BYTES as u64;
 const HASH: u64 = size_of::<TreeHash>() as u64;
 
-/// The smallest segment that a budget causes, in bytes. Each leaves about 4 KB of records for good.
+/// The smallest segment that a budget causes, in bytes. Each leaves about 4 KB of lasting records.
 const MIN_SEGMENT: u64 = 64 << 10;

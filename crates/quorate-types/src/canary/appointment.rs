@@ -41,6 +41,7 @@ impl Appointment {
         previous: Option<&Self>,
         at: Millis,
     ) -> Self {
+        // Appointments count from 1, and each later one names the administrator it replaces.
         Self {
             roster_version: roster.version,
             node: node.index,
@@ -66,7 +67,7 @@ impl Appointment {
         if roster.node(self.node).is_none_or(|node| node.identity != self.identity) {
             return Err(CanaryError::Roster);
         }
-        // With a server's key as administrator, whoever seized the server could go on declaring.
+        // With a server's key as administrator, anyone who seized the server could go on declaring.
         let key = &self.administrator;
         if roster.node_by_identity(key).is_some() || roster.is_coordinator(key) {
             return Err(CanaryError::ServerKey);

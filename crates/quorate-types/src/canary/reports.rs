@@ -120,6 +120,7 @@ impl Canaries {
     pub fn holders(&self, canary: &VerifiedCanary) -> Vec<NodeIndex> {
         let node = canary.appointment().node;
         let holding = self.reports.values().filter(|report| {
+            // Reports list hashes. Those that name no known canary count for nothing.
             let mut held = report.body.held.iter().filter_map(|hash| self.named.get(hash));
             held.any(|held| held.appointment().node == node && !canary.supersedes(held))
         });

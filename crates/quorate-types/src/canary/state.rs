@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum CanaryState {
-    /// The declaration is in force.
+    /// The declaration is valid.
     Valid = 1,
     /// The declaration is in the last quarter of its life.
     Expiring = 2,
@@ -39,6 +39,7 @@ impl CanaryState {
     }
 
     const fn words(self) -> (&'static str, &'static str) {
+        // The word is for programs. The phrase completes "the canary of NODE …".
         match self {
             Self::Valid => ("valid", "is valid"),
             Self::Expiring => ("expiring", "lapses soon"),

@@ -23,7 +23,7 @@ struct Body {
     nonce: [u8; 32],
     rosters: RosterChain,
     births: Vec<KeyRecord>,
-    /// The records in force of those versions whose shares have moved.
+    /// The current records of those versions whose shares have moved.
     moves: Vec<KeyRecord>,
     orders: Vec<SignedOrder>,
     views: Vec<Attested<KeyView>>,
@@ -82,7 +82,7 @@ impl CustodyStatement {
         legal: &[String],
         issuer: &IdentityKey,
     ) -> Self {
-        // An unmoved version's record in force is its birth certificate, which is included once.
+        // An unmoved version's current record is its birth certificate, which is included once.
         let moved = custody.versions.iter().filter(|(birth, epoch)| birth.epoch() != epoch);
         let lines =
             |lines: &[String]| lines.iter().take(MAX_LISTED).map(|l| Line::new(l)).collect();
@@ -116,7 +116,7 @@ impl CustodyStatement {
         (body.issuer)
             .verify(Label::SIG_CUSTODY, fingerprint.as_bytes(), &body.to_bytes(), &self.signature)
             .map_err(|_| CustodyError::Signature)?;
-        // Pair each version's birth with its epoch in force, which must have the same public key.
+        // Pair each version's birth with its current epoch, which must have the same public key.
         let moves = body.moves.iter().map(|record| record.verify_epoch(&cluster));
         let moves = moves.collect::<Result<Vec<_>, _>>()?;
         let mut versions = Vec::new();

@@ -50,6 +50,7 @@ impl CursorFile {
 
     /// Replaces the position durably. A crash leaves the old one or the new one.
     pub(super) fn store(&mut self, cursor: UseCursor) -> Result<(), Failure> {
+        // An unchanged position is not written again, so idle polling costs no flush.
         if self.stored.as_ref() != Some(&cursor) {
             let document =
                 json!({ "scope": self.scope, "cursor": STANDARD.encode(cursor.to_bytes()) });
@@ -70,6 +71,7 @@ fn lock(path: &Path) -> Result<File, Failure> {
         .append(true)
         .open(&name)
         .map_err(|e| Failure::io(name.display(), &e))?;
+    // The lock lasts as long as the returned file is open, so a crash leaves no stale lock.
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(Errno::WOULDBLOCK) => {
@@ -83,11 +85,13 @@ fn read(path: &Path, scope: &Value) -> Result<UseCursor, Failure> {
     let text = file::read_text(path, MAX_BYTES).map_err(Failure::new)?;
     let path = path.display();
     let invalid = |cause: String| Failure::new(format!("{path} is no cursor: {cause}"));
+    // The file is JSON, with the position in base64 under `cursor`, and its `scope`.
     let document: Value = serde_json::from_str(&text).map_err(|e| invalid(e.to_string()))?;
     let bytes = STANDARD
         .decode(document["cursor"].as_str().unwrap_or_default())
         .map_err(|e| invalid(e.to_string()))?;
     let cursor = UseCursor::from_bytes(&bytes).map_err(|e| invalid(e.to_string()))?;
+    // Under another filter, this position would skip uses that were never delivered.
     if document["scope"] != *scope {
         return Err(Failure::usage(format!(
             "the cursor {path} is for another cluster or filter: {}",

@@ -60,12 +60,14 @@ impl Event {
 
     /// Encodes a line of the Common Event Format. The header contains only constants.
     fn cef(&self) -> String {
+        // CEF rates severity from 0 to 10.
         let severity = match self.severity {
             Severity::Info => 1,
             Severity::Warning => 5,
             Severity::Alarm => 9,
         };
         let (class, name) = (self.class, self.class.replace('_', " "));
+        // The header is version|vendor|product|release|class|name|severity; `rt` is the time in ms.
         let mut line =
             format!("CEF:0|Quorate|Quorate|{VERSION}|{class}|{name}|{severity}|rt={}", self.at.0);
         for (key, field) in CEF_FIELDS {
@@ -85,6 +87,7 @@ impl Event {
 
     /// Encodes a `LogRecord`. In OTLP/JSON, 64-bit integers are strings and enums are numbers.
     fn otlp(&self) -> Value {
+        // Each level of OpenTelemetry spans four numbers. These are the lowest of each.
         let (number, text) = match self.severity {
             Severity::Info => (9, "INFO"),
             Severity::Warning => (13, "WARN"),
@@ -105,6 +108,7 @@ pub(super) fn lines(format: EventFormat, events: &[Event]) -> String {
     match format {
         EventFormat::Jsonl => events.iter().map(|event| json_line(&event.fields)).collect(),
         EventFormat::Cef => events.iter().map(|event| event.cef() + "\n").collect(),
+        // OTLP nests records by resource, and then by instrumentation scope.
         EventFormat::Otlp => json_line(&json!({ "resourceLogs": [{
             "resource": { "attributes": otlp_pairs("service.", &json!({ "name": "quorate" })) },
             "scopeLogs": [{
@@ -141,6 +145,7 @@ fn cef_value(text: &str) -> String {
 fn escape_breaks(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
+        // U+2028 and U+2029 separate lines and paragraphs, but are not control characters.
         if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
             escaped += &format!("\\u{:04x}", u32::from(c));
         } else {

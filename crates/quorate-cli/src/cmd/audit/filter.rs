@@ -29,6 +29,7 @@ pub(super) async fn open(
     filter.legal = args.legal;
     filter.since = args.since;
     filter.until = until;
+    // `--client` is a public key, or else a name that has to be looked up.
     filter.client = args.client.as_deref().and_then(public_key);
     let Some(name) = args.client.as_ref().filter(|_| filter.client.is_none()) else {
         return Ok((session::client(global)?, filter));

@@ -81,6 +81,7 @@ impl Listing<'_> {
         );
         // Close the document before any failure, so that stdout is valid JSON.
         if self.output == Output::Json {
+            // Without any use, the start of the document has not been printed yet.
             let lead = if shown == 0 { JSON_START } else { "\n" };
             let logs: Value = unread.iter().map(uses::unread_json).collect();
             print(&format!(
@@ -88,6 +89,7 @@ impl Listing<'_> {
             ))?;
         }
         warn(unread)?;
+        // An unread log could hide a use, so it fails the check too.
         if self.args.check && (flagged + undecided > 0 || !unread.is_empty()) {
             return Err(Failure::with_code(code::ATTENTION, summary));
         }

@@ -17,6 +17,7 @@ use quorate_client::audit::ReconcileScope;
 pub async fn reconcile(global: &Global, args: &AuditReconcile) -> Result<Report, Failure> {
     let client = session::client(global)?;
     let mut journals = args.journals.clone();
+    // Default to this client's own journal.
     if journals.is_empty() {
         let own = client.journal().ok_or_else(|| {
             Failure::usage(
@@ -30,6 +31,7 @@ pub async fn reconcile(global: &Global, args: &AuditReconcile) -> Result<Report,
     scope.since = args.since;
     scope.until = args.until;
     let result = client.reconcile(&journals, &scope).await?;
+    // A proven difference takes precedence over missing records.
     let ends = if result.has_findings() {
         Some(Failure::verification("the journals and the logs differ"))
     } else if !result.is_complete() {

@@ -93,6 +93,7 @@ impl Sink {
                     header_file.as_deref().map(text_file::read).transpose()?.unwrap_or_default();
                 let mut headers = headers(&text)?;
                 let (content_type, body) = event::body(format, events);
+                // The user's header file may override the format's content type.
                 if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type")) {
                     headers.push(("content-type", content_type));
                 }
@@ -136,6 +137,7 @@ fn append(path: &Path) -> io::Result<File> {
 
 /// Looks for a program as `execvp` does: a name without a slash counts only in `PATH`.
 fn is_runnable(program: &OsStr) -> bool {
+    // 0o111 are the execute bits of owner, group and others.
     let is_executable =
         |path: &Path| path.metadata().is_ok_and(|m| m.is_file() && m.mode() & 0o111 != 0);
     if program.as_encoded_bytes().contains(&b'/') {
@@ -175,6 +177,7 @@ fn headers(text: &str) -> Result<Vec<(&str, &str)>, Failure> {
         .split(['\r', '\n'])
         .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    // Split at the first colon only, since values can contain more.
     lines
         .map(|line| {
             line.split_once(':')

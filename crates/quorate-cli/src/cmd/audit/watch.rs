@@ -91,6 +91,7 @@ impl Watch<'_> {
     }
 
     async fn deliver_uses(&mut self, mut batch: Vec<Use>) -> Result<(), Failure> {
+        // `--flagged` depends on all logs together, so no single node can apply it.
         batch.retain(|used| filter::keeps(&self.args.filter, used));
         let cluster = self.client.cluster();
         for chunk in batch.chunks(MAX_EVENTS) {

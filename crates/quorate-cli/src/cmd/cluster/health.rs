@@ -81,6 +81,7 @@ impl Health {
         });
         found.extend(render::canaries::findings(&self.canaries, self.cluster.roster(), now()));
         found.extend(self.logs.iter().cloned());
+        // The most severe first. The sort is stable, so equal ones keep their sequence.
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         found
     }

@@ -48,6 +48,7 @@ pub async fn list(global: &Global, args: &KeyList) -> Result<Report, Failure> {
     let json = keys.iter().map(key_json).collect();
     let mut text = if keys.is_empty() { "no keys".into() } else { table(&rows) };
     let found = findings::of_keys(&keys, now());
+    // Findings appear below the table only with `--check`.
     if args.check.is_some() {
         found.iter().for_each(|finding| text = format!("{text}\n{}", finding.line()));
     }
@@ -79,6 +80,7 @@ fn note(key: &ListedKey) -> String {
     let ends = key.grants_end.map(Millis).filter(|at| *at < soon);
     let name = &key.name;
     let exists = !key.is_destroyed();
+    // By urgency: a pending deletion, no valid grant, a grant that ends soon.
     match (key.deletion.map(Millis), ends) {
         (Some(at), _) if exists => {
             format!("deleted for good {}: quorate key cancel-deletion {name}", render::time(at))
@@ -94,5 +96,6 @@ fn note(key: &ListedKey) -> String {
 /// The key's state, marked if a copy may exist outside the nodes.
 fn state(key: &ListedKey) -> String {
     let marks = [(key.imported, ", imported"), (key.exported, ", EXPORTED")];
+    // For example: `active, imported, EXPORTED`.
     marks.iter().filter(|(is, _)| *is).fold(key.word().to_owned(), |text, (_, mark)| text + mark)
 }

@@ -36,6 +36,7 @@ pub(super) async fn committee(
     if !absent.is_empty() {
         eprintln!("not serving, and left out: {}", render::nodes(roster, &absent));
     }
+    // Choose among the serving nodes, within the risks that the user has accepted.
     let mut shape = Shape::new(threshold.unwrap_or(size / 2 + 1), size.into());
     shape.danger_concentrated = args.danger_concentrated;
     shape.acknowledge_fragile = args.acknowledge_fragile;

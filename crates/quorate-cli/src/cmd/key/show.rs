@@ -28,6 +28,7 @@ use std::io::Write;
 pub async fn show(global: &Global, args: &KeyShow) -> Result<Option<Report>, Failure> {
     let client = session::client(global)?;
     let key = named_key(&client, args).await?;
+    // Some options ask for just the key, in another program's format.
     let encoded = match args {
         KeyShow { age: true, .. } => Some(format!("{}\n", age::recipient(&key)?).into_bytes()),
         KeyShow { age_identity: true, .. } => {
@@ -76,6 +77,7 @@ async fn encode_public_key(
         KeyShow { pem: true, .. } => verifying_key(key)?.to_pem().into_bytes(),
         KeyShow { ssh: true, .. } => {
             let line = verifying_key(key)?.to_openssh(key.name().as_str());
+            // OpenSSH has no key type for secp256k1.
             (line.ok_or_else(|| unsuitable(key, "one that OpenSSH knows"))? + "\n").into_bytes()
         }
         KeyShow { minisign: true, .. } => {
@@ -102,6 +104,7 @@ async fn details(
     key: &Key,
     args: &KeyShow,
 ) -> Result<Report, Failure> {
+    // Build the text and the JSON side by side, one section at a time.
     let (mut lines, mut json) = describe(&client.cluster(), key.verified(), key.epoch());
     lines.extend(granted(client, key, &mut json).await?);
     let state = match client.key_state(key.name().as_str()).await {
@@ -134,6 +137,7 @@ async fn details(
     if args.version.is_some() {
         return Ok(Report::new(lines.join("\n"), json));
     }
+    // The rest is the key's history: versions, rotation schedule, imports and exports.
     let mut versions_json = Vec::new();
     for version in &versions {
         let disabled = state.as_ref().is_some_and(|s| s.state.disabled.has(version.version()));
@@ -170,6 +174,7 @@ fn describe_version(version: &Key, newest: KeyVersion, disabled: bool) -> (Strin
     };
     let imported = version.verified().order().import().is_some();
     let mark = if imported { " IMPORTED" } else { "" };
+    // For example: `version     2 epoch 1025 newest`, plus marks for an import and rights.
     let line = format!("version     {number} epoch {epoch} {state}{mark}{}", rights::mark(version));
     let json = json!({
         "version": number.get(), "epoch": epoch, "state": state,
@@ -190,6 +195,7 @@ async fn granted(client: &Client, key: &Key, json: &mut Value) -> Result<Vec<Str
     });
     let access = match current {
         Ok(current) if current.order.is_some() => current.access,
+        // No access order exists, or none could be fetched: use the grants of the creation.
         Ok(_) | Err(Error::Party { .. }) => {
             let issued_at = key.verified().order().order().issued_at;
             SetAccess::of_birth(key.ordered(), issued_at)
@@ -274,6 +280,7 @@ pub(crate) fn describe(
     key: &VerifiedKey,
     epoch: &VerifiedEpoch,
 ) -> (Vec<String>, Value) {
+    // Name, suite and purpose come from the creation; the committee comes from the epoch.
     let create = key.create();
     let public = epoch.public();
     let roster = cluster.roster();

@@ -106,6 +106,7 @@ pub async fn sign(global: &Global, dir: &Path, yes: bool) -> Result<Report, Fail
     let operator = Arc::new(up_to_date(global).await?);
     let cluster = operator.cluster();
     require_operator(&operator)?;
+    // Check all orders before anything is shown or signed.
     let mut batch = read(dir)?;
     let faults = faults(&batch, &cluster);
     if !faults.is_empty() {
@@ -113,6 +114,7 @@ pub async fn sign(global: &Global, dir: &Path, yes: bool) -> Result<Report, Fail
             format!("{}\nnothing is signed: take them out of the directory", faults.join("\n"));
         return Err(Failure::usage(text));
     }
+    // Show one summary, and ask once for the whole directory.
     let known = key_states(&operator, session::home(global)?, &batch).await?;
     let (lines, mut json) = summary(&batch, &known, &cluster);
     eprintln!("{}", lines.join("\n"));
@@ -138,6 +140,7 @@ pub async fn sign(global: &Global, dir: &Path, yes: bool) -> Result<Report, Fail
             newly += 1;
         }
     }
+    // Report whether the orders can be submitted, or need more operators.
     let ready = batch.iter().filter(|p| p.signatures(&cluster) >= needed).count();
     let total = batch.len();
     let already = batch.len() - newly;
@@ -190,6 +193,7 @@ async fn key_states(
         },
     )
     .await;
+    // One failure fails the whole lookup. Orders without a known state are left out.
     match asked.failed.into_iter().next() {
         Some((_, failure)) => Err(failure),
         None => Ok(asked.done.into_iter().filter_map(|(h, b)| Some((h, b?))).collect()),
@@ -206,6 +210,7 @@ fn summary(
     let mut alike: BTreeMap<Vec<String>, Vec<String>> = BTreeMap::new();
     let mut changes = Changes::default();
     let mut alone = Vec::new();
+    // Sort the orders: reshares into groups, and all others into `alone`, in full.
     for entry in batch {
         let (lines, json) = match &entry.order.action {
             Action::Reshare(to) => {
@@ -224,6 +229,7 @@ fn summary(
         alone.extend(lines);
         *kinds.entry(json["action"].as_str().unwrap_or_default().to_owned()).or_default() += 1;
     }
+    // The heading reads, for example, `12 ORDERS: 2 create-key, 10 reshare`.
     let kind_counts: Vec<String> = kinds.iter().map(|(kind, n)| format!("{n} {kind}")).collect();
     let orders = count(batch.len(), "ORDER", "ORDERS");
     let mut lines = vec![format!("{orders}: {}", kind_counts.join(", "))];

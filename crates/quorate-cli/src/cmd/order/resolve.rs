@@ -36,6 +36,7 @@ pub async fn run(
             stays.short()
         ))
     })?;
+    // Two orders fork a chain only if both are in it and have the same predecessor.
     match loser {
         Some(loser)
             if loser.predecessor != winner.predecessor || winner.chain() != loser.chain() =>
@@ -68,6 +69,7 @@ fn find(
         .map(|order| (order.hash(), order))
         .filter(|(hash, _)| hash.to_string().starts_with(&prefix))
         .collect();
+    // As with git's hashes, a prefix must match exactly one order.
     match (found.first_key_value(), found.len()) {
         (Some((hash, order)), 1) => Ok((*hash, Some(order.order().clone()))),
         (Some(_), many) => Err(Failure::usage(format!("{many} orders begin with {reference}"))),

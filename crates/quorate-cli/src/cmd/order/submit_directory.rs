@@ -26,6 +26,7 @@ pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Fa
     let operator = Arc::new(session::operator(global)?);
     let batch = read(dir)?;
     let total = batch.len();
+    // A lane holds the orders about one key. Different lanes run concurrently.
     let lanes = lanes(batch).into_iter().map(|(name, lane)| (name, Arc::new(lane)));
     let outcome = pipeline::run(
         lanes,
@@ -38,6 +39,7 @@ pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Fa
         },
     )
     .await;
+    // Only lanes that carried out something count towards the rate.
     let keys = outcome.done.iter().filter(|lane| lane.done > 0).count();
     let finished: usize = outcome.done.iter().map(|lane| lane.done).sum();
     let before: usize = outcome.done.iter().map(|lane| lane.before).sum();
@@ -149,6 +151,7 @@ fn subject(action: &Action) -> String {
         Action::ResolveFork(fork) => fork.chain.key(),
         Action::AddClient { .. } | Action::RevokeClient { .. } | Action::SetGroup(_) => None,
     };
+    // Orders that concern no key share one lane.
     key.map_or_else(|| "policy".into(), ToString::to_string)
 }
 

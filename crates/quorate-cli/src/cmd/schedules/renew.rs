@@ -92,6 +92,7 @@ pub(crate) async fn with_refreshes(
     operator: Operator,
     args: &ShareSchedule,
 ) -> Result<Report, Failure> {
+    // Rotation schedules first. Their lines are appended to the report on refreshes.
     let (versions, failed) = renew_all(&operator, &args.how.order).await?;
     let mut lines: Vec<String> =
         failed.iter().map(|(key, failure)| format!("versions of {key}: {failure}")).collect();

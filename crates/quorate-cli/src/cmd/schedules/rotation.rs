@@ -102,6 +102,7 @@ impl RotationStatus {
     /// Describes the schedule as text.
     pub(crate) fn lines(&self) -> Vec<String> {
         let rotate = &self.rotate;
+        // Zero rotations encode the end of a schedule.
         if rotate.times == 0 {
             return vec![format!("the schedule of versions of {} has ended", rotate.name())];
         }

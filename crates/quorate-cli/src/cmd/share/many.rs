@@ -54,6 +54,7 @@ pub(super) async fn move_keys_paced(
     let keys = existing_keys(&operator, operator.keys().await?).await;
     let keys = keys.into_iter().filter(|k| !k.is_destroyed());
     let names = keys.map(|k| k.name).collect();
+    // All concurrent tasks share these settings and limits.
     let work = Arc::new(Work {
         operator,
         pacer: pace.map(Pacer::new),
@@ -186,6 +187,7 @@ async fn run(work: &Arc<Work>, names: Vec<String>, at_once: usize) -> Tally {
         },
     )
     .await;
+    // Add up the outcomes. A key counts once, however many of its versions moved.
     let mut tally = Tally { failed: outcome.failed, seconds: outcome.seconds, ..Tally::default() };
     for KeyOutcome { moved, written, ended, messages } in outcome.done {
         tally.messages.extend(messages);
@@ -305,6 +307,7 @@ impl Tally {
         let absent = self.nodes(|m| &m.absent);
         let unerased = self.nodes(|m| &m.unerased);
         let rate = moved as f64 / self.seconds.max(0.001);
+        // The first line says what was done: shares moved, or orders written for signing.
         let mut lines = vec![match self.written {
             0 => format!(
                 "{} moved in {:.1} s ({rate:.0} keys/s), {} not touched, {} failed",
@@ -318,6 +321,7 @@ impl Tally {
                 count(n, "order", "orders")
             ),
         }];
+        // Then what needs attention: absent nodes, unerased shares, ended schedules, failures.
         for node in &absent {
             lines.push(format!(
                 "missed by {}, which LACKS its share of {} of them: `quorate share repair {node}` \

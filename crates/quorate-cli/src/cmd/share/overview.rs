@@ -102,6 +102,7 @@ impl<'a> Plan<'a> {
 /// Surveys keys concurrently, and returns the results in the keys' order.
 async fn survey(operator: &Arc<Operator>, keys: &[&KeySummary]) -> Result<Vec<Surveyed>, Failure> {
     let mut waiting = keys.iter().map(|k| k.name.clone()).enumerate();
+    // Answers arrive in any order. Keying them by position restores that of `keys`.
     let mut answers = BTreeMap::new();
     let mut under_way = JoinSet::new();
     let mut line = Progress::new();
@@ -163,6 +164,7 @@ impl Line {
                 .iter()
                 .map(|s| Self { row: s.row(), json: s.json(), attention: s.needs_attention() })
                 .collect(),
+            // A key that could not be surveyed gets one row, with the error as its note.
             Err(failure) => {
                 let name = surveyed.name.clone();
                 let none = || "-".to_owned();
@@ -181,6 +183,7 @@ impl Line {
 
 fn hint_line(key: &KeySummary, hint: VersionHint<'_>) -> Line {
     let newest = hint.version == key.version;
+    // The key's state counts against its newest version only.
     let attention = hint.needs_attention() || (newest && key.state != "active");
     let note = if attention { "needs attention: ask about it by name" } else { "" };
     let row = vec![
@@ -190,6 +193,7 @@ fn hint_line(key: &KeySummary, hint: VersionHint<'_>) -> Line {
         spare_cell(hint.spare()),
         note.to_owned(),
     ];
+    // `hint` tells programs that these figures come from the listing, not from a survey.
     let json = json!({
         "key": key.name, "version": hint.version, "epoch": hint.epoch,
         "threshold": hint.threshold, "committee": hint.committee,
@@ -248,6 +252,7 @@ impl Counts {
             parts.push(format!("{failed} could not be asked about"));
         }
         parts.push(count(whole, "served by all of its nodes", "served by all of their nodes"));
+        // For example: `12 keys: 1 needs attention, 11 served by all of their nodes`.
         format!("{}: {}", count(keys, "key", "keys"), parts.join(", "))
     }
 
@@ -300,6 +305,7 @@ fn text(counts: &Counts, lines: &[Line], behind: &BTreeMap<u32, usize>, roster: 
             counts.attention + counts.failed
         ));
     }
+    // One line for each lagging node, since a single node often explains many rows.
     for (node, keys) in behind {
         let index = u16::try_from(*node).ok().and_then(|i| NodeIndex::new(i).ok());
         let name = index.map_or_else(|| node.to_string(), |i| render::node(roster, i));

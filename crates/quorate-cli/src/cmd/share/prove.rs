@@ -27,6 +27,7 @@ pub(crate) async fn run(global: &Global, args: &ShareStatus) -> Result<Report, F
     let cluster = operator.cluster();
     let roster = cluster.roster();
 
+    // Report by node first, and then each key that lacks a proof.
     let mut rows = vec![["NODE", "PROVEN", "LOST", "UNPROVEN"].map(String::from).to_vec()];
     rows.extend(audit.nodes.iter().map(|(node, tally)| {
         let counts = [tally.proven, tally.lost, tally.unproven].map(|count| count.to_string());
@@ -51,6 +52,7 @@ fn line(roster: &Roster, key: &Shortfall) -> String {
         .failed
         .iter()
         .map(|(node, loss)| format!("{} {}", render::nodes(roster, [node]), loss.as_str()));
+    // For example: `payroll version 1: 4 proven, 3 needed; `, and then the failed nodes.
     format!(
         "{} version {}: {} proven, {} needed; {}",
         key.share.key,
@@ -90,6 +92,7 @@ fn findings(roster: &Roster, audit: &ShareAudit) -> Vec<Finding> {
 
 fn remedy(audit: &ShareAudit, node: NodeIndex, name: &str) -> String {
     let has = |loss| audit.shortfalls.iter().any(|key| key.failed.get(&node) == Some(&loss));
+    // A node can have losses of several kinds. Advise on the most serious.
     if has(Loss::Damaged) {
         format!(
             "it would not start again, so leave it running until quorate cluster replace {name}"

@@ -27,6 +27,7 @@ pub(super) async fn move_key(
     let mut chain = Chain::from_heads(&heads)?
         .ok_or_else(|| Failure::usage(format!("no order has made a key {name}")))?;
     let cluster = operator.cluster();
+    // The running schedule, if `--end-schedule` is about to end one.
     let ends = schedule_of(&heads, &cluster).filter(|s| how.end_schedule && s.ended.is_none());
     if let Some(schedule) = &ends {
         eprintln!("this ENDS the schedule of {name}: {}", schedule.text());
@@ -34,6 +35,7 @@ pub(super) async fn move_key(
     let mut lines = Vec::new();
     let mut entries = Vec::new();
     for key in &versions {
+        // A version that the change does not affect needs no order.
         let Some(action) = action(cluster.roster(), key, &chain, change, how)? else { continue };
         warn_of_few_liars(&action, how.yes)?;
         let (order, signed) = signed(operator, action, chain.head, how.order.order_days)?;
@@ -46,6 +48,7 @@ pub(super) async fn move_key(
             }
             Ok(Fate::Done(CarriedOut::Moved(moved))) => {
                 lines.push(describe_move(&moved, cluster.roster()));
+                // The order can carry a schedule on, which the report then shows.
                 let continued = Schedule::from_order(moved.epoch.order(), None, cluster.roster());
                 lines.extend(continued.as_ref().map(Schedule::line));
                 let mut json = moved_json(&moved);
@@ -104,6 +107,7 @@ pub(crate) fn describe_move(moved: &Moved, roster: &Roster) -> String {
     let committee = &public.committee;
     let n = public.committee.size();
     let serving = n - moved.absent.len();
+    // For example: `payroll version 1 is in epoch 7: 3 of 5 nodes use it, 4 serve it`.
     let mut lines = vec![format!(
         "{} version {} is in epoch {}: {} of {n} nodes use it, {serving} serve it",
         public.key,

@@ -270,6 +270,7 @@ impl Status {
                 public.committee.size()
             ),
             match self.spare() {
+                // A lost key cannot come back. One that is out of reach only waits for nodes.
                 _ if self.is_lost() => self.lost(),
                 spare if spare < 0 => format!(
                     "{serve} it: OUT OF REACH until {} back",
@@ -289,6 +290,7 @@ impl Status {
                 (Some(note), _, _) => note.clone(),
                 (None, true, _) => "serves it".into(),
                 (None, false, Reply::Answer(_)) => "not in the committee".into(),
+                // A silent node outside the committee says nothing about this key.
                 (None, false, Reply::Nothing(_)) => continue,
             };
             rows.push(vec![node_cell(*node), state]);
@@ -301,6 +303,7 @@ impl Status {
     /// Explains why the cluster cannot recover the key.
     fn lost(&self) -> String {
         let t = self.threshold();
+        // The best case, in which every node that might still have a share returns.
         let left = self.serving() + self.may_come_back();
         format!(
             "{} it: KEY LOST: {t} shares of this epoch are needed, and {} left: every \
@@ -321,12 +324,14 @@ impl Status {
             .chain(self.left().map(|node| format!("node {node} {LEFT}")))
             .chain(self.schedule_ended().map(Schedule::line))
             .collect();
+        // A row has room for one note, so the others are only counted.
         let note = match &noted[..] {
             _ if self.is_lost() => "KEY LOST: see `quorate share status KEY`".into(),
             [] => String::new(),
             [one] => one.clone(),
             [first, rest @ ..] => format!("{first}; and {} more", rest.len()),
         };
+        // The columns are KEY, EPOCH, SERVE, SPARE and NOTE.
         vec![
             title(public.key.as_str(), public.version.get()),
             public.epoch.number.to_string(),

@@ -48,6 +48,7 @@ pub(super) async fn sign_file(
     options: SignOptions,
     as_json: bool,
 ) -> Result<(), Failure> {
+    // Settle the format first. A bare ECDSA signature is DER unless an option says otherwise.
     let format = match args.format {
         SignatureForm::Raw => options.format.unwrap_or(SignFormat::Der),
         SignatureForm::Ssh if signer.key.verifying_key()?.ssh_algorithm().is_some() => {
@@ -58,6 +59,7 @@ pub(super) async fn sign_file(
             return Err(Failure::usage(format!("{} has no keys of suite {suite}", other.as_str())));
         }
     };
+    // Then the data: ssh's wrapper around the file's hash, a given digest, or the file.
     let data = match (format, options.digest) {
         (SignFormat::Ssh, Some(_)) => {
             return Err(Failure::usage("--format ssh signs a file, not a --digest"));
@@ -74,9 +76,11 @@ pub(super) async fn sign_file(
     // Read after signing, which may have followed a rotation to another public key.
     let public = signer.key.ecdsa_public_key().expect("this key has just signed with ECDSA");
     let digest = data.as_input().digest();
+    // The recovery id says which of the keys that fit this signature is the signer's.
     let recovery_id = signature.recovery_id(&public, &digest).map_err(Failure::verification)?;
     let encoded = match format {
         SignFormat::Der => signature.to_der(),
+        // 65 bytes: r ‖ s ‖ recovery id.
         SignFormat::Recoverable => [&signature.to_bytes()[..], &[recovery_id]].concat(),
         _ => signature.to_bytes().to_vec(),
     };
@@ -114,6 +118,7 @@ pub(super) async fn sign_lines(
 impl Signer<'_> {
     async fn sign_ecdsa(&mut self, data: &[Data]) -> Result<Vec<Signature>, Failure> {
         let inputs: Vec<Input<'_>> = data.iter().map(Data::as_input).collect();
+        // Follow a rotation only if the user has named no version.
         let result = if self.exactly {
             self.client.sign_ecdsa_with_report(&self.key, &inputs, self.context).await
         } else {

@@ -58,6 +58,7 @@ impl History {
 fn reads_all(client: &Client, custody: &KeyCustody) -> bool {
     let own = client.identity();
     let access = custody.access();
+    // Look for a direct, unexpired grant without any condition.
     let is_unconditional = access.grants.iter().any(|grant| {
         matches!(&grant.to, Grantee::Client { client, .. } if *client == own)
             && grant.until.is_none_or(|until| until > now())
@@ -74,6 +75,7 @@ async fn search(
     limit: usize,
     rows: impl Fn(&[Use]) -> Rows,
 ) -> Listing {
+    // A failed or slow search leaves a gap in the report, and does not fail it.
     let list = match tokio::time::timeout(HISTORY_TIMEOUT, client.last_uses(filter, limit)).await {
         Ok(Ok(list)) => list,
         Ok(Err(error)) => return Listing::new(None, vec![format!("unknown: {error}")]),
@@ -135,6 +137,7 @@ fn describe(custody: &KeyCustody, used: &Use) -> (String, Value) {
 fn processes(custody: &KeyCustody, uses: &[Use]) -> Rows {
     let mut groups: BTreeMap<_, Vec<&Use>> = BTreeMap::new();
     for used in uses {
+        // Only requests whose claims name a legal process count.
         if let Some(request) = &used.request
             && let Some(process) = LegalProcess::from_claims(&request.claims)
         {

@@ -18,6 +18,7 @@ pub(super) fn extend(json: &mut Value, custody: &KeyCustody, now: Millis) {
         custody.versions.iter().map(|(_, epoch)| version(custody, epoch, now)).collect();
     let access = custody.access();
     json["access"] = render::access::json_of(&access);
+    // A revocation leaves grants in their orders, so list the affected clients separately.
     let revoked = access.grants.iter().filter_map(|grant| match &grant.to {
         Grantee::Client { client, .. } if custody.is_revoked(client) => Some(client.to_string()),
         _ => None,
@@ -45,6 +46,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Value {
     json["key"] = json!(custody.name().as_str());
     json["imported"] =
         json!(custody.versions.iter().any(|(birth, _)| birth.order().import().is_some()));
+    // Orders that close an export have no recipient, and drop out here.
     let exports = custody.orders.iter().filter_map(|order| {
         let export = order.export()?;
         Some(json!({
@@ -53,6 +55,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Value {
         }))
     });
     json["exports"] = exports.collect();
+    // Uses and legal processes rest on the issuer's word alone, so they are nested under it.
     json["issuer"] = json!({
         "key": verified.issuer.to_string(), "uses": verified.uses, "legal": verified.legal,
     });

@@ -11,6 +11,7 @@ use quorate_types::{
 
 /// Renders the page of a statement.
 pub(super) fn render(statement: &CustodyStatement, verified: &VerifiedStatement) -> String {
+    // Names come from other parties, so they are escaped. The page embeds its own evidence.
     format!(
         include_str!("page.html"),
         style = include_str!("page.css"),

@@ -26,6 +26,7 @@ pub(super) fn text(sections: &[Section]) -> String {
     let mut text = String::new();
     for Section { title, rows } in sections {
         text += &format!("\n{title}:");
+        // Values line up within each section. Rows without a label are not padded.
         let width = rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
         for (label, value) in rows {
             let label = if label.is_empty() { String::new() } else { format!("{label:width$}  ") };
@@ -57,6 +58,7 @@ pub(super) fn verdict(custody: &KeyCustody) -> String {
 /// Returns all sections of a statement.
 pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
     let custody = &verified.custody;
+    // Copies come first, since anyone who has one needs none of the holders.
     let mut sections = vec![
         Section { title: "Copies outside of its nodes", rows: copies(custody) },
         key(custody),
@@ -68,6 +70,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
     sections
         .push(Section::list("Legal processes, according to the issuer", verified.legal.clone()));
     let roster = custody.cluster.roster();
+    // The last section says who vouches for the statement.
     let rows = vec![
         row("Cluster", format!("{}, roster version {}", roster.cluster, roster.version)),
         row("Fingerprint", custody.cluster.fingerprint()),
@@ -100,6 +103,7 @@ pub(super) fn party(custody: &KeyCustody, key: &PublicKey) -> String {
 
 fn key(custody: &KeyCustody) -> Section {
     let public = custody.epoch().public();
+    // One exportable version is enough to state the right.
     let is_exportable = custody.versions.iter().any(|(birth, _)| birth.create().rights.exportable);
     let rows = vec![
         row("Version", format!("{}, to {} ({})", public.version, public.purpose, public.suite)),
@@ -133,6 +137,7 @@ fn holders(custody: &KeyCustody) -> Section {
     let cluster = &custody.cluster;
     let roster = cluster.roster();
     let committee = &custody.epoch().public().committee;
+    // Look members up by identity, since an index can have passed to another node.
     let members =
         committee.members().iter().map(|member| match cluster.entry_of(&member.identity) {
             Some(node) => {
@@ -152,6 +157,7 @@ fn holders(custody: &KeyCustody) -> Section {
             None => row(format!("node {}", member.index), "in no roster"),
         });
     let mut rows: Vec<_> = members.collect();
+    // Below the members, say who could use the key together, and which losses it survives.
     let exposure = Exposure::new(roster, committee);
     let operators = names(roster.operators.iter().map(|operator| &operator.name));
     rows.extend([
@@ -189,6 +195,7 @@ fn older(custody: &KeyCustody) -> Section {
         )
     };
     let epochs = custody.versions.iter().map(|(_, epoch)| epoch.public());
+    // Versions with the newest committee are covered by the section on holders.
     let rows = epochs
         .filter(|public| public.committee != *newest)
         .map(|public| row(format!("version {}", public.version), describe(&public.committee)));
@@ -207,6 +214,7 @@ fn declarations(custody: &KeyCustody, now: Millis) -> Section {
         return Section::list(title, vec![line.into()]);
     }
     let committees = || custody.versions.iter().map(|(_, epoch)| &epoch.public().committee);
+    // Show the nodes that hold any version, not only the newest.
     let holders = cluster.roster().nodes.iter().filter(|node| {
         committees().flat_map(Committee::members).any(|member| member.identity == node.identity)
     });
@@ -222,6 +230,7 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
     for grant in &custody.access().grants {
         let terms = render::access::terms(grant, now);
         rows.push(match &grant.to {
+            // A revocation overrides the terms of the grant.
             Grantee::Client { name, client } if custody.is_revoked(client) => {
                 row(format!("client {name}"), "REVOKED")
             }
@@ -246,6 +255,7 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
             }));
         }
     }
+    // The key's state can block uses that the grants allow.
     if let Some(state) = custody.state() {
         let versions = custody.versions.iter().map(|(birth, _)| birth.public().version);
         let disabled: Vec<_> =

@@ -59,6 +59,7 @@ fn pkcs8(mut key: Der<'_>) -> Result<Held, KeyFileFault> {
     inner.end()?;
     // The attributes do not affect the key.
     key.optional(ATTRIBUTES)?;
+    // The file may also state the public key, in one of two encodings.
     let stated = match key.next() {
         Some(PUBLIC_KEY) => Some(bit_string(key.take(PUBLIC_KEY)?)?),
         // Explicitly tagged, as ring writes it.

@@ -16,6 +16,7 @@ pub(super) fn sec1(
     outer: Option<Curve>,
     source: KeySource,
 ) -> Result<Held, KeyFileFault> {
+    // RFC 5915: the private number, and optionally the curve and the public key.
     let number = fields.take(OCTET_STRING)?;
     let inner = fields.optional(PARAMETERS)?.map(named_curve).transpose()?.flatten();
     // Java and some tokens leave the public key out.

@@ -167,6 +167,7 @@ impl From<KeyFileFault> for ImportFileError {
             KeyFileFault::Algorithm(_) | KeyFileFault::NoPrivateKey(_) | KeyFileFault::Several => {
                 Self::Algorithm
             }
+            // This error type has no variants for the finer causes.
             KeyFileFault::Form
             | KeyFileFault::Ambiguous { .. }
             | KeyFileFault::NoScalar

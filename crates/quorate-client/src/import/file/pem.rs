@@ -59,10 +59,12 @@ impl Block<'_> {
 fn blocks(text: &str) -> Result<Vec<Block<'_>>, KeyFileFault> {
     let mut blocks = Vec::new();
     let mut rest = text;
+    // Text before, between and after the blocks is ignored.
     while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
         let (label, after) = begun
             .split_once("-----")
             .ok_or(KeyFileFault::Damaged("its BEGIN line does not end"))?;
+        // The END line must repeat the label of the BEGIN line.
         let (body, after) = after
             .split_once(&format!("-----END {label}-----"))
             .ok_or(KeyFileFault::Damaged("the END line of its BEGIN line is missing"))?;

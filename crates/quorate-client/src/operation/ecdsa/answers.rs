@@ -35,6 +35,7 @@ pub(super) struct Words(usize);
 
 impl Words {
     pub(super) fn for_tasks(tasks: &[EcdsaTask]) -> Self {
+        // After its status, an answer has a word for each handle, or a share for each task.
         match tasks {
             [EcdsaTask::Presign { count }] => Self(usize::from(*count)),
             _ => Self(tasks.len() * SHARE_WORDS),
@@ -55,6 +56,7 @@ impl AnswerCheck for Words {
 /// Returns the handles of new presignatures, on which all signers must agree.
 pub(super) fn handles(answers: &Answers) -> Result<Vec<PresignatureHandle>, Setback> {
     check_statuses(answers)?;
+    // Word 0 is the status. The first signer's handles are the reference for the others.
     let words = &answers[0].1[1..];
     let are_distinct = words.iter().collect::<BTreeSet<_>>().len() == words.len();
     if !are_distinct || answers.iter().any(|(_, other)| other[1..] != *words) {
@@ -71,8 +73,10 @@ pub(super) fn signatures(
 ) -> Result<Vec<Signature>, Setback> {
     check_statuses(answers)?;
     let signatures = inputs.iter().enumerate().map(|(at, input)| {
+        // Take the share at this input's position from every signer's answer.
         let partials: Vec<_> =
             answers.iter().map(|(node, words)| (*node, partial(words, at))).collect();
+        // A malformed share identifies its node. A wrong sum only implicates the whole set.
         ecdsa::combine(key, &input.digest(), &partials).map_err(|error| match error {
             CombineError::Malformed(node) => Setback::Liar(node),
             _ => spoiled(answers),
@@ -82,6 +86,7 @@ pub(super) fn signatures(
 }
 
 fn partial(words: &[[u8; 32]], item: usize) -> Partial {
+    // Skip the status word and the shares of the earlier items.
     let bytes = words[1 + item * SHARE_WORDS..][..SHARE_WORDS].as_flattened();
     Partial::from_bytes(bytes.try_into().expect("three words have the length of a partial"))
 }
@@ -105,6 +110,7 @@ fn check_statuses(answers: &Answers) -> Result<(), Setback> {
                 is_pairing = true;
                 awaited.push(peer);
             }
+            // No honest node sends a malformed status, names an outsider or accuses itself.
             _ => return Err(Setback::Liar(*node)),
         }
     }

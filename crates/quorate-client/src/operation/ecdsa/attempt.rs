@@ -22,7 +22,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// The limit for requests in one attempt.
 const MAX_REQUESTS: usize = 70;
 /// The requests that one set gets for its set-up, about half of the attempt's time. A liar could
-/// claim to be pairing for ever, but changing sets early only adds to the work of slow nodes.
+/// claim to be pairing forever, but changing sets early only adds to the work of slow nodes.
 const MAX_PAIRING: usize = 12;
 /// The requests that one set may leave unfinished for other reasons.
 const MAX_WAITING: usize = 2;
@@ -73,7 +73,9 @@ impl<'a> Attempt<'a> {
             let preference = self.stock.preference();
             let Some(signers) = self.choose(&preference) else { break };
             let epoch = self.call.key.public().epoch;
+            // Presignatures belong to one epoch and one set of signers.
             let handles = self.stock.take(epoch, &signers, self.presignable().len());
+            // Without any, the nodes must run rounds, for which calls take turns.
             if handles.is_empty() && turn.is_none() {
                 turn = Some(client.stocks.turn(self.rounds(), self.limit.remaining() / 2).await?);
                 self.extend_deadline();
@@ -108,9 +110,11 @@ impl<'a> Attempt<'a> {
             handles = drawn.handles;
             self.extend_deadline();
         }
+        // Without presignatures, the request runs all rounds itself.
         if handles.is_empty() {
             return self.ask(signers, self.goal.tasks(count)).await;
         }
+        // Otherwise each message spends one presignature.
         let tasks = (handles.into_iter().zip(messages))
             .map(|(handle, input)| EcdsaTask::Presigned {
                 handle,
@@ -162,10 +166,12 @@ impl<'a> Attempt<'a> {
         let check = Words::for_tasks(&tasks);
         let operation = tasks[0].operation();
         let epoch = self.call.key.public().epoch;
+        // Each item names the epoch and the exact signers, so the client's signature covers both.
         let items = (tasks.into_iter())
             .map(|task| EcdsaItem::new(epoch, signers.iter().copied().collect(), task).to_bytes())
             .collect();
         self.call.set_request(operation, items);
+        // Every signer must answer. No other node can step in during an attempt.
         let exact = Collection::new(&mut self.call, &check, false)?.gather_exactly(signers).await?;
         let quorum = match exact {
             Exact::All(quorum) => quorum,
@@ -174,6 +180,7 @@ impl<'a> Attempt<'a> {
                 return Ok(None);
             }
         };
+        // The answers hold signature shares, or after presigning the handles of presignatures.
         let read = match self.goal {
             Goal::Sign(inputs) if operation != Operation::SignCommit => {
                 let key = self.call.key.must_be_ecdsa()?;
@@ -253,6 +260,7 @@ impl<'a> Attempt<'a> {
         missing: BTreeMap<NodeIndex, (String, Option<RefusalReason>)>,
     ) -> Result<(), Error> {
         tracing::debug!(?signers, ?missing, "signers are missing");
+        // Judge all nodes by the state before this request, which the loop changes.
         let was_stock_lost = self.is_stock_lost;
         let has_avoided = self.avoids_presignatures;
         let mut replayed = Vec::new();
@@ -282,6 +290,7 @@ impl<'a> Attempt<'a> {
                 Some(RefusalReason::Busy) if self.call.busy.contains(&node) => {}
                 // A refusal may concern this caller alone, so later calls do not learn of it.
                 Some(_) => drop(self.call.failed.insert(node, description)),
+                // No refusal, so the node is unreliable. Later calls prefer others.
                 None => {
                     self.call.failed.insert(node, description);
                     self.stock.note_failure(node);
@@ -333,6 +342,7 @@ impl<'a> Attempt<'a> {
             })
             .collect();
         let needed = call.threshold();
+        // `got` is an estimate, capped so that the error never claims a quorum.
         Error::NoQuorum { got: (committee.size() - missing.len()).min(needed - 1), missing, needed }
     }
 
@@ -350,6 +360,7 @@ impl<'a> Attempt<'a> {
         if suspects.contains(&node) {
             return Some("took part in a spoiled signature".into());
         }
+        // The weakest evidence: its set did not finish. `max` is true if any was still pairing.
         let requests = self.unfinished.keys().filter(|(signers, _)| signers.contains(&node));
         Some(if requests.map(|(_, is_pairing)| *is_pairing).max()? {
             "was still pairing up, which the next call continues".into()

@@ -70,6 +70,7 @@ impl<'a> Goal<'a> {
     pub(super) fn operation(self) -> Operation {
         match self {
             Self::Presign(_) => Operation::SignCommit,
+            // The first input decides; `leading` ends a request where the operation changes.
             Self::Sign(inputs) => inputs[0].operation(),
         }
     }

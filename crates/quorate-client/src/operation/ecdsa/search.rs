@@ -31,6 +31,7 @@ impl Search {
         t: usize,
         preference: &Preference,
     ) -> Option<Nodes> {
+        // `None` and `false` sort first, so nodes without a mark against them lead.
         candidates.sort_by_key(|node| {
             let is_new = !preference.signers.contains(node);
             let is_suspect = preference.suspects.contains(node);
@@ -49,6 +50,7 @@ impl Search {
         t: usize,
         steps: &mut usize,
     ) -> bool {
+        // Prune every set that contains a disputed or stalled group.
         if self.disputes.iter().chain(&self.stalled).any(|group| group.is_subset(set)) {
             return false;
         }
@@ -57,10 +59,12 @@ impl Search {
         }
         for (at, node) in candidates.iter().enumerate() {
             *steps += 1;
+            // Give up when the budget is spent, or too few candidates remain to reach `t`.
             if *steps > MAX_STEPS || set.len() + candidates.len() - at < t {
                 break;
             }
             set.insert(*node);
+            // Only later candidates can follow, so each set is visited once.
             if self.complete(set, &candidates[at + 1..], t, steps) {
                 return true;
             }

@@ -48,6 +48,7 @@ impl Stocks {
     pub(super) fn for_key(&self, key: &Key) -> Arc<Stock> {
         let id = (key.name().clone(), key.version());
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        // Stocks are only a cache, so a full table simply starts over.
         if keys.len() >= MAX_KEYS && !keys.contains_key(&id) {
             keys.clear();
         }
@@ -61,6 +62,7 @@ impl Stocks {
         count: u16,
         limit: Duration,
     ) -> Result<SemaphorePermit<'_>, Error> {
+        // One permit for each signature, so a large request waits for more room.
         let permit = timeout(limit, self.rounds.acquire_many(count.into())).await;
         permit.ok().and_then(Result::ok).ok_or_else(|| {
             let text = "more ECDSA signatures wait than the nodes can compute; try again";
@@ -194,6 +196,7 @@ impl Stock {
     /// Locks the state and drops what has expired.
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        // Both queues have their oldest entries at the front.
         while state.handles.front().is_some_and(|(at, _)| at.elapsed() > NONCE_LIFETIME) {
             state.handles.pop_front();
         }

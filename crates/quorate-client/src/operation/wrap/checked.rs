@@ -33,6 +33,7 @@ impl Client {
         let nonce = wrap::draw_nonce(item.plaintext, item.other_data, &mut rand::rng());
         let inputs = [KeyInput { header: Vec::new(), nonce }];
         let work = CombinedTwice(Proven { inputs: &inputs, context });
+        // One key seals now. Its twin goes into the check, which opens the result with it.
         let ([sealing_key, opening_key], report) =
             self.work(key, &work).await.map_err(Failed::into_error)?;
         let mut ciphertext = item.plaintext.to_vec();

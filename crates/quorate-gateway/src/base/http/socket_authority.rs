@@ -93,11 +93,13 @@ impl Scanner {
             Self::Payload { left: 0, .. } => *self = Self::NEXT_FRAME,
             Self::Payload { left, field } => {
                 let used = input.len().min(*left);
+                // Only HEADERS frames have a `field`. Other payloads pass unchanged.
                 *field = field.map(|field| input[..used].iter_mut().fold(field, Field::step));
                 *left -= used;
                 return used;
             }
         }
+        // The state has changed without consuming a byte.
         0
     }
 }

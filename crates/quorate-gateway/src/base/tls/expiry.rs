@@ -14,6 +14,7 @@ pub(super) fn not_after(certificate: &[u8]) -> Option<OffsetDateTime> {
 
 /// Parses `YYMMDDHHMMSSZ`, which covers 1950 to 2049, or the same with a century.
 fn parse_time(text: &str) -> Option<OffsetDateTime> {
+    // Only the year varies in length, so split from the end.
     let (year, rest) = text.split_at_checked(text.len().checked_sub("MMDDHHMMSSZ".len())?)?;
     let year = match year.parse().ok()? {
         year @ 0..50 => 2000 + year,
