@@ -74,8 +74,11 @@ fn asks_for_json() -> bool {
 /// Starts logging to stderr: events with `-v`, details with `-vv`.
 fn start_log(verbose: u8) {
     let level = match verbose {
-        // Users need two warnings even without `-v`: an unwritable home, and a canary.
-        0 => "off,quorate_client::state=warn,quorate_client::canary=warn",
+        // Users need three warnings even without `-v`: an unwritable home, a canary, and the
+        // reason why a first ECDSA signature waits.
+        0 => {
+            "off,quorate_client::state=warn,quorate_client::canary=warn,quorate_client::pairing=warn"
+        }
         1 => "info",
         _ => "debug",
     };

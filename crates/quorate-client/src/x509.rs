@@ -99,8 +99,8 @@ impl Client {
         // Otherwise the result would not verify under the authority's certificate.
         if authority.spki != key.verifying_key()?.to_spki_der() {
             return Err(invalid(format!(
-                "the authority's certificate has another public key than {} version {}; after a \
-                 rotation, the new version needs its own certificate",
+                "the authority's certificate has another public key than {} version {}: check \
+                 both; after a rotation, the new version needs its own certificate",
                 key.name(),
                 key.version()
             )));

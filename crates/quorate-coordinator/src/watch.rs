@@ -27,6 +27,7 @@ pub(crate) async fn watch(state: Arc<State>, stop: CancellationToken) {
         let away = state.away().clone();
         state.exchange_rosters(&away, Deadline::after(timing::ROSTER_INTERVAL)).await;
         let reachable = state.update_former_nodes(Deadline::after(timing::ROSTER_INTERVAL)).await;
+        // A node that is away misses epochs, so it starts over when it returns.
         due.retain(|node, _| reachable.contains(node));
         for node in reachable {
             let at = due.entry(node).or_insert_with(|| Some(Instant::now()));

@@ -27,6 +27,7 @@ impl Class {
         self,
         is_entitled: impl Fn(&PublicKey) -> bool + Send + Sync + 'static,
     ) -> Self {
+        // No call has used the class yet, so all its permits are available.
         let size = self.permits.available_permits();
         let mut others = Self::new(self.name, size, self.max_wait, self.time_limit);
         // Metrics show both as one class.
@@ -38,6 +39,7 @@ impl Class {
     /// Returns the class whose permits this caller competes for.
     pub(crate) fn for_caller(&self, peer: Option<&Peer>) -> &Self {
         let Some(reservation) = &self.reservation else { return self };
+        // TLS or a pass has proved the key. A caller without one is a stranger.
         let is_entitled = peer.is_some_and(|peer| (reservation.is_entitled)(&peer.key));
         if is_entitled { self } else { &reservation.others }
     }

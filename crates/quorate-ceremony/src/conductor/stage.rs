@@ -176,6 +176,7 @@ impl Conductor {
         if waited && self.stage.is_ready(answered, &self.excluded) {
             return self.next_stage();
         }
+        // Too few are left without the members that call this number used, so believe them.
         if waited && self.round.number_disputed {
             return self.next_number();
         }

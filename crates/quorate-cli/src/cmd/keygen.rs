@@ -32,6 +32,7 @@ pub fn run(args: &Keygen, role: Role) -> Result<Report, Failure> {
 /// Does the same for an identity that was made earlier. The folder must not hold one.
 pub(super) fn restore(args: &Keygen, role: Role, key: &IdentityKey) -> Result<Report, Failure> {
     let path = args.dir.join(IDENTITY);
+    // `make_home` would keep that identity, and report success without the restored one.
     if path.exists() {
         return Err(Failure::io(path.display(), &std::io::ErrorKind::AlreadyExists.into()));
     }

@@ -234,6 +234,14 @@ impl<'a> Attempt<'a> {
     fn note_unfinished(&mut self, signers: &Nodes, awaited: &[NodeIndex], is_pairing: bool) {
         let count = self.unfinished.entry((signers.clone(), is_pairing)).or_default();
         *count += 1;
+        // A person who waits should learn why, but only once for each set.
+        if is_pairing && *count == 1 {
+            tracing::warn!(
+                target: "quorate_client::pairing",
+                key = %self.call.key.name(),
+                "the signers are pairing up, so this signature takes longer"
+            );
+        }
         let most = if is_pairing { MAX_PAIRING } else { MAX_WAITING };
         // A liar that mixes both statuses can use up the time and stay below both limits.
         if *count >= most || self.is_out_of_time() {
