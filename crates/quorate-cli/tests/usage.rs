@@ -87,7 +87,7 @@ fn wrong_usage_exits_2_with_advice() {
         (&["derive"], "--key"),
         (&["derive", "--key", "a", "--output", "json", "--encoding", "raw"], "hex or base64"),
         (&["sign"], "--key"),
-        (&["sign", "--key", "a", "--format", "pgp"], "raw, ssh, minisign"),
+        (&["sign", "--key", "a", "--format", "pgp"], "raw, der, recoverable, ssh, minisign"),
         (&["verify", "--key", "a"], "--signature"),
         (&["sign", "--key", "a", "b", "--in", "c"], "cannot be used with"),
         (&["key", "show", "a", "--pem", "--raw"], "--raw"),
