@@ -134,6 +134,7 @@ impl Proxy {
     async fn perform(&self, route: &Route, call: &Call) -> Result<Response, Failure> {
         // Tasks outlive their connections, so only this limit bounds them during an outage.
         let Ok(_permit) = self.in_flight.try_acquire() else {
+            self.answers.expect_retry(&call.request);
             return Err(Failure::new(FailureKind::Throttled, "too many requests wait for nodes"));
         };
         let work = async {

@@ -52,6 +52,13 @@ impl Answers {
         Ok(answer.clone().map(Body::from))
     }
 
+    /// Lets a repeat take the place of a request that is refused before any attempt.
+    pub(super) fn expect_retry(&self, request: &SignedRequest) {
+        if !request.is_repeat {
+            self.reserve(request);
+        }
+    }
+
     fn reserve(&self, request: &SignedRequest) -> Option<Slot> {
         // Plaintext and ciphertext have one length, so the request bounds its answer.
         let bytes = u32::try_from(request.body.len() + OVERHEAD).ok()?;
