@@ -174,7 +174,7 @@ impl Caller {
         let (key, encoding) = self.resolve(&target).await?;
         let signed = ToVerify { input, signature, encoding };
         let signer = match target.version {
-            0 => signed.find_signer(self.backend(), &key).await?,
+            0 => signed.find_signer(self.backend(), &target.key, &key).await?,
             _ => signed.verify(&key).map(|()| key)?,
         };
         Ok(VerifyResponse { version: signer.version().get() })

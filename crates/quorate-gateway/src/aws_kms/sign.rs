@@ -50,7 +50,7 @@ pub(super) async fn verify(call: &Call) -> Result<Response, KmsError> {
     let named = call.key(&request.key_id).await?;
     let signed = ToVerify { input: request.input(&named.key)?, signature, encoding: Encoding::Der };
     // AWS has no field for a version, and reports a wrong signature as an exception.
-    let signer = signed.find_signer(&call.backend, &named.key).await?;
+    let signer = signed.find_signer(&call.backend, named.key.name().as_str(), &named.key).await?;
     // The state of the signing version decides, which need not be the newest one.
     call.require_enabled(&signer).await?;
     Ok(reply(&json!({

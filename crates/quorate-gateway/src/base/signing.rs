@@ -147,16 +147,18 @@ impl ToVerify<'_> {
         Ok(key.verify_signature(message, &signature)?)
     }
 
-    /// Returns the version of a key that has made the signature.
+    /// Returns the version of a key that has made the signature. `name` may be an alias that has
+    /// moved since `cached` was looked up.
     pub(crate) async fn find_signer(
         &self,
         backend: &Backend,
+        name: &str,
         cached: &Key,
     ) -> Result<Key, Failure> {
         match self.verify(cached) {
             Err(failure) if failure.kind == FailureKind::BadSignature => {
                 // The signer may be older than the cached version, or newer.
-                let newest = backend.fresh_key(cached.name().as_str()).await?;
+                let newest = backend.fresh_key(name).await?;
                 let versions = backend.client().versions(&newest).await?;
                 versions.into_iter().rfind(|key| self.verify(key).is_ok()).ok_or(failure)
             }
