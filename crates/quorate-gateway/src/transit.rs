@@ -179,7 +179,7 @@ impl Transit {
         match route {
             Protected::Key(operation, mut name) => {
                 if matches!(operation, KeyOperation::Sign(None) | KeyOperation::Verify(None)) {
-                    name = signature_options::key_name(name, fields);
+                    name = signature_options::key_name(backend, name, fields).await;
                 }
                 let client = self.door.client(peer, [caller.claim()])?;
                 self.use_key(operation, &KeyRequest { backend, client, name, fields }).await

@@ -5,7 +5,7 @@ use super::{
     tools::Algorithm,
     unsupported,
 };
-use crate::base::{Encoding, Failure, Scheme};
+use crate::base::{Backend, Encoding, Failure, Scheme};
 use base64::{
     engine::GeneralPurpose,
     prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD},
@@ -98,7 +98,12 @@ impl Prepared {
 }
 
 /// Returns the key's name in `NAME/none`, the path at which SPIRE has a digest signed.
-pub(super) fn key_name<'a>(path: &'a str, fields: Fields<'_>) -> &'a str {
+pub(super) async fn key_name<'a>(backend: &Backend, path: &'a str, fields: Fields<'_>) -> &'a str {
     // Without `prehashed` the word names no algorithm, and so is the end of a key's name.
-    path.strip_suffix("/none").filter(|_| fields.is_set("prehashed")).unwrap_or(path)
+    let Some(name) = path.strip_suffix("/none").filter(|_| fields.is_set("prehashed")) else {
+        return path;
+    };
+    // Ed25519 ignores `prehashed`, so the flag must not divert a request for a key `NAME/none`.
+    let is_ecdsa = backend.key(name).await.is_ok_and(|key| key.public().suite.curve().is_some());
+    if is_ecdsa { name } else { path }
 }
