@@ -137,7 +137,7 @@ def report(scenario: str, results: dict[str, list[float]]) -> None:
 
 async def compare_with_sdk(cluster: Cluster, load: Load, seconds: float) -> None:
     """Measures the proxy and `Client::wrap` in turns, so that a drift of the machine affects both."""
-    rounds = 3
+    rounds = 25
     bench = ("bench", "wrap", "--key", KEY, "--size", str(len(PLAINTEXT)), "--seconds", str(seconds / rounds))
     sdk_medians = []
     proxy_medians = []
@@ -148,8 +148,9 @@ async def compare_with_sdk(cluster: Cluster, load: Load, seconds: float) -> None
         proxy_medians.append(statistics.median(await load.in_sequence(seconds / rounds)))
     sdk = statistics.median(sdk_medians)
     proxy = statistics.median(proxy_medians)
+    added = statistics.median(b / a - 1 for a, b in zip(sdk_medians, proxy_medians, strict=True))
     print(
-        f"one at a time: median of the SDK {sdk:.2f} ms, of the proxy {proxy:.2f} ms ({proxy / sdk - 1:+.0%})"
+        f"one at a time: median of the SDK {sdk:.2f} ms, of the proxy {proxy:.2f} ms; in pairs {added:+.0%}"
     )
 
 
@@ -162,7 +163,7 @@ async def main(rate: float, seconds: float) -> None:
     with deployment(round_trip=0) as (cluster, load):
         await load.at_rate(rate, 1)
         report("loopback", await load.at_rate(rate, seconds))
-        await compare_with_sdk(cluster, load, seconds / 2)
+        await compare_with_sdk(cluster, load, seconds)
     with deployment(ROUND_TRIP) as (cluster, load):
         await load.at_rate(rate, 2)
         node = cluster.nodes[busiest_node(cluster)]
