@@ -5,10 +5,10 @@ use crate::{ClusterStatus, Error, KeysPage};
 use quorate_crypto::{Signature, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault, FaultKind, v1};
 use quorate_types::{KeyName, KeyVersion, NodeIndex, Roster};
-use std::{future::Future, pin::Pin, sync::Arc};
+use std::sync::Arc;
 
 /// A future that can be kept in a trait object.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub use quorate_rpc::BoxFuture;
 
 /// An unverified roster chain: canonical `SignedRoster`s, oldest first.
 pub type RosterChain = Vec<Vec<u8>>;

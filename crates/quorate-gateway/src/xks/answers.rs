@@ -1,4 +1,4 @@
-//! The answers of the last seconds, which make a repeated request harmless.
+//! The answers of the last seconds, so that a repeated request does not use a key again.
 //!
 //! A retry by AWS and a replay by a stranger have the same bytes. Both get the first answer again,
 //! so one signed request has one result, and copies of it cannot use up a grant's limit.
