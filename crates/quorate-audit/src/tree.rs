@@ -84,8 +84,9 @@ impl Frontier {
     /// Appends the hash of a leaf.
     pub fn push(&mut self, leaf: TreeHash) {
         // As in binary addition, each trailing one carries: two equal subtrees become one.
-        let kept = self.hashes.len() - self.size.trailing_ones() as usize;
-        let merged = self.hashes.drain(kept..).rfold(leaf, |right, left| node_hash(&left, &right));
+        let unmerged = self.hashes.len() - self.size.trailing_ones() as usize;
+        let merged =
+            self.hashes.drain(unmerged..).rfold(leaf, |right, left| node_hash(&left, &right));
         self.hashes.push(merged);
         self.size += 1;
     }

@@ -74,12 +74,12 @@ impl Plan {
             (Some(parent), Some(y)) if !terms.is_birth() => {
                 let public = parent.public();
                 // A reshare may change the committee, but nothing that identifies the key.
-                let same = (&public.key, public.version) == (terms.name, terms.version)
+                let is_same_key = (&public.key, public.version) == (terms.name, terms.version)
                     && (public.suite, public.purpose) == (terms.suite, terms.purpose)
                     && public.public_key() == y;
                 let child = (order.hash(), number);
                 let origin = (public.order, public.epoch);
-                if !same || !may_follow(child, origin, terms.repeat.is_some()) {
+                if !is_same_key || !may_follow(child, origin, terms.repeat.is_some()) {
                     return Err(Fault::Parent);
                 }
             }

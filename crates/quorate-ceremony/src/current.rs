@@ -66,9 +66,9 @@ pub(crate) fn newest(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(
 /// Checks that the order names the node's newest roster.
 pub(crate) fn roster(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
     let order = plan.order().order().roster_version;
-    let here = me.cluster.roster().version;
+    let known_version = me.cluster.roster().version;
     // An older roster may contain nodes or operators that have been removed since.
-    if order == here { Ok(()) } else { Err(Fault::Roster { here, order }) }
+    if order == known_version { Ok(()) } else { Err(Fault::Roster { here: known_version, order }) }
 }
 
 /// Checks that the prepare answer in this node's name is the stored one. If it differs and has a

@@ -134,12 +134,12 @@ fn earlier_answer(
         Attempt::Complained(_, complaint) => {
             // The complaint signs the hash of the accused dealing, which identifies it.
             let accused = request.bundle.iter().find(|d| d.dealer == complaint.dealer);
-            let same = accused.is_some_and(|d| {
+            let is_same_dealing = accused.is_some_and(|d| {
                 let hash = d.hash(ctx);
                 let identity = me.identity.public();
                 complaint.verifies(plan.fingerprint(), ctx, &hash, &identity)
             });
-            if !same {
+            if !is_same_dealing {
                 return Err(used);
             }
             Ok(Some((CeremonyStep::Complain, ReceiveAnswer::Complaint(complaint.clone()))))

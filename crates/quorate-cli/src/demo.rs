@@ -40,28 +40,28 @@ const README: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md");
 /// # Errors
 /// The first check that did not hold, or what could not be set up.
 pub async fn run(args: &Demo) -> Result<(), Failure> {
-    let temp = tempfile::Builder::new()
+    let temp_dir = tempfile::Builder::new()
         .prefix("quorate-demo-")
         .tempdir()
         .map_err(|e| Failure::io("a temporary directory", &e))?;
     let file = match &args.file {
         Some(file) => file.clone(),
-        None => default_file(Path::new(README), temp.path())?,
+        None => default_file(Path::new(README), temp_dir.path())?,
     };
     let size = std::fs::metadata(&file).map_err(|e| Failure::io(file.display(), &e))?.len();
     let stage = Stage {
-        cluster: LocalCluster::lay_out(&temp.path().join("cluster"), NODES, THRESHOLD)?,
+        cluster: LocalCluster::lay_out(&temp_dir.path().join("cluster"), NODES, THRESHOLD)?,
         file,
         size,
-        sealed: temp.path().join("sealed.qrt"),
-        wrapped: temp.path().join("wrapped.qrt"),
-        opened: temp.path().join("opened"),
+        sealed: temp_dir.path().join("sealed.qrt"),
+        wrapped: temp_dir.path().join("wrapped.qrt"),
+        opened: temp_dir.path().join("opened"),
         story: Story::begin(),
     };
     let result = stage.play().await;
     // Before the result is checked, since the files matter most after a failure.
     if args.keep {
-        let dir = temp.keep();
+        let dir = temp_dir.keep();
         return result.and(print_line(format_args!("kept in {}", dir.display())));
     }
     result
@@ -167,10 +167,10 @@ impl Stage {
         let signature = self.client()?.sign("release", MESSAGE).await?;
         let good = key.verify_signature(MESSAGE, &signature).is_ok();
         // The control: the same signature must fail for another message.
-        let other = key.verify_signature(b"another message", &signature).is_err();
+        let rejects_other = key.verify_signature(b"another message", &signature).is_err();
         self.story.check(
             "Three nodes sign, and the public key verifies it: plain Ed25519, for any program.",
-            good && other,
+            good && rejects_other,
         )
     }
 
@@ -183,10 +183,10 @@ impl Stage {
         let output = File::create(&self.wrapped).map_err(|e| Failure::io("the ciphertext", &e))?;
         self.client()?.encrypt_stream(&key, input, output, &context()?).await?;
         let differs = digest(&self.file)? != digest(&self.wrapped)?;
-        let same = self.decrypt_file(&self.wrapped).await?;
+        let is_intact = self.decrypt_file(&self.wrapped).await?;
         self.story.check(
             "The file is encrypted without a public key, and back, byte for byte.",
-            differs && same,
+            differs && is_intact,
         )
     }
 
@@ -202,8 +202,8 @@ impl Stage {
         self.cluster.stop_node(2).await;
         self.story.announce("Two nodes are switched off.");
         self.story.work("decrypting with the three that are left …");
-        let same = self.decrypt_file(&self.sealed).await?;
-        self.story.check("Three nodes are left, and the file is back, byte for byte.", same)
+        let is_intact = self.decrypt_file(&self.sealed).await?;
+        self.story.check("Three nodes are left, and the file is back, byte for byte.", is_intact)
     }
 
     async fn lose_a_third(&mut self) -> Result<(), Failure> {
@@ -258,8 +258,8 @@ impl Stage {
             &format!("The lie is noticed, {name} is named, and another node steps in."),
             index == LIAR,
         )?;
-        let same = self.decrypt_file(&self.sealed).await?;
-        self.story.check("The file is still right, byte for byte.", same)
+        let is_intact = self.decrypt_file(&self.sealed).await?;
+        self.story.check("The file is still right, byte for byte.", is_intact)
     }
 
     async fn coordinator_lies(&mut self, key: &Key) -> Result<(), Failure> {
@@ -282,10 +282,12 @@ impl Stage {
         self.story.announce("… and forges a request in the client's name.");
         self.story.work("sending the forgery to every node …");
         let coordinator = self.cluster.home("coordinator");
-        let (asked, refused) = forged_request(&home, &coordinator, key).await?;
+        let (attempts, refused) = forged_request(&home, &coordinator, key).await?;
         self.story.check(
-            &format!("{refused} of {asked} nodes refuse: only the client's own signature counts."),
-            asked > 0 && refused == asked,
+            &format!(
+                "{refused} of {attempts} nodes refuse: only the client's own signature counts."
+            ),
+            attempts > 0 && refused == attempts,
         )
     }
 
@@ -298,8 +300,8 @@ impl Stage {
         }
         self.cluster.start_coordinator().await?;
         self.cluster.settle().await?;
-        let same = self.decrypt_file(&self.sealed).await?;
-        self.story.check("All nodes verified their stores, and the file decrypts again.", same)
+        let is_intact = self.decrypt_file(&self.sealed).await?;
+        self.story.check("All nodes verified their stores, and the file decrypts again.", is_intact)
     }
 
     /// Opens a client as a new process would: with a fresh reply key, and pins from disk.
@@ -310,9 +312,9 @@ impl Stage {
     /// Whether the file comes back byte for byte.
     async fn decrypt_file(&self, sealed: &Path) -> Result<bool, Failure> {
         self.try_decrypt_file(sealed).await?;
-        let same = digest(&self.file)? == digest(&self.opened)?;
+        let is_intact = digest(&self.file)? == digest(&self.opened)?;
         std::fs::remove_file(&self.opened).map_err(|e| Failure::io("the plaintext", &e))?;
-        Ok(same)
+        Ok(is_intact)
     }
 
     async fn try_decrypt_file(&self, sealed: &Path) -> Result<(), Error> {

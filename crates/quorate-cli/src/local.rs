@@ -88,8 +88,9 @@ impl LocalCluster {
     pub async fn start_coordinators(&mut self) -> Result<(), Failure> {
         self.start_coordinator().await?;
         // The homes are numbered without gaps, so the first missing one ends the list.
-        let others = (2..).map(|index| format!("coordinator-{index}"));
-        let names: Vec<String> = others.take_while(|name| self.home(name).exists()).collect();
+        let further_names = (2..).map(|index| format!("coordinator-{index}"));
+        let names: Vec<String> =
+            further_names.take_while(|name| self.home(name).exists()).collect();
         for name in names {
             self.start_coordinator_in(&name).await?;
         }

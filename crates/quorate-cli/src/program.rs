@@ -66,9 +66,9 @@ fn fail(failure: &Failure, output: Output) -> ExitCode {
 
 /// Whether the command line asks for JSON, for failures that occur before it is parsed.
 fn asks_for_json() -> bool {
-    let words: Vec<_> = std::env::args_os().collect();
-    words.windows(2).any(|pair| pair[0] == "--output" && pair[1] == "json")
-        || words.iter().any(|word| word == OsStr::new("--output=json"))
+    let arguments: Vec<_> = std::env::args_os().collect();
+    arguments.windows(2).any(|pair| pair[0] == "--output" && pair[1] == "json")
+        || arguments.iter().any(|word| word == OsStr::new("--output=json"))
 }
 
 /// Starts logging to stderr: events with `-v`, details with `-vv`.

@@ -296,9 +296,9 @@ impl Logs {
         let (request, check) = (&request, &check);
         let ask = |coordinator: Arc<CoordinatorTransport>| async move {
             check(coordinator.read_log(request, call).await?).map_err(|check::Flaw(flaw)| {
-                let what =
+                let offence =
                     format!("relayed an invalid answer about the log of node {node}: {flaw}");
-                Error::coordinator(coordinator.party(), what)
+                Error::coordinator(coordinator.party(), offence)
             })
         };
         first_success(self.coordinators.clone(), |_| true, ask).await

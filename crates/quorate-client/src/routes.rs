@@ -164,11 +164,11 @@ impl Inner {
             if self.routes.coordinators.is_none() {
                 return false;
             }
-            let mut asked = self.routes.nodes_asked.lock().await;
+            let mut last_search = self.routes.nodes_asked.lock().await;
             let has_changed =
                 || self.cluster().roster().coordinators != before.roster().coordinators;
             // Another call may have asked the nodes while this one waited for the lock.
-            if has_changed() || asked.is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
+            if has_changed() || last_search.is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
                 return has_changed();
             }
             let known = self.cluster();
@@ -182,7 +182,7 @@ impl Inner {
                 tracing::debug!(%error, "the nodes name no other coordinator");
             }
             // A failed search counts too, or every call of an offline client would wait for one.
-            *asked = Some(Instant::now());
+            *last_search = Some(Instant::now());
             has_changed()
         })
     }

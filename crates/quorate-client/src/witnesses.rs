@@ -90,7 +90,7 @@ impl Relays {
             overdue_at: Vec::new(),
             evidence: None,
         });
-        let mut all =
+        let mut collected =
             WitnessedLogs { logs: logs.collect(), silent: Vec::new(), outdated: Vec::new() };
         for (NodeLog { node: witness, .. }, testimony) in
             self.each(|relays, log| relays.testimony(log, alarms_only)).await
@@ -98,13 +98,13 @@ impl Relays {
             let testimony = match testimony {
                 Ok(testimony) => testimony,
                 Err(silence) => {
-                    all.outdated.extend(silence.is_outdated.then_some(witness));
-                    all.silent.push((witness, silence.reason));
+                    collected.outdated.extend(silence.is_outdated.then_some(witness));
+                    collected.silent.push((witness, silence.reason));
                     continue;
                 }
             };
             // A testimony is one witness's view of all logs. Regroup it by log.
-            for log in &mut all.logs {
+            for log in &mut collected.logs {
                 log.overdue_at.extend(testimony.overdue.contains(&log.node).then_some(witness));
                 let Some(seen) = testimony.observations.iter().find(|o| o.node == log.node) else {
                     continue;
@@ -121,6 +121,6 @@ impl Relays {
                 }));
             }
         }
-        all
+        collected
     }
 }

@@ -68,10 +68,10 @@ impl State {
     ///
     /// Returns whether all keys were compared. Only one page of keys is in memory at a time.
     pub(crate) async fn bring_epochs(&self, node: NodeIndex, deadline: Deadline) -> bool {
-        let mut brought = 0;
-        let complete = self.bring_pages(node, &mut brought, deadline).await.is_some();
-        if brought > 0 {
-            tracing::info!(%node, brought, "a node was behind: newer epochs were brought to it");
+        let mut delivered = 0;
+        let complete = self.bring_pages(node, &mut delivered, deadline).await.is_some();
+        if delivered > 0 {
+            tracing::info!(%node, brought = delivered, "a node was behind: newer epochs were brought to it");
         }
         complete
     }
@@ -122,7 +122,7 @@ impl State {
         known: &BTreeMap<Version, Epoch>,
         deadline: Deadline,
     ) -> Option<u32> {
-        let mut brought = 0;
+        let mut delivered = 0;
         for Epoch { id, newest, is_member, .. } in epochs(key, node) {
             // An outsider has nothing to erase. Otherwise every node would collect every key's records.
             let is_outsider = |held: &Epoch| !is_member && held.newest == 0 && !held.is_unsettled;
@@ -144,7 +144,7 @@ impl State {
                 None => continue,
             };
             match self.postman.send(node, StepKind::Retire, request.to_bytes(), deadline).await {
-                StepAnswer::Done(_) => brought += 1,
+                StepAnswer::Done(_) => delivered += 1,
                 // A refusal concerns only this key, so the others are still brought.
                 StepAnswer::Fault { message, .. } => {
                     tracing::warn!(%node, key = %name, message, "a certificate was refused");
@@ -152,7 +152,7 @@ impl State {
                 StepAnswer::Unreachable(_) => return None,
             }
         }
-        Some(brought)
+        Some(delivered)
     }
 
     /// Returns the epochs that the node reports as current, for the keys after `after` up to

@@ -60,23 +60,23 @@ impl State {
         if orders.is_empty() {
             return Some(false);
         }
-        let brought = match self.bring_chains(node, orders, deadline).await {
+        let delivery = match self.bring_chains(node, orders, deadline).await {
             Ok(brought) => brought,
             // An older release has answered, so it must not be treated as absent.
             Err(fault) if fault.kind == FaultKind::Unimplemented => return Some(false),
             Err(_) => return None,
         };
-        if brought.applied > 0 {
-            tracing::info!(%node, orders = brought.applied, "a node was brought older orders");
+        if delivery.applied > 0 {
+            tracing::info!(%node, orders = delivery.applied, "a node was brought older orders");
         }
         // The node still refuses these, so log what operators can do.
-        for (order, why) in &brought.refused {
+        for (order, why) in &delivery.refused {
             let Some(chain) = order.order().chain() else { continue };
             let order = order.hash();
             let next = remedy(&chain, node);
             tracing::info!(%node, %order, why, next, "a node does not take orders that it lacks");
         }
-        Some(brought.applied > 0)
+        Some(delivery.applied > 0)
     }
 
     /// Whether the node runs a release that accepts chains in pages.
@@ -102,7 +102,7 @@ impl State {
     ) -> Result<Brought, Fault> {
         // Only the newest order of each chain is needed, since it brings its predecessors along.
         let mut left: Vec<_> = newest(orders).into_iter().map(|o| (o, String::new())).collect();
-        let mut brought = Brought::default();
+        let mut delivery = Brought::default();
         // The two chains of a key depend on each other, so progress in one can unblock the other.
         loop {
             let mut applied = 0;
@@ -112,10 +112,10 @@ impl State {
                 applied += count;
                 refused.extend(refusal.map(|reason| (order, reason)));
             }
-            brought.applied += applied;
+            delivery.applied += applied;
             if applied == 0 || refused.is_empty() {
-                brought.refused = refused;
-                return Ok(brought);
+                delivery.refused = refused;
+                return Ok(delivery);
             }
             left = refused;
         }
@@ -134,12 +134,12 @@ impl State {
     ) -> Result<(u64, Option<String>), Fault> {
         let channel = self.pool.channel(node);
         let channel = channel.ok_or_else(|| Fault::unavailable("the node is not in the roster"))?;
-        let others: Vec<NodeIndex> = self.nodes().into_iter().filter(|n| *n != node).collect();
+        let peers: Vec<NodeIndex> = self.nodes().into_iter().filter(|n| *n != node).collect();
         // A stack of the pages still to deliver, each named by its newest order.
         let mut pages = vec![*newest];
         let mut applied = 0;
         while let Some(from) = pages.last() {
-            let Some(orders) = self.page(&others, from, deadline).await else {
+            let Some(orders) = self.page(&peers, from, deadline).await else {
                 return Ok((
                     applied,
                     Some(format!("no other node that answers holds order {from}")),

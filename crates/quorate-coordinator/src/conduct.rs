@@ -262,10 +262,10 @@ impl State {
             message: "the key's owner deals it".into(),
             ..OrderProgress::default()
         };
-        let asked = report.ask(request, deadline).await;
+        let was_sent = report.ask(request, deadline).await;
         // The request is sent by now. The returned future only waits for the dealing.
         async move {
-            if asked {
+            if was_sent {
                 (ticket, imports::dealt(dealing, deadline).await)
             } else {
                 (ticket, imports::no_owner())

@@ -210,7 +210,7 @@ impl Config {
         let anonymous = self.max_connections_without_certificate;
         let are_hosts = self.tls_names.len() <= MAX_TLS_NAMES
             && self.tls_names.iter().all(|name| is_host(name));
-        let others = [
+        let further_checks = [
             ("max_connections_without_certificate", anonymous <= 65_536, "0 to 65536"),
             ("tls_names", are_hosts, "at most 64 names or IP addresses without a port"),
             ("drain_seconds", self.drain_seconds <= 300, "at most 300"),
@@ -218,7 +218,7 @@ impl Config {
         ];
         counts
             .into_iter()
-            .chain(others)
+            .chain(further_checks)
             .find(|(_, holds, _)| !holds)
             .map(|(key, _, rule)| (key, rule))
     }

@@ -72,10 +72,10 @@ impl State {
             let lacks = move |order: &VerifiedOrder| !known.contains(&order.hash());
             return self.gather_filtered(ListOrdersRequest::default(), part(3), lacks).await.ok();
         };
-        let own = digests.get(&node)?;
+        let node_digests = digests.get(&node)?;
         let mut wanted = buckets::distinct(&digests);
         // A bucket with the same digest as the node's own has nothing that the node lacks.
-        wanted.retain(|(bucket, digest), _| own[*bucket as usize] != *digest);
+        wanted.retain(|(bucket, digest), _| node_digests[*bucket as usize] != *digest);
         if wanted.is_empty() {
             return Some(Gathered::default());
         }

@@ -203,17 +203,17 @@ impl State {
         let request = SurveyRequest { key: name.clone(), version, bundle: 0 }.to_bytes();
         // This limit starts now, because a node that hangs has used up that of the record.
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
-        let mut asked = tokio::task::JoinSet::new();
+        let mut calls = tokio::task::JoinSet::new();
         // Nodes outside the committee are asked too, since they may hold shares of old epochs.
         for node in self.nodes() {
             let postman = self.postman.clone();
             let request = request.clone();
-            asked.spawn(async move {
+            calls.spawn(async move {
                 (node, postman.send(node, StepKind::Survey, request, deadline).await)
             });
         }
         let mut nodes = Vec::new();
-        while let Some(Ok((node, answer))) = asked.join_next().await {
+        while let Some(Ok((node, answer))) = calls.join_next().await {
             let (answer, reason) = match answer {
                 StepAnswer::Done(bytes) => (bytes, String::new()),
                 StepAnswer::Fault { message, .. } => (Vec::new(), message),

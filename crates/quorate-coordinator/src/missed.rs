@@ -43,34 +43,34 @@ impl State {
             // The sort is stable, so the orders of one roster keep their sequence.
             orders.sort_by_key(|bytes| roster_version(bytes));
         }
-        let mut taken = false;
+        let mut any_applied = false;
         let mut refused = Vec::new();
         // A single order costs a call and a flush, while a page shares both among its orders.
         if orders.len() > PAGING_THRESHOLD && self.takes_chains(node, deadline).await {
             // A page can span several rosters, so here the node needs all of them first.
             let newest = self.cluster().roster().version;
             version = self.bring_rosters(&self.pool, node, version, newest, deadline).await;
-            let (chained, others): (Vec<_>, Vec<_>) =
+            let (chained, unchained): (Vec<_>, Vec<_>) =
                 orders.into_iter().partition(|bytes| is_chained(bytes));
-            taken = self.bring_refused(node, &chained, deadline).await?;
-            orders = others;
+            any_applied = self.bring_refused(node, &chained, deadline).await?;
+            orders = unchained;
         }
         for order in orders {
             let needed = roster_version(&order);
             if version < needed {
                 version = self.bring_rosters(&self.pool, node, version, needed, deadline).await;
             }
-            let brought = self.pool.ask_all(&only, deadline, |_, channel| {
+            let delivery = self.pool.ask_all(&only, deadline, |_, channel| {
                 let order = order.clone();
                 async move { bring(channel, order, deadline).await }
             });
-            let brought = brought.await;
+            let delivery = delivery.await;
             // An outage ends the round, but the refusal of one order does not.
-            if brought.failures.iter().any(|(_, f)| !f.kind.is_decision()) {
+            if delivery.failures.iter().any(|(_, f)| !f.kind.is_decision()) {
                 return None;
             }
-            taken |= !brought.answers.is_empty();
-            if brought.answers.is_empty() {
+            any_applied |= !delivery.answers.is_empty();
+            if delivery.answers.is_empty() {
                 refused.push(order);
             }
         }
@@ -78,9 +78,9 @@ impl State {
         let newest = self.cluster().roster().version;
         self.bring_rosters(&self.pool, node, version, newest, deadline).await;
         // An order that is too old alone may be accepted as part of its chain.
-        taken |= self.bring_refused(node, &refused, deadline).await?;
+        any_applied |= self.bring_refused(node, &refused, deadline).await?;
         // Without progress, another round would gather the same orders again.
-        Some(cut && taken)
+        Some(cut && any_applied)
     }
 
     /// Returns the predecessors of an order, oldest first, for nodes that have missed them.

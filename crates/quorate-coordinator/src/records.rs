@@ -64,8 +64,8 @@ impl Records {
     /// Returns a cached record if the nodes were asked for it less than `age` ago.
     pub(crate) fn recent(&self, name: &KeyName, version: u32, age: Duration) -> Option<Arc<Known>> {
         let cache = lock(&self.0);
-        let (key, asked) = cache.records.get(&(name.clone(), version))?;
-        (asked.elapsed() < age).then(|| Arc::clone(key))
+        let (key, fetched_at) = cache.records.get(&(name.clone(), version))?;
+        (fetched_at.elapsed() < age).then(|| Arc::clone(key))
     }
 
     /// Clears the cache, after the rosters that verified its records have lost a fork.
@@ -77,7 +77,7 @@ impl Records {
     pub fn keep(&self, mut key: Known) -> Arc<Known> {
         let id = (key.birth.create().name.clone(), key.birth.create().version.get());
         let mut cache = lock(&self.0);
-        let asked = Instant::now();
+        let asked_at = Instant::now();
         if let Some((old, last)) = cache.records.get_mut(&id) {
             // An export cannot be undone, even if the nodes that answered have missed it.
             key.exports.extend(old.exports.clone());
@@ -86,13 +86,13 @@ impl Records {
                 if key.exports.len() > old.exports.len() {
                     *old = Arc::new(Known { exports: key.exports, ..Known::clone(old) });
                 }
-                *last = asked;
+                *last = asked_at;
                 return Arc::clone(old);
             }
         }
         let key = Arc::new(key);
         // A replaced record keeps its place, so the queue has each id only once.
-        if cache.records.insert(id.clone(), (Arc::clone(&key), asked)).is_none() {
+        if cache.records.insert(id.clone(), (Arc::clone(&key), asked_at)).is_none() {
             cache.order.push_back(id);
         }
         while cache.order.len() > CACHE {
@@ -199,8 +199,8 @@ impl State {
             let signed = SignedOrder::from_bytes(bytes).ok()?;
             let order = VerifiedOrder::verify(&self.cluster(), &signed).ok()?;
             let export = order.export().filter(|e| e.recipient().is_some())?;
-            let same = (&export.name, export.version) == (name, birth.create().version);
-            same.then(|| (order.hash(), order))
+            let is_same_version = (&export.name, export.version) == (name, birth.create().version);
+            is_same_version.then(|| (order.hash(), order))
         });
         let exports = exports.collect();
         if answer.newest.is_empty() {

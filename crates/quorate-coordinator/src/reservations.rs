@@ -55,9 +55,9 @@ impl Reservations {
     /// Releases all positions of a chain whose fork was resolved, since the second order may have
     /// won.
     pub(crate) fn resolved(&self, chain: &ChainId) {
-        let mut taken = self.lock();
-        taken.by.retain(|(id, _), _| id != chain);
-        taken.order.retain(|(id, _)| id != chain);
+        let mut reserved = self.lock();
+        reserved.by.retain(|(id, _), _| id != chain);
+        reserved.order.retain(|(id, _)| id != chain);
     }
 
     /// Releases all positions, after the rosters of their orders have lost a fork.

@@ -99,8 +99,8 @@ impl State {
                 versions.extend(version.map(|version| (node, version)));
             }
             // A long chain comes in several answers; a new roster names new nodes to ask.
-            let same = self.cluster().roster_hash() == known.roster_hash();
-            if same || deadline.remaining().is_zero() {
+            let is_current = self.cluster().roster_hash() == known.roster_hash();
+            if is_current || deadline.remaining().is_zero() {
                 return versions;
             }
         }

@@ -156,12 +156,12 @@ impl Coordinator {
     /// [`StartError`].
     pub async fn start_with(config: Config) -> Result<Self, StartError> {
         let identity = read_key(&config.tls_key)?;
-        let given = read_roster(&config.roster)?;
+        let configured = read_roster(&config.roster)?;
         let witnesses = cosigning::read_witnesses(&config.tls_key)?;
         // An earlier run may have saved a newer roster than the configured file has.
-        let cluster = saved_roster::newer(given.clone(), &config.tls_key);
+        let cluster = saved_roster::newer(configured.clone(), &config.tls_key);
         // A coordinator that a newer roster has removed still starts; the nodes then refuse it.
-        let entry = (cluster.roster().coordinators.iter().chain(&given.roster().coordinators))
+        let entry = (cluster.roster().coordinators.iter().chain(&configured.roster().coordinators))
             .find(|c| c.tls_key == identity.public())
             .ok_or(StartError::Stranger)?;
         let name = entry.name.clone();

@@ -232,15 +232,15 @@ impl Visit {
         }
         let length = checkpoint.checkpoint.extent.length;
         let show = self.should_show(last, boot, length);
-        let others = state.nodes().into_iter().filter(|n| *n != self.node);
+        let peers = state.nodes().into_iter().filter(|n| *n != self.node);
         // Each question can cost a peer a write, so all are asked only when a checkpoint is due.
-        let asked: Vec<NodeIndex> = if show {
-            others.collect()
+        let witnesses: Vec<NodeIndex> = if show {
+            peers.collect()
         } else {
-            others.filter(|n| !next.witnesses.contains(n)).collect()
+            peers.filter(|n| !next.witnesses.contains(n)).collect()
         };
-        if !asked.is_empty() {
-            self.bring_statements(&checkpoint, &asked, &mut next).await;
+        if !witnesses.is_empty() {
+            self.bring_statements(&checkpoint, &witnesses, &mut next).await;
         }
         // A node that has just come back was caught up above, which settles the earlier gap.
         next.lacks = self.bring_reports(answer).await || last.lacks && !back;
@@ -379,8 +379,8 @@ impl Visit {
 /// have ended meanwhile. Only the node itself knows that it is still running.
 fn contradiction(seen: &Sighting, live: &SignedCheckpoint) -> Option<Split> {
     let mut checkpoints = seen.checkpoints().map(|c| &c.checkpoint);
-    let other = checkpoints.find(|c| c.contradicts(&live.checkpoint))?;
-    Some(other.split(&live.checkpoint))
+    let conflicting = checkpoints.find(|c| c.contradicts(&live.checkpoint))?;
+    Some(conflicting.split(&live.checkpoint))
 }
 
 fn read(answer: &CheckpointResponse) -> Findings {

@@ -47,9 +47,9 @@ fn translated(part: &str) -> String {
 }
 
 fn level(word: &str) -> Option<&'static str> {
-    let same = |name: &&str| name.eq_ignore_ascii_case(word);
-    let known = LEVELS.into_iter().find(same);
-    known.or_else(|| ALIASES.iter().find(|(alias, _)| same(alias)).map(|(_, name)| *name))
+    let is_match = |name: &&str| name.eq_ignore_ascii_case(word);
+    let known = LEVELS.into_iter().find(is_match);
+    known.or_else(|| ALIASES.iter().find(|(alias, _)| is_match(alias)).map(|(_, name)| *name))
 }
 
 #[cfg(test)]

@@ -58,8 +58,8 @@ impl Clients {
 
     /// Replaces the status of all clients.
     pub(crate) fn replace(&self, other: Self) {
-        let other = std::mem::take(&mut *sync::write(&other.status));
-        *sync::write(&self.status) = other;
+        let new_status = std::mem::take(&mut *sync::write(&other.status));
+        *sync::write(&self.status) = new_status;
     }
 
     pub(crate) fn revoke(&self, client: PublicKey) {

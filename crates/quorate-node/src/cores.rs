@@ -26,13 +26,13 @@ pub(crate) fn spread<T: Sync, R: Send>(
     // The count includes the static's own reference, which is no request.
     let threads = (*CORES / (Arc::strong_count(&running) - 1)).clamp(1, items.len() / MIN_PART);
     // The calling thread computes the first part itself instead of only waiting.
-    let (own, rest) = items.split_at(items.len().div_ceil(threads));
+    let (first_part, rest) = items.split_at(items.len().div_ceil(threads));
     let work = &work;
     thread::scope(|scope| {
         let spawn = |part| (part, thread::Builder::new().spawn_scoped(scope, move || work(part)));
-        let others: Vec<_> = rest.chunks(own.len()).map(spawn).collect();
-        let mut results = work(own);
-        for (part, thread) in others {
+        let helpers: Vec<_> = rest.chunks(first_part.len()).map(spawn).collect();
+        let mut results = work(first_part);
+        for (part, thread) in helpers {
             results.extend(match thread {
                 Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
                 // A node that is short of threads still answers.

@@ -87,8 +87,8 @@ pub(crate) fn cosign(
     evidence: &[Evidence],
 ) -> Result<Vec<Observation>, Fault> {
     // The newest counts, since a peer can pass off an old challenge of this node as its own.
-    let own = challenges.iter().filter_map(|c| core.cosigner.challenges.issued_at(c));
-    let asked = own.max_by_key(|at| at.steady);
+    let issue_times = challenges.iter().filter_map(|c| core.cosigner.challenges.issued_at(c));
+    let issued_at = issue_times.max_by_key(|at| at.steady);
     // An offer under this nonce was signed after each of the challenges was issued.
     let fresh = joint_nonce(challenges);
     let mut peers = peers(core)?;
@@ -110,12 +110,12 @@ pub(crate) fn cosign(
         let text = peer.log.text(offer.head.tree);
         let sign = || Cosignature::sign(&text, core.index(), &core.identity, core.now().wall);
         if peer.observation.take(offer, sign)
-            && let Some(asked) = asked.filter(|_| offer.nonce == fresh)
+            && let Some(issued_at) = issued_at.filter(|_| offer.nonce == fresh)
             // A replayed exchange must not move the times back.
-            && peer.heard <= Some(asked.steady)
+            && peer.heard <= Some(issued_at.steady)
         {
-            peer.heard = Some(asked.steady);
-            peer.observation.confirm(asked.wall);
+            peer.heard = Some(issued_at.steady);
+            peer.observation.confirm(issued_at.wall);
         }
     }
     persist(core, &peers, &changed)?;

@@ -215,9 +215,9 @@ fn who_signed_both(core: &Core, first: &Hash, second: &SignedOrder) -> Result<St
     let first_signers = signers(&first);
     let second_signers = signers(second);
     let operators = cluster.roster().operators.iter();
-    let both: Vec<String> = operators
+    let double_signers: Vec<String> = operators
         .filter(|o| first_signers.contains(&o.key) && second_signers.contains(&o.key))
         .map(|o| o.name.to_string())
         .collect();
-    Ok(if both.is_empty() { "nobody".into() } else { both.join(", ") })
+    Ok(if double_signers.is_empty() { "nobody".into() } else { double_signers.join(", ") })
 }

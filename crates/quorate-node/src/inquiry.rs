@@ -369,11 +369,12 @@ fn count_day(core: &Core, waiting: &[Waiting]) -> Result<(), Fault> {
     let mut batch = Batch::new();
     for Waiting { due: (_, key), .. } in waiting {
         let before = due::asked(store, key).map_err(|e| e.fault(core))?;
-        let (next, asked) = due::ask_again(store, batch, key, now).map_err(|e| e.fault(core))?;
+        let (next, days_asked) =
+            due::ask_again(store, batch, key, now).map_err(|e| e.fault(core))?;
         batch = next;
         // The record changes once a day, which also limits this warning.
-        if before != Some(asked) {
-            let days = asked.days;
+        if before != Some(days_asked) {
+            let days = days_asked.days;
             tracing::warn!(%key, days, "a deletion is due, and peers have not agreed to it yet");
         }
     }

@@ -81,8 +81,9 @@ impl Share {
             Group::P256 | Group::Secp256k1 => {
                 let commitments = public.decode_commitments().map_err(|_| BadShare)?;
                 // The stored share must lie on the polynomial that the epoch commits to.
-                let own = secret.curve_secret().filter(|_| commitments.verify_share(node, &secret));
-                ShareKind::Curve { secret: own.ok_or(BadShare)?, commitments }
+                let verified_secret =
+                    secret.curve_secret().filter(|_| commitments.verify_share(node, &secret));
+                ShareKind::Curve { secret: verified_secret.ok_or(BadShare)?, commitments }
             }
         };
         Ok(Self { public, secret, kind })

@@ -49,14 +49,14 @@ impl Life {
         let mut boot = BootId::default();
         // Two copies of a store reach the same number. The random id distinguishes their processes.
         entropy::rng().fill_bytes(&mut boot.0);
-        let this = Start { boots, boot, began };
-        let mut batch = Batch::new().put(Tree::Orders, key(boots), value(&this));
+        let current_start = Start { boots, boot, began };
+        let mut batch = Batch::new().put(Tree::Orders, key(boots), value(&current_start));
         let forgotten = (earlier.len() + 1).saturating_sub(REMEMBERED);
         for start in earlier.drain(..forgotten) {
             batch = batch.delete(Tree::Orders, key(start.boots));
         }
         store.commit(batch)?;
-        Ok(Self { this, started: now, earlier, stating: Mutex::default() })
+        Ok(Self { this: current_start, started: now, earlier, stating: Mutex::default() })
     }
 
     /// Whether a checkpoint of this identity shows that the store is outdated: it comes from a
@@ -74,13 +74,13 @@ impl Life {
             return false;
         }
         let at = self.earlier.partition_point(|s| s.boots < seen.boots);
-        let same = self.earlier.get(at).filter(|s| s.boots == seen.boots);
+        let same_count = self.earlier.get(at).filter(|s| s.boots == seen.boots);
         // The same number with another id means that a copy of the store was started.
-        if same.is_some_and(|s| s.boot != seen.boot) {
+        if same_count.is_some_and(|s| s.boot != seen.boot) {
             return true;
         }
         // Each start must find at least everything that earlier processes had signed.
-        let next = self.earlier.get(at + usize::from(same.is_some())).unwrap_or(&self.this);
+        let next = self.earlier.get(at + usize::from(same_count.is_some())).unwrap_or(&self.this);
         seen.extent.exceeds(&next.began)
     }
 }

@@ -128,9 +128,9 @@ pub(crate) fn status(core: &Core) -> QuarantineStatus {
     if let Some(behind) = proof {
         return QuarantineStatus::Behind(Box::new(behind));
     }
-    let others = core.cluster().roster().nodes.len().saturating_sub(1);
+    let peer_count = core.cluster().roster().nodes.len().saturating_sub(1);
     // A node without keys needs one witness, unless it has no peers.
-    let needed = core.greatest_threshold().map_or(1.min(others), peers);
+    let needed = core.greatest_threshold().map_or(1.min(peer_count), peers);
     if witnesses >= needed {
         QuarantineStatus::Free
     } else {
@@ -154,7 +154,7 @@ pub(crate) fn describe(core: &Core, status: &QuarantineStatus) -> String {
     let cluster = core.cluster();
     let by = cluster.roster().node(behind.by);
     let by = by.map_or_else(|| format!("node {}", behind.by), |n| n.name.to_string());
-    let here = &behind.here;
+    let own_checkpoint = &behind.here;
     let seen = &behind.seen;
     let cause = match behind.split() {
         Split::OldImage => "an older disk image".to_owned(),
@@ -163,9 +163,9 @@ pub(crate) fn describe(core: &Core, status: &QuarantineStatus) -> String {
     format!(
         "in quarantine for good: {cause}: the store is at {} (log {}) in its start {}, {by} has \
          seen {} (log {}) in start {}. Do not use it any more: quorate cluster replace {}",
-        here.extent.sequence,
-        here.extent.length,
-        here.boots,
+        own_checkpoint.extent.sequence,
+        own_checkpoint.extent.length,
+        own_checkpoint.boots,
         seen.extent.sequence,
         seen.extent.length,
         seen.boots,
@@ -221,9 +221,9 @@ fn verify_witness(core: &Core, bytes: &[u8]) -> Result<SignedWitness, &'static s
 /// Counts a verified witness, or records its proof that this node is behind.
 fn weigh(core: &Core, signed: SignedWitness) -> Result<(), Fault> {
     let witness = &signed.witness;
-    let here = life::checkpoint(core);
+    let own_checkpoint = life::checkpoint(core);
     let worst = witness.seen.as_ref().and_then(|sighting| {
-        furthest(sighting, |seen| core.life.is_behind(&here.checkpoint, seen))
+        furthest(sighting, |seen| core.life.is_behind(&own_checkpoint.checkpoint, seen))
     });
     let Some(shown) = worst else {
         // A peer that has never seen this node counts too, or no new node could start.
@@ -231,7 +231,7 @@ fn weigh(core: &Core, signed: SignedWitness) -> Result<(), Fault> {
         return Ok(());
     };
     let seen = shown.checkpoint.clone();
-    let found = Behind { here: here.checkpoint.clone(), seen, by: witness.witness };
+    let found = Behind { here: own_checkpoint.checkpoint.clone(), seen, by: witness.witness };
     {
         let mut findings = lock(&core.quarantine.0);
         // One proof is enough, unless a later one also reveals a clone.
@@ -249,7 +249,7 @@ fn weigh(core: &Core, signed: SignedWitness) -> Result<(), Fault> {
     core.metrics.count("witness", "behind");
     // The node already refuses every use. After a crash before the commit, the peer shows the proof
     // again.
-    let evidence = Sighting { newest: shown.clone(), other: Some(here.clone()) };
+    let evidence = Sighting { newest: shown.clone(), other: Some(own_checkpoint.clone()) };
     witness::alarm(core, &evidence, found.split())?;
     let batch = Batch::new().put(Tree::Orders, place(witness.witness), evidence.to_bytes());
     core.store.commit(batch).map_err(|e| core.store_fault(&e))

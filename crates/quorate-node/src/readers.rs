@@ -204,15 +204,15 @@ pub(crate) fn readable(core: &Core, request: &ReadableRequest) -> Result<Readabl
         // A party reads every key, so its answer needs no list.
         return Ok(ReadableResponse { reader: Kind::Party.into(), ..ReadableResponse::default() });
     }
-    let mut own = Vec::new();
+    let mut own_positions = Vec::new();
     let mut unknown = Vec::new();
     // The response refers to keys by their positions in the request.
     for (at, name) in (0..).zip(&request.keys) {
         match reader.reads_named(core, name)? {
-            Relation::Own => own.push(at),
+            Relation::Own => own_positions.push(at),
             Relation::Unknown => unknown.push(at),
             Relation::Others => {}
         }
     }
-    Ok(ReadableResponse { reader: Kind::Client.into(), own, unknown })
+    Ok(ReadableResponse { reader: Kind::Client.into(), own: own_positions, unknown })
 }

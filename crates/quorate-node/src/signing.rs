@@ -109,15 +109,15 @@ pub(crate) fn sign(
 ) -> Result<Vec<[u8; SHARE_LEN]>, Denial> {
     let scope = scope(&request.head, signing.epoch);
     // Remove the pairs before any step can fail, so that no path leaves one usable.
-    let taken = core.nonces.take(&scope, &signing.handles, core.now());
+    let nonce_pairs = core.nonces.take(&scope, &signing.handles, core.now());
     let Ready { key, .. } = ready(key, &signing.epoch)?;
-    let gone = taken.iter().position(Option::is_none);
+    let first_missing = nonce_pairs.iter().position(Option::is_none);
     // The pairs that were present are dropped here, so a retry needs fresh nonces for all items.
-    if let Some(at) = gone {
+    if let Some(at) = first_missing {
         let item = u16::try_from(at).ok();
         return Err(Denial { item, ..RefusalReason::NonceGone.into() });
     }
-    let pairs: Vec<NoncePair> = taken.into_iter().flatten().collect();
+    let pairs: Vec<NoncePair> = nonce_pairs.into_iter().flatten().collect();
     let shares = core.evaluator.sign(key, pairs, &signing.sets);
     let shares = shares.into_iter().enumerate().map(|(at, s)| s.map_err(|_| bad_item(at)));
     shares.collect()

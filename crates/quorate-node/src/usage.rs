@@ -331,9 +331,9 @@ fn count_log(core: &Core, mut from: u64) -> Result<(), Fault> {
                 Some(known) => *known,
                 None => {
                     let held = access::held(&*core.store, &head.key).map_err(|e| e.fault(core))?;
-                    let any = held.is_some_and(|a| a.grants.iter().any(|g| g.limits.any()));
-                    limited.insert(head.key.clone(), any);
-                    any
+                    let has_limits = held.is_some_and(|a| a.grants.iter().any(|g| g.limits.any()));
+                    limited.insert(head.key.clone(), has_limits);
+                    has_limits
                 }
             };
             if has_limits && seen.insert((head.client, head.id)) {

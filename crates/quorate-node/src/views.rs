@@ -142,7 +142,7 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
     let epoch = record.map(|public| public.epoch).or_else(|| epochs.serves().next());
     let serves = epoch.is_some_and(|epoch| epochs.holds_active(epoch));
     // Shares of a further epoch mean that a move has not finished or was abandoned.
-    let others = epochs.live.iter().any(|l| l.epoch.is_some() && l.epoch != epoch);
+    let serves_other = epochs.live.iter().any(|l| l.epoch.is_some() && l.epoch != epoch);
     // Last, what operators have ordered about its state and its grants.
     let refuses = states::refuses(store, name, version)?;
     let state = states::held(store, name)?.map(|held| held.state);
@@ -173,7 +173,7 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
         state: if newest.is_some() { "active" } else { "pending" }.to_owned(),
         epoch: epoch.map_or(0, |e| e.number),
         serving: own_index_if(core, serves),
-        unsettled: own_index_if(core, others),
+        unsettled: own_index_if(core, serves_other),
         older,
         imported,
         exported,

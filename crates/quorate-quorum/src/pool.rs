@@ -352,20 +352,20 @@ impl<T: Send + 'static> Round<T> {
             return Finished::TimeIsUp;
         };
         // A call that panicked does not name its node; `end` reports it as unanswered.
-        let Ok((link, took, result)) = joined else { return Finished::Failed };
+        let Ok((link, latency, result)) = joined else { return Finished::Failed };
         let index = link.peer.index;
         self.asked.remove(&index);
         match result {
             Ok(answer) => {
-                link.note(|h| h.answered(took));
+                link.note(|h| h.answered(latency));
                 self.answers.push((index, answer));
                 Finished::Answered
             }
             Err(fault) => {
                 link.note(|h| match fault.kind {
                     // A node that refuses is healthy, and a caller must not be able to demote it.
-                    kind if kind.is_decision() => h.answered(took),
-                    FaultKind::DeadlineExceeded => h.timed_out(took),
+                    kind if kind.is_decision() => h.answered(latency),
+                    FaultKind::DeadlineExceeded => h.timed_out(latency),
                     _ => h.failed(),
                 });
                 self.failures.push((index, fault));

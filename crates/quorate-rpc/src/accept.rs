@@ -126,8 +126,8 @@ impl Acceptor {
         self.admission.count_accept_error();
         // These errors concern one peer. Others (EMFILE, ENFILE, ENOBUFS) last until a connection
         // ends.
-        let gone = [ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset];
-        if !gone.contains(&error.kind()) {
+        let peer_left = [ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset];
+        if !peer_left.contains(&error.kind()) {
             tracing::debug!(%error, "accept failed");
             sleep(timing::ACCEPT_PAUSE).await;
         }

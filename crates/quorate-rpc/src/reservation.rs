@@ -29,10 +29,10 @@ impl Class {
     ) -> Self {
         // No call has used the class yet, so all its permits are available.
         let size = self.permits.available_permits();
-        let mut others = Self::new(self.name, size, self.max_wait, self.time_limit);
+        let mut shared_class = Self::new(self.name, size, self.max_wait, self.time_limit);
         // Metrics show both as one class.
-        others.shed = Arc::clone(&self.shed);
-        let reservation = Reservation { is_entitled: Box::new(is_entitled), others };
+        shared_class.shed = Arc::clone(&self.shed);
+        let reservation = Reservation { is_entitled: Box::new(is_entitled), others: shared_class };
         Self { reservation: Some(Arc::new(reservation)), ..self }
     }
 

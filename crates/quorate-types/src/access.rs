@@ -337,11 +337,11 @@ impl SetAccess {
     /// Returns the grants that may apply to a client: its own, then those of all groups. The caller
     /// checks the client's membership.
     pub fn grants_for(&self, client: PublicKey) -> impl Iterator<Item = &KeyGrant> {
-        let own = self.grants.iter().filter(move |g| match &g.to {
+        let direct = self.grants.iter().filter(move |g| match &g.to {
             Grantee::Client { client: granted, .. } => *granted == client,
             Grantee::Group(_) => false,
         });
-        own.chain(self.grants.iter().filter(|g| matches!(g.to, Grantee::Group(_))))
+        direct.chain(self.grants.iter().filter(|g| matches!(g.to, Grantee::Group(_))))
     }
 
     /// The earlier name of [`Self::grants_for`].

@@ -54,19 +54,19 @@ impl Cluster {
         let version = Roster::from_bytes(&first.0.body)?.version;
         let other_hash = roster_hash(self.fingerprint(), &first.0.body);
         // Another genesis is another cluster, not a fork.
-        let Some((_, here)) = self.roster_at(version).filter(|_| version > 1) else {
+        let Some((_, own_hash)) = self.roster_at(version).filter(|_| version > 1) else {
             return does_not_follow(version, "another roster is known in this version");
         };
         // The other chain must contain a roster that resolves this very fork.
         let Some((chain, end_signers)) =
-            self.end_of_fork(other, Fork { version, here, there: other_hash })
+            self.end_of_fork(other, Fork { version, here: own_hash, there: other_hash })
         else {
             return does_not_follow(
                 version,
                 format!(
                     "another roster is known in this version: {} here, {} there; operators decide \
                  which one is kept: `quorate cluster resolve`",
-                    here.short(),
+                    own_hash.short(),
                     other_hash.short()
                 ),
             );
@@ -80,7 +80,7 @@ impl Cluster {
                 format!(
                     "roster {} would be abandoned, and {end_signers} of the {needed} operators of its \
                  own side have signed that",
-                    here.short()
+                    own_hash.short()
                 ),
             );
         }

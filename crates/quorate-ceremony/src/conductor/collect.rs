@@ -31,7 +31,7 @@ pub(super) enum Taken {
 impl Conductor {
     /// Takes a member's answer to the current round.
     pub(super) fn take(&mut self, node: NodeIndex, bytes: &[u8]) {
-        let taken = match &mut self.stage {
+        let verdict = match &mut self.stage {
             Stage::ExpectSurvey { .. } => self.take_survey(node, bytes),
             Stage::ExpectPrepared { .. } => self.take_prepare_reply(node, bytes),
             Stage::ExpectDealings { .. } => self.take_dealing(node, bytes),
@@ -42,7 +42,7 @@ impl Conductor {
             Stage::ExpectLate { .. } => Ok(Taken::Done), // the retire step will show the result
             Stage::ExpectGrace { .. } | Stage::Over(_) => return,
         };
-        match taken {
+        match verdict {
             Ok(Taken::Done) => self.round.done(node),
             Ok(Taken::Out) => self.round.out(node),
             // The version exists, so skip to the last step and bring its record to all members.
@@ -256,9 +256,9 @@ impl Conductor {
             ActivateAnswer::Other(certified) => {
                 let order = certified.verify(&self.cluster).map_err(|e| bad_answer(step, e))?;
                 // A bare claim would let one liar make the conductor give up the version.
-                let other = &certified.certificate.public;
-                if (&other.key, other.version) != (&public.key, public.version)
-                    || other == public
+                let certified_epoch = &certified.certificate.public;
+                if (&certified_epoch.key, certified_epoch.version) != (&public.key, public.version)
+                    || certified_epoch == public
                     || certified.active.node != node
                 {
                     return Err(bad_answer(step, "it does not show another epoch signed active"));

@@ -267,7 +267,7 @@ fn list(nodes: &[NodeIndex]) -> String {
 }
 
 fn few_shares(epoch: u64, holders: &[NodeIndex], needed: usize, silent: &[NodeIndex]) -> String {
-    let few = format!(
+    let shortage = format!(
         "{needed} shares of epoch {epoch} are needed to move them, and {} are offered (nodes: {})",
         holders.len(),
         list(holders)
@@ -275,12 +275,12 @@ fn few_shares(epoch: u64, holders: &[NodeIndex], needed: usize, silent: &[NodeIn
     // The key is declared lost only if no silent node could still hold a share.
     match silent {
         [] => format!(
-            "{few}: KEY LOST, since every other node has answered that it holds none. No share \
+            "{shortage}: KEY LOST, since every other node has answered that it holds none. No share \
              can be made from fewer; only a lost node's disk helps, with its identity and the key \
              that seals both"
         ),
         silent => format!(
-            "{few}; none came from nodes {}. Try again when they are back; if their disks are gone, \
+            "{shortage}; none came from nodes {}. Try again when they are back; if their disks are gone, \
              the key is lost",
             list(silent)
         ),

@@ -68,10 +68,10 @@ impl Conductor {
             return;
         };
         let public = chosen.certificate.public.clone();
-        let (supporters, others): (By<_>, By<_>) =
+        let (supporters, dissenters): (By<_>, By<_>) =
             signed.into_iter().partition(|(_, (_, c))| c.certificate.public == public);
         let actives = supporters.into_iter().map(|(n, (_, c))| (n, c.active)).collect();
-        self.activate(order, chosen.certificate, actives, others);
+        self.activate(order, chosen.certificate, actives, dissenters);
     }
 }
 

@@ -265,8 +265,8 @@ impl Conductor {
     /// Builds the next request from the answers of the completed step.
     fn next_stage(&mut self) {
         // Moving the stage out lets each arm own its answers. Every arm sets a new stage.
-        let taken = std::mem::replace(&mut self.stage, Stage::Over(PLACEHOLDER));
-        match taken {
+        let previous_stage = std::mem::replace(&mut self.stage, Stage::Over(PLACEHOLDER));
+        match previous_stage {
             Stage::ExpectSurvey { found, .. } => self.finish_survey(found),
             Stage::ExpectPrepared { plan, answers, .. } => self.send_list(plan, answers),
             Stage::ExpectDealings { plan, list, dealings } => {

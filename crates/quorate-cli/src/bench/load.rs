@@ -198,7 +198,7 @@ pub(super) fn show(progress: &mut Progress, measured: &Measured, begun: Instant,
     // Writing to the terminal for every request would slow the measurement.
     if measured.latency.len().is_multiple_of(64) {
         let at = begun.elapsed().as_secs();
-        let of = span.as_secs();
-        progress.show(&format!("{at} of {of} s, {} served", measured.latency.len()));
+        let total_secs = span.as_secs();
+        progress.show(&format!("{at} of {total_secs} s, {} served", measured.latency.len()));
     }
 }

@@ -131,11 +131,11 @@ impl Flood {
     fn count(&mut self, Finished { client, due, ended, result }: Finished) {
         // Queues empty at full speed once the load ends, which would flatter the goodput.
         self.by_client[client] += u32::from(result.is_ok() && ended <= self.span);
-        let took = ended.saturating_sub(due);
+        let latency = ended.saturating_sub(due);
         match result {
             // A refusal is recorded as `Ok`, since only successes enter a histogram.
-            Err(error) if error.retry_after().is_some() => self.refused.count(took, Ok(())),
-            result => self.served.count(took, result),
+            Err(error) if error.retry_after().is_some() => self.refused.count(latency, Ok(())),
+            result => self.served.count(latency, result),
         }
     }
 

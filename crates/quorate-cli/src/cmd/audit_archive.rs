@@ -63,14 +63,14 @@ fn select<'a>(
     names: &[String],
 ) -> Result<Vec<&'a NodeEntry>, Failure> {
     // A node can be given by name or by index.
-    let has = |node: &NodeEntry, name: &str| {
+    let is_named = |node: &NodeEntry, name: &str| {
         node.name.as_str() == name || name.parse() == Ok(node.index.get())
     };
-    if let Some(name) = names.iter().find(|name| !nodes.iter().any(|node| has(node, name))) {
+    if let Some(name) = names.iter().find(|name| !nodes.iter().any(|node| is_named(node, name))) {
         return Err(Failure::usage(format!("the roster has no node {name:?}")));
     }
     // No names select all nodes.
-    nodes.retain(|node| names.is_empty() || names.iter().any(|name| has(node, name)));
+    nodes.retain(|node| names.is_empty() || names.iter().any(|name| is_named(node, name)));
     Ok(nodes)
 }
 

@@ -178,8 +178,8 @@ fn found_from_files(args: &ClusterInit) -> Result<Founding, Failure> {
     }
     // Without an operator's private key we cannot sign the order that registers a client.
     if !args.operator.is_empty() {
-        let given = args.operator.iter().map(|text| given_operator(text));
-        let operators = given.collect::<Result<_, _>>()?;
+        let parsed = args.operator.iter().map(|text| given_operator(text));
+        let operators = parsed.collect::<Result<_, _>>()?;
         return Ok(Founding { nodes, coordinators, operators, client: None });
     }
     // Otherwise create one operator and one client here.

@@ -59,8 +59,8 @@ fn make_home(args: &Keygen, role: Role, key: &IdentityKey) -> Result<Report, Fai
     }
     // A roster or an order may already name the existing key, so it must be kept.
     if args.dir.join(IDENTITY).exists() {
-        let kept = take_over(args, role, &cluster, passphrase.as_ref().map(|p| p.as_slice()))?;
-        return report(args, role, &name, &kept, Some(&cluster));
+        let adopted = take_over(args, role, &cluster, passphrase.as_ref().map(|p| p.as_slice()))?;
+        return report(args, role, &name, &adopted, Some(&cluster));
     }
     create(args, role, &cluster, key, passphrase.as_ref().map(|p| p.as_slice()))?;
     report(args, role, &name, key, Some(&cluster))

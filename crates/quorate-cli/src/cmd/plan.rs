@@ -92,11 +92,11 @@ impl HeldVersion {
 fn touched(key: &HeldVersion) -> Option<(String, Value)> {
     let roster = key.roster.roster();
     let before = &key.committee;
-    let then = Change::Follow.apply(roster, before).transpose()?;
+    let next_committee = Change::Follow.apply(roster, before).transpose()?;
     let t = before.threshold();
     let old = before.indices().map(|i| member(roster, before, i)).collect::<Vec<_>>().join(", ");
     let old_nodes: Vec<u16> = before.indices().map(NodeIndex::get).collect();
-    Some(match then {
+    Some(match next_committee {
         Ok((nodes, _)) => {
             let named: Vec<String> = nodes.iter().map(|i| name(roster, *i)).collect();
             // Show the committee twice, as `now   3 of 5: …` and `then  3 of 5: …`.
@@ -235,8 +235,8 @@ async fn committees(
                 (name, key)
             });
         }
-        let Some(done) = under_way.join_next().await else { return Ok(keys) };
-        keys.push(done.map_err(Failure::new)?);
+        let Some(joined) = under_way.join_next().await else { return Ok(keys) };
+        keys.push(joined.map_err(Failure::new)?);
         line.show(&format!("{} of {} read", keys.len(), count(total, "key", "keys")));
     }
 }

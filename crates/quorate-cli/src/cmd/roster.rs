@@ -376,10 +376,10 @@ fn next_of(cluster: &Cluster, chain: &[SignedRoster]) -> Result<(Cluster, Roster
         }
         Err(error) => {
             // The file contradicts our chain, and is valid only if it resolves the fork against us.
-            let other = Cluster::verify(cluster.fingerprint(), known);
-            let other = other.map_err(|e| bad(e.to_string()))?;
-            match cluster.fork(&other) {
-                Some(fork) if other.falls_by(&roster) == Some(fork.here) => other,
+            let other_chain = Cluster::verify(cluster.fingerprint(), known);
+            let other_chain = other_chain.map_err(|e| bad(e.to_string()))?;
+            match cluster.fork(&other_chain) {
+                Some(fork) if other_chain.falls_by(&roster) == Some(fork.here) => other_chain,
                 _ => return Err(bad(error.to_string())),
             }
         }

@@ -107,15 +107,17 @@ pub(super) fn compose(
     let threshold = args.threshold.unwrap_or(before.threshold().get());
     let committee = compose::committee(roster, &nodes, threshold)?;
     // Risks that operators accepted for this committee need no second consent.
-    let same = nodes_of(before) == nodes && before.threshold().get() == threshold;
+    let is_unchanged = nodes_of(before) == nodes && before.threshold().get() == threshold;
     Ok(CreateKey {
         version,
         q: compose::q(&committee, args.allow_absent)?,
         committee,
         first_number,
         grants,
-        danger_concentrated: args.danger_concentrated || (same && terms.danger_concentrated),
-        acknowledge_fragile: args.acknowledge_fragile || (same && terms.acknowledge_fragile),
+        danger_concentrated: args.danger_concentrated
+            || (is_unchanged && terms.danger_concentrated),
+        acknowledge_fragile: args.acknowledge_fragile
+            || (is_unchanged && terms.acknowledge_fragile),
         // Name, suite, purpose and rights are inherited.
         ..newest.ordered().clone()
     })

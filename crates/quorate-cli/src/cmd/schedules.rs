@@ -131,13 +131,16 @@ async fn fetch(operator: &Operator) -> Result<Schedules, quorate_client::Error> 
     let destroyed = keys.into_iter().filter(|k| k.is_destroyed());
     let destroyed: BTreeSet<String> = destroyed.map(|k| k.name).collect();
     // Only the newest order of each key gets here, so no head needs to be compared.
-    let of = |order: VerifiedOrder| {
+    let to_schedule = |order: VerifiedOrder| {
         let schedule = Schedule::from_order(&order, None, cluster.roster())?;
         let counts =
             schedule.ended != Some(Ended::Time) && !destroyed.contains(schedule.key.as_str());
         counts.then_some((order, schedule))
     };
-    Ok(Schedules { refreshes: newest(orders).into_values().filter_map(of).collect(), versions })
+    Ok(Schedules {
+        refreshes: newest(orders).into_values().filter_map(to_schedule).collect(),
+        versions,
+    })
 }
 
 /// The newest order of each key.

@@ -142,8 +142,8 @@ async fn sign_file(
             // Both signatures must use one version, even if the key rotates between them.
             signer.exactly = true;
             let global = signer.sign(&second).await?;
-            let both = minisign::Signatures { file, comment, global };
-            let text = both.write_with(
+            let signatures = minisign::Signatures { file, comment, global };
+            let text = signatures.write_with(
                 minisign_id(signer.client, &signer.key).await?,
                 signer.key.name().as_str(),
             );

@@ -39,9 +39,9 @@ fn common_threshold(keys: &[KeySummary]) -> Result<Option<u16>, Failure> {
     if thresholds.len() < 2 {
         return Ok(thresholds.into_keys().next());
     }
-    let each: Vec<String> =
+    let usages: Vec<String> =
         thresholds.iter().map(|(t, n)| format!("{t} ({})", count(n, "key", "keys"))).collect();
-    let text = format!("say --threshold T: this cluster's keys have {}", each.join(", "));
+    let text = format!("say --threshold T: this cluster's keys have {}", usages.join(", "));
     Err(Failure::usage(text))
 }
 

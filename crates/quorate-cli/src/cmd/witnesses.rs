@@ -21,22 +21,25 @@ use serde_json::{Value, json};
 /// Fails if the home is not an operator's.
 pub async fn show(global: &Global) -> Result<Report, Failure> {
     let operator = session::operator(global)?;
-    let all = operator.witnessed_logs().await?;
+    let witnessed_logs = operator.witnessed_logs().await?;
     let cluster = operator.cluster();
     let roster = cluster.roster();
     let keys = NodeLog::all(&cluster);
     let mut rows = vec![["LOG", "COSIGNED ENTRIES", "BY", "AT"].map(String::from).to_vec()];
-    rows.extend(all.logs.iter().map(|log| row(roster, log)));
+    rows.extend(witnessed_logs.logs.iter().map(|log| row(roster, log)));
     let mut lines = vec![table(&rows)];
-    lines.extend(findings(roster, &all).iter().map(Finding::line));
-    for (node, reason) in &all.silent {
+    lines.extend(findings(roster, &witnessed_logs).iter().map(Finding::line));
+    for (node, reason) in &witnessed_logs.silent {
         lines.push(format!("{} gave no testimony ({reason})", render::nodes(roster, [node])));
     }
     lines.push("\nThe keys of the logs, for outside witnesses:".into());
     lines.extend(keys.iter().map(|log| log.key().to_string()));
-    let silent = all.silent.iter().map(|(node, why)| json!({ "node": node.get(), "reason": why }));
+    let silent = witnessed_logs
+        .silent
+        .iter()
+        .map(|(node, why)| json!({ "node": node.get(), "reason": why }));
     let json = json!({
-        "logs": all.logs.iter().zip(&keys).map(log_json).collect::<Vec<_>>(),
+        "logs": witnessed_logs.logs.iter().zip(&keys).map(log_json).collect::<Vec<_>>(),
         "silent": silent.collect::<Vec<_>>(),
     });
     Ok(Report::new(lines.join("\n"), json))
@@ -95,17 +98,18 @@ pub(super) fn findings(roster: &Roster, all: &WitnessedLogs) -> Vec<Finding> {
 
 /// Refuses a demand that nodes of an older release would store and ignore.
 pub(super) async fn refuse_older_nodes(operator: &Operator) -> Result<(), Failure> {
-    let all = operator.log_alarms().await?;
+    let log_alarms = operator.log_alarms().await?;
     let cluster = operator.cluster();
-    if !all.outdated.is_empty() {
+    if !log_alarms.outdated.is_empty() {
         return Err(Failure::new(format!(
             "an older release, which ignores demands, runs at the coordinator or at {}; upgrade first",
-            render::nodes(cluster.roster(), &all.outdated)
+            render::nodes(cluster.roster(), &log_alarms.outdated)
         )));
     }
     // A silent node's release is unknown, and an outage must not block the order.
-    if !all.silent.is_empty() {
-        let silent = render::nodes(cluster.roster(), all.silent.iter().map(|(node, _)| node));
+    if !log_alarms.silent.is_empty() {
+        let silent =
+            render::nodes(cluster.roster(), log_alarms.silent.iter().map(|(node, _)| node));
         tell(format!(
             "warning: no answer from {silent}; a node of an older release ignores demands"
         ));

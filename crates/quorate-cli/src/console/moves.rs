@@ -21,8 +21,8 @@ pub(super) async fn fetch(sources: &Sources) -> Result<Value, Error> {
     // Unfinished moves come first, since only the first few get a row.
     moves.sort_by_key(|m| (m.is_done(), Reverse(m.order.issued_at)));
     let rows = join_all(moves.iter().take(SHOWN).map(|m| m.json(&sources.operator))).await;
-    let done = moves.iter().filter(|m| m.is_done()).count();
-    Ok(json!({ "total": moves.len(), "done": done, "rows": rows }))
+    let finished = moves.iter().filter(|m| m.is_done()).count();
+    Ok(json!({ "total": moves.len(), "done": finished, "rows": rows }))
 }
 
 struct Move<'a> {

@@ -43,13 +43,13 @@ impl Follower {
             Some(stream) => stream,
             // The first call loads the recent past and opens the stream.
             None => {
-                let all = UseFilter::default();
+                let any_use = UseFilter::default();
                 // The cursor comes first, so that no use falls between the past and the stream.
                 let cursor = client.use_cursor().await?;
-                let past = client.last_uses(&all, PAST).await?.uses;
+                let past = client.last_uses(&any_use, PAST).await?.uses;
                 self.open = past.iter().filter(|u| is_open(u)).map(|u| (u.id, u.at)).collect();
                 self.window.add(past);
-                self.stream.insert(client.follow_uses(&all, &cursor).await?)
+                self.stream.insert(client.follow_uses(&any_use, &cursor).await?)
             }
         };
         // Read a bounded number of batches. The window is behind unless the stream runs dry.

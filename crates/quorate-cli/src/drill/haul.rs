@@ -61,9 +61,9 @@ impl Haul {
     /// of missing shares. Without it, misread shares would look like a safe key.
     pub(super) fn passes_control(&self) -> bool {
         let Ok(commitments) = self.public.decode_commitments() else { return false };
-        let others = self.others().map(|node| (node, commitments.verifying_key(node)));
+        let unseized = self.others().map(|node| (node, commitments.verifying_key(node)));
         let mut points = self.points.clone();
-        points.extend(others.take(self.lacks()));
+        points.extend(unseized.take(self.lacks()));
         self.is_key(&points)
     }
 

@@ -227,10 +227,10 @@ fn report(
     let out_of_reach = outlooks.iter().filter(|outlook| !outlook.works()).count();
     let proven = outlooks.iter().filter(|o| matches!(o.trial, Trial::Worked(_))).count();
     let counted = outlooks.len() - out_of_reach - proven;
-    let all = count(outlooks.len(), "key version", "key versions");
+    let total = count(outlooks.len(), "key version", "key versions");
     let verdict = match out_of_reach {
-        0 => format!("None of {all} would be out of reach"),
-        _ => format!("{out_of_reach} of {all} would be OUT OF REACH"),
+        0 => format!("None of {total} would be out of reach"),
+        _ => format!("{out_of_reach} of {total} would be OUT OF REACH"),
     };
     parts.push(format!(
         "{verdict}.\nShown to work by a request: {proven}; by the nodes' reports alone: {counted}. \

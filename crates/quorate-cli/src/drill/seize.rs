@@ -183,13 +183,13 @@ impl Attack {
 
     /// Names the honest nodes whose logs would show a use, with the entry.
     fn traces(&self, roster: &Roster) -> String {
-        let others: Vec<NodeIndex> = self.haul.others().collect();
+        let unseized: Vec<NodeIndex> = self.haul.others().collect();
         let entry = self.request().map(|head| format!("\n  {}", request_text(head)));
         format!(
             "A use of {} needs {} of {}. Each demands a grant and logs the request first.{}",
             self.haul.public.key,
             self.haul.lacks(),
-            render::nodes(roster, &others),
+            render::nodes(roster, &unseized),
             entry.unwrap_or_default(),
         )
     }
@@ -236,11 +236,12 @@ fn report(copies: &Copies, attacks: &[Attack], scope: &DrillScope) -> Result<Rep
     let keys = |wanted: fn(&&Attack) -> bool| {
         attacks.iter().filter(wanted).map(|a| &a.haul.public.key).collect::<BTreeSet<_>>().len()
     };
-    let (exposed, all) = (keys(|attack| attack.is_exposed()), count(keys(|_| true), "key", "keys"));
+    let (exposed, total) =
+        (keys(|attack| attack.is_exposed()), count(keys(|_| true), "key", "keys"));
     let verdict = match exposed {
-        0 => format!("These nodes hold shares of {all}, and yield none"),
+        0 => format!("These nodes hold shares of {total}, and yield none"),
         _ => format!(
-            "EXPOSED: these nodes yield {exposed} of {all}, and no other node would log a use"
+            "EXPOSED: these nodes yield {exposed} of {total}, and no other node would log a use"
         ),
     };
     parts.push(format!("{verdict}.\nThe copies are removed. The cluster was not contacted."));

@@ -32,8 +32,9 @@ impl Subset {
     /// Excludes the other nodes from a question, and returns those that it could have reached.
     fn narrow(&self, question: &mut Question) -> Vec<u32> {
         self.first_head.get_or_init(|| Arc::clone(&question.head));
-        let asked = question.committee.iter().filter(|node| !question.avoid.contains(node));
-        let absent: Vec<_> = asked.filter(|node| !self.nodes.contains(node)).copied().collect();
+        let candidates = question.committee.iter().filter(|node| !question.avoid.contains(node));
+        let absent: Vec<_> =
+            candidates.filter(|node| !self.nodes.contains(node)).copied().collect();
         question.avoid.extend(&absent);
         absent.iter().map(|node| node.get().into()).collect()
     }

@@ -98,10 +98,10 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
     let nodes = render::nodes(roster, away);
     let left: Vec<NodeIndex> = create.committee.indices().filter(|n| !away.contains(n)).collect();
     // Without spaces, so that the list can be pasted after `--committee`.
-    let others = render::nodes(roster, &left).replace(", ", ",");
+    let remaining = render::nodes(roster, &left).replace(", ", ",");
     // Suggest a smaller committee only if the remaining nodes reach the threshold.
     let without = if left.len() >= create.committee.threshold().as_usize() {
-        format!("; or make the key with the others: --committee {others}")
+        format!("; or make the key with the others: --committee {remaining}")
     } else {
         String::new()
     };

@@ -66,8 +66,10 @@ pub fn changes(before: &SetAccess, after: &SetAccess, now: Millis) -> Vec<String
             Some(_) => {}
         }
     }
-    let gone = before.grants.iter().filter(|grant| grant_to(after, &grant.to).is_none());
-    lines.extend(gone.map(|grant| format!("  LOSES         {}: {}", grant.to, terms(grant, now))));
+    let revoked = before.grants.iter().filter(|grant| grant_to(after, &grant.to).is_none());
+    lines.extend(
+        revoked.map(|grant| format!("  LOSES         {}: {}", grant.to, terms(grant, now))),
+    );
     if lines.is_empty() {
         lines.push("  changes       nothing".into());
     }

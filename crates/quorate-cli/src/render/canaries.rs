@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 pub(crate) fn describe(canary: Option<&VerifiedCanary>, state: CanaryState) -> String {
     let Some(canary) = canary else { return state.as_str().into() };
     // Capitals mark the states that need attention.
-    let word = if state.holds() { state.as_str().into() } else { state.as_str().to_uppercase() };
+    let label = if state.holds() { state.as_str().into() } else { state.as_str().to_uppercase() };
     let end = match canary.expires_at() {
         Some(end) if state == CanaryState::Lapsed => format!(" since {end}"),
         Some(end) => format!(", ends {end}"),
@@ -23,7 +23,7 @@ pub(crate) fn describe(canary: Option<&VerifiedCanary>, state: CanaryState) -> S
             format!(", KEY CHANGED {} from {:.8}", appointment.at, previous.to_string())
         }
     };
-    format!("{word}{end}; administrator {} ({:.8}){change}", appointment.name, key.to_string())
+    format!("{label}{end}; administrator {} ({:.8}){change}", appointment.name, key.to_string())
 }
 
 pub(crate) fn json(node: NodeIndex, canary: Option<&VerifiedCanary>, state: CanaryState) -> Value {

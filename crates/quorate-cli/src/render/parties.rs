@@ -100,10 +100,10 @@ fn describe(roster: &Roster, committee: &Committee, summary: Vec<String>) -> (Ve
     lines.extend(summary);
     lines.extend(warnings(&owners));
     // A member outside the roster has no known provider, so the coalitions above omit it.
-    let gone = committee.members().iter().filter(|m| !is_in_roster(roster, m)).count();
-    if gone > 0 {
+    let departed = committee.members().iter().filter(|m| !is_in_roster(roster, m)).count();
+    if departed > 0 {
         lines.push(format!(
-            "{gone} of its members have left the roster, so the list above omits places where \
+            "{departed} of its members have left the roster, so the list above omits places where \
              its shares are: `quorate cluster apply` moves them, `quorate share status` says whether \
              enough are left."
         ));

@@ -37,10 +37,10 @@ impl Client {
     ) -> Result<VerifiedCanary, Error> {
         // The nodes' reports bring the fresh time stamps that the declaration is signed over.
         let canaries = self.canaries().await?;
-        let own = self.own_canary(&canaries, node)?;
+        let own_canary = self.own_canary(&canaries, node)?;
         let now = (self.0.clock)();
         // A withdrawal outranks every declaration of its appointment, so nodes would ignore this.
-        if own.state(now) == CanaryState::Withdrawn {
+        if own_canary.state(now) == CanaryState::Withdrawn {
             let text = "the canary was withdrawn; operators must appoint an administrator again";
             return Err(Error::Invalid(text.into()));
         }
@@ -50,7 +50,10 @@ impl Client {
         stamps.retain(|stamp| stamp.body.0.0.abs_diff(now.0) <= CLOCK_SLACK_MILLIS);
         let life = u64::try_from(life.as_millis()).unwrap_or(u64::MAX);
         // Verify it as a node would, so that too few stamps fail here and not at publication.
-        Ok(own.canary().declared(&cluster, stamps, life, &self.0.identity).verify(&cluster)?)
+        Ok(own_canary
+            .canary()
+            .declared(&cluster, stamps, life, &self.0.identity)
+            .verify(&cluster)?)
     }
 
     /// Signs, as a node's administrator, the withdrawal of its canary. Any party of the cluster can
@@ -65,8 +68,8 @@ impl Client {
             other => other?,
         };
         let cluster = self.cluster();
-        let own = self.own_canary(&canaries, node)?.canary();
-        Ok(own.withdrawn(cluster.fingerprint(), &self.0.identity).verify(&cluster)?)
+        let own_canary = self.own_canary(&canaries, node)?.canary();
+        Ok(own_canary.withdrawn(cluster.fingerprint(), &self.0.identity).verify(&cluster)?)
     }
 
     /// Delivers an appointment, a declaration or a withdrawal to all nodes. Returns those that have
@@ -90,8 +93,8 @@ impl Client {
         if holders.len() >= majority(roster) {
             return Ok(holders);
         }
-        let others = roster.nodes.iter().filter(|node| !holders.contains(&node.index));
-        let missing = others.map(|node| Missing {
+        let lacking = roster.nodes.iter().filter(|node| !holders.contains(&node.index));
+        let missing = lacking.map(|node| Missing {
             node: NodeRef::from_roster(roster, node.index),
             reason: "has not stored the canary".into(),
         });
@@ -107,8 +110,9 @@ impl Client {
         canaries: &'a Canaries,
         node: NodeIndex,
     ) -> Result<&'a VerifiedCanary, Error> {
-        let own = canaries.get(node).filter(|c| c.appointment().administrator == self.identity());
-        own.ok_or_else(|| {
+        let own_canary =
+            canaries.get(node).filter(|c| c.appointment().administrator == self.identity());
+        own_canary.ok_or_else(|| {
             Error::Invalid(format!("operators have not appointed this identity for node {node}"))
         })
     }

@@ -96,18 +96,18 @@ impl Signer {
 
 /// Returns the query for the indices that a page has not covered.
 fn rest(query: &LogQuery, size: u64, covered: &Range<u64>) -> Checked<Option<LogQuery>> {
-    let asked = query.from..query.to.min(size);
-    if *covered == asked {
+    let requested = query.from..query.to.min(size);
+    if *covered == requested {
         return Ok(None);
     }
     let mut rest = query.clone();
     // The page must begin exactly where the query does, or entries would be skipped unseen.
     let adjoins = if query.newest_first {
         rest.to = covered.start;
-        covered.end == asked.end && covered.start > asked.start
+        covered.end == requested.end && covered.start > requested.start
     } else {
         rest.from = covered.end;
-        covered.start == asked.start && covered.end < asked.end
+        covered.start == requested.start && covered.end < requested.end
     };
     // A page without progress would keep the caller asking forever.
     if adjoins && !covered.is_empty() {

@@ -138,10 +138,10 @@ impl<'c, 'a> Collection<'c, 'a> {
                 }
                 break;
             }
-            let asked = |i: &NodeIndex| only.is_none_or(|nodes| nodes.contains(i));
+            let is_wanted = |i: &NodeIndex| only.is_none_or(|nodes| nodes.contains(i));
             // A question cannot name the nodes to ask, only those to leave out.
             let avoid = (self.call.key.public().committee.indices())
-                .filter(|i| !open.contains(i) || !asked(i))
+                .filter(|i| !open.contains(i) || !is_wanted(i))
                 .collect();
             // Earlier rounds' answers stay valid, since they refer to the same request.
             let want = t - self.answers.len();
@@ -315,7 +315,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             divisor: self.divisor,
         };
         let known = call.key.public().epoch;
-        let mut other = None;
+        let mut answering_node = None;
         // During a reshare a node answers under several epochs. Look for the known one.
         let also = reply.also.iter().map(|bytes| Reply {
             node: reply.node,
@@ -337,7 +337,7 @@ impl<'c, 'a> Collection<'c, 'a> {
                     return self.answered(node, answer);
                 }
                 // Partials of two epochs lie on different polynomials, and never combine.
-                Ok((node, Response::Answered(..))) => other = Some(node),
+                Ok((node, Response::Answered(..))) => answering_node = Some(node),
                 Ok((node, Response::Outdated)) => {
                     // The client's own clock may be the wrong one, so the node is no liar.
                     self.call.findings.outdated.insert(node);
@@ -353,7 +353,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             }
         }
         // The node has answered, but only under other epochs.
-        if let Some(node) = other {
+        if let Some(node) = answering_node {
             self.serves_elsewhere(node);
         }
     }

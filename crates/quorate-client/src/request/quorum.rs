@@ -33,9 +33,10 @@ impl Quorum {
 
     /// Returns whether a node is in this quorum with partials that do not match these plain ones.
     pub(super) fn contradicts(&self, node: NodeIndex, plain: &Partials) -> bool {
-        let own = self.partials.iter().filter(|(other, _)| *other == node);
+        let node_partials = self.partials.iter().filter(|(other, _)| *other == node);
         // Multiply the divisor back in, since proved partials are never divided.
-        own.flat_map(|(_, partials)| partials.iter().zip(plain.iter()))
+        node_partials
+            .flat_map(|(_, partials)| partials.iter().zip(plain.iter()))
             .any(|(partial, plain)| self.divisors[&node].restore(partial) != Some(*plain))
     }
 }

@@ -89,8 +89,13 @@ impl fmt::Display for Problem {
                 let first: Vec<String> = first.iter().map(u64::to_string).collect();
                 let entries = if *count == 1 { "entry that is" } else { "entries that are" };
                 // `first` has only the first few indices, and `count` the total.
-                let more = if *count > first.len() as u64 { ", …" } else { "" };
-                write!(f, "has {count} {entries} {} (at {}{more})", flaw.as_str(), first.join(", "))
+                let ellipsis = if *count > first.len() as u64 { ", …" } else { "" };
+                write!(
+                    f,
+                    "has {count} {entries} {} (at {}{ellipsis})",
+                    flaw.as_str(),
+                    first.join(", ")
+                )
             }
             Self::Withheld(reason) => {
                 write!(f, "is down, or its checkpoint is WITHHELD ({reason})")

@@ -65,18 +65,18 @@ impl Operator {
         // must cover the testimonies.
         let offers = relays.each(|relays, log| relays.offer(log, rand::random(), Vec::new())).await;
         relays.sweep(&[]).await;
-        let all = relays.witnessed(false).await;
+        let witnessed_logs = relays.witnessed(false).await;
         let pins = &self.client().0.pins;
         let mut verification = Verification::default();
         let mut unknown_evidence = Vec::new();
         // Both lists have one entry for each node of the roster, by ascending index.
-        for ((log, first), witnessed) in offers.into_iter().zip(&all.logs) {
+        for ((log, first), witnessed) in offers.into_iter().zip(&witnessed_logs.logs) {
             let state = pins.audited(&log)?;
             let mut audit = Audit {
                 operator: self,
                 relays: &relays,
                 options,
-                all: &all,
+                all: &witnessed_logs,
                 witnessed,
                 log,
                 state,

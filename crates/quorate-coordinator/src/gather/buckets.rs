@@ -68,9 +68,9 @@ impl State {
         // After a start all nodes are caught up at once, and they share a round. A round that began
         // before this call could lack an order that the caller must see.
         if latest.as_ref().is_none_or(|(asked, _)| *asked < called) {
-            let asked = Instant::now();
+            let fetched_at = Instant::now();
             let digests = self.ask_digests(&self.nodes(), Deadline::after(patience)).await;
-            *latest = Some((asked, digests.map(Arc::new)));
+            *latest = Some((fetched_at, digests.map(Arc::new)));
         }
         latest.as_ref()?.1.clone()
     }
@@ -88,7 +88,7 @@ impl State {
                 answer => Ok(Some(answer?.into_inner())),
             }
         });
-        let mut all = Digests::new();
+        let mut by_node = Digests::new();
         for (node, answer) in outcome.await.answers {
             // A node without digests could hold any order, so the caller must read the full lists.
             let answer = answer?;
@@ -97,10 +97,10 @@ impl State {
             if let (digests, []) = answer.digests.as_chunks()
                 && digests.len() == BUCKETS
             {
-                all.insert(node, digests.to_vec());
+                by_node.insert(node, digests.to_vec());
             }
         }
-        Some(all)
+        Some(by_node)
     }
 
     /// Reads the wanted buckets. Fails if none of the nodes in `digests` could be read completely.
@@ -113,12 +113,13 @@ impl State {
     ) -> Result<Gathered, Fault> {
         let gathering = Arc::new(Mutex::new(Gathering::new(LIMITS, keep)));
         lock(&gathering).received = Some(BTreeMap::new());
-        let mut asked: BTreeMap<NodeIndex, Vec<u32>> = BTreeMap::new();
+        let mut assigned: BTreeMap<NodeIndex, Vec<u32>> = BTreeMap::new();
         // First round: ask one holder for each bucket. The bucket's number spreads the load.
         for ((bucket, _), holders) in &wanted {
-            asked.entry(holders[*bucket as usize % holders.len()]).or_default().push(*bucket);
+            assigned.entry(holders[*bucket as usize % holders.len()]).or_default().push(*bucket);
         }
-        self.read_buckets(&asked, &gathering, Deadline::after(deadline.remaining() * 2 / 3)).await;
+        self.read_buckets(&assigned, &gathering, Deadline::after(deadline.remaining() * 2 / 3))
+            .await;
         // Only verified orders count as received, so a broken signature is a withheld order.
         let received = lock(&gathering).received.take().unwrap_or_default();
         for hashes in received.into_values() {
@@ -127,12 +128,12 @@ impl State {
             }
         }
         // Second round: ask all holders of the buckets that did not match their digests.
-        asked.clear();
+        assigned.clear();
         for ((bucket, _), holders) in wanted {
-            holders.into_iter().for_each(|node| asked.entry(node).or_default().push(bucket));
+            holders.into_iter().for_each(|node| assigned.entry(node).or_default().push(bucket));
         }
-        let finished = self.read_buckets(&asked, &gathering, deadline).await;
-        if digests.keys().all(|node| asked.contains_key(node) && !finished.contains(node)) {
+        let finished = self.read_buckets(&assigned, &gathering, deadline).await;
+        if digests.keys().all(|node| assigned.contains_key(node) && !finished.contains(node)) {
             return Err(Fault::unavailable("no node could be asked for its orders"));
         }
         Ok(lock(&gathering).end())

@@ -31,8 +31,8 @@ impl Reporter {
     /// Sends a request to the key's owner, and returns false if no owner is connected.
     pub(crate) async fn ask(&self, progress: OrderProgress, deadline: Deadline) -> bool {
         // Unlike a line of progress, this request must not be dropped when the queue is full.
-        let asked = tokio::time::timeout_at(deadline.instant(), self.to.send(Ok(progress))).await;
-        self.deals && matches!(asked, Ok(Ok(())))
+        let sent = tokio::time::timeout_at(deadline.instant(), self.to.send(Ok(progress))).await;
+        self.deals && matches!(sent, Ok(Ok(())))
     }
 
     pub(crate) fn step(&self, progress: OrderProgress) {

@@ -40,8 +40,8 @@ pub(super) fn decode(
 ) -> Result<Vec<Element>, CommitmentsError> {
     // The number of commitments is the real threshold, and shares verify under any number.
     if words.len() != group.commitment_words(t) {
-        let got = (0..=words.len()).find(|t| group.commitment_words(*t) == words.len());
-        return Err(CommitmentsError::Count { expected: t, got: got.unwrap_or(0) });
+        let actual = (0..=words.len()).find(|t| group.commitment_words(*t) == words.len());
+        return Err(CommitmentsError::Count { expected: t, got: actual.unwrap_or(0) });
     }
     let Some(curve) = group.curve() else {
         return (words.iter().enumerate())

@@ -73,8 +73,8 @@ pub fn verify_together(
     rng: &mut impl CryptoRng,
 ) -> Vec<Result<Vec<Verified>, BatchFault>> {
     // Key and label enter the equations only through `e`, so they may differ within the sum.
-    let all: Vec<&Statement> = requests.iter().flat_map(|request| &request.0).collect();
-    if requests.len() > 1 && all_hold(&all, rng) {
+    let statements: Vec<&Statement> = requests.iter().flat_map(|request| &request.0).collect();
+    if requests.len() > 1 && all_hold(&statements, rng) {
         return requests.into_iter().map(|request| Ok(request.accept())).collect();
     }
     // Check each request by itself, so that one client's bad item does not fail the others.

@@ -64,8 +64,8 @@ impl Epochs for Api {
         request: Request<ServedEpochs>,
     ) -> Result<Response<ServedEpochs>, Status> {
         self.conductor("list_keys", &request)?;
-        let asked = request.into_inner().epochs;
-        let epochs = self.run("list_keys", move |core| served::superseded(core, asked)).await?;
+        let requested = request.into_inner().epochs;
+        let epochs = self.run("list_keys", move |core| served::superseded(core, requested)).await?;
         Ok(Response::new(ServedEpochs { epochs }))
     }
 }

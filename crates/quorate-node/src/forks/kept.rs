@@ -24,15 +24,15 @@ pub(crate) fn put_refused(batch: Batch, order: &Hash, signed: &SignedOrder) -> B
 /// The fork that blocks a chain: the order that stays for now, and the refused one.
 pub(crate) fn open(store: &dyn Store, chain: &ChainId) -> Read<Option<(Hash, Hash)>> {
     let Some(bytes) = store.get(Tree::Orders, &open_key(chain))? else { return Ok(None) };
-    let both = <[u8; 64]>::try_from(&bytes[..]).map_err(|_| RecordError::Damaged("open fork"))?;
+    let hashes = <[u8; 64]>::try_from(&bytes[..]).map_err(|_| RecordError::Damaged("open fork"))?;
     let hash = |half: &[u8]| half.try_into().ok().map(Hash);
-    Ok(hash(&both[..32]).zip(hash(&both[32..])))
+    Ok(hash(&hashes[..32]).zip(hash(&hashes[32..])))
 }
 
 /// Records the fork that blocks a chain.
 pub(crate) fn put_open(batch: Batch, chain: &ChainId, first: &Hash, refused: &Hash) -> Batch {
-    let both = [*first.as_bytes(), *refused.as_bytes()].concat();
-    batch.put(Tree::Orders, open_key(chain), both)
+    let hashes = [*first.as_bytes(), *refused.as_bytes()].concat();
+    batch.put(Tree::Orders, open_key(chain), hashes)
 }
 
 /// Opens a chain again.

@@ -36,8 +36,8 @@ pub(crate) fn report(core: &Core, inquiry: &[u8]) -> Result<(Vec<u8>, Vec<Vec<u8
         let held = states::held(&*core.store, &key).map_err(|e| e.fault(core))?;
         // The peer holds a deletion, so a state of the same revision that keeps the key outranks
         // it.
-        let asked = StateRank { revision, keeps: false };
-        if let Some(newer) = held.as_ref().filter(|held| held.state.rank() > asked) {
+        let queried_rank = StateRank { revision, keeps: false };
+        if let Some(newer) = held.as_ref().filter(|held| held.state.rank() > queried_rank) {
             let order = newer.signed.to_bytes();
             bytes += order.len();
             // An order that does not fit is left out. Its rank in the report still withholds this

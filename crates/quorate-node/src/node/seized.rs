@@ -57,11 +57,12 @@ impl SeizedNode {
     /// # Errors
     /// Fails if the other copy cannot use its store.
     pub fn vouch_for(&self, other: &Self) -> Result<(), Fault> {
-        let (own, peer) = (&self.0.core, &other.0.core);
+        let (own_core, peer) = (&self.0.core, &other.0.core);
         let boot = peer.life.this.boot;
-        let word = Witness { witness: own.index(), about: peer.index(), boot, seen: None };
-        let word = SignedWitness::sign(word, own.fingerprint(), &own.identity);
-        quarantine::accept_witnesses(peer, &[word.to_bytes()])
+        let statement =
+            Witness { witness: own_core.index(), about: peer.index(), boot, seen: None };
+        let statement = SignedWitness::sign(statement, own_core.fingerprint(), &own_core.identity);
+        quarantine::accept_witnesses(peer, &[statement.to_bytes()])
     }
 
     /// Unseals the shares of the wanted keys, including disabled ones and those of epochs that are

@@ -53,8 +53,8 @@ fn find_key(core: &Core, name: &KeyName, version: KeyVersion) -> Read<Option<Rea
     if !frozen && refuses != Some(RefusalReason::Destroyed) {
         let served: Vec<EpochName> = epochs.serves().collect();
         // Each served epoch repeats the work of a request, so only the highest are added.
-        let others = served.iter().skip(1).rev().take(MAX_SERVED - 1);
-        for epoch in served.first().into_iter().chain(others) {
+        let newest_epochs = served.iter().skip(1).rev().take(MAX_SERVED - 1);
+        for epoch in served.first().into_iter().chain(newest_epochs) {
             shares.push(served_share(core, name, version, epoch)?);
         }
     }

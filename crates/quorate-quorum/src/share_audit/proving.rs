@@ -73,10 +73,10 @@ impl Asker {
     ) -> Result<Vec<(usize, Option<Loss>)>, Fault> {
         let mut verdicts = Vec::new();
         // A report has proofs for two groups, so a mixed batch would leave shares unproven.
-        let (ecdsa, others): (Vec<Owed>, Vec<Owed>) =
+        let (ecdsa, non_ecdsa): (Vec<Owed>, Vec<Owed>) =
             owed.into_iter().partition(|owed| owed.verifying_key.group().curve().is_some());
         let mut batches: Vec<&[Owed]> =
-            ecdsa.chunks(MAX_BATCH).chain(others.chunks(MAX_BATCH)).collect();
+            ecdsa.chunks(MAX_BATCH).chain(non_ecdsa.chunks(MAX_BATCH)).collect();
         while let Some(batch) = batches.pop() {
             match (self.check(node, batch).await?, batch) {
                 (Some(losses), _) => verdicts.extend(batch.iter().map(|o| o.position).zip(losses)),

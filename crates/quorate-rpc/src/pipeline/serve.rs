@@ -184,8 +184,8 @@ struct Slot {
 impl Slot {
     fn take(streams: &Arc<Mutex<Vec<SocketAddr>>>, connection: SocketAddr) -> Result<Self, Fault> {
         let mut open = lock(streams);
-        let own = open.iter().filter(|other| **other == connection).count();
-        if open.len() >= MAX_PER_PORT || own >= MAX_PER_CONNECTION {
+        let on_connection = open.iter().filter(|other| **other == connection).count();
+        if open.len() >= MAX_PER_PORT || on_connection >= MAX_PER_CONNECTION {
             return Err(Fault::overloaded(
                 "too many streams: make unary calls",
                 timing::PIPELINE_USE,

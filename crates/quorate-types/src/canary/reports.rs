@@ -131,8 +131,10 @@ impl Canaries {
     #[must_use]
     pub fn stamps(&self, cluster: &Cluster) -> Vec<Attested<TimeStamp>> {
         // One bad or repeated stamp would void the declaration that includes it.
-        let own = self.reports.values().filter(|report| report.body.stamp.node == report.node);
-        own.map(|report| report.body.stamp.clone())
+        let self_reports =
+            self.reports.values().filter(|report| report.body.stamp.node == report.node);
+        self_reports
+            .map(|report| report.body.stamp.clone())
             .filter(|stamp| stamp.answers(&[], cluster.fingerprint(), cluster.roster()))
             .collect()
     }

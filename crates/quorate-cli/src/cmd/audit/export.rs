@@ -36,9 +36,9 @@ pub async fn export(global: &Global, args: &AuditExport) -> Result<(), Failure> 
     let mut sink = Sink::stream(args.out.as_deref())?;
     loop {
         let batch = uses.next_batch().await?;
-        let kept = batch.iter().flatten().filter(|used| filter::keeps(&args.filter, used));
+        let selected = batch.iter().flatten().filter(|used| filter::keeps(&args.filter, used));
         let cluster = client.cluster();
-        for chunk in kept.collect::<Vec<_>>().chunks(MAX_EVENTS) {
+        for chunk in selected.collect::<Vec<_>>().chunks(MAX_EVENTS) {
             let events: Vec<_> = chunk.iter().map(|used| Event::from_use(used, &cluster)).collect();
             sink.deliver(args.format, &events).await?;
         }

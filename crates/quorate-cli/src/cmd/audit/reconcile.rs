@@ -19,12 +19,12 @@ pub async fn reconcile(global: &Global, args: &AuditReconcile) -> Result<Report,
     let mut journals = args.journals.clone();
     // Default to this client's own journal.
     if journals.is_empty() {
-        let own = client.journal().ok_or_else(|| {
+        let own_journal = client.journal().ok_or_else(|| {
             Failure::usage(
                 "name the journals; a client keeps one with --journal DIR or QUORATE_JOURNAL",
             )
         })?;
-        journals.push(own.to_owned());
+        journals.push(own_journal.to_owned());
     }
     let mut scope = ReconcileScope::default();
     scope.keys.clone_from(&args.key);

@@ -51,8 +51,8 @@ impl Health {
         let nodes = nodes.map_err(|e| note("the nodes", e)).unwrap_or_default();
         let silent = silent.map_err(|e| note("the coordinators", e)).unwrap_or_default();
         let canaries = canaries.map_err(|e| note("the canaries", e)).unwrap_or_default();
-        let (keys, more) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
-        if more.is_some() {
+        let (keys, next_page) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
+        if next_page.is_some() {
             gaps.push(format!("{MAX_KEYS} keys were examined; for all, run quorate share status"));
         }
         let ended = match ended {

@@ -26,8 +26,8 @@ pub async fn list(global: &Global, args: &KeyList) -> Result<Report, Failure> {
     };
     let limit = args.limit.map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX));
     let operator = session::operator(global)?;
-    let (keys, more) = operator.listed_keys_where(&wanted, &args.after, limit).await?;
-    if let Some(after) = &more {
+    let (keys, next_page) = operator.listed_keys_where(&wanted, &args.after, limit).await?;
+    if let Some(after) = &next_page {
         // On stderr, so that stdout stays a plain table or one JSON document.
         eprintln!("there may be more: --after {after}");
     }

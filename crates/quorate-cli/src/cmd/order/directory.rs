@@ -181,7 +181,7 @@ async fn key_states(
 ) -> Result<BTreeMap<Hash, Before>, Failure> {
     let home = Arc::new(home);
     let moves = batch.iter().filter(|p| matches!(p.order.action, Action::Reshare(_)));
-    let asked = pipeline::run(
+    let look_ups = pipeline::run(
         moves.map(|p| (p.name(), (p.order.clone(), p.hash))),
         "keys",
         AT_ONCE,
@@ -194,9 +194,9 @@ async fn key_states(
     )
     .await;
     // One failure fails the whole lookup. Orders without a known state are left out.
-    match asked.failed.into_iter().next() {
+    match look_ups.failed.into_iter().next() {
         Some((_, failure)) => Err(failure),
-        None => Ok(asked.done.into_iter().filter_map(|(h, b)| Some((h, b?))).collect()),
+        None => Ok(look_ups.done.into_iter().filter_map(|(h, b)| Some((h, b?))).collect()),
     }
 }
 

@@ -34,8 +34,8 @@ pub(crate) async fn order(
 ) -> Result<(RotateKey, KeyVersion), Failure> {
     let heads = operator.heads(Some(name)).await?;
     let over = || Failure::usage(format!("{name} has no schedule of versions to renew"));
-    let given = heads.rotation_order.as_ref().ok_or_else(over)?;
-    let before = given.rotation().filter(|rotate| rotate.times > 0).ok_or_else(over)?;
+    let schedule_order = heads.rotation_order.as_ref().ok_or_else(over)?;
+    let before = schedule_order.rotation().filter(|rotate| rotate.times > 0).ok_or_else(over)?;
     let newest = operator.key_in_force(name).await?;
     let next = KeyVersion::new(newest.version().get().saturating_add(1)).ok_or_else(over)?;
     // Only the remaining versions are ordered again, so a renewal extends nothing.
@@ -49,7 +49,7 @@ pub(crate) async fn order(
     };
     let clients = operator.clients().await?;
     let revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
-    let issued_at = given.order().issued_at;
+    let issued_at = schedule_order.order().issued_at;
     let now = now();
     let grants = before.create.grants.iter().filter(|g| !revoked(g)).map(|grant| {
         // "No end" is encoded relative to the time of issue, so it must be computed again.

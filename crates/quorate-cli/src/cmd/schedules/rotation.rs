@@ -88,8 +88,8 @@ impl RotationStatus {
     /// Marks the schedule as suspended if its roster is not version `newest`.
     pub(crate) fn under(self, heads: &Heads, newest: u32) -> Self {
         let order = heads.rotation_order.as_ref();
-        let given = order.map(|order| order.order().roster_version);
-        Self { waits: given.filter(|given| *given != newest), ..self }
+        let order_roster = order.map(|order| order.order().roster_version);
+        Self { waits: order_roster.filter(|version| *version != newest), ..self }
     }
 
     /// The next version, with the time at which it is due.

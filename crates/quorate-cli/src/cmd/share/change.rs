@@ -45,20 +45,24 @@ impl Change {
     }
 
     fn apply_to_indices(&self, before: &Committee) -> Option<(Vec<u16>, u16)> {
-        let same = || before.indices().map(NodeIndex::get).collect::<Vec<_>>();
+        let current_nodes = || before.indices().map(NodeIndex::get).collect::<Vec<_>>();
         let t = before.threshold().get();
         match self {
-            Self::Refresh | Self::Follow | Self::Again | Self::Schedule(_) => Some((same(), t)),
+            Self::Refresh | Self::Follow | Self::Again | Self::Schedule(_) => {
+                Some((current_nodes(), t))
+            }
             Self::To { committee, threshold } => {
-                let committee = if committee.is_empty() { same() } else { committee.clone() };
+                let committee =
+                    if committee.is_empty() { current_nodes() } else { committee.clone() };
                 Some((committee, threshold.unwrap_or(t)))
             }
             // No node can recompute another's share alone, so a repair refreshes the committee.
-            Self::Repair(node) => before.member(*node).is_some().then(|| (same(), t)),
+            Self::Repair(node) => before.member(*node).is_some().then(|| (current_nodes(), t)),
             Self::Drain { from, to } => {
                 // A key without this node is not affected.
                 before.member(*from)?;
-                let mut nodes: Vec<u16> = same().into_iter().filter(|i| *i != from.get()).collect();
+                let mut nodes: Vec<u16> =
+                    current_nodes().into_iter().filter(|i| *i != from.get()).collect();
                 // If the target is already a member, the committee shrinks by one.
                 nodes.extend(to.map(NodeIndex::get).filter(|i| !nodes.contains(i)));
                 Some((nodes, t))

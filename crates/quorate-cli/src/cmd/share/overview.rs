@@ -116,8 +116,8 @@ async fn survey(operator: &Arc<Operator>, keys: &[&KeySummary]) -> Result<Vec<Su
                 (at, Surveyed { name, status })
             });
         }
-        let Some(done) = under_way.join_next().await else { break };
-        let (at, surveyed) = done.map_err(Failure::new)?;
+        let Some(joined) = under_way.join_next().await else { break };
+        let (at, surveyed) = joined.map_err(Failure::new)?;
         answers.insert(at, surveyed);
         let total = count(keys.len(), "key", "keys");
         line.show(&format!("{} of {total} asked about", answers.len()));
@@ -227,8 +227,8 @@ impl Counts {
         }
         // For keys that were not surveyed, trust the list.
         let known: BTreeSet<&str> = surveyed.iter().map(|a| a.name.as_str()).collect();
-        let others = keys.iter().filter(|k| !known.contains(k.name.as_str()));
-        for key in others {
+        let unlisted = keys.iter().filter(|k| !known.contains(k.name.as_str()));
+        for key in unlisted {
             let lacks = key.versions().iter().any(|v| v.missing().next().is_some());
             counts.whole += usize::from(key.state == "active" && !lacks);
             if key.needs_attention() {

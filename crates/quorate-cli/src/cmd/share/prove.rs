@@ -91,13 +91,13 @@ fn findings(roster: &Roster, audit: &ShareAudit) -> Vec<Finding> {
 }
 
 fn remedy(audit: &ShareAudit, node: NodeIndex, name: &str) -> String {
-    let has = |loss| audit.shortfalls.iter().any(|key| key.failed.get(&node) == Some(&loss));
+    let has_loss = |loss| audit.shortfalls.iter().any(|key| key.failed.get(&node) == Some(&loss));
     // A node can have losses of several kinds. Advise on the most serious.
-    if has(Loss::Damaged) {
+    if has_loss(Loss::Damaged) {
         format!(
             "it would not start again, so leave it running until quorate cluster replace {name}"
         )
-    } else if has(Loss::Departed) {
+    } else if has_loss(Loss::Departed) {
         "quorate cluster apply".into()
     } else {
         "quorate share refresh KEY gives every member a new share".into()

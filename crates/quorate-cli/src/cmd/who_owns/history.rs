@@ -29,12 +29,15 @@ type Rows = Vec<(String, Value)>;
 
 impl History {
     pub(super) async fn read(client: &Client, custody: &KeyCustody, count: usize) -> Self {
-        let mut all = UseFilter::default();
-        all.key = Some(custody.name().clone());
-        let mut legal = all.clone();
+        let mut filter = UseFilter::default();
+        filter.key = Some(custody.name().clone());
+        let mut legal = filter.clone();
         legal.legal = true;
         let (mut uses, mut legal) = tokio::join!(
-            search(client, &all, count, |uses| uses.iter().map(|u| describe(custody, u)).collect()),
+            search(client, &filter, count, |uses| uses
+                .iter()
+                .map(|u| describe(custody, u))
+                .collect()),
             search(client, &legal, MAX_LEGAL, |uses| processes(custody, uses)),
         );
         // Nodes filter silently, so "none found" alone would be a false assurance.
@@ -56,17 +59,17 @@ impl History {
 
 /// Whether nodes certainly show this client every use. Its groups are not known here.
 fn reads_all(client: &Client, custody: &KeyCustody) -> bool {
-    let own = client.identity();
+    let identity = client.identity();
     let access = custody.access();
     // Look for a direct, unexpired grant without any condition.
     let is_unconditional = access.grants.iter().any(|grant| {
-        matches!(&grant.to, Grantee::Client { client, .. } if *client == own)
+        matches!(&grant.to, Grantee::Client { client, .. } if *client == identity)
             && grant.until.is_none_or(|until| until > now())
             && grant.operations.is_empty()
             && grant.required.is_empty()
             && grant.claims.is_empty()
     });
-    is_unconditional || custody.cluster.roster().is_operator(&own)
+    is_unconditional || custody.cluster.roster().is_operator(&identity)
 }
 
 async fn search(

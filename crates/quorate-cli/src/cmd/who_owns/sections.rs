@@ -141,7 +141,7 @@ fn holders(custody: &KeyCustody) -> Section {
     let members =
         committee.members().iter().map(|member| match cluster.entry_of(&member.identity) {
             Some(node) => {
-                let gone = if cluster.names(member.index, &member.identity) {
+                let departure = if cluster.names(member.index, &member.identity) {
                     ""
                 } else {
                     "; LEFT THE ROSTER, not counted below"
@@ -149,7 +149,7 @@ fn holders(custody: &KeyCustody) -> Section {
                 row(
                     &node.name,
                     format!(
-                        "{}, based in {}; machine in {}{gone}",
+                        "{}, based in {}; machine in {}{departure}",
                         node.provider, node.home, node.location
                     ),
                 )
@@ -248,9 +248,9 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
     if custody.access_order().access().is_none() {
         let newest = custody.access();
         for create in custody.versions.iter().map(|(birth, _)| birth.create()) {
-            let others =
+            let unreplaced =
                 create.grants.iter().filter(|grant| newest.of(grant.client).next().is_none());
-            rows.extend(others.map(|g| {
+            rows.extend(unreplaced.map(|g| {
                 row(format!("client {}", g.name), format!("was granted version {}", create.version))
             }));
         }

@@ -129,8 +129,10 @@ impl Attempt<'_> {
             verified: &verified,
         };
         // Asking the same nodes first exposes the liar. Another quorum might only avoid it.
-        let asked: BTreeSet<NodeIndex> = fast.partials.iter().map(|(node, _)| *node).collect();
-        let proved = Collection::new(&mut self.call, &check, true)?.gather(Some(&asked)).await?;
+        let contributors: BTreeSet<NodeIndex> =
+            fast.partials.iter().map(|(node, _)| *node).collect();
+        let proved =
+            Collection::new(&mut self.call, &check, true)?.gather(Some(&contributors)).await?;
         // A liar may answer correctly once it has to prove its partials.
         self.call.mark_changed_partials(fast, &proved);
         let results = self.combine(&proved);

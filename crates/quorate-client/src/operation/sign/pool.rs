@@ -88,12 +88,12 @@ impl NoncePool {
         }
         // Prefer the largest stocks. The index only breaks ties.
         ready.sort_unstable_by_key(|(count, node)| (std::cmp::Reverse(*count), *node));
-        let taken = ready.into_iter().take(t).map(|(_, node)| {
+        let chosen = ready.into_iter().take(t).map(|(_, node)| {
             let drawn = pool.nodes.entry(node).or_default();
             // The oldest pairs go first, since they expire first.
             (node, drawn.drain(..need.min(drawn.len())).map(|(_, d)| d).collect())
         });
-        Some(taken.collect())
+        Some(chosen.collect())
     }
 
     /// Counts the pairs that a new call needs.
