@@ -58,7 +58,7 @@ pub enum BundleFault {
     #[error("alarm: the public key in a verified order does not decode")]
     Ordered,
     /// A bug: the verified list gives invalid parameters.
-    #[error("alarm: a verified list is no list of receivers: {0}")]
+    #[error("alarm: a verified list has invalid receivers: {0}")]
     Params(#[from] ParamsError),
 }
 

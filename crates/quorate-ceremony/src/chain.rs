@@ -14,7 +14,7 @@ pub enum ChainFault {
     /// A later order of the chain is known here.
     #[error(
         "a newer order of this chain is known here ({head}), and only the newest counts: see \
-         `quorate order list`, and order again what it does not do"
+         `quorate order list`, and order again whatever is still missing"
     )]
     Superseded {
         /// The newest order known here.
@@ -178,10 +178,10 @@ fn sequence(heads: Heads<'_>, order: &VerifiedOrder) -> Result<(), ChainFault> {
     // The same version may be ordered again, because its first genesis may have failed.
     if terms.is_birth() && !(old..=next).contains(&new) {
         return fault(if most == old {
-            format!("after version {old} comes {old} again or the next, got {new}")
+            format!("the version after {old} must be {old} again or the next, got {new}")
         } else {
             format!(
-                "after version {old} and a schedule up to {most} comes {old} to {next}, got {new}"
+                "after version {old} and a schedule up to {most}, the version must be {old} to {next}, got {new}"
             )
         });
     }

@@ -258,12 +258,14 @@ fn seconds(text: &str) -> Result<u32, String> {
         "d" | "day" | "days" => 86_400,
         "w" | "week" | "weeks" => 7 * 86_400,
         "M" | "mo" | "month" | "months" | "y" | "year" | "years" => {
-            return Err("months and years differ in length: say days, such as 90d or 365d".into());
+            return Err("months and years differ in length: use days, such as 90d or 365d".into());
         }
-        _ => return Err("say a number with s, m, h, d or w, such as 30d (m is minutes)".into()),
+        _ => {
+            return Err("expected a number with s, m, h, d or w, such as 30d (m is minutes)".into());
+        }
     };
     let seconds = number.parse::<u32>().ok().and_then(|number| number.checked_mul(unit_seconds));
-    seconds.ok_or_else(|| "say a number with s, m, h, d or w, such as 30d".into())
+    seconds.ok_or_else(|| "expected a number with s, m, h, d or w, such as 30d".into())
 }
 
 #[derive(Debug, Subcommand)]

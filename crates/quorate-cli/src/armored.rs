@@ -89,8 +89,8 @@ impl Sealed {
     pub fn must_fit(path: Option<&Path>, armor: bool) -> Result<(), Failure> {
         if !armor && is_terminal(path) {
             return Err(Failure::usage(
-                "a ciphertext is no text, and is not written to a terminal: say --armor to have it as \
-                 text, --out FILE, or --out - to have it all the same",
+                "a ciphertext is binary, and is not written to a terminal: use --armor for text, \
+                 --out FILE, or --out - to write it anyway",
             ));
         }
         Ok(())

@@ -76,7 +76,7 @@ async fn requests(global: &Global, args: &Bench, kind: Kind) -> Result<Report, F
         .as_ref()
         .is_some_and(|other| curve.is_none() || other.public().suite != Suite::FrostEd25519)
     {
-        return Err(Failure::usage("to compare signatures, say --key ECDSA,ED25519"));
+        return Err(Failure::usage("to compare signatures, use --key ECDSA,ED25519"));
     }
     if let Some(curve) = curve.filter(|_| is_lone_signing) {
         return ecdsa::run(&client, &key, curve, baseline.as_ref(), args).await;

@@ -27,7 +27,7 @@ pub fn committee(roster: &Roster, indices: &[u16], threshold: u16) -> Result<Com
     let available: Vec<u16> = roster.nodes.iter().map(|n| n.index.get()).collect();
     if indices.is_empty() && available.len() > MAX_COMMITTEE {
         return Err(Failure::usage(format!(
-            "a committee has at most {MAX_COMMITTEE} members, and the roster has {} nodes: say \
+            "a committee has at most {MAX_COMMITTEE} members, and the roster has {} nodes: use \
              --committee, or let `key create --place` choose",
             available.len()
         )));
@@ -85,8 +85,8 @@ pub fn create_key(
     let threshold = args.threshold.or(default_threshold).ok_or_else(|| {
         let n = roster.nodes.len();
         Failure::usage(format!(
-            "say --threshold T, how many nodes use the key together: such as {} of {n} (or set \
-             `threshold` in the home's quorate.toml)",
+            "use --threshold T for the number of nodes that use the key together, such as {} of \
+             {n} (or set `threshold` in the home's quorate.toml)",
             n / 2 + 1
         ))
     })?;

@@ -90,8 +90,8 @@ impl Destination {
 
     fn write_text(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.terminal.as_mut().is_some_and(|check| !check.accepts(bytes)) {
-            let text = "this is no text, and is not written to a terminal: say --out FILE, or --out - to \
-                        have it all the same";
+            let text = "this is binary, and is not written to a terminal: use --out FILE, or \
+                        --out - to write it anyway";
             return Err(io::Error::other(text));
         }
         // After a partial write the check would see the remaining bytes twice.

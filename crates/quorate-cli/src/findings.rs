@@ -188,7 +188,7 @@ fn silent(known: Known<'_>) -> Option<Finding> {
     // The command can name the coordinator only if just one is silent.
     let name = if let [only] = names[..] { only } else { "NAME" };
     let mend = format!(
-        "start it; if it is lost for good, quorate cluster coordinator replace {name} \
+        "start it; if it is permanently lost, quorate cluster coordinator replace {name} \
          --coordinator-file FILE"
     );
     Some(Finding { severity, about: "coordinators", text, mend })
@@ -236,7 +236,7 @@ fn node(node: &NodeStatus) -> Option<Finding> {
     let (text, mend) = match (node.reachable, &node.quarantine[..]) {
         (false, _) => (
             format!("{} does not answer", node.name),
-            format!("start it; if it is lost for good, quorate cluster replace {}", node.node),
+            format!("start it; if it is permanently lost, quorate cluster replace {}", node.node),
         ),
         // Only these two kinds of quarantine are permanent.
         (true, "rolled_back" | "cloned") => (

@@ -78,7 +78,7 @@ pub(crate) async fn carry_out(
         }
         (None, 1) => return submit(operator, signed).await.map(Fate::Done),
         (None, m) => {
-            let text = format!("{m} operators must sign: say --order-out FILE, and pass it on");
+            let text = format!("{m} operators must sign: use --order-out FILE, and pass it on");
             return Err(Failure::usage(text));
         }
     };

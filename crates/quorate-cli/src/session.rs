@@ -30,7 +30,7 @@ pub fn home_dir(global: &Global) -> Result<PathBuf, Failure> {
     global
         .home
         .clone()
-        .ok_or_else(|| Failure::usage("say which home to use: --home DIR, or set QUORATE_HOME"))
+        .ok_or_else(|| Failure::usage("name a home with --home DIR, or set QUORATE_HOME"))
 }
 
 /// Opens the home, and prints the fingerprint if the home joins its cluster now.

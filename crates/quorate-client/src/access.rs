@@ -188,7 +188,7 @@ impl Inner {
             return self.known_access(&key);
         };
         let access = order.access().cloned().ok_or_else(|| {
-            Error::coordinator(&party, format!("sent another order for who may use key {name}"))
+            Error::coordinator(&party, format!("sent another order as the grants of key {name}"))
         })?;
         let groups = newest.values().filter_map(|(_, order)| order.group().cloned()).collect();
         Ok(KeyAccess { access, order: Some(order.hash()), groups })

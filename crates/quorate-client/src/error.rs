@@ -294,8 +294,9 @@ impl Error {
 }
 
 /// The advice for when no coordinator answers.
-const WITHOUT_COORDINATOR: &str = "the nodes may: go past the coordinators with --direct. If all are \
-    lost, operators put another one in their place: docs/operations.md, \"Every coordinator is lost\"";
+const WITHOUT_COORDINATOR: &str = "the nodes may still answer: bypass the coordinators with \
+                                   --direct. If all are lost, operators put another one in their \
+                                   place: docs/operations.md, \"Every coordinator is lost\"";
 
 /// Returns whether a fault means that the party itself never responded.
 pub(crate) const fn is_silence(kind: FaultKind) -> bool {

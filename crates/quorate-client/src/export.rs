@@ -207,7 +207,7 @@ fn belongs(
     }
     // A share of another epoch is honest, but lies on another polynomial.
     if scope.epoch != public.epoch {
-        return Err("it is of another epoch than the one in force");
+        return Err("it does not belong to the current epoch");
     }
     Ok(())
 }

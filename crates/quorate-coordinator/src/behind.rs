@@ -71,7 +71,7 @@ impl State {
         let mut delivered = 0;
         let complete = self.bring_pages(node, &mut delivered, deadline).await.is_some();
         if delivered > 0 {
-            tracing::info!(%node, brought = delivered, "a node was behind: newer epochs were brought to it");
+            tracing::info!(%node, brought = delivered, "delivered newer epochs to a node that was behind");
         }
         complete
     }

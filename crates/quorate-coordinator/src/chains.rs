@@ -67,7 +67,7 @@ impl State {
             Err(_) => return None,
         };
         if delivery.applied > 0 {
-            tracing::info!(%node, orders = delivery.applied, "a node was brought older orders");
+            tracing::info!(%node, orders = delivery.applied, "delivered older orders to a node");
         }
         // The node still refuses these, so log what operators can do.
         for (order, why) in &delivery.refused {
@@ -168,7 +168,7 @@ impl State {
             let missing = Hash(array32("missing", &answer.missing)?);
             // A lying node could keep asking for earlier orders.
             if pages.len() >= MAX_PAGES || pages.contains(&missing) {
-                return Ok((applied, Some("the node asks for ever more orders".into())));
+                return Ok((applied, Some("the node keeps asking for more orders".into())));
             }
             // The current page stays on the stack, and is sent again once the gap before it is
             // closed.

@@ -46,7 +46,7 @@ pub enum StreamError {
         got: usize,
     },
     /// The stream has more than 2³² chunks.
-    #[error("a stream has at most 2^32 chunks: split what is sealed")]
+    #[error("a stream has at most 2^32 chunks: split the input")]
     TooLong,
 }
 

@@ -226,7 +226,7 @@ fn seal(
     let member = public.committee.member(core.index()).map(|m| m.identity);
     // A replacement node inherits an index, so the identity must match too.
     let share = state.share_in_force.as_ref().filter(|_| member == Some(core.me.identity));
-    let share = share.ok_or_else(|| unmet("this node holds no share of the epoch in force"))?;
+    let share = share.ok_or_else(|| unmet("this node holds no share of the current epoch"))?;
     let scope = ShareScope {
         fingerprint: *core.fingerprint(),
         key: subject.key.clone(),

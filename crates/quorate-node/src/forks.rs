@@ -194,8 +194,8 @@ fn stays_by(store: &dyn quorate_store::Store, by: &Hash) -> Result<Hash, RecordE
 
 fn advice(first: &Hash, refused: &Hash) -> String {
     format!(
-        "their chain takes no order until operators have said which stays: \
-         `quorate order resolve {first} {refused}`, or the other way round"
+        "their chain accepts no order until operators choose one: `quorate order resolve {first} \
+         {refused}`, or the other way round"
     )
 }
 

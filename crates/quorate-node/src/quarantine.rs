@@ -144,8 +144,8 @@ pub(crate) fn describe(core: &Core, status: &QuarantineStatus) -> String {
         QuarantineStatus::Free => return String::new(),
         QuarantineStatus::Waiting { witnesses, needed } => {
             return format!(
-                "in quarantine since its start: {witnesses} of {needed} peers have told what they \
-                 last saw of it; a coordinator brings their word"
+                "in quarantine since its start: {witnesses} of {needed} peers have reported its \
+                 last checkpoint; a coordinator delivers their reports"
             );
         }
         QuarantineStatus::Behind(behind) => behind,

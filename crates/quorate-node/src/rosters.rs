@@ -133,8 +133,8 @@ fn loses_no_key(core: &Core, next: &Cluster, falls: &Hash) -> Result<(), Fault> 
         return Ok(());
     }
     let text = format!(
-        "roster {} cannot fall: {} keys were made or moved under it ({}), and would be lost; let it \
-         stay, and the other one fall: `quorate cluster resolve`",
+        "roster {} cannot be discarded: {} keys were made or moved under it ({}), and would be \
+         lost; keep it, and discard the other one: `quorate cluster resolve`",
         falls.short(),
         keys.len(),
         names.join(", ")

@@ -175,9 +175,9 @@ impl Class {
 /// The process may open too few files for its limits.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the system lets this process open {soft} files at the most, and {needed} are needed: raise the \
-     hard limit (LimitNOFILE= in the systemd unit, --ulimit nofile= of a container, ulimit -Hn), or \
-     lower max_connections"
+    "the system lets this process open at most {soft} files, and {needed} are needed: raise the \
+     hard limit (LimitNOFILE= in the systemd unit, --ulimit nofile= of a container, ulimit -Hn), \
+     or lower max_connections"
 )]
 pub struct DescriptorError {
     soft: u64,

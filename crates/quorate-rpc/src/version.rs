@@ -62,8 +62,8 @@ pub(crate) fn check(headers: &HeaderMap) -> Result<(), Fault> {
         return Ok(());
     }
     let text = format!(
-        "protocol {remote} is not spoken here, only {local}: let both run releases of one major \
-         version",
+        "protocol {remote} is not spoken here, only {local}: run the same major version on both \
+         sides",
     );
     Err(Fault::new(FaultKind::FailedPrecondition, text))
 }

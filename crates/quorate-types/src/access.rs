@@ -363,7 +363,7 @@ impl SetAccess {
     pub(crate) fn check(&self) -> Result<(), OrderError> {
         // Revision 0 is the state before the first order.
         if self.revision == 0 {
-            return broken_rule("revisions of who may use a key begin at 1");
+            return broken_rule("revisions of a key's grants begin at 1");
         }
         let mut w = Writer::new();
         w.list(&self.grants);

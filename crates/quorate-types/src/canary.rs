@@ -74,7 +74,7 @@ pub enum CanaryError {
     #[error("a declaration needs time stamps of {0} nodes whose clocks agree with the signer's")]
     Stamps(usize),
     /// The declaration would last longer than [`MAX_LIFE`], or not at all.
-    #[error("a declaration must last longer than no time, and at most 92 days")]
+    #[error("a declaration's lifetime must be above 0 and at most 92 days")]
     Life,
 }
 

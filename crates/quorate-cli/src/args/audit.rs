@@ -137,7 +137,7 @@ pub(super) fn journal() -> Arg {
 
 fn outcome(text: &str) -> Result<Outcome, &'static str> {
     let known = [Outcome::Granted, Outcome::Refused];
-    known.into_iter().find(|outcome| outcome.as_str() == text).ok_or("say granted or refused")
+    known.into_iter().find(|outcome| outcome.as_str() == text).ok_or("expected granted or refused")
 }
 
 /// Parses an age, a date, or a time as in RFC 3339 whose seconds and offset are optional.
@@ -146,7 +146,7 @@ fn moment(text: &str) -> Result<Millis, &'static str> {
     let age =
         seconds(text).ok().map(|age| Millis(time::now().0.saturating_sub(1000 * u64::from(age))));
     age.or_else(|| timestamp(text.trim()))
-        .ok_or("say 2027-01-31, 2027-01-31T14:00:00Z, or an age such as 24h")
+        .ok_or("expected 2027-01-31, 2027-01-31T14:00:00Z, or an age such as 24h")
 }
 
 fn timestamp(text: &str) -> Option<Millis> {

@@ -116,7 +116,7 @@ const RULES: &[Rule] = &[
         ],
         options: &["node"],
         applies: ALWAYS,
-        why: "it is for orders; to use keys past the coordinators say --direct",
+        why: "it is for orders; to use keys without a coordinator, use --direct",
     },
     Rule {
         commands: &["client tls-root"],

@@ -98,7 +98,7 @@ fn when(text: &str) -> Result<When, String> {
     match date(text) {
         Some(at) => Ok(When::At(at)),
         None => seconds(text).map(When::In).map_err(|_| {
-            "say a date such as 2027-01-01, or a number with s, m, h or d, such as 30d".into()
+            "expected a date such as 2027-01-01, or a number with s, m, h or d, such as 30d".into()
         }),
     }
 }

@@ -46,7 +46,7 @@ async fn appoint(
     out: Option<&Path>,
 ) -> Result<Report, Failure> {
     let (name, key) = administrator.trim().split_once('=').ok_or_else(|| {
-        Failure::usage("say the administrator as NAME=KEY, as `quorate client keygen` prints it")
+        Failure::usage("give the administrator as NAME=KEY, as `quorate client keygen` prints it")
     })?;
     let name = PartyName::new(name).map_err(Failure::usage)?;
     let key = parse_public_key(key).map_err(Failure::usage)?;
@@ -95,7 +95,7 @@ async fn sign_appointment(
             &format!("{error}; the next one runs: quorate canary approve FILE"),
         ),
         (Err(error @ CanaryError::Operators { .. }), None) => {
-            Err(Failure::usage(format!("{error}: say --out FILE, and pass the file on")))
+            Err(Failure::usage(format!("{error}: use --out FILE, and pass the file on")))
         }
         (Err(error), _) => Err(Failure::usage(error)),
     }

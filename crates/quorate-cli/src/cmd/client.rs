@@ -43,7 +43,7 @@ pub async fn add_pasted(
         (Some(key), _) => (name, key),
         (None, Some(both)) => both,
         (None, None) => {
-            let text = format!("say the public key too: quorate client add {name} KEY");
+            let text = format!("give the public key too: quorate client add {name} KEY");
             return Err(Failure::usage(text));
         }
     };

@@ -80,7 +80,7 @@ pub fn check(global: &Global, threshold: Option<u16>, indices: &[u16]) -> Result
     let home = session::home(global)?;
     let roster = home.cluster().roster();
     let threshold =
-        threshold.or(home.config().threshold).ok_or_else(|| Failure::usage("say --threshold T"))?;
+        threshold.or(home.config().threshold).ok_or_else(|| Failure::usage("use --threshold T"))?;
     let (lines, json) = render::ownership(roster, &compose::committee(roster, indices, threshold)?);
     unless_concentrated(global, &lines, json)
 }
@@ -117,9 +117,9 @@ pub async fn examine(
         (Some(committee), _) => committee,
         (None, Ok(operator)) => match threshold::usual(global, operator, None).await? {
             Some(threshold) => plan(threshold)?,
-            None => return Err(Failure::usage("say --threshold T")),
+            None => return Err(Failure::usage("use --threshold T")),
         },
-        (None, Err(_)) => return Err(Failure::usage("say --threshold T")),
+        (None, Err(_)) => return Err(Failure::usage("use --threshold T")),
     };
     let (mut lines, mut json) = render::ownership(roster, &committee);
     let (found, unchecked) = match operator {

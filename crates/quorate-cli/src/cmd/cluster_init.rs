@@ -162,7 +162,7 @@ fn local_node(dir: &Path, index: u16, port: u16) -> Result<NodeEntry, Failure> {
 
 fn found_from_files(args: &ClusterInit) -> Result<Founding, Failure> {
     if args.coordinator_file.is_empty() {
-        return Err(Failure::usage("say --coordinator-file FILE too: a cluster needs one"));
+        return Err(Failure::usage("add --coordinator-file FILE too: a cluster needs one"));
     }
     // The servers have made their own keys. Their cards carry the public halves.
     let mut nodes = Vec::new();

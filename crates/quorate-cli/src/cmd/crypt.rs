@@ -36,7 +36,7 @@ pub async fn encrypt(global: &Global, args: &Encrypt) -> Result<(), Failure> {
     let name = args
         .key
         .as_deref()
-        .ok_or_else(|| Failure::usage("say --key NAME: which key to encrypt to"))?;
+        .ok_or_else(|| Failure::usage("name the key to encrypt to, with --key NAME"))?;
     let context = context(&args.context)?;
     let client = session::client(global)?;
     let key = client.key(name).await?;
@@ -209,8 +209,8 @@ fn refuse_same_file(input: Option<&Path>, out: Option<&Path>) -> Result<(), Fail
         return Ok(());
     }
     Err(Failure::usage(format!(
-        "{0} is the input and the output; after `>` the shell has emptied it already. Say --out {0} to replace \
-         it",
+        "{0} is the input and the output; after `>` the shell has emptied it already. Use --out \
+         {0} to replace it",
         input.display()
     )))
 }

@@ -76,7 +76,7 @@ pub async fn export(global: &Global, args: &KeyExport) -> Result<Report, Failure
             }
         }
         (None, Some(order)) => ExportStep::Close { order: order.parse().map_err(Failure::usage)? },
-        (None, None) => return Err(Failure::usage("say --recipient KEY, or --close ORDER")),
+        (None, None) => return Err(Failure::usage("use --recipient KEY, or --close ORDER")),
     };
     let closes = matches!(step, ExportStep::Close { .. });
     // Both steps become an order in the key's own chain.
@@ -87,7 +87,7 @@ pub async fn export(global: &Global, args: &KeyExport) -> Result<Report, Failure
         Fate::Done(_) if closes => Ok(Report::new("the export is closed", json!({ "done": true }))),
         Fate::Done(_) => {
             let text =
-                "the export is open; the recipient puts the key together: quorate key combine";
+                "the export is open; the recipient reconstructs the key: quorate key combine";
             Ok(Report::new(text, json!({ "done": true })))
         }
     }

@@ -47,13 +47,14 @@ pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
                 for text in clients {
                     let before = group.members.len();
                     // A member can be given by name or by public key.
-                    let is_named = |m: &GroupMember| m.name.as_str() == text || m.client.to_string() == *text;
+                    let is_named =
+                        |m: &GroupMember| m.name.as_str() == text || m.client.to_string() == *text;
                     group.members.retain(|m| !is_named(m));
                     // A mistyped name must not look like a successful removal.
                     if group.members.len() == before {
                         return Err(Failure::usage(format!(
-                            "{text} is no member of {} by an order; what an issuer has said of it ends by \
-                             itself, or with `quorate client revoke`",
+                            "{text} is no member of {} by an order; an issuer's statement about \
+                             it expires by itself, or with `quorate client revoke`",
                             group.name
                         )));
                     }

@@ -67,6 +67,6 @@ fn choose<'a>(
     };
     chosen.ok_or_else(|| {
         let names: Vec<&str> = coordinators.iter().map(|entry| entry.name.as_str()).collect();
-        Failure::usage(format!("say for which coordinator, with --for: {}", names.join(", ")))
+        Failure::usage(format!("name the coordinator with --for: {}", names.join(", ")))
     })
 }

@@ -63,7 +63,7 @@ pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
             keep_id(global, &operator, args, id, report).await
         }
         (None, false) => Err(Failure::usage(format!(
-            "{} must sign: say --order-out FILE, and pass it on; then deal the key with --order FILE",
+            "{} must sign: use --order-out FILE, and pass it on; then deal the key with --order FILE",
             count(roster.quorum, "operator", "operators")
         ))),
         (Some(file), _) => {

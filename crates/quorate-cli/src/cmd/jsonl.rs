@@ -308,7 +308,7 @@ fn no_json(line: &[u8], error: &serde_json::Error) -> String {
         return "it is not UTF-8 text; save the file as UTF-8".into();
     }
     if line.trim_ascii_start().starts_with(b"[") {
-        return "a list is no line of JSON Lines; jq -c '.[]' FILE writes an object to each line"
+        return "JSON Lines needs an object on each line, not a list; jq -c '.[]' FILE writes an object to each line"
             .into();
     }
     // serde sees one line at a time, so its line number would mislead.

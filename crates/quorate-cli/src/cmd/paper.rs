@@ -31,7 +31,7 @@ pub fn backup(global: &Global, out: Option<&Path>) -> Result<Report, Failure> {
     let Some(path) = out else {
         // A pipe may end in a log, which would keep the key.
         if !std::io::stdout().is_terminal() {
-            return Err(Failure::usage("say --out FILE: a key is shown on a terminal only"));
+            return Err(Failure::usage("use --out FILE: a key is shown on a terminal only"));
         }
         let mut terminal = std::io::stdout().lock();
         terminal.write_all(page.as_bytes()).map_err(|e| Failure::io("stdout", &e))?;

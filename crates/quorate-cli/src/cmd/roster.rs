@@ -209,7 +209,7 @@ pub(super) async fn change(
     let before = cluster.roster();
     if out.roster_out.is_none() && before.quorum > 1 {
         let m = before.quorum;
-        let text = format!("{m} operators must sign: say --roster-out FILE, and pass it on");
+        let text = format!("{m} operators must sign: use --roster-out FILE, and pass it on");
         return Err(Failure::usage(text));
     }
     // Build and check the next roster.

@@ -94,8 +94,8 @@ impl<'a> Sides<'a> {
             }));
         }
         lines.push(format!(
-            "say which stays: `quorate cluster resolve {}`, or `… {}`. What was ordered under the \
-             other one counts no more",
+            "choose the roster to keep: `quorate cluster resolve {}`, or `… {}`. Orders under the \
+             other one become invalid",
             fork.here.short(),
             fork.there.short()
         ));
@@ -152,7 +152,7 @@ async fn end(operator: &Operator, sides: &Sides<'_>, how: &Changing) -> Result<R
     let Some(file) = &how.out.roster_out else {
         if present < needed {
             let text = format!(
-                "{} of each side must sign: say --roster-out FILE, and pass it on",
+                "{} of each side must sign: use --roster-out FILE, and pass it on",
                 count(needed, "operator", "operators")
             );
             return Err(Failure::usage(text));

@@ -81,8 +81,8 @@ fn confirm_short(args: &KeyScheduleRotation, every: u32) -> Result<(), Failure> 
         _ => format!("{} days", hours / 24),
     };
     eprintln!(
-        "A new version every {}: the {MAX_VERSIONS} that a key can have are used up in {}, and there are no \
-         more then. For three months say 90d.",
+        "A new version every {}: the {MAX_VERSIONS} that a key can have are used up in {}, and \
+         there are no more then. For three months, use 90d.",
         render::span(every),
         duration,
     );
@@ -107,7 +107,7 @@ async fn order(
         let name = newest.name();
         let begun = chain.newest;
         let text = format!(
-            "version {begun} of {name} was ordered and is not born: finish it first with `quorate \
+            "version {begun} of {name} was ordered but not created: finish it first with `quorate \
              key rotate {name}`"
         );
         return Err(Failure::usage(text));

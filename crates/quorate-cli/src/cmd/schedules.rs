@@ -230,7 +230,7 @@ impl Ending {
     /// The commands that renew the schedules once the roster takes effect.
     pub(super) fn next(&self, cluster: &Cluster) -> Vec<String> {
         let Self::Known { ends, versions, before } = self else {
-            return vec!["`quorate share status` says which schedules have ended".into()];
+            return vec!["`quorate share status` shows which schedules have ended".into()];
         };
         let mut lines = Vec::new();
         // If several operators must sign, the suggested commands have to write files.

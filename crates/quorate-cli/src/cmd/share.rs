@@ -91,7 +91,7 @@ pub async fn schedule(global: &Global, args: &ShareSchedule) -> Result<Report, F
 /// As [`refresh`].
 pub async fn reshare(global: &Global, args: &ShareReshare) -> Result<Report, Failure> {
     if args.committee.is_empty() && args.threshold.is_none() {
-        let text = "say --committee or --threshold; the same nodes again is `share refresh`";
+        let text = "give --committee or --threshold; to keep both, use `share refresh`";
         return Err(Failure::usage(text));
     }
     let change = Change::To { committee: args.committee.clone(), threshold: args.threshold };

@@ -49,7 +49,7 @@ impl Participants {
 
     fn warn(&self) {
         for liar in self.liars.values() {
-            eprintln!("warning: {liar} spoilt a signature and was left out");
+            eprintln!("warning: {liar} spoiled a signature and was left out");
         }
     }
 }
@@ -73,8 +73,8 @@ pub(crate) async fn sign_with(
     if args.format == SignatureForm::Raw && !json && !args.jsonl && is_terminal(args.out.as_deref())
     {
         return Err(Failure::usage(
-            "a raw signature is no text, and is not written to a terminal: say --out FILE, --out - to \
-             have it all the same, or --format ssh or minisign",
+            "a raw signature is binary, and is not written to a terminal: use --out FILE, --out - \
+             to write it anyway, or --format ssh or minisign",
         ));
     }
     let client = session::client(global)?;
@@ -170,7 +170,7 @@ fn write(args: &Sign, bytes: &[u8]) -> Result<(), Failure> {
 pub(super) fn warn_of_suspects(client: &Client, key: &Key) -> Vec<u16> {
     let suspects = client.ecdsa_suspects(key);
     for node in &suspects {
-        eprintln!("warning: {node} may have spoilt a signature and was left out");
+        eprintln!("warning: {node} may have spoiled a signature and was left out");
     }
     suspects.iter().map(|node| node.index.get()).collect()
 }

@@ -21,9 +21,7 @@ pub(super) async fn usual(
     let usual = common_threshold(&listed.unwrap_or_default().0)?;
     if let Some(threshold) = usual {
         // The value comes from an unverified list, so the operator should see it.
-        eprintln!(
-            "threshold {threshold}, as this cluster's keys have (--threshold says otherwise)"
-        );
+        eprintln!("threshold {threshold}, as this cluster's keys have (--threshold overrides it)");
     }
     Ok(usual)
 }
@@ -41,7 +39,7 @@ fn common_threshold(keys: &[KeySummary]) -> Result<Option<u16>, Failure> {
     }
     let usages: Vec<String> =
         thresholds.iter().map(|(t, n)| format!("{t} ({})", count(n, "key", "keys"))).collect();
-    let text = format!("say --threshold T: this cluster's keys have {}", usages.join(", "));
+    let text = format!("use --threshold T: this cluster's keys have {}", usages.join(", "));
     Err(Failure::usage(text))
 }
 

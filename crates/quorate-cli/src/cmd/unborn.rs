@@ -55,7 +55,7 @@ pub(super) async fn refuse_existing(
         }
         Err(Error::UnknownKey { .. }) if last.create_key().is_some() => {
             eprintln!(
-                "{name} was ordered before, at {}, and is not born yet: this order takes the place of that one",
+                "{name} was ordered before, at {}, and is not created yet: this order replaces that one",
                 render::time(last.order().issued_at)
             );
             Ok(())

@@ -88,7 +88,7 @@ fn verify(global: &Global, args: &WhoOwns, file: &Path) -> Result<Report, Failur
         (None, Some(_)) => *session::home(global)?.cluster().fingerprint(),
         (None, None) => {
             return Err(Failure::usage(
-                "say --fingerprint HEX, as the cluster's operators gave it to you",
+                "use --fingerprint HEX, as the cluster's operators gave it to you",
             ));
         }
     };

@@ -34,13 +34,13 @@ pub(super) fn shares(keys: &[ListedKey], down: &BTreeSet<u32>) -> Vec<Finding> {
             no_spare,
             Severity::Warning,
             "no node to spare: if one more is lost, it cannot be used",
-            "quorate share status says which node to repair; more nodes: quorate share reshare KEY",
+            "quorate share status shows which node to repair; more nodes: quorate share reshare KEY",
         ),
         (
             behind,
             Severity::Warning,
             "not served by all of their nodes",
-            "quorate share status says which node to repair",
+            "quorate share status shows which node to repair",
         ),
     ];
     let found = about.into_iter().filter_map(|(names, severity, problem, mend)| {
@@ -82,7 +82,7 @@ pub(super) fn uses(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
         (
             ending,
             format!("grants end from {} on", optional_time(first_end)),
-            "quorate key access KEY says whose; quorate key grant renews them",
+            "quorate key access KEY shows whose; quorate key grant renews them",
         ),
     ];
     let found = about.into_iter().filter_map(|(names, problem, mend)| {

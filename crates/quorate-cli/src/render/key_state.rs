@@ -68,10 +68,9 @@ pub(crate) fn describe_state(current: &KeyState, roster: &Roster) -> (Vec<String
         let text = match (&node.silent, &node.destroyed) {
             // At revision 0 there is no order that a silent node could have missed.
             (Some(reason), _) if current.state.revision > 0 => format!("says nothing: {reason}"),
-            (None, Some(destroyed)) => format!(
-                "has destroyed all that it held of it, {} (signed receipt)",
-                time(destroyed.at)
-            ),
+            (None, Some(destroyed)) => {
+                format!("has destroyed its shares, {} (signed receipt)", time(destroyed.at))
+            }
             (None, None) if node.revision < current.state.revision => format!(
                 "is at revision {}: a coordinator brings it the newest; if it stays there, order the next",
                 node.revision

@@ -147,10 +147,10 @@ pub(super) fn describe(
     // The coalitions before and after, so that a signer sees whether the key gets weaker.
     if let Some(current) = current {
         shared.push(format!("  threshold was {} of {}", current.threshold(), current.size()));
-        shared.push("  could use it before, at the least:".into());
+        shared.push("  smallest coalitions that could use it before:".into());
         shared.extend(coalitions(&known, current));
     }
-    shared.push("  can use it then, at the least:".into());
+    shared.push("  smallest coalitions that can use it then:".into());
     shared.extend(coalitions(roster, &to.committee));
     if to.danger_concentrated {
         shared.push("  DANGER        one provider or jurisdiction may hold enough shares".into());

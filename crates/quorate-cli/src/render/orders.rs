@@ -45,7 +45,10 @@ fn describe_order(
             json!({ "action": "add-client", "name": name.as_str(), "key": client.to_string() }),
         ),
         Action::RevokeClient { client } => (
-            vec!["REVOKE CLIENT, at once and for ever".into(), format!("  public key    {client}")],
+            vec![
+                "REVOKE CLIENT, at once and permanently".into(),
+                format!("  public key    {client}"),
+            ],
             json!({ "action": "revoke-client", "key": client.to_string() }),
         ),
         Action::SetKeyState(state) => key_state(state),
@@ -145,7 +148,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         format!("CREATE KEY {} version {}", create.name, create.version),
         format!("  suite         {} (to {})", create.suite, create.purpose),
         format!("  threshold     {} of {}", create.committee.threshold(), create.committee.size()),
-        format!("  born when     {} nodes have signed it active", create.q),
+        format!("  created when  {} nodes have signed it active", create.q),
     ];
     lines.extend(bounds(action));
     // Each party's full key stands below its name, for operators to compare.

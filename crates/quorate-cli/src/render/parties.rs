@@ -88,7 +88,7 @@ fn describe(roster: &Roster, committee: &Committee, summary: Vec<String>) -> (Ve
     let n = committee.size();
     let k = roster.operators.len();
     let mut lines = vec![
-        format!("{t} of {n} nodes use it together; fewer learn and can do nothing."),
+        format!("{t} of {n} nodes use it together; fewer can neither learn nor use it."),
         format!(
             "Operators: any {} of {k} can order shares to be moved, so they count as a coalition.",
             roster.quorum
@@ -104,8 +104,8 @@ fn describe(roster: &Roster, committee: &Committee, summary: Vec<String>) -> (Ve
     if departed > 0 {
         lines.push(format!(
             "{departed} of its members have left the roster, so the list above omits places where \
-             its shares are: `quorate cluster apply` moves them, `quorate share status` says whether \
-             enough are left."
+             its shares are: `quorate cluster apply` moves them, `quorate share status` shows \
+             whether enough are left."
         ));
     }
     let json = json!({

@@ -109,7 +109,7 @@ pub(crate) fn describe_roster(cluster: &Cluster, next: &Roster) -> Vec<String> {
     let mut lines = differences(cluster.roster(), next);
     if let Some(falls) = cluster.falls_by(next) {
         lines.push(format!(
-            "  ENDS A FORK  roster {} falls, and with it what was ordered under it",
+            "  ENDS A FORK  roster {} is discarded, with all orders given under it",
             falls.short()
         ));
     }

@@ -176,7 +176,7 @@ fn unframe(
         .split_once(BEGIN)
         .and_then(|(_, rest)| rest.split_once(END))
         .map(|(body, _)| body)
-        .ok_or_else(|| bad("an SSH signature stands between its BEGIN and END lines"))?;
+        .ok_or_else(|| bad("an SSH signature must be between its BEGIN and END lines"))?;
     let body: String = body.split_ascii_whitespace().collect();
     let bytes = STANDARD.decode(body).map_err(|_| bad("an SSH signature is base64"))?;
     let mut rest = bytes
@@ -191,7 +191,7 @@ fn unframe(
     // The namespace keeps a signature for one use, such as git, from passing for another.
     if next()? != namespace.as_bytes() {
         return Err(FormatError(format!(
-            "the SSH signature is for another namespace than {namespace}: say which by --namespace"
+            "the SSH signature is for another namespace than {namespace}: name it with --namespace"
         )));
     }
     let reserved = next()?;

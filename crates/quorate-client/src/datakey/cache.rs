@@ -27,7 +27,7 @@ impl CacheLimits {
     fn check(&self) -> Result<(), Error> {
         let wrong = |message: &str| Err(Error::Invalid(message.into()));
         if self.max_age.is_zero() || self.max_age > MAX_DATA_KEY_AGE {
-            return wrong("a cached data key lives longer than 0 and at most a day");
+            return wrong("the maximum age of a cached data key must be above 0 and at most a day");
         }
         // 2³² is the limit of AES-GCM with random nonces under one key (NIST SP 800-38D, §8.3).
         if !(1..=1 << 32).contains(&self.max_uses) {

@@ -93,7 +93,10 @@ pub fn overwrite(new: &Path, old: &Path) -> io::Result<()> {
     // From here to the sync, a crash leaves `old` incomplete. `new` is removed only afterwards.
     let copied = into.set_len(0).and_then(|()| io::copy(&mut from, &mut into));
     copied.and_then(|_| into.sync_all()).map_err(|error| {
-        let text = format!("{error}; it is not whole now, and {} is: copy that one", new.display());
+        let text = format!(
+            "{error}; it is now incomplete: copy the complete output from {}",
+            new.display()
+        );
         io::Error::new(error.kind(), text)
     })?;
     fs::remove_file(new)

@@ -83,8 +83,8 @@ impl State {
 }
 
 /// The detail for a node on the other side of a fork of rosters.
-const FORKED: &str = "it follows another roster than this coordinator: operators must say which stays: \
-                     quorate cluster resolve";
+const FORKED: &str = "it follows another roster than this coordinator: operators must choose one: \
+                      quorate cluster resolve";
 
 /// Combines a node's own detail with an alarm about its identity. A cloned node may not know of its
 /// clone.

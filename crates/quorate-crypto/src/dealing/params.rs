@@ -12,7 +12,7 @@ pub enum ParamsError {
     #[error("a dealing has 2 to {MAX_COMMITTEE} receivers, got {0}")]
     Count(usize),
     /// The receivers are not in strictly ascending sequence.
-    #[error("receivers must stand in ascending order, each once: {0} does not")]
+    #[error("receivers must be in ascending order, each once: {0} does not")]
     Order(ShareIndex),
     /// The threshold is higher than the number of receivers.
     #[error("a threshold of {threshold} needs as many receivers, got {receivers}")]

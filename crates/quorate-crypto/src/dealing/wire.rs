@@ -32,7 +32,7 @@ pub enum WireError {
     #[error("a receiver's index must not be 0")]
     IndexZero,
     /// The receivers are not in strictly ascending sequence.
-    #[error("receivers must stand in ascending order, each once")]
+    #[error("receivers must be in ascending order, each once")]
     Order,
 }
 

@@ -113,7 +113,7 @@ fn branch(core: &Core, chain: &ChainId, oldest: &Hash) -> Result<Vec<VerifiedOrd
             return Ok(orders);
         }
     }
-    tracing::error!(order = %oldest, MAX_CUT, "too many orders follow one that falls: none was cut");
+    tracing::error!(order = %oldest, MAX_CUT, "too many orders follow the discarded one: none was removed");
     Ok(Vec::new())
 }
 

@@ -201,8 +201,8 @@ fn restate_one(
             if let Some(deletion) = state.deletion {
                 tracing::warn!(
                     %key, %deletion,
-                    "the key waits for its deletion again, for a week at least: the order that came \
-                     after that one has fallen. Cancel it again if the key is to stay"
+                    "the key waits for its deletion again, for a week at least: the order that \
+                     came after that one was discarded. Cancel it again if the key is to stay"
                 );
             }
             states::put(store, batch, order, state, arrival)?

@@ -27,8 +27,8 @@ pub(super) async fn committee(
     // The status is unverified. A coordinator must not pick the committee by calling all others absent.
     if 3 * absent.len() > roster.nodes.len() {
         return Err(Failure::new(format!(
-            "--place needs two thirds of the nodes, and {} of {} do not serve: see `quorate cluster \
-             status`, or say --committee",
+            "--place needs two thirds of the nodes, and {} of {} do not serve: see `quorate \
+             cluster status`, or use --committee",
             absent.len(),
             roster.nodes.len()
         )));

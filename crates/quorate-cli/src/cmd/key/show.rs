@@ -90,8 +90,7 @@ async fn encode_public_key(
         _ => return Ok(None),
     };
     if args.raw && is_terminal(None) {
-        let text =
-            "raw bytes are no text, and are not written to a terminal: redirect them, or say --pem";
+        let text = "raw bytes are not written to a terminal: redirect them, or use --pem";
         return Err(Failure::usage(text));
     }
     Ok(Some(encoded))

@@ -53,7 +53,7 @@ pub(crate) fn schedule(
     let mut rotate = RotateKey { create, from, every, times, until };
     let Some(last) = rotate.last_in_time() else {
         let text = format!(
-            "no version would be due before it ends ({}): say --days, or --from",
+            "no version would be due before it ends ({}): use --days, or --from",
             render::time(until)
         );
         return Err(Failure::usage(text));

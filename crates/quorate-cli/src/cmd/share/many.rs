@@ -47,7 +47,7 @@ pub(super) async fn move_keys_paced(
     // Checked once, before any work, because every key would fail for this same reason.
     if cluster.roster().quorum > 1 && how.order.order_out.is_none() {
         let m = cluster.roster().quorum;
-        let text = format!("{m} operators must sign: say --order-out DIR, and pass the files on");
+        let text = format!("{m} operators must sign: use --order-out DIR, and pass the files on");
         return Err(Failure::usage(text));
     }
     // A key that was never created has no shares, and would fail again on every run.
@@ -121,7 +121,7 @@ impl Options {
     /// Explains how to resume after a failure.
     fn resume_advice(&self, begun: Millis, now: Millis) -> String {
         if self.out.is_some() {
-            return "the same command again writes all of the orders anew".into();
+            return "the same command again writes all orders again".into();
         }
         match self.change {
             // These changes apply every time, so a plain rerun would move finished keys too.
@@ -130,8 +130,8 @@ impl Options {
                 // One extra minute leaves time to type the command.
                 let minutes = now.0.saturating_sub(since.0).div_ceil(60_000) + 1;
                 format!(
-                    "with --skip-moved-within {minutes} the same command finishes the rest: \
-                     that is the minutes since {}, so say more if you wait",
+                    "with --skip-moved-within {minutes} the same command finishes the rest: it \
+                     counts the minutes since {}, so raise it if you wait",
                     render::time(since)
                 )
             }

@@ -37,7 +37,7 @@ pub(crate) async fn run(global: &Global, args: &ShareStatus) -> Result<Report, F
     let limit = if args.all { usize::MAX } else { args.limit as usize };
     lines.extend(audit.shortfalls.iter().take(limit).map(|key| line(roster, key)));
     if audit.shortfalls.len() > limit {
-        lines.push(format!("and {} more: say --all", audit.shortfalls.len() - limit));
+        lines.push(format!("and {} more: use --all", audit.shortfalls.len() - limit));
     }
     let found = findings(roster, &audit);
     lines.extend(found.iter().map(Finding::line));

@@ -95,8 +95,8 @@ fn refuse_several_files(name: &KeyName, versions: &[Key], how: &ShareHow) -> Res
     }
     let numbers: Vec<String> = versions.iter().map(|k| k.version().to_string()).collect();
     Err(Failure::usage(format!(
-        "{name} has versions {}, each with an order of its own: say --version, and order them \
-         one after the other, the newest last",
+        "{name} has versions {}, each with an order of its own: use --version, and order them one \
+         after the other, the newest last",
         numbers.join(", ")
     )))
 }
@@ -127,7 +127,7 @@ pub(crate) fn describe_move(moved: &Moved, roster: &Roster) -> String {
     match &moved.unerased[..] {
         [] => lines.push("every old share is reported erased".into()),
         nodes => lines.push(format!(
-            "not yet reported erased at {}: until then count their old shares as alive",
+            "not yet reported erased at {}: until then assume that their old shares exist",
             render::nodes(roster, nodes)
         )),
     }

@@ -24,8 +24,8 @@ pub enum KeyFileFault {
     Form,
     /// The file's 32 bytes are valid both as a seed and as a scalar.
     #[error(
-        "these 32 bytes can be a seed or a scalar, which are two different keys; say which. --seed: the \
-         public key is {}. --scalar: {}",
+        "these 32 bytes can be a seed or a scalar, which are two different keys; choose one. \
+         --seed: the public key is {}. --scalar: {}",
         hex(seed),
         hex(scalar)
     )]
@@ -37,8 +37,8 @@ pub enum KeyFileFault {
     },
     /// The scalar is not below the group order.
     #[error(
-        "no scalar: as a little-endian number it must be below the group order \
-         2^252 + 27742317777372353535851937790883648493. If it is the seed of an Ed25519 key, say --seed \
+        "no scalar: as a little-endian number it must be below the group order 2^252 + \
+         27742317777372353535851937790883648493. If it is the seed of an Ed25519 key, use --seed \
          and --purpose sign"
     )]
     NotCanonical,
@@ -55,9 +55,7 @@ pub enum KeyFileFault {
     #[error("an ECDSA key has no seed: omit --seed")]
     NoSeed,
     /// The caller expected a scalar, but the file's format declares an Ed25519 key.
-    #[error(
-        "the file says itself that it holds an Ed25519 private key, which is no scalar: omit --scalar"
-    )]
+    #[error("the file's format marks it as an Ed25519 private key, not a scalar: omit --scalar")]
     NoScalar,
     /// The second half of the file's 64 bytes is not the public key of the first.
     #[error(

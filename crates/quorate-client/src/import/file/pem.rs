@@ -52,7 +52,8 @@ impl Block<'_> {
         // With its final capacity the buffer never moves, which would leave a copy of the key.
         let mut packed = Zeroizing::new(String::with_capacity(self.body.len()));
         packed.extend(self.body.chars().filter(|c| !c.is_whitespace()));
-        base64(&packed).ok_or(KeyFileFault::Damaged("what stands between its lines is not base64"))
+        base64(&packed)
+            .ok_or(KeyFileFault::Damaged("the text between its BEGIN and END lines is not base64"))
     }
 }
 
