@@ -225,7 +225,7 @@ impl Plan {
             .parent
             .as_ref()
             .map(|p| Parent { epoch: p.name(), certificate: p.record().certificate.hash() });
-        CeremonyContext::of(&self.order, self.version, parent, self.number, prepare_list)
+        CeremonyContext::for_attempt(&self.order, self.version, parent, self.number, prepare_list)
             .expect("a plan has an order that makes an epoch")
     }
 

@@ -99,7 +99,7 @@ impl Request {
                 let order = Order::from_bytes(&r.order.0.body)?;
                 let terms = match r.scheduled {
                     Some(version) => Terms::of_version(&order.action, version),
-                    None => Terms::of(&order.action),
+                    None => Terms::from_action(&order.action),
                 };
                 let terms = terms.ok_or(Fault::WrongAction)?;
                 let key = terms.name.clone();

@@ -60,7 +60,7 @@ impl Destination {
     }
 
     fn open_path(path: &Path, content: Content) -> io::Result<Self> {
-        let Target::File { path, old } = Target::of(path)? else {
+        let Target::File { path, old } = Target::from_path(path)? else {
             // Renaming a file over a device or FIFO would replace it.
             let file = target::open_other(path)?;
             return Ok(Self { file, place: Place::Stream, terminal: None });

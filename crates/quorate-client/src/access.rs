@@ -47,7 +47,7 @@ impl KeyAccess {
         client: PublicKey,
         statements: &'a [SignedMembership],
     ) -> impl Iterator<Item = &'a KeyGrant> {
-        self.access.of(client).filter(move |grant| match &grant.to {
+        self.access.grants_for(client).filter(move |grant| match &grant.to {
             // `SetAccess::of` has already left out the grants of other clients.
             Grantee::Client { .. } => true,
             Grantee::Group(name) => self.is_in(name, client, statements),

@@ -138,7 +138,8 @@ impl OwnedKey {
         let fingerprint = &order.order().fingerprint;
         // The context binds the dealing to this attempt and these receivers.
         let list = list_hash(fingerprint, &request.answers, &request.dealers);
-        let context = CeremonyContext::of(order, subject.version, None, subject.number, list);
+        let context =
+            CeremonyContext::for_attempt(order, subject.version, None, subject.number, list);
         let ctx = context.ok_or(ImportError::Action)?.hash();
         let params = DealingParams::new(
             terms.suite.group(),

@@ -145,12 +145,11 @@ impl Inner {
             bytes => Some(parse_record(party, name, bytes)?),
         };
         let newest = newest.as_ref();
-        // The closure reads the chain at each call, so the second one sees the new rosters.
-        let verify = || Key::verify(&self.cluster(), &record, newest, name, version, party);
-        let verified = match verify() {
+        let verified = match Key::verify(&self.cluster(), &record, newest, name, version, party) {
             Err(error) if error.is_unknown_roster() => {
                 self.refresh_roster_from(transport).await?;
-                verify()
+                // The chain is read again, since it now has the new rosters.
+                Key::verify(&self.cluster(), &record, newest, name, version, party)
             }
             other => other,
         };

@@ -124,7 +124,7 @@ pub(crate) fn grants<'a>(
     let is_in = |name: &GroupName| {
         core.groups.has(name, &head.client) || vouched.iter().any(|v| v.group == *name)
     };
-    access.of(head.client).filter(|grant| group_of(grant).is_none_or(&is_in)).collect()
+    access.grants_for(head.client).filter(|grant| group_of(grant).is_none_or(&is_in)).collect()
 }
 
 /// Returns the grants that cover a request, or a refusal if none does.

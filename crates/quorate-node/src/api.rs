@@ -124,7 +124,7 @@ impl Api {
 
     fn peer<T>(&self, request: &Request<T>) -> Result<PublicKey, Fault> {
         // The key comes from the TLS handshake, never from the message.
-        Peer::of(request)
+        Peer::from_request(request)
             .map(|peer| peer.key)
             .ok_or_else(|| Fault::new(FaultKind::Unauthenticated, "the caller has proved no key"))
     }
@@ -162,7 +162,7 @@ impl Node for Api {
         request: Request<NodeEvaluateRequest>,
     ) -> Result<Response<NodeAnswer>, Status> {
         let peer = self.peer(&request)?;
-        let deadline = Deadline::of(request.metadata(), REQUEST_TIMEOUT);
+        let deadline = Deadline::from_metadata(request.metadata(), REQUEST_TIMEOUT);
         Ok(Response::new(self.use_key(peer, request.into_inner(), deadline).await?))
     }
 

@@ -113,11 +113,11 @@ fn quarantine_reasons(status: &QuarantineStatus) -> Family<ReasonLabel, Gauge> {
     let current = match status {
         QuarantineStatus::Free => None,
         QuarantineStatus::Waiting { .. } => Some("waiting"),
-        QuarantineStatus::Behind(behind) => Some(behind.split().word()),
+        QuarantineStatus::Behind(behind) => Some(behind.split().id()),
     };
     let reasons = Family::<ReasonLabel, Gauge>::default();
     // Report the other reasons as 0, so that alert rules always find their series.
-    for reason in [Split::OldImage.word(), Split::TwoProcesses.word(), "waiting"] {
+    for reason in [Split::OldImage.id(), Split::TwoProcesses.id(), "waiting"] {
         reasons.get_or_create(&ReasonLabel { reason }).set(i64::from(current == Some(reason)));
     }
     reasons

@@ -2,11 +2,12 @@
 //! tests.
 
 mod seized;
+mod services;
 
 pub use seized::{SeizedNode, SeizedShare};
 
 use crate::{
-    api::{self, Api},
+    api::Api,
     archive::{self, Archiver},
     clock::{self, SystemClock},
     config::Config,
@@ -21,24 +22,16 @@ use crate::{
     log_tree, metrics, old_log, outlook,
     records::RecordError,
     rosters, startup, sync,
-    timing::{CARRIER_POLL, QUEUE_TIMEOUT, REQUEST_TIMEOUT, SEARCH_TIMEOUT, STORE_RELEASE_POLL},
+    timing::STORE_RELEASE_POLL,
     usage,
 };
 use quorate_rpc::{
-    BoxFuture, Class, DescriptorError, Fault, FaultKind, Limits, MAX_CEREMONY_BYTES,
-    MAX_REQUEST_BYTES, ServeError, Server, ServerHandle, Stats, TlsError, bounded,
-    check_descriptors,
-    describe::ServiceHealth,
-    v1::{
-        audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
-        cosigning_server::CosigningServer, custody_server::CustodyServer,
-        epochs_server::EpochsServer, log_server::LogServer, lookups_server::LookupsServer,
-        node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
-        rounds_server::RoundsServer, shares_server::SharesServer, uses_server::UsesServer,
-    },
+    BoxFuture, Class, DescriptorError, Fault, FaultKind, Limits, ServeError, Server, ServerHandle,
+    Stats, TlsError, check_descriptors, describe::ServiceHealth,
 };
 use quorate_store::{SledStore, Store, StoreError};
 use quorate_types::{Event, Fingerprint, NodeEntry};
+use services::{Classes, add_services};
 use std::{
     io,
     net::SocketAddr,
@@ -257,50 +250,12 @@ fn serve(
             None => None,
         };
         let metrics_address = metrics_listener.as_ref().and_then(|l| l.local_addr().ok());
-        // Uses of keys have a lower limit in `Api`. This one leaves room, so that status and records
-        // are still served when that limit is reached.
-        let room = 2 * config.requests_in_flight + api::ROOM_FOR_OTHERS;
-        let requests = Class::new("node", room, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
-        // Any client can search the log, and must not crowd out uses of keys or ceremonies.
-        let searches = Class::new("uses", 8, REQUEST_TIMEOUT, SEARCH_TIMEOUT);
-        let ceremony = Class::ceremony();
-        // Answers wait for these calls, so the two must not compete for room.
-        let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
-        // These calls stay open while a round waits for a processor.
-        let rounds = Class::new("rounds", 128, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
-        let [requests, rounds, ceremony, cosigning, status] =
-            [requests, rounds, ceremony, cosigning, Class::status()]
-                .map(|class| for_conductors(class, &core));
+        let classes = Classes::new(&core, config.requests_in_flight);
         let api = Api::new(Arc::clone(&core), config.requests_in_flight);
         let (builder, reporter) =
-            Server::builder(&core.identity)?.limits(limits).described(&status);
+            Server::builder(&core.identity)?.limits(limits).described(&classes.status);
+        let builder = add_services(builder, api, &classes);
         let stop = CancellationToken::new();
-        // Questions about the log are short, but a page of entries with its proof is not.
-        let log = LogServer::new(api.clone())
-            .max_decoding_message_size(MAX_REQUEST_BYTES)
-            .max_encoding_message_size(MAX_CEREMONY_BYTES);
-        let builder = builder
-            .add_service(&status, log)
-            .add_service(&requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_pipeline(&requests, api.clone())
-            .add_service(
-                &rounds,
-                RoundsServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
-            )
-            .add_service(&cosigning, bounded!(CosigningServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(&ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
-            .add_service(&ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(&status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(&ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(&ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(&ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
-            .add_service(&ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(
-                &searches,
-                UsesServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
-            )
-            .add_service(&requests, bounded!(ReadersServer::new(api.clone()), MAX_REQUEST_BYTES))
-            .add_service(&status, bounded!(AuditServer::new(api), MAX_REQUEST_BYTES));
         let health = ServiceHealth::of_port(reporter, &builder);
         // Set the health before the port serves, so that no probe takes a quarantine for serving.
         health.report(core.state() == "serving").await;
@@ -308,25 +263,12 @@ fn serve(
         let address = server.local_addr();
         let server = Arc::new(RwLock::new(Some(server)));
         if let Some(listener) = metrics_listener {
-            let classes = vec![requests, rounds, searches, cosigning, ceremony, status];
+            let classes = classes.into_vec();
             let observed =
                 Observed { core: Arc::downgrade(&core), server: Arc::clone(&server), classes };
             tokio::spawn(http::serve(listener, Arc::new(observed), stop.clone()));
         }
-        // Background tasks hold weak references, so that `stop` can close the store.
-        let weak_core = Arc::downgrade(&core);
-        tokio::task::spawn_blocking(move || {
-            // The first witness will need this figure, which takes a pass over all keys.
-            if let Some(core) = weak_core.upgrade() {
-                core.greatest_threshold();
-            }
-            grantees::know_all(&weak_core);
-        });
-        tokio::spawn(health::run(Arc::downgrade(&core), health.clone(), stop.clone()));
-        tokio::spawn(destroy::run(Arc::downgrade(&core), stop.clone()));
-        tokio::spawn(ecdsa::sweep(Arc::downgrade(&core), stop.clone()));
-        tokio::spawn(outlook::run(Arc::downgrade(&core), stop.clone()));
-        tokio::spawn(usage::run(Arc::downgrade(&core), stop.clone()));
+        spawn_tasks(&core, &health, &stop);
         let (found, damage) = watch::channel(None);
         tokio::spawn(old_log::run(Arc::downgrade(&store), found, stop.clone()));
         if clock::is_impossible(core.now().wall) {
@@ -350,6 +292,23 @@ fn serve(
             drain: config.drain(),
         })
     })
+}
+
+/// Starts the background tasks. They hold weak references, so that a stop can close the store.
+fn spawn_tasks(core: &Arc<Core>, health: &ServiceHealth, stop: &CancellationToken) {
+    let weak_core = Arc::downgrade(core);
+    tokio::task::spawn_blocking(move || {
+        // The first witness will need this figure, which takes a pass over all keys.
+        if let Some(core) = weak_core.upgrade() {
+            core.greatest_threshold();
+        }
+        grantees::know_all(&weak_core);
+    });
+    tokio::spawn(health::run(Arc::downgrade(core), health.clone(), stop.clone()));
+    tokio::spawn(destroy::run(Arc::downgrade(core), stop.clone()));
+    tokio::spawn(ecdsa::sweep(Arc::downgrade(core), stop.clone()));
+    tokio::spawn(outlook::run(Arc::downgrade(core), stop.clone()));
+    tokio::spawn(usage::run(Arc::downgrade(core), stop.clone()));
 }
 
 fn listen(address: SocketAddr) -> Result<TcpListener, StartError> {
@@ -465,11 +424,4 @@ impl Pages for Observed {
     fn healthy(&self) -> bool {
         self.core.upgrade().is_some_and(|core| core.is_well())
     }
-}
-
-/// Reserves a class for the coordinators and operators of the newest roster.
-fn for_conductors(class: Class, core: &Arc<Core>) -> Class {
-    // The metrics port keeps the class, and must not keep the store open.
-    let core = Arc::downgrade(core);
-    class.reserved_for(move |key| core.upgrade().is_some_and(|core| core.conducts(key)))
 }

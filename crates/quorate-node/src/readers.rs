@@ -60,7 +60,7 @@ impl Reader {
         let Self::Client(client, vouched) = self else { return Ok(Relation::Own) };
         let store = &*core.store;
         let is_granted = match access::held(store, name)? {
-            Some(access) => access.of(*client).any(|grant| match &grant.to {
+            Some(access) => access.grants_for(*client).any(|grant| match &grant.to {
                 Grantee::Client { .. } => true,
                 Grantee::Group(group) => core.groups.has(group, client) || vouched.contains(group),
             }),

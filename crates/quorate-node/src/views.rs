@@ -117,7 +117,7 @@ fn summary(core: &Core, name: &KeyName) -> Result<Option<KeySummary>, RecordErro
         return Ok(None);
     };
     let order = records::parse_order(&order)?;
-    let Some(terms) = Terms::of(&order.action) else { return Ok(None) };
+    let Some(terms) = Terms::from_action(&order.action) else { return Ok(None) };
     // An ordered version counts as the newest only once its ceremony has finished.
     let newest = births.pop();
     let version = newest.as_ref().map_or(terms.newest, |r| r.certificate.public.version);
@@ -256,7 +256,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
         detail: detail.to_owned(),
         clock: core.now().wall.0,
         quarantine: match (&status, state) {
-            (QuarantineStatus::Behind(behind), _) => behind.split().word(),
+            (QuarantineStatus::Behind(behind), _) => behind.split().id(),
             (QuarantineStatus::Waiting { .. }, "quarantined") => "waiting",
             _ => "",
         }

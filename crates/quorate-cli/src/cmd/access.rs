@@ -232,7 +232,7 @@ async fn warn_of_others(client: &Client, access: &SetAccess) -> Result<(), Failu
     for key in client.versions(&newest).await? {
         for grant in &key.ordered().grants {
             // The old grant is still valid, and the new order does not name its client.
-            if access.of(grant.client).next().is_none() && grant.expires_at > now() {
+            if access.grants_for(grant.client).next().is_none() && grant.expires_at > now() {
                 eprintln!(
                     "warning: {} may use version {} of {} only, and no version from now on; to let it \
                      use all: quorate key grant {} --client {}",

@@ -97,7 +97,7 @@ fn describe(entry: &AuditEntry) -> (String, Value) {
         Event::Split { node, split, evidence } => (
             format!("ALARM: node {node}: {}", split.as_str()),
             json!({
-                "event": "split", "node": node.get(), "split": split.word(),
+                "event": "split", "node": node.get(), "split": split.id(),
                 "evidence": evidence.to_string(),
             }),
         ),

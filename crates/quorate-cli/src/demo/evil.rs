@@ -123,7 +123,7 @@ pub(super) async fn forged_request(
     let signature = forge(&attacker, fingerprint.as_bytes(), &head);
 
     // Connect with the coordinator's key, which the nodes accept for TLS.
-    let pool = Pool::of(roster, &attacker).map_err(Failure::new)?;
+    let pool = Pool::from_roster(roster, &attacker).map_err(Failure::new)?;
     let deadline = Deadline::after(timing::DEMO_FORGERY_TIMEOUT);
     let outcome = pool
         .ask_all(&pool.indices(), deadline, |_, channel| {

@@ -30,7 +30,7 @@ impl Chain {
     /// Advances the chain past an order that this command created.
     pub(crate) fn advance(&mut self, cluster: &Cluster, order: &Order) {
         self.head = order_hash(cluster.fingerprint(), &order.to_bytes());
-        if let Some(terms) = Terms::of(&order.action) {
+        if let Some(terms) = Terms::from_action(&order.action) {
             // Each order reserves a range of epoch numbers, and the next one begins above it.
             self.first_number = terms.numbers().end().saturating_add(1);
             self.newest = terms.newest;

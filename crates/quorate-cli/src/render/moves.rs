@@ -158,7 +158,7 @@ pub(super) fn describe(
     if to.acknowledge_fragile {
         shared.push("  acknowledged  losing one jurisdiction may put it out of reach".into());
     }
-    shared.extend(warnings(&Ownership::of(roster, &to.committee)));
+    shared.extend(warnings(&Ownership::from_roster(roster, &to.committee)));
     let mut json = reshare_json(to, before, &joins, &leaves);
     json["coalitions_before"] = json!(current.map(|current| all_coalitions(&known, current)));
     json["coalitions"] = json!(all_coalitions(roster, &to.committee));
@@ -306,7 +306,7 @@ pub(super) fn coalitions(roster: &Roster, committee: &Committee) -> Vec<String> 
 }
 
 fn all_coalitions(roster: &Roster, committee: &Committee) -> Vec<Vec<String>> {
-    let owners = Ownership::of(roster, committee);
+    let owners = Ownership::from_roster(roster, committee);
     owners.coalitions().iter().map(|c| c.iter().map(|h| h.holder.to_string()).collect()).collect()
 }
 

@@ -176,7 +176,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
     if create.rights.quick_deletion {
         lines.push("  right         a later order may delete it within seven days".into());
     }
-    lines.extend(warnings(&Ownership::of(roster, &create.committee)));
+    lines.extend(warnings(&Ownership::from_roster(roster, &create.committee)));
     let json = json!({
         "action": "create-key",
         "name": create.name.as_str(),

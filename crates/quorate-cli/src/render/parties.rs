@@ -52,7 +52,7 @@ pub fn former(cluster: &Cluster, indices: &[NodeIndex]) -> String {
 /// Describes who holds a key, and which coalitions could use it.
 #[must_use]
 pub fn ownership(roster: &Roster, committee: &Committee) -> (Vec<String>, Value) {
-    let owners = Ownership::of(roster, committee);
+    let owners = Ownership::from_roster(roster, committee);
     let coalitions = owners.coalitions();
     let mut lines = vec!["Smallest coalitions of holders that could use it:".into()];
     const SHOWN: usize = 8;
@@ -83,7 +83,7 @@ pub(crate) fn ownership_in_brief(roster: &Roster, committee: &Committee) -> (Vec
 }
 
 fn describe(roster: &Roster, committee: &Committee, summary: Vec<String>) -> (Vec<String>, Value) {
-    let owners = Ownership::of(roster, committee);
+    let owners = Ownership::from_roster(roster, committee);
     let t = committee.threshold();
     let n = committee.size();
     let k = roster.operators.len();

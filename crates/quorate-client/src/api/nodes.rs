@@ -37,7 +37,7 @@ impl NodesTransport {
     /// # Errors
     /// [`Error::Invalid`].
     pub fn new(identity: &IdentityKey, roster: &Roster) -> Result<Self, Error> {
-        Ok(Self { pool: Pool::of(roster, identity)?, statements: Arc::default() })
+        Ok(Self { pool: Pool::from_roster(roster, identity)?, statements: Arc::default() })
     }
 
     /// Attaches the issuers' statements about the client to later calls.

@@ -3,12 +3,11 @@
 //! A proposal has no authority. Operators see its whole content before they sign it.
 
 use super::{Operator, Parties, Selection};
-use crate::{Client, Error, Heads, client::key_name};
+use crate::{Client, Error, Heads, client::key_name, timing::PROPOSAL_LIFE};
 use quorate_types::{
     Action, Committee, CreateKey, Grant, KeyName, KeyVersion, Member, Order, Purpose, Rights,
     RotateKey, Suite, VerifiedOrder, order::check_rules,
 };
-use std::time::Duration;
 
 impl Client {
     /// Returns an unsigned order that creates a key on all nodes and grants it to this client.
@@ -137,6 +136,3 @@ fn first_free_number(heads: &Heads) -> u64 {
     let last = terms.map_or(0, |terms| *terms.numbers().end());
     last.max(schedule.map_or(0, RotateKey::last_number)).saturating_add(1)
 }
-
-/// The time that operators have to sign and submit a proposal: one week.
-const PROPOSAL_LIFE: Duration = Duration::from_secs(7 * 24 * 60 * 60);

@@ -70,7 +70,7 @@ impl State {
             },
             quarantine: match (split, &report) {
                 // An alarm known here overrides what the node says about itself.
-                (Some(split), _) => split.word().to_owned(),
+                (Some(split), _) => split.id().to_owned(),
                 (None, Some(report)) => report.quarantine.clone(),
                 (None, None) => String::new(),
             },

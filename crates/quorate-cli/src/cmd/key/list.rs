@@ -66,7 +66,7 @@ fn key_json(key: &ListedKey) -> Value {
     let older: Vec<_> = key.older.iter().map(|v| v.version).collect();
     json!({
         "name": key.name, "version": key.version, "suite": key.suite, "purpose": key.purpose,
-        "threshold": key.threshold, "committee": key.committee, "state": key.word(),
+        "threshold": key.threshold, "committee": key.committee, "state": key.state_name(),
         "epoch": key.epoch, "older": older, "tags": tags, "aliases": key.aliases,
         "deletion": key.deletion,
         "imported": key.imported, "exported": key.exported,
@@ -97,5 +97,8 @@ fn note(key: &ListedKey) -> String {
 fn state(key: &ListedKey) -> String {
     let marks = [(key.imported, ", imported"), (key.exported, ", EXPORTED")];
     // For example: `active, imported, EXPORTED`.
-    marks.iter().filter(|(is, _)| *is).fold(key.word().to_owned(), |text, (_, mark)| text + mark)
+    marks
+        .iter()
+        .filter(|(is, _)| *is)
+        .fold(key.state_name().to_owned(), |text, (_, mark)| text + mark)
 }

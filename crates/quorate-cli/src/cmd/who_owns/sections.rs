@@ -248,8 +248,10 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
     if custody.access_order().access().is_none() {
         let newest = custody.access();
         for create in custody.versions.iter().map(|(birth, _)| birth.create()) {
-            let unreplaced =
-                create.grants.iter().filter(|grant| newest.of(grant.client).next().is_none());
+            let unreplaced = create
+                .grants
+                .iter()
+                .filter(|grant| newest.grants_for(grant.client).next().is_none());
             rows.extend(unreplaced.map(|g| {
                 row(format!("client {}", g.name), format!("was granted version {}", create.version))
             }));
