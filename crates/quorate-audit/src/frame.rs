@@ -140,8 +140,8 @@ pub fn verify(chain: &mut Chain, mut bytes: &[u8]) -> Result<usize, FrameError> 
     Ok(frames)
 }
 
-/// Whether a frame with a valid check starts anywhere in `bytes`. If so, the bytes before it are
-/// not a torn tail, because a frame is written only after its predecessor is durable.
+/// Returns whether a frame with a valid check starts anywhere in `bytes`. If so, the bytes before
+/// it are not a torn tail, because a frame is written only after its predecessor is durable.
 #[must_use]
 pub fn finds_frame(bytes: &[u8]) -> bool {
     let starts = bytes.windows(MAGIC.len()).enumerate().filter(|(_, w)| *w == MAGIC);

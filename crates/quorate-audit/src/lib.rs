@@ -1,7 +1,7 @@
 //! A tamper-evident log over opaque leaves: pure, no I/O.
 //!
 //! Others see a log as the Merkle tree of RFC 6962. Its owner signs a [`TreeHead`] as a
-//! [`LogCheckpoint`] in a [`Note`], proves what is under it ([`verify_inclusion`],
+//! [`LogCheckpoint`] in a [`Note`], proves the leaves under it ([`verify_inclusion`],
 //! [`verify_consistency`]), and publishes it as [`Tile`]s.
 //!
 //! On its owner's disk the same leaves form a [`Chain`]. A [`Frame`] is a stored batch of leaves

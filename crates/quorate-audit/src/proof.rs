@@ -44,7 +44,7 @@ pub fn inclusion_path(index: u64, size: u64) -> Result<Vec<Range<u64>>, ProofErr
         return Err(ProofError::Outside { position: index, size });
     }
     let (mut siblings, _) = descend(index, size, |_| false);
-    // The walk goes down from the root, and RFC 6962 lists a path from the leaf up.
+    // The search goes down from the root, and RFC 6962 lists a path from the leaf up.
     siblings.reverse();
     Ok(siblings)
 }
@@ -181,7 +181,7 @@ pub fn verify_batch(
     proof: &[TreeHash],
 ) -> Result<(), ProofError> {
     let indices: Vec<u64> = leaves.iter().map(|(index, _)| *index).collect();
-    // Pair each hash of the proof with the range of leaves that it stands for.
+    // Pair each hash of the proof with the range of leaves that it covers.
     let mut pieces = pieces(batch_path(&indices, head.size)?, proof)?;
     // With the leaves themselves, these ranges must cover the tree and give its root.
     pieces.extend(leaves.iter().map(|&(index, hash)| (index..index + 1, hash)));

@@ -8,7 +8,7 @@ use quorate_types::{
 };
 use std::collections::BTreeSet;
 
-/// Whether an epoch may be the child of another. Each is given with the hash of its order.
+/// Returns whether an epoch may be the child of another. Each is given with the hash of its order.
 ///
 /// The child needs the higher number. It also needs another order, because only a schedule applies
 /// more than once.
@@ -173,7 +173,7 @@ impl Plan {
         if self.parent.is_some() { Weights::LagrangeAtZero } else { Weights::Sum }
     }
 
-    /// Whether the offer in a node's prepare answer fits this attempt.
+    /// Returns whether the offer in a node's prepare answer fits this attempt.
     pub(crate) fn may_offer(&self, node: NodeIndex, offered: Option<&[u8; 32]>) -> bool {
         match (&self.parent, offered) {
             // Every node deals in a genesis, and none in an import.
@@ -185,8 +185,8 @@ impl Plan {
         }
     }
 
-    /// Whether a party may deal: any member in a genesis, the owner in an import, and in a reshare
-    /// a member of the parent's committee whose identity has not changed.
+    /// Returns whether a party may deal: any member in a genesis, the owner in an import, and in a
+    /// reshare a member of the parent's committee whose identity has not changed.
     pub(crate) fn may_deal(&self, node: NodeIndex) -> bool {
         if self.owner().is_some() {
             return node == NodeIndex::OWNER;

@@ -49,7 +49,7 @@ pub struct Conductor {
     excluded: BTreeSet<NodeIndex>,
     /// Members that did not answer the survey. They are still asked, but not waited for.
     absent: BTreeSet<NodeIndex>,
-    /// How often each member has reported that a number is used.
+    /// The number of times that each member has reported that a number is used.
     reported_used: BTreeMap<NodeIndex, u32>,
     /// The number of surveys after the first.
     surveys: u32,

@@ -193,7 +193,7 @@ pub enum Command {
     /// Serve a read-only web page about the cluster, on loopback
     ///
     /// The page shows nodes, keys, uses and evidence as this home's identity may read them. This
-    /// program checks the signatures, and the page marks what is only reported.
+    /// program checks the signatures, and the page marks unverified reports.
     Console(Console),
     /// Rehearse the seizure or the loss of nodes, without harm to the cluster
     #[command(subcommand)]

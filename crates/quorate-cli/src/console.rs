@@ -1,6 +1,6 @@
 //! `quorate console`: a read-only web page on loopback, served with the user's own identity.
 //!
-//! `sources` polls the cluster through the SDK, which verifies what is signed, and keeps each
+//! `sources` polls the cluster through the SDK, which verifies all signed data, and keeps each
 //! result in a `feed`. `server` answers from those feeds, so a slow cluster never delays the page.
 //! The page itself is in `console/page/` and is embedded as written.
 

@@ -309,7 +309,7 @@ impl Stage {
         Ok(Client::open(self.cluster.home("client"))?)
     }
 
-    /// Whether the file comes back byte for byte.
+    /// Returns whether the file comes back byte for byte.
     async fn decrypt_file(&self, sealed: &Path) -> Result<bool, Failure> {
         self.try_decrypt_file(sealed).await?;
         let is_intact = digest(&self.file)? == digest(&self.opened)?;

@@ -122,13 +122,13 @@ impl std::fmt::Debug for TextCheck {
     }
 }
 
-/// Whether the output would go to a terminal by default, without an explicit `-`.
+/// Returns whether the output would go to a terminal by default, without an explicit `-`.
 #[must_use]
 pub fn is_terminal(path: Option<&Path>) -> bool {
     path.is_none() && io::stdout().is_terminal()
 }
 
-/// Whether the bytes contain control characters or invalid UTF-8.
+/// Returns whether the bytes contain control characters or invalid UTF-8.
 fn is_binary(bytes: &[u8]) -> bool {
     // An error without a length is a character cut off at the end, which the next write completes.
     bytes.iter().any(|b| b.is_ascii_control() && !matches!(b, b'\t' | b'\n' | b'\r'))

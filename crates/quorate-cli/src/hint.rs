@@ -9,7 +9,7 @@ pub(crate) trait Hint {
     fn versions(&self) -> Vec<VersionHint<'_>>;
     /// The number of nodes that may fail before some version is out of reach.
     fn spare(&self) -> i64;
-    /// Whether an operator should act.
+    /// Returns whether an operator should act.
     fn needs_attention(&self) -> bool;
 }
 

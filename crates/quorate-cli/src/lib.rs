@@ -204,7 +204,7 @@ async fn run_share(global: &Global, command: &Share) -> Result<Report, Failure> 
 
 async fn run_order(global: &Global, command: &Order) -> Result<Report, Failure> {
     match command {
-        // A directory stands for all orders in it.
+        // A directory selects all orders in it.
         Order::Show { file } if file.is_dir() => cmd::order::directory::show(global, file).await,
         Order::Sign { file, yes } if file.is_dir() => {
             cmd::order::directory::sign(global, file, *yes).await

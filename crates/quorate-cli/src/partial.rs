@@ -203,7 +203,7 @@ async fn end_on(kind: SignalKind, mut signal: Signal) {
     });
 }
 
-/// Whether the parent made this process ignore the signal, as `nohup` does.
+/// Returns whether the parent made this process ignore the signal, as `nohup` does.
 fn is_ignored(kind: SignalKind) -> bool {
     // `sigaction` would need unsafe code. Without /proc, no signal counts as ignored.
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -64,7 +64,7 @@ fn fail(failure: &Failure, output: Output) -> ExitCode {
     ExitCode::from(failure.code)
 }
 
-/// Whether the command line asks for JSON, for failures that occur before it is parsed.
+/// Returns whether the command line asks for JSON, for failures that occur before it is parsed.
 fn asks_for_json() -> bool {
     let arguments: Vec<_> = std::env::args_os().collect();
     arguments.windows(2).any(|pair| pair[0] == "--output" && pair[1] == "json")

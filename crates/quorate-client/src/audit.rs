@@ -1,7 +1,7 @@
 //! The uses of keys, read from the logs of all nodes.
 //!
 //! Every entry is verified: its client has signed the request, and a fresh checkpoint of its node
-//! includes it. The entries of one request become one [`Use`], whose [`Coverage`] says whether as
+//! includes it. The entries of one request become one [`Use`], whose [`Coverage`] shows whether as
 //! many nodes have logged it as the key needs. Operators read all uses. A client reads its own, and
 //! those that one of its grants would have permitted.
 //!

@@ -121,8 +121,8 @@ impl ClientBuilder {
     }
 
     /// Sets how many calls may wait while 64 run: 32,768 by default. Further calls fail at once,
-    /// and [`Error::retry_after`] says when to try again. A short queue keeps a server's latency
-    /// low under overload.
+    /// and [`Error::retry_after`] returns the pause before a retry. A short queue keeps a server's
+    /// latency low under overload.
     #[must_use]
     pub fn queue(mut self, length: usize) -> Self {
         self.queue = Some(length);

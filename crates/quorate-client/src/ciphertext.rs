@@ -19,7 +19,7 @@ pub enum CiphertextError {
     /// The end of the ciphertext is missing.
     #[error("the ciphertext is truncated: {0}")]
     Truncated(&'static str),
-    /// This number of bytes follows the ciphertext's end.
+    /// Surplus bytes follow the ciphertext's end; the field counts them.
     #[error("the ciphertext is extended: {0} bytes follow its end")]
     Extended(usize),
     /// The ciphertext belongs to another cluster.

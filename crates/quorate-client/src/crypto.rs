@@ -5,4 +5,5 @@ pub use quorate_crypto::{
     curve::{Curve, CurvePoint, CurveSecret},
     dealing::{DealError, ParamsError},
     sharing::{CombineError, CommitmentsError},
+    wrap::TAG_LEN,
 };

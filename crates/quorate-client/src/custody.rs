@@ -31,7 +31,7 @@ impl Client {
     }
 
     /// Fetches and verifies everything about a key's custody, and asks its nodes to confirm that
-    /// nothing is missing. [`KeyCustody::confirmed_at`] tells whether enough of them did.
+    /// nothing is missing. [`KeyCustody::confirmed_at`] shows whether enough of them did.
     ///
     /// # Errors
     /// The same as for [`Client::key`] and [`Client::access`].

@@ -1,7 +1,7 @@
 //! An operator's access to the nodes' audit logs, as Merkle trees.
 //!
 //! [`Logs::state`] returns a fresh, signed head. Every other call takes such a head, and returns
-//! only what is proven under it. A coordinator can withhold an answer, but cannot change one.
+//! only data that is proven under it. A coordinator can withhold an answer, but cannot change one.
 
 mod check;
 #[cfg(test)]
@@ -176,7 +176,8 @@ impl Logs {
     /// Returns the proof that `new` extends `old`.
     ///
     /// # Errors
-    /// [`Error::Party`], [`Error::Verification`]. [`Logs::head_at`] tells a fork from a bad relay.
+    /// [`Error::Party`], [`Error::Verification`]. [`Logs::head_at`] distinguishes a fork from a bad
+    /// relay.
     pub async fn consistency(
         &self,
         node: NodeIndex,

@@ -180,7 +180,7 @@ pub(crate) fn max_items(key: &Key) -> usize {
 
 /// The reason for which a call to a quorum failed.
 pub(crate) enum Failed {
-    /// These items are invalid. A request without them may succeed.
+    /// The listed items are invalid. A request without them may succeed.
     Items(Vec<(usize, CiphertextError)>),
     /// Too few nodes serve the known epoch, and some report that the shares have moved. The caller
     /// gets this error if no record proves a newer epoch.

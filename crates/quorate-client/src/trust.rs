@@ -290,7 +290,8 @@ impl Inner {
         })
     }
 
-    /// Verifies a chain from its first roster, so that errors tell another cluster from a fork.
+    /// Verifies a chain from its first roster, so that errors distinguish another cluster from a
+    /// fork.
     fn verify_chain(&self, rosters: &[Vec<u8>]) -> Result<Cluster, RosterError> {
         let chain = rosters.iter().map(|bytes| SignedRoster::from_bytes(bytes));
         Cluster::verify(self.cluster().fingerprint(), &chain.collect::<Result<Vec<_>, _>>()?)

@@ -79,7 +79,7 @@ impl State {
         Some(delivery.applied > 0)
     }
 
-    /// Whether the node runs a release that accepts chains in pages.
+    /// Returns whether the node runs a release that accepts chains in pages.
     pub(crate) async fn takes_chains(&self, node: NodeIndex, deadline: Deadline) -> bool {
         let Some(channel) = self.pool.channel(node) else { return false };
         // No order has this hash: any decision but `UNIMPLEMENTED` shows that the service exists.

@@ -160,7 +160,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Whether the problem may be temporary, such as a name that does not resolve yet.
+    /// Returns whether the problem may be temporary, such as a name that does not resolve yet.
     #[must_use]
     pub fn passes(&self) -> bool {
         match self {

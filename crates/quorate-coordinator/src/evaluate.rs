@@ -167,12 +167,12 @@ impl State {
     }
 }
 
-/// Whether any node has answered with sealed partials.
+/// Returns whether any node has answered with sealed partials.
 pub(crate) fn has_partials(response: &EvaluateResponse) -> bool {
     response.answers.iter().any(|a| matches!(a.outcome, Some(node_answer::Outcome::Sealed(_))))
 }
 
-/// Whether a node has signed that it holds no share of the key.
+/// Returns whether a node has signed that it holds no share of the key.
 fn has_no_share(answer: &NodeAnswer) -> bool {
     let Some(node_answer::Outcome::Refusal(bytes)) = &answer.outcome else { return false };
     // The signature is not verified here: a false claim only makes the coordinator look again.

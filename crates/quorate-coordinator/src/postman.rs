@@ -130,7 +130,7 @@ impl Postman {
         }
     }
 
-    /// Whether so many ceremonies run that their messages travel in batches.
+    /// Returns whether so many ceremonies run that their messages travel in batches.
     pub(crate) fn is_busy(&self) -> bool {
         self.traffic.is_busy()
     }
@@ -187,7 +187,7 @@ impl Postman {
 
     /// Drops all queues, because an index may belong to another node after a change of the roster.
     pub(crate) fn forget(&self) {
-        // Each worker sends what is queued already, and ends when its last sender is gone.
+        // Each worker sends the messages already queued, and ends when its last sender is gone.
         lock(&self.queues).clear();
     }
 

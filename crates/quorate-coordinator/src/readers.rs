@@ -128,7 +128,8 @@ impl State {
         Ok(())
     }
 
-    /// Whether the newest roster known here names the caller. The nodes may know a newer one.
+    /// Returns whether the newest roster known here names the caller. The nodes may know a newer
+    /// one.
     fn is_party(&self, caller: &Caller) -> bool {
         let Some(key) = &caller.identity else { return false };
         let cluster = self.cluster();

@@ -89,7 +89,7 @@ impl State {
             for (node, answer) in
                 ask(&self.pool, &self.nodes(), known.roster().version, deadline).await
             {
-                // A chain that cannot be adopted has forked. `None` means that it stays so.
+                // A chain that cannot be adopted has forked. `None` means that the fork remains.
                 let version = if self.adopt_from(node, &answer) {
                     Some(answer.version)
                 } else {
@@ -156,7 +156,7 @@ impl State {
         }
     }
 
-    /// Whether a node follows other rosters than this coordinator.
+    /// Returns whether a node follows other rosters than this coordinator.
     pub(crate) fn is_forked(&self, node: NodeIndex) -> bool {
         lock(&self.forked).contains(&node)
     }

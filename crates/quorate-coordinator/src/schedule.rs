@@ -267,7 +267,7 @@ impl State {
     }
 }
 
-/// Whether an order belongs to one of a key's two chains, or resolves a fork.
+/// Returns whether an order belongs to one of a key's two chains, or resolves a fork.
 fn affects_schedules(order: &VerifiedOrder) -> bool {
     order.resolves().is_some()
         || matches!(order.order().chain(), Some(ChainId::Key(_) | ChainId::Rotation(_)))

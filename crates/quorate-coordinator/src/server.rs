@@ -112,7 +112,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether the problem may be temporary, so that a later start can succeed unchanged.
+    /// Returns whether the problem may be temporary, so that a later start can succeed unchanged.
     #[must_use]
     pub fn passes(&self) -> bool {
         match self {

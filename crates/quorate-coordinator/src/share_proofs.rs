@@ -112,7 +112,7 @@ fn log_losses(audit: &ShareAudit) {
 }
 
 impl Progress {
-    /// Whether an audit should run. An `interval` of 0 milliseconds switches audits off.
+    /// Returns whether an audit should run. An `interval` of 0 milliseconds switches audits off.
     fn is_due(&self, now: Millis, interval: u64) -> bool {
         let is_clean =
             self.has_finished && self.last.iter().all(|count| count.shares[1..] == [0, 0]);

@@ -15,7 +15,7 @@ pub(crate) const IDLE_SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) const SWEEP_STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for an operator's sweep, which may wait for another and be repeated.
 pub(crate) const SWEEP_CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time for collecting cosignatures, half of what a node lets an answer wait.
+/// The time for collecting cosignatures, half of an answer's longest wait at a node.
 pub(crate) const RELEASE_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between failed releases, so that absent witnesses cause no busy loop.
 pub(crate) const RELEASE_RETRY: Duration = Duration::from_millis(50);

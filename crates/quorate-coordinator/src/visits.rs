@@ -254,8 +254,8 @@ impl Visit {
         Some(next)
     }
 
-    /// Whether peers should see this checkpoint, because it is from a new process or the log has
-    /// grown.
+    /// Returns whether peers should see this checkpoint, because it is from a new process or the
+    /// log has grown.
     fn should_show(&self, last: &Findings, boot: BootId, length: u64) -> bool {
         match last.shown {
             Some((shown, at_length, at)) if shown == boot => {

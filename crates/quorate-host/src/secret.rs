@@ -31,7 +31,7 @@ enum Remedy {
 }
 
 impl Exposed {
-    /// Whether this process's user can fix the problem with `chmod`.
+    /// Returns whether this process's user can fix the problem with `chmod`.
     #[must_use]
     pub fn is_ours(&self) -> bool {
         self.remedy == Remedy::Chmod
@@ -52,7 +52,7 @@ impl fmt::Display for Exposed {
     }
 }
 
-/// Whether others can open a file that holds a secret.
+/// Checks whether others can open a file that holds a secret.
 ///
 /// A file that this process's user owns is private if nobody else has rights to it. A file of
 /// another user, or of root, may be shared with a group. Files that a platform provides are
@@ -112,7 +112,8 @@ impl Access {
     }
 }
 
-/// Whether modes are those of the mount, as on most memory sticks: `chmod` changes nothing there.
+/// Returns whether modes are those of the mount, as on most memory sticks: `chmod` changes nothing
+/// there.
 #[cfg(target_os = "linux")]
 fn has_no_modes(file: &File) -> bool {
     // linux/magic.h: FAT, exFAT, NTFS, CIFS, SMB 2.

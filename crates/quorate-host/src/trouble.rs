@@ -5,8 +5,9 @@ use std::io::{Error, ErrorKind};
 /// `EX_TEMPFAIL` of sysexits.h: the same start may succeed later, and a supervisor should try again.
 pub const TRY_AGAIN: u8 = 75;
 
-/// Whether an error of the operating system may be gone at the next attempt, without a change to the
-/// configuration: an address that is not up yet or still taken, a full disk, a network that is down.
+/// Returns whether an error of the operating system may be gone at the next attempt, without a
+/// change to the configuration: an address that is not up yet or still taken, a full disk, a
+/// network that is down.
 #[must_use]
 pub fn passes(error: &Error) -> bool {
     matches!(

@@ -37,8 +37,8 @@ pub(crate) fn groups(store: &dyn Store) -> Read<Vec<SetGroup>> {
     Ok(groups)
 }
 
-/// Whether the grants or the group in an order are already in effect. `Ok(false)` means that the
-/// order may be applied now.
+/// Returns whether the grants or the group in an order are already in effect. `Ok(false)` means
+/// that the order may be applied now.
 pub(crate) fn is_applied(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
     let action = &order.order().action;
     let store = &*core.store;

@@ -77,7 +77,7 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    /// Creates the task, and tells core and store about the archive.
+    /// Creates the task, and registers the archive with core and store.
     pub(crate) fn new(
         settings: Settings,
         core: &Core,

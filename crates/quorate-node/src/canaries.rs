@@ -63,7 +63,7 @@ pub(crate) fn expiry_seconds(core: &Core) -> u64 {
     expiry.map_or(0, |at| at.0 / 1000)
 }
 
-/// Whether operators have appointed this key for any node.
+/// Returns whether operators have appointed this key for any node.
 pub(crate) fn is_administrator(core: &Core, key: &PublicKey) -> bool {
     held(core).is_ok_and(|held| held.values().any(|c| c.appointment().administrator == *key))
 }
@@ -88,7 +88,7 @@ pub(crate) fn exchange(core: &Core, request: &CanariesRequest) -> Result<Canarie
     })
 }
 
-/// Stores a canary, or ignores it. The report tells the sender which of the two happened.
+/// Stores a canary, or ignores it. The report shows the sender which of the two happened.
 fn keep(core: &Core, canary: &Canary) -> Read<()> {
     let cluster = core.cluster();
     let Some(new) = verify(&cluster, canary) else { return Ok(()) };

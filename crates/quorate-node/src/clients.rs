@@ -26,8 +26,9 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    /// Whether this is a revoked client's first request of the day. It is logged, so that operators see that a
-    /// stolen identity is still in use; later ones are not, so that they fill no disk.
+    /// Returns whether this is a revoked client's first request of the day. It is logged, so that
+    /// operators see that a stolen identity is still in use; later ones are not, so that they fill
+    /// no disk.
     pub(crate) fn is_first_since_revoked(&self, client: &PublicKey, now: Millis) -> bool {
         if self.status(client) != Some(ClientStatus::Revoked) {
             return false;

@@ -15,8 +15,8 @@ pub struct Now {
 /// 2025-01-01, when no release was out yet.
 const FIRST_RELEASE: Millis = Millis(1_735_689_600_000);
 
-/// Whether a wall clock shows a time before this program was written. A machine with a dead clock
-/// battery does so until it reaches a time server.
+/// Returns whether a wall clock shows a time before this program was written. A machine with a dead
+/// clock battery does so until it reaches a time server.
 pub(crate) fn is_impossible(wall: Millis) -> bool {
     wall < FIRST_RELEASE
 }

@@ -66,8 +66,8 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Whether the error may be temporary, such as a name that does not resolve yet or a disk that
-    /// is not mounted yet.
+    /// Returns whether the error may be temporary, such as a name that does not resolve yet or a
+    /// disk that is not mounted yet.
     #[must_use]
     pub fn passes(&self) -> bool {
         match self {

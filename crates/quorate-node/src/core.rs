@@ -191,7 +191,7 @@ impl Core {
         *sync::write(&self.cluster) = Arc::new(cluster);
     }
 
-    /// Whether the newest roster no longer names this node with its identity.
+    /// Returns whether the newest roster no longer names this node with its identity.
     pub(crate) fn removed(&self) -> bool {
         !self.cluster().names(self.me.index, &self.me.identity)
     }
@@ -206,7 +206,7 @@ impl Core {
         ask(&mut lock(&self.replay))
     }
 
-    /// Whether a peer is a coordinator or an operator, and so may conduct ceremonies.
+    /// Returns whether a peer is a coordinator or an operator, and so may conduct ceremonies.
     pub(crate) fn conducts(&self, peer: &PublicKey) -> bool {
         let cluster = self.cluster();
         cluster.roster().is_coordinator(peer) || cluster.roster().is_operator(peer)
@@ -283,7 +283,7 @@ impl Core {
         }
         let known = *cached;
         drop(cached);
-        // The threshold says how many peers must agree, so in doubt all of them must.
+        // The threshold determines how many peers must agree, so in doubt all of them must.
         known.unwrap_or_else(|| {
             let nodes = self.cluster().roster().nodes.len();
             Threshold::new(u16::try_from(nodes).ok()?, nodes).ok()
@@ -331,8 +331,8 @@ impl Core {
         };
     }
 
-    /// Whether a supervisor should leave the process running. That includes waiting for witnesses
-    /// or for a correct clock, since a restart would bring neither.
+    /// Returns whether a supervisor should leave the process running. That includes waiting for
+    /// witnesses or for a correct clock, since a restart would bring neither.
     pub(crate) fn is_well(&self) -> bool {
         match self.state() {
             "serving" | "wrong clock" => true,
@@ -346,7 +346,7 @@ impl Core {
         self.releases.close();
     }
 
-    /// Whether a write has failed, after which the node refuses all work.
+    /// Returns whether a write has failed, after which the node refuses all work.
     pub(crate) fn has_failed(&self) -> bool {
         self.failed.is_cancelled() || self.store.poisoned()
     }

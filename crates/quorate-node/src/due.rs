@@ -71,7 +71,7 @@ pub(crate) fn waiting(store: &dyn Store, name: &KeyName) -> Read<Option<Millis>>
     Ok(Some(Millis(u64::from_be_bytes(bytes))))
 }
 
-/// Whether the deletion of a key in this state is scheduled for exactly that time.
+/// Returns whether the deletion of a key in this state is scheduled for exactly that time.
 pub(crate) fn is_due(store: &dyn Store, state: &SetKeyState, at: Millis) -> Read<bool> {
     let Some(stated) = state.deletion else { return Ok(false) };
     Ok(waiting(store, &state.name)?.unwrap_or(stated) == at)

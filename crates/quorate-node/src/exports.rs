@@ -296,7 +296,7 @@ fn hashes(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<Vec<Ha
     found.iter().map(|(key, _)| hash(key).ok_or(DAMAGED)).collect()
 }
 
-/// Whether an export is still open.
+/// Returns whether an export is still open.
 fn is_open(core: &Core, hash: &Hash, order: &quorate_types::Order, now: Millis) -> Read<bool> {
     let closed =
         core.store.get(Tree::Orders, &tagged(tag::CLOSED_EXPORT, hash.as_bytes()))?.is_some();

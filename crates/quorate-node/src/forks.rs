@@ -51,7 +51,7 @@ pub(crate) fn follower(
     Ok(None)
 }
 
-/// Whether an order holds here: it was applied, and its chain was not cut back since.
+/// Returns whether an order holds here: it was applied, and its chain was not cut back since.
 pub(crate) fn holds(core: &Core, order: &Hash) -> Result<bool, Fault> {
     is_held(&*core.store, order).map_err(|e| e.fault(core))
 }

@@ -47,13 +47,13 @@ impl Groups {
         *sync::write(&self.groups) = groups;
     }
 
-    /// Whether operators have put a client into a group.
+    /// Returns whether operators have put a client into a group.
     pub(crate) fn has(&self, name: &GroupName, client: &PublicKey) -> bool {
         let groups = sync::read(&self.groups);
         groups.get(name).is_some_and(|group| group.has(client))
     }
 
-    /// Whether operators have put a client into any group.
+    /// Returns whether operators have put a client into any group.
     pub(crate) fn know(&self, client: &PublicKey) -> bool {
         let groups = sync::read(&self.groups);
         groups.values().any(|group| group.has(client))

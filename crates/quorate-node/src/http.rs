@@ -20,7 +20,7 @@ const CONNECTIONS: usize = 16;
 pub(crate) trait Pages: Send + Sync + 'static {
     /// Returns the metrics as Prometheus text.
     fn metrics(&self) -> String;
-    /// Whether a supervisor should leave the node running.
+    /// Returns whether a supervisor should leave the node running.
     fn healthy(&self) -> bool;
 }
 

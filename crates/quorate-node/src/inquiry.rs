@@ -143,14 +143,14 @@ impl Inquiries {
         agenda.former.remove(order);
     }
 
-    /// Whether enough peers have reported that they hold an order. `is_current` means that enough
-    /// current operators have signed it.
+    /// Returns whether enough peers have reported that they hold an order. `is_current` means that
+    /// enough current operators have signed it.
     pub(crate) fn vouch(&self, core: &Core, order: &Hash, is_current: bool) -> bool {
         let needed = needed(core, is_current);
         lock(&self.0).holders.get(order).is_some_and(|holders| holders.len() >= needed)
     }
 
-    /// Whether operators have signed a state that outranks the one that ordered a deletion.
+    /// Returns whether operators have signed a state that outranks the one that ordered a deletion.
     pub(crate) fn objects(&self, name: &KeyName, held: StateRank) -> bool {
         lock(&self.0).objects(name, held)
     }
@@ -162,7 +162,7 @@ impl Inquiries {
         (open.reports.len() < others(core)).then(|| open.inquiry.to_bytes())
     }
 
-    /// Whether orders that peers hold should be brought again.
+    /// Returns whether orders that peers hold should be brought again.
     pub(crate) fn lacks(&self) -> bool {
         !lock(&self.0).wanted.is_empty()
     }
@@ -313,7 +313,7 @@ pub(crate) fn agreed(core: &Core) -> Result<Vec<Due>, Fault> {
 }
 
 impl OpenInquiry {
-    /// Whether the reports confirm that this node's clock is not behind.
+    /// Returns whether the reports confirm that this node's clock is not behind.
     ///
     /// A deletion can look postponed too far because the clock was ahead when the order arrived, or
     /// because it is behind now. Only peers can distinguish the two.
@@ -342,7 +342,8 @@ impl OpenInquiry {
     }
 }
 
-/// Whether enough peers agree. At first all must; the longer they have been asked, the fewer.
+/// Returns whether enough peers agree. At first all must; the longer they have been asked, the
+/// fewer.
 fn enough(core: &Core, due: &Due, agreeing: usize, is_over: bool) -> Result<bool, RecordError> {
     let store = &*core.store;
     let key = &due.1;

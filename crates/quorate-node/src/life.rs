@@ -59,8 +59,8 @@ impl Life {
         Ok(Self { this: current_start, started: now, earlier, stating: Mutex::default() })
     }
 
-    /// Whether a checkpoint of this identity shows that the store is outdated: it comes from a
-    /// process outside this store's history, or from one that had come further.
+    /// Returns whether a checkpoint of this identity shows that the store is outdated: it comes
+    /// from a process outside this store's history, or from one that had come further.
     pub(crate) fn is_behind(&self, here: &Checkpoint, seen: &Checkpoint) -> bool {
         seen.boots > here.boots
             || here.contradicts(seen)
@@ -68,7 +68,7 @@ impl Life {
             || self.denies(seen)
     }
 
-    /// Whether a checkpoint contradicts the remembered starts.
+    /// Returns whether a checkpoint contradicts the remembered starts.
     fn denies(&self, seen: &Checkpoint) -> bool {
         if seen.boots >= self.this.boots {
             return false;

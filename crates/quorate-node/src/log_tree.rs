@@ -136,7 +136,7 @@ pub(crate) fn keep_first_entry(core: &Core) -> Result<(), StoreError> {
 pub(crate) fn fault(core: &Core, error: &LogError) -> Fault {
     match error {
         LogError::Store(error) => core.store_fault(error),
-        // Tell the reader where the entries are now.
+        // The reader needs the archive's location to find these entries.
         LogError::Archived { first } => {
             let node = core.index();
             let location = core.archive.location.get().map_or("that it once had", String::as_str);

@@ -290,14 +290,14 @@ fn probe_node(home: &Path, print: bool) -> Result<ExitCode, Failure> {
         }
     }
     let well = is_healthy(&health.state, &health.quarantine);
-    // A quiet probe still says why it fails.
+    // A quiet probe still reports why it fails.
     if !well && !print {
         eprintln!("quorate-node: {}: {}", health.state, health.detail);
     }
     Ok(if well { ExitCode::SUCCESS } else { 1.into() })
 }
 
-/// Whether a supervisor should leave the node running, by the same rule as `/healthz`.
+/// Returns whether a supervisor should leave the node running, by the same rule as `/healthz`.
 fn is_healthy(state: &str, quarantine: &str) -> bool {
     // A restart would bring neither witnesses nor the correct time.
     matches!(state, "serving" | "wrong clock") || quarantine == "waiting"

@@ -155,7 +155,7 @@ impl Node {
         // Read these settings before the wait below, so that a mistake in them shows at once.
         let archive = archive::Settings::load(home).map_err(EnrolError::Home)?;
         founding::wait_for_cluster(home, &mut config).await?;
-        // The store cancels this token after a failed write, which tells the program to exit.
+        // The store cancels this token after a failed write, which makes the program exit.
         let failed = CancellationToken::new();
         let prepared = {
             let home = home.to_owned();
@@ -340,7 +340,7 @@ impl NodeHandle {
         self.metrics_address
     }
 
-    /// Whether the node serves all of its keys, which requires that it has left quarantine.
+    /// Returns whether the node serves all of its keys, which requires that it has left quarantine.
     #[must_use]
     pub fn is_serving(&self) -> bool {
         self.core.state() == "serving"

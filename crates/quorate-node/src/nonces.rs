@@ -26,7 +26,7 @@ use std::{
 
 /// Pairs of one client: four requests of a thousand messages under way.
 const PER_CLIENT: usize = 4096;
-/// Pairs of all clients, some 700 bytes each: 45 MiB at the most.
+/// Pairs of all clients, some 700 bytes each: at most 45 MiB.
 const TOTAL: usize = 65_536;
 
 /// The most pairs that are kept. Tests use lower limits.

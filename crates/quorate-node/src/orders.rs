@@ -102,8 +102,8 @@ pub(crate) fn submit_all(core: &Core, items: &[Vec<u8>]) -> Vec<Result<(), Fault
 struct CommitGroup<'a>(Vec<(usize, &'a VerifiedOrder)>);
 
 impl<'a> CommitGroup<'a> {
-    /// Whether an order can join. Only chained orders of different keys are independent; any other
-    /// order may change how the next one is checked.
+    /// Returns whether an order can join. Only chained orders of different keys are independent;
+    /// any other order may change how the next one is checked.
     fn takes(&self, order: &VerifiedOrder) -> bool {
         let of_key =
             |o: &VerifiedOrder| o.order().chain().is_some_and(|chain| chain.key().is_some());
@@ -130,7 +130,8 @@ pub(crate) fn read(core: &Core, bytes: &[u8]) -> Result<VerifiedOrder, Fault> {
     VerifiedOrder::verify(&core.cluster(), &signed).map_err(|e| order_fault(&e))
 }
 
-/// Whether the order is already applied and logged. `Ok(false)` means that it may be applied now.
+/// Returns whether the order is already applied and logged. `Ok(false)` means that it may be
+/// applied now.
 fn is_applied(core: &Core, order: &VerifiedOrder, by: By) -> Result<bool, Fault> {
     still_counts(core, order)?;
     let holds = check(core, order, by);

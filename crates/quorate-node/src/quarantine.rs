@@ -111,7 +111,7 @@ fn peers(threshold: Threshold) -> usize {
     threshold.as_usize() - 1
 }
 
-/// Whether any served key is in quarantine.
+/// Returns whether any served key is in quarantine.
 pub(crate) fn applies(core: &Core) -> bool {
     // Every threshold needs a witness. So a node that has just started need not read its keys.
     let is_unconfirmed = lock(&core.quarantine.0).by.is_empty();

@@ -104,7 +104,7 @@ impl ReplayCache {
         true
     }
 
-    /// Whether the items of a request were counted against a limit.
+    /// Returns whether the items of a request were counted against a limit.
     pub(crate) fn is_counted(&self, head: &RequestHead) -> bool {
         let entry = self.clients.get(&head.client).and_then(|ids| ids.get(&head.id));
         entry.is_some_and(|entry| entry.counted)
@@ -118,7 +118,7 @@ impl ReplayCache {
         }
     }
 
-    /// Whether a request of an earlier process can still come back.
+    /// Returns whether a request of an earlier process can still come back.
     pub(crate) fn matters(&self, head: &RequestHead, now: Now) -> bool {
         let life = Duration::from_millis(u64::from(head.ttl)) + 2 * self.limits.window;
         head.issued_at.plus(millis(life)) >= now.wall

@@ -26,8 +26,8 @@ pub(crate) fn newest(store: &dyn Store, place: &[u8]) -> Read<Option<Newest>> {
     Ok(Some(Newest { hash, action, signed }))
 }
 
-/// Whether an order's content is already in effect. `Ok(false)` means that it may replace the
-/// stored revision. `subject` names the value in errors.
+/// Returns whether an order's content is already in effect. `Ok(false)` means that it may replace
+/// the stored revision. `subject` names the value in errors.
 pub(crate) fn holds(
     core: &Core,
     place: &[u8],

@@ -144,7 +144,7 @@ impl Today {
     }
 }
 
-/// Whether an answer key is valid at this time. A clock that was set back ends it too.
+/// Returns whether an answer key is valid at this time. A clock that was set back ends it too.
 fn is_current(card: &AnswerKeyCard, now: Millis) -> bool {
     let last = card.not_before.0.saturating_add(MAX_ANSWER_KEY_LIFE - ANSWER_KEY_MARGIN_MS);
     (card.not_before.0..last).contains(&now.0)

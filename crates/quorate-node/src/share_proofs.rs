@@ -26,7 +26,7 @@ pub(crate) fn answer(core: &Core, question: &[u8]) -> Result<Vec<u8>, Fault> {
     let query = ShareQuery::from_bytes(question).map_err(|e| Fault::invalid(e.to_string()))?;
     let report = match &query {
         ShareQuery::List { only, after, .. } => list(core, only.as_ref(), after.as_ref()),
-        // Reads may come from the store's cache, so a proof alone says nothing about the disk.
+        // Reads may come from the store's cache, so a proof alone does not vouch for the disk.
         ShareQuery::Prove { nonce, .. } if !is_disk_intact(core, nonce)? => {
             Ok(ShareReport::Damaged)
         }

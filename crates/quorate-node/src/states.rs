@@ -94,8 +94,8 @@ pub(crate) fn alias(store: &dyn Store, alias: &KeyName) -> Read<Option<KeyName>>
     name.map(Some).ok_or(RecordError::Damaged("alias"))
 }
 
-/// Whether the key state in an order is already in effect. `Ok(false)` means that it may be applied
-/// now.
+/// Returns whether the key state in an order is already in effect. `Ok(false)` means that it may be
+/// applied now.
 pub(crate) fn is_applied(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
     let failed = |e: RecordError| e.fault(core);
     let store = &*core.store;
@@ -178,7 +178,7 @@ fn may_wait(core: &Core, order: &VerifiedOrder, state: &SetKeyState) -> Result<(
     Err(Fault::invalid(text))
 }
 
-/// Whether a key may be deleted without the shortest waiting time.
+/// Returns whether a key may be deleted without the shortest waiting time.
 pub(crate) fn allows_quick_deletion(store: &dyn Store, name: &KeyName) -> Read<bool> {
     let orders = records::creations(store, name)?;
     // Every version must have the right, so that a rotation cannot give it to older ones.

@@ -113,8 +113,8 @@ pub(crate) fn settle(core: &Core) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether the log has an order's entry within [`MAX_SEARCHED`] entries of its mark. Giving up can
-/// duplicate an entry, but never loses one.
+/// Returns whether the log has an order's entry within [`MAX_SEARCHED`] entries of its mark. Giving
+/// up can duplicate an entry, but never loses one.
 fn is_logged(core: &Core, order: &Hash, length: u64) -> Result<bool, Fault> {
     // The mark holds the log's length at its time, so the entry cannot be earlier.
     let mut from = length;

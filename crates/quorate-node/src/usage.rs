@@ -156,7 +156,8 @@ impl Usage {
 }
 
 impl Counts {
-    /// Whether the table has room for this counter, after dropping those of past days if necessary.
+    /// Returns whether the table has room for this counter, after dropping those of past days if
+    /// necessary.
     fn has_room(&mut self, id: &Id, now: Millis) -> bool {
         if self.used.len() < MAX_COUNTERS || self.used.contains_key(id) {
             return true;
@@ -356,7 +357,7 @@ fn granted(leaf: &[u8]) -> Option<(Millis, RequestHead)> {
     counts(head.operation).then_some((entry.at, head))
 }
 
-/// Whether an operation counts against limits. Clients draw nonces in advance, so only the
+/// Returns whether an operation counts against limits. Clients draw nonces in advance, so only the
 /// signature counts.
 pub(crate) fn counts(operation: Operation) -> bool {
     operation != Operation::SignCommit

@@ -30,7 +30,7 @@ pub(crate) fn read(
     request: &ReadUsesRequest,
 ) -> Result<ReadUsesResponse, Fault> {
     let query = authenticate(core, peer, request)?;
-    // The reader who signed decides what is visible, not the coordinator that relays.
+    // The reader who signed determines the visible entries, not the coordinator that relays.
     let mut sight = Sight::new(core, query.reader, &request.statements)?;
     let mut orders = Vec::new();
     if let Some(key) = &query.selection.key {
@@ -93,7 +93,7 @@ fn authenticate(
     Ok(query)
 }
 
-/// Refuses an unknown key and a key of others. An empty page would say that nobody has used it.
+/// Refuses an unknown key and a key of others. An empty page would imply that nobody has used it.
 fn admit_key(core: &Core, sight: &mut Sight<'_>, key: &KeyName) -> Result<(), Fault> {
     let store = &*core.store;
     // A destroyed key counts as existing, since its uses are still in the log.

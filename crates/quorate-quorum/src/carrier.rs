@@ -130,7 +130,7 @@ impl<L: SignerLink> Courier<L> {
                 Err(late) => return self.close(request, late).await,
             };
             response = RoundsResponse::default();
-            // Set-up takes seconds. Short calls tell a node that computes from a silent one.
+            // Set-up takes seconds. Short calls distinguish a node that computes from a silent one.
             while response.letters.is_empty() && response.answer.is_none() {
                 let wait = self.closing.remaining().min(SIGNER_POLL);
                 let wait_millis = u32::try_from(wait.as_millis()).unwrap_or(0);

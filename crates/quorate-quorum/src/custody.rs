@@ -81,7 +81,7 @@ pub fn merge_canaries(
 
 fn answers<T>(outcome: Outcome<T>) -> Result<impl Iterator<Item = T>, Fault> {
     if outcome.answers.is_empty() {
-        // A refusal says more than an outage.
+        // A refusal is more informative than an outage.
         let faults = outcome.failures.into_iter().map(|(_, fault)| fault);
         let fault = faults.max_by_key(|fault| fault.kind.is_decision());
         return Err(fault.unwrap_or_else(|| Fault::unavailable("no node has answered")));

@@ -96,7 +96,7 @@ impl Failover {
         Err(last)
     }
 
-    /// Whether another attempt is allowed after this fault.
+    /// Returns whether another attempt is allowed after this fault.
     fn affords(&self, last: &Fault) -> bool {
         // These two faults cost the server no work, so the retry adds no load and is free.
         last.kind == FaultKind::WrongPeer || last.is_unprocessed() || self.budget.spend()

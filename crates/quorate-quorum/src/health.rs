@@ -26,7 +26,7 @@ impl Health {
         self.mean
     }
 
-    /// Whether the last call, if there was one, got an answer. A refusal is an answer too.
+    /// Returns whether the last call, if there was one, got an answer. A refusal is an answer too.
     #[must_use]
     pub fn reachable(&self) -> bool {
         self.failed_at.is_none()

@@ -16,7 +16,7 @@ use tokio::{task::JoinSet, time::timeout_at};
 /// The number of reports that fit into one message.
 const REPORTS: usize = 8;
 
-/// The orders that are delivered at once: half of what a node admits.
+/// The orders that are delivered at once: half of a node's limit.
 const ORDERS_AT_ONCE: usize = 8;
 
 impl Pool {

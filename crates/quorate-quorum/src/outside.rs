@@ -134,7 +134,7 @@ impl OutsideWitness {
     }
 
     fn add_cosignature(&self, mut note: Note, response: &str) -> Result<Note, OutsideError> {
-        // A witness may sign with further keys, which the protocol says to ignore.
+        // A witness may sign with further keys, which the protocol requires us to ignore.
         let mut lines = response.lines().filter_map(|line| NoteSignature::parse(line).ok());
         let line = lines.find(|line| cosigned_at(&self.key, note.text(), line).is_some());
         note.add(line.ok_or(OutsideError::Unsigned)?);

@@ -1,6 +1,6 @@
 //! Has every member of every key prove that it holds its share, one page of keys at a time.
 //!
-//! The nodes' lists only say which keys exist. Who must prove what follows from the certified
+//! The nodes' lists only show which keys exist. Who must prove what follows from the certified
 //! epoch, so a node that has forgotten a key altogether is found too.
 
 mod listing;

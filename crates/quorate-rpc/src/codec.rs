@@ -74,7 +74,8 @@ pub(crate) fn decode<U: Message + Default>(bytes: &[u8]) -> Result<U, Status> {
 /// limit in bytes is not enough. Valid messages have at most about two thousand fields.
 const MAX_FIELDS: usize = 8192;
 
-/// Whether a message has more than `max` top-level fields. Malformed input is left to prost.
+/// Returns whether a message has more than `max` top-level fields. Malformed input is left to
+/// prost.
 fn exceeds(mut bytes: &[u8], max: usize) -> bool {
     // Each turn skips one field, so only a message with more than `max` reaches the end.
     for _ in 0..=max {

@@ -66,7 +66,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether the peer has decided: the same call gets the same answer from it.
+    /// Returns whether the peer has decided: the same call gets the same answer from it.
     #[must_use]
     pub const fn is_decision(self) -> bool {
         matches!(
@@ -218,8 +218,8 @@ impl Fault {
         Self { retry_after: Some(pause), ..Self::new(FaultKind::ResourceExhausted, message) }
     }
 
-    /// Whether the peer has certainly not processed the call. Any call may then be repeated at
-    /// once, even one that is not idempotent.
+    /// Returns whether the peer has certainly not processed the call. Any call may then be repeated
+    /// at once, even one that is not idempotent.
     #[must_use]
     pub fn is_unprocessed(&self) -> bool {
         self.kind == FaultKind::Unavailable && self.retry_after == Some(Duration::ZERO)
@@ -332,8 +332,8 @@ fn printable(text: &str) -> String {
     text.chars().take(MAX_MESSAGE).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }
 
-/// Whether the peer has refused a stream, or announced by GOAWAY that it will not process it (RFC
-/// 9113, section 8.7).
+/// Returns whether the peer has refused a stream, or announced by GOAWAY that it will not process
+/// it (RFC 9113, section 8.7).
 fn is_refused(error: &h2::Error) -> bool {
     let reason = error.reason();
     reason == Some(h2::Reason::REFUSED_STREAM)

@@ -107,6 +107,7 @@ impl EpochPublic {
     pub fn decode_commitments(&self) -> Result<Commitments, CommitmentsError> {
         let group = self.suite.group();
         let t = self.committee.threshold();
+        // The result is cached, so its key must have every input that the decoder reads.
         let inputs: [&[u8]; 3] =
             [&[group as u8], &t.get().to_be_bytes(), self.commitments.as_flattened()];
         COMMITMENTS.check(&inputs, || Commitments::from_bytes(group, t, &self.commitments))
@@ -150,6 +151,7 @@ impl EpochPublic {
         // The epoch's bytes contain the cluster and the signers' identities.
         let mut w = Writer::new();
         self.write(&mut w);
+        // The cached verdict holds only for this `q` and these signatures.
         w.u16(needed);
         signatures.iter().for_each(|signature| signature.write(&mut w));
         QUORUMS.check(&[label.as_bytes(), &w.finish()], || {
@@ -258,6 +260,7 @@ impl Certificate {
     /// certificates of one epoch, and nodes that keep either must agree.
     #[must_use]
     pub fn hash(&self) -> Hash {
+        // The receipts are left out, since different sets of them certify the same epoch.
         Hash(hash32(
             Label::CERTIFICATE_HASH,
             &[self.public.fingerprint.as_bytes(), &self.public.to_bytes()],

@@ -1,8 +1,8 @@
 //! The custody of one key: all signed facts about who holds it and who may use it.
 //!
 //! Each record and order proves itself, but not that it is the newest or that none was left out.
-//! So the key's nodes sign a [`digest`] of what they hold, and a [`CustodyStatement`] needs `t` such
-//! signatures.
+//! So the key's nodes sign a [`digest`] of their holdings, and a [`CustodyStatement`] needs `t`
+//! such signatures.
 
 mod statement;
 
@@ -18,7 +18,7 @@ use quorate_crypto::{
     hash::{Label, hash32},
 };
 
-/// What one node holds about a key.
+/// The records and orders that one node holds about a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyView {
     at: Millis,
@@ -62,7 +62,7 @@ pub fn challenge(asker: &PublicKey, nonce: &[u8; 32]) -> [u8; 32] {
 pub struct KeyCustody {
     /// The roster chain under which everything is verified.
     pub cluster: Cluster,
-    /// The birth and the current epoch of each version, ascending. It is never empty.
+    /// The first and the current epoch of each version, ascending. It is never empty.
     pub versions: Vec<(VerifiedKey, VerifiedEpoch)>,
     /// The newest orders about the key's access and state, and all its exports.
     pub orders: Vec<VerifiedOrder>,

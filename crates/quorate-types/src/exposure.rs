@@ -72,7 +72,7 @@ impl Exposure {
         format!("To use it takes {providers}, or {}.", self.jurisdictions.describe("jurisdiction"))
     }
 
-    /// Says what may be lost before the key is out of reach.
+    /// Describes the losses that may happen before the key is out of reach.
     #[must_use]
     pub fn loss_sentence(&self) -> String {
         match self.spare_nodes {

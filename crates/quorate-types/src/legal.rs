@@ -10,9 +10,9 @@ use std::fmt;
 pub struct LegalProcess {
     /// The court or agency.
     pub authority: String,
-    /// Its case or file number.
+    /// The case or file number of the process.
     pub reference: String,
-    /// Whether the process permits telling those whom it concerns. Logs show it either way.
+    /// Whether the process permits notifying the people concerned. Logs show it either way.
     pub may_be_told: bool,
 }
 

@@ -144,7 +144,7 @@ impl<'a> Terms<'a> {
     /// Returns whether the order creates or imports a key, so that no node holds a share of it yet.
     #[must_use]
     pub fn is_birth(&self) -> bool {
-        // Imports and reshares both state a public key. Only the dealer tells them apart.
+        // Imports and reshares both state a public key. They differ only in the dealer.
         self.is_genesis() || self.dealer.is_some()
     }
 

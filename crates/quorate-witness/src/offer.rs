@@ -106,7 +106,7 @@ impl Offer {
             return Some(self.head.tree);
         }
         let link = self.link(size)?;
-        // A carrier can forge a link, so one that fails says nothing against the node.
+        // A carrier can forge a link, so one that fails is no evidence against the node.
         verify_consistency(&link.tree, &self.head.tree, &link.proof).is_ok().then_some(link.tree)
     }
 

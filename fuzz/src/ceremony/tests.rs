@@ -90,7 +90,7 @@ fn a_cheated_member_complains() {
 }
 
 #[test]
-fn an_epoch_is_certified_and_born_without_the_member() {
+fn epoch_gets_its_record_without_the_member() {
     let mut member = Member::new();
     let certified = send_without_me(&mut member, HONEST + 3).unwrap();
     assert!(matches!(decoded(&certified), ActivateAnswer::Noted));

@@ -10,8 +10,8 @@ use crate::{
 use quorate_crypto::complaint::Verdict;
 use quorate_types::{EpochPublic, Format, KeyRecord, NodeIndex, VerifiedOrder};
 
-/// How many numbers a reshare gives up on one member's word alone. The word is unproven, and a liar
-/// could otherwise use up the order that removes it.
+/// The most numbers that a reshare gives up on one member's report. The report is unproven, and a
+/// liar could otherwise use up the order that removes it.
 const NUMBERS_ON_TRUST: u32 = 8;
 
 /// The meaning of a valid answer for the conductor.
@@ -240,7 +240,7 @@ impl Conductor {
                 *shareless = true;
                 Ok(Taken::Out)
             }
-            // In a reshare this variant carries the record of a newer epoch, not of a birth.
+            // In a reshare this variant carries the record of a newer epoch, not of the first one.
             ActivateAnswer::Born(record) if public.parent.is_some() => {
                 self.verify_newer_epoch(&record).map_err(|e| bad_answer(step, e))
             }

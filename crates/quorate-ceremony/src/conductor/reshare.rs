@@ -25,7 +25,7 @@ const MAX_SURVEYS: u32 = 16;
 /// The result of a survey.
 #[derive(Default)]
 pub(super) struct Found {
-    /// The highest epoch in force.
+    /// The current epoch.
     in_force: Option<VerifiedEpoch>,
     /// Epochs that somebody has signed active and that are not current.
     active: By<Signed>,
@@ -95,7 +95,7 @@ impl Reports {
         }
     }
 
-    /// Whether fewer than `t` members of the old committee may still hold a share.
+    /// Returns whether fewer than `t` members of the old committee may still hold a share.
     pub(super) fn erased_enough(&self) -> bool {
         self.leaving.values().filter(|(_, erased)| *erased).count() >= self.needed
     }
@@ -202,7 +202,7 @@ impl Conductor {
         Ok(Taken::Done)
     }
 
-    /// Makes the highest epoch in force the parent. If a member has signed a higher one active,
+    /// Makes the current epoch the parent. If a member has signed a higher one active,
     /// tries to finish that first.
     pub(super) fn finish_survey(&mut self, found: Found) {
         if let Some(epoch) = &found.in_force {

@@ -77,7 +77,7 @@ impl Round {
         sends
     }
 
-    /// Whether an answer to this ticket is still awaited.
+    /// Returns whether an answer to this ticket is still awaited.
     pub(super) fn awaits(&self, ticket: &Ticket) -> bool {
         // A repeated request can be answered twice, and only the first answer counts.
         ticket.round == self.id

@@ -75,8 +75,8 @@ impl Conductor {
     }
 }
 
-/// Whether an epoch can still get `q` active signatures from members that are not known to have
-/// signed another one.
+/// Returns whether an epoch can still get `q` active signatures from members that are not known to
+/// have signed another one.
 fn reachable(signed: &By<Signed>, order: &VerifiedOrder, candidate: &Certificate) -> bool {
     let committee = &candidate.public.committee;
     // Signers may belong to another order's committee. Those take no signature from this one.

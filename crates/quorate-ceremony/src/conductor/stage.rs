@@ -116,7 +116,7 @@ impl Stage {
         }
     }
 
-    /// Whether the `answered` members suffice to continue.
+    /// Returns whether the `answered` members suffice to continue.
     fn is_ready(&self, answered: usize, excluded: &BTreeSet<NodeIndex>) -> bool {
         match self {
             // Receivers and dealers come from different committees, so count them separately.
@@ -225,7 +225,7 @@ impl Conductor {
         if let Stage::ExpectStored { .. } | Stage::ExpectBundle { .. } = &self.stage
             && self.descent.is_some()
         {
-            return self.next_stage(); // the epoch is in force; the outcome lists the missing members
+            return self.next_stage(); // the epoch is current; the outcome lists the missing members
         }
         let nodes = self.missed();
         let reason = match &self.stage {
@@ -371,8 +371,8 @@ impl Conductor {
         }
     }
 
-    /// Whether a repeated genesis attempt gave another bundle than the certified one, because a
-    /// member changed its answer.
+    /// Returns whether a repeated genesis attempt gave another bundle than the certified one,
+    /// because a member changed its answer.
     fn is_another(&self, public: &EpochPublic) -> bool {
         let again = self.revisited.iter().find(|e| e.number == public.epoch.number);
         public.parent.is_none() && again.is_some_and(|e| *e != public.epoch)

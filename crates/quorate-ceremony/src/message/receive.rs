@@ -104,7 +104,7 @@ impl SignedComplaint {
         Self { dealer, complaint, signature }
     }
 
-    /// Whether `identity` signed this complaint about the dealing with this hash.
+    /// Returns whether `identity` signed this complaint about the dealing with this hash.
     #[must_use]
     pub fn verifies(
         &self,

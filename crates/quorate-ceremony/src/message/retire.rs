@@ -55,7 +55,7 @@ impl RetireAnswer {
         Self { node, serving, signature }
     }
 
-    /// Whether it is `identity`'s report about this epoch.
+    /// Returns whether it is `identity`'s report about this epoch.
     #[must_use]
     pub fn verifies(&self, public: &EpochPublic, identity: &PublicKey) -> bool {
         let bytes = signed_bytes(public, self.node, self.serving);

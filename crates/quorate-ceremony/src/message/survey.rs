@@ -10,7 +10,7 @@ use quorate_types::{
 /// The largest bundle that an answer carries, in bytes.
 const MAX_BUNDLE: usize = 1 << 20;
 
-/// Whether a bundle is small enough to travel in an answer.
+/// Returns whether a bundle is small enough to travel in an answer.
 pub(crate) fn survey_bundle_fits(bundle: &[u8]) -> bool {
     bundle.len() <= MAX_BUNDLE
 }
@@ -65,7 +65,7 @@ impl SurveyAnswer {
         self.newest.as_ref().or(self.birth.as_ref())
     }
 
-    /// Whether the node reports that it serves the current epoch.
+    /// Returns whether the node reports that it serves the current epoch.
     #[must_use]
     pub fn serves(&self) -> bool {
         let epoch = self.in_force().map(|r| r.certificate.public.epoch);

@@ -166,7 +166,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         Some(&self.live[at])
     }
 
-    /// Whether the secrets of an attempt are kept.
+    /// Returns whether the secrets of an attempt are kept.
     #[must_use]
     pub fn is_live(&self, number: u64) -> bool {
         self.live(number).is_some()
@@ -199,14 +199,14 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         self.live.iter().rfind(above).map(|l| l.number)
     }
 
-    /// Whether an attempt with this parent may still make an epoch here.
+    /// Returns whether an attempt with this parent may still make an epoch here.
     #[must_use]
     pub fn descends(&self, number: u64, parent: Option<EpochName>) -> bool {
-        // In a genesis both sides are `None`, so the first epoch in force ends all others.
+        // In a genesis both sides are `None`, so the first epoch with a record ends all others.
         parent == self.in_force && self.in_force.is_none_or(|e| number > e.number)
     }
 
-    /// Whether the node holds a share of this epoch and has activated it.
+    /// Returns whether the node holds a share of this epoch and has activated it.
     #[must_use]
     pub fn holds_active(&self, epoch: EpochName) -> bool {
         self.live(epoch.number).is_some_and(|l| l.active && l.epoch == Some(epoch))
@@ -293,7 +293,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         // Compare the whole name: a share from another bundle with this number would not fit.
         let live = self.live(epoch.number).filter(|l| l.epoch == Some(epoch));
         let active = self.active.as_ref();
-        // A node serves the genesis epoch in force even if it signed another one active. So
+        // A node serves the current genesis epoch even if it signed another one active. So
         // `Live::active` does not show which genesis epoch it signed.
         let signed = match parent {
             None => active.is_some_and(|a| a.of() == public),
@@ -365,7 +365,7 @@ impl<A: Proof, N: Proof<Of = A::Of>> EpochHistory<A, N> {
         self.live.retain_mut(|l| {
             // A member without its share keeps the ceremony key, to receive the share late.
             if l.number == epoch.number && l.epoch.is_none_or(|e| e == epoch) && member {
-                // The record stands in for an activate step that the node may have missed.
+                // The record replaces an activate step that the node may have missed.
                 l.active = l.epoch.is_some();
                 return true;
             }

@@ -69,7 +69,7 @@ fn tip(option: &str, places: &[String], words: &[OsString]) -> Option<String> {
     (!shown.is_empty()).then(|| format!("'{option}' is an option of {}{rest}", shown.join(", ")))
 }
 
-/// Whether the command line contains this command's path.
+/// Returns whether the command line contains this command's path.
 fn is_stated(place: &str, words: &[OsString]) -> bool {
     let place: Vec<&str> = place.split(' ').collect();
     // The path's words must be adjacent and in order, as in `key create`.

@@ -31,7 +31,7 @@ struct Stated<'a> {
 }
 
 impl Stated<'_> {
-    /// Whether the user typed the option; defaults and environment variables do not count.
+    /// Returns whether the user typed the option; defaults and environment variables do not count.
     fn has(&self, option: &str) -> bool {
         self.matches.value_source(option) == Some(ValueSource::CommandLine)
     }

@@ -87,7 +87,7 @@ pub struct NewVersion {
 /// A point in time on the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
-    /// This many seconds from now.
+    /// A delay in seconds from now.
     In(u32),
     /// An absolute point in time.
     At(Millis),

@@ -54,7 +54,7 @@ pub async fn tail(global: &Global, node: u16, count: u32) -> Result<Report, Fail
 async fn explain_failure(operator: &Operator, index: NodeIndex, error: Error) -> Failure {
     let mut failure = Failure::from(error);
     let status = operator.status().await;
-    // If the status fails too, the original error stands.
+    // If the status fails too, the original error is reported.
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
     if nodes.iter().any(|node| node.node == u32::from(index.get()) && !node.reachable) {
         let node = render::nodes(operator.cluster().roster(), &[index]);

@@ -207,7 +207,7 @@ fn summary(nodes: &[NodeStatus], keys: &[ListedKey], threshold: Option<u16>) -> 
         faulty => format!(", {faulty} of them with a fault (below)"),
     };
     let active = keys.iter().filter(|k| k.state == "active" && !k.is_destroyed());
-    // Committees differ between keys, so the number of serving nodes alone says too little.
+    // Committees differ between keys, so the number of serving nodes alone would mislead.
     let least = active.map(|key| (key.spare(), &key.name)).min();
     let (spare, subject) = match (least, threshold) {
         (Some((spare, name)), _) => (spare, format!("key {name}: ")),

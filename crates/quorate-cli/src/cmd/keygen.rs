@@ -166,7 +166,7 @@ pub(super) fn report(
     let path = path.display().to_string();
     // The first line has the form NAME=KEY, which other commands accept.
     let mut lines = vec![format!("{name}={public}")];
-    // Say which command takes the card, if one still has to.
+    // Name the command that takes the card, if one still has to.
     match (role, cluster) {
         (Role::Operator, None) => {
             lines.push(format!(
@@ -179,7 +179,7 @@ pub(super) fn report(
         (Role::Client, None) => lines.push(format!("for `quorate cluster init`: {path}")),
         (_, Some(_)) => {}
     }
-    // Then say how the home gets its roster, unless it has one.
+    // Then explain how the home gets its roster, unless it has one.
     match cluster {
         Some(cluster) => lines.push(format!("pinned cluster {}", cluster.fingerprint())),
         None if args.founder.is_empty() => {

@@ -80,8 +80,8 @@ pub(super) fn refuse_unproven(
     )))
 }
 
-/// Whether somebody is known to hold the key: it came with a card, founded the cluster, or has
-/// signed a roster.
+/// Returns whether somebody is known to hold the key: it came with a card, founded the cluster, or
+/// has signed a roster.
 fn has_key(cluster: &Cluster, newcomers: &[Newcomer], operator: &OperatorEntry) -> bool {
     if let Some(new) = newcomers.iter().find(|n| n.entry.key == operator.key) {
         return new.proven;

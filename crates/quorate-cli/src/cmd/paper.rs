@@ -141,7 +141,7 @@ pub fn restore(args: &Restore, role: Role) -> Result<Report, Failure> {
 fn doubt(cluster: &Cluster, key: &IdentityKey, role: Role) -> Option<&'static str> {
     let public = key.public();
     let is_operator = cluster.roster().is_operator(&public);
-    // Earlier rosters tell a replaced operator from a key that never was one.
+    // Earlier rosters distinguish a replaced operator from a key that never was one.
     let mut rosters = (1..=cluster.roster().version).filter_map(|version| cluster.at(version));
     let was_operator = rosters.any(|(roster, _)| roster.is_operator(&public));
     match role {

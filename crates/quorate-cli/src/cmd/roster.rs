@@ -265,8 +265,8 @@ pub(super) async fn change(
     submit_chain(&operator, &chain, Some(ending)).await
 }
 
-/// Whether the change could leave nobody able to undo it: it alters the quorum, or removes an
-/// operator or a coordinator.
+/// Returns whether the change could leave nobody able to undo it: it alters the quorum, or removes
+/// an operator or a coordinator.
 fn may_lock_out(before: &Roster, after: &Roster) -> bool {
     before.quorum != after.quorum
         || before.operators.iter().any(|o| !after.is_operator(&o.key))

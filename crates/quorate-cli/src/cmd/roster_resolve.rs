@@ -56,7 +56,7 @@ impl<'a> Sides<'a> {
         let prefix = stays.to_lowercase();
         let mut matching = forks.filter(|sides| sides.fork.here.to_string().starts_with(&prefix));
         let found = matching.next();
-        // What was ordered under the other side falls, so the choice must not be a guess.
+        // The other side's orders become invalid, so the choice must not be a guess.
         if found
             .as_ref()
             .is_some_and(|first| matching.any(|next| next.fork.here != first.fork.here))

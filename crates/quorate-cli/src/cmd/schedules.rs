@@ -27,7 +27,7 @@ pub(super) struct Schedule {
 /// The reason why a schedule has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// This version of the roster.
+    /// A change of the roster, with the new version.
     Roster(u32),
     /// A newer order of the key.
     Order(Hash),

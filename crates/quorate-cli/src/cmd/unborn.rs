@@ -25,8 +25,8 @@ pub(super) async fn existing_keys(operator: &Operator, keys: Vec<KeySummary>) ->
     existing
 }
 
-/// Whether all these nodes are reachable. Only then does a missing record show that a key was never
-/// created.
+/// Returns whether all these nodes are reachable. Only then does a missing record show that a key
+/// was never created.
 pub(super) async fn all_answer(operator: &Operator, members: &[u32]) -> bool {
     let Ok(status) = operator.status().await else { return false };
     members.iter().all(|index| status.nodes.iter().any(|n| n.node == *index && n.reachable))

@@ -186,7 +186,7 @@ fn verify_line(key: &Key, [message, signature]: &[Item; 2]) -> LineResult {
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
-    // One byte beyond the limit tells an oversized file from one that just fits.
+    // One byte beyond the limit distinguishes an oversized file from one that just fits.
     input(Some(path))?
         .take(MAX_SIGNATURE_FILE + 1)
         .read_to_end(&mut bytes)

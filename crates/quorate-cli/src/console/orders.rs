@@ -1,4 +1,4 @@
-//! What the console takes from the operators' verified orders: names, moves and schedules.
+//! The names, moves and schedules that the console takes from the operators' verified orders.
 
 use quorate_client::{Error, Operator, PublicKey};
 use quorate_types::{

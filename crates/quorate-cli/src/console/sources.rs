@@ -94,7 +94,8 @@ impl Sources {
         loop {
             let begun = Instant::now();
             let result = Box::pin(fetch()).await;
-            // Long lists are fetched less often. The timeout of an outage says nothing about cost.
+            // Long lists are fetched less often. The timeout of an outage is no measure of their
+            // cost.
             let cost = if result.is_ok() { begun.elapsed() } else { Duration::ZERO };
             let pause = (cost * CONSOLE_REST_FACTOR).clamp(interval, CONSOLE_LONGEST_PAUSE);
             feed.put(result, pause);

@@ -37,7 +37,7 @@ pub(super) struct Window {
 }
 
 impl Follower {
-    /// Reads what was logged since the last call.
+    /// Reads the uses logged since the last call.
     pub(super) async fn advance(&mut self, client: &Client) -> Result<Window, Error> {
         let stream = match &mut self.stream {
             Some(stream) => stream,

@@ -52,7 +52,8 @@ impl Haul {
         self.public.committee.indices().filter(move |node| !holders.contains(node))
     }
 
-    /// Whether the first `count` shares interpolate to the key. The threshold plays no part here.
+    /// Returns whether the first `count` shares interpolate to the key. The threshold plays no part
+    /// here.
     pub(super) fn yields_key(&self, count: usize) -> bool {
         self.is_key(&self.points[..count])
     }

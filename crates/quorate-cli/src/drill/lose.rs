@@ -66,10 +66,10 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
     Ok(report(roster, &lost, &outlooks, scope))
 }
 
-/// Finds the nodes that a word names. A word with several meanings loses them all.
+/// Finds the nodes that an argument names. An ambiguous argument selects all its matches.
 fn select(roster: &Roster, text: &str) -> Result<Vec<NodeIndex>, Failure> {
     let text = text.trim();
-    // The same word is tried as a country, a provider, a node's name and an index.
+    // The same text is tried as a country, a provider, a node's name and an index.
     let country = Jurisdiction::new(text.to_ascii_uppercase()).ok().map(|code| code.country());
     let firm = ProviderName::new(text).ok().map(|provider| provider.firm());
     let matches = |node: &&NodeEntry| {

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 
 /// The outcome of an attempt to use a key.
 pub(super) enum Trial {
-    /// These nodes gave a correct result.
+    /// The listed nodes gave a correct result.
     Worked(Vec<u16>),
     /// Too few nodes answered.
     NoQuorum { got: usize, needed: usize },
-    /// Nodes refused by policy, which says nothing about their shares.
+    /// Nodes refused by policy, which proves nothing about their shares.
     Refused(String),
     /// Anything else went wrong.
     Failed(String),

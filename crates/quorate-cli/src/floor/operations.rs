@@ -29,7 +29,7 @@ pub(crate) fn one_time_keys(t: u16, items: usize, proves: bool) -> Floor {
         let prove = || wrap::prove(b"", share, &public, &points, &partials, &mut rand::rng());
         (proves.then(prove).transpose().expect(HONEST), partials)
     };
-    // The time is the same for any points, so one node's answer stands for all.
+    // The time is the same for any points, so one node's answer is reused for all.
     let (proof, partials) = node();
     let quorum = vec![partials[0]; key.shares.len()];
     let wrappings = vec![Wrapping { header: b"", nonce: [1; 16], partials: &quorum }; items];

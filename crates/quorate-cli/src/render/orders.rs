@@ -151,7 +151,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         format!("  created when  {} nodes have signed it active", create.q),
     ];
     lines.extend(bounds(action));
-    // Each party's full key stands below its name, for operators to compare.
+    // Each party's full key is printed below its name, for operators to compare.
     for m in create.committee.members() {
         lines.push(format!("  node {:<9}{}", m.index.get(), node(roster, m.index)));
         lines.push(format!("                {}", m.identity));

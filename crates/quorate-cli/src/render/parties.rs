@@ -121,7 +121,7 @@ fn describe(roster: &Roster, committee: &Committee, summary: Vec<String>) -> (Ve
     (lines, json)
 }
 
-/// Whether the roster still has this member's identity under its index.
+/// Returns whether the roster still has this member's identity under its index.
 fn is_in_roster(roster: &Roster, member: &Member) -> bool {
     roster.node(member.index).is_some_and(|n| n.identity == member.identity)
 }

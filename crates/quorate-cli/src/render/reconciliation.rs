@@ -11,7 +11,7 @@ use quorate_types::{Cluster, Format};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The report as text: the result, what was compared, the findings, and the limits.
+/// The report as text: the result, the scope, the findings, and the limits.
 pub(crate) fn text(result: &Reconciliation, cluster: &Cluster) -> String {
     let line = |used: &Use| uses::line(used, cluster.roster());
     let mut parts = vec![

@@ -73,7 +73,7 @@ impl std::str::FromStr for KeyId {
     }
 }
 
-/// Whether the text looks like a minisign or signify file.
+/// Returns whether the text looks like a minisign or signify file.
 #[must_use]
 pub fn looks_so(text: impl AsRef<[u8]>) -> bool {
     text.as_ref().starts_with(UNTRUSTED.as_bytes())

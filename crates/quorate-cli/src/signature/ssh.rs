@@ -44,7 +44,7 @@ impl Hash {
     }
 }
 
-/// Whether the text contains an SSH signature.
+/// Returns whether the text contains an SSH signature.
 #[must_use]
 pub fn looks_so(text: impl AsRef<[u8]>) -> bool {
     text.as_ref().windows(BEGIN.len()).any(|part| part == BEGIN.as_bytes())

@@ -124,7 +124,7 @@ impl CoordinatorTransport {
         let response = response.map_err(|fault| Error::party(&self.party, fault))?;
         let nodes = response.nodes.into_iter().filter_map(|n| {
             let node = super::node_index(n.node)?;
-            // An empty answer stands for a node that gave none, and `reason` says why.
+            // An empty answer marks a node that gave none, and `reason` has the cause.
             Some((node, if n.answer.is_empty() { Err(n.reason) } else { Ok(n.answer) }))
         });
         Ok(nodes.collect())

@@ -363,7 +363,7 @@ impl Transport for NodesTransport {
     }
 }
 
-/// Returns a word for the reason for which a node gave no answer.
+/// Returns a short label for the reason why a node gave no answer.
 fn reason(fault: &Fault) -> &'static str {
     match fault.kind {
         // A quarantined node is running, and an operator's command can release it.

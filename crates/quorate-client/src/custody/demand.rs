@@ -26,7 +26,7 @@ pub(crate) struct CanaryDemands {
 enum Demand {
     /// No pin shows a demand, and the cluster was not asked.
     Unasked,
-    /// The key's verified state says this.
+    /// The key's verified state demands canaries (`true`), or does not.
     Stated(bool),
 }
 

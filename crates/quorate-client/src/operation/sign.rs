@@ -262,7 +262,7 @@ async fn attempt(
                     let may_sign_yet = match refused {
                         // `insert` is true only the first time.
                         Some(RefusalReason::NonceGone) => forgetful.insert(node),
-                        // A node at a grant's limit also reports `Busy`, but stays so for long.
+                        // A node at a grant's limit also reports `Busy`, but for much longer.
                         Some(RefusalReason::Busy) => !call.unmet.contains_key(&node),
                         _ => false,
                     };

@@ -189,7 +189,7 @@ fn coordinators(
             .map(|c| Ok(OrdersApi::new(c.name.to_string(), dial(&c.endpoint, c.tls_key)?)))
             .collect();
     }
-    // The configuration does not say which coordinator has which address, so try every pair.
+    // The configuration does not record which coordinator has which address, so try every pair.
     let pairs = endpoints.iter().flat_map(|e| roster.coordinators.iter().map(move |c| (e, c)));
     pairs
         .map(|(e, c)| Ok(OrdersApi::new(format!("coordinator {e}"), dial(e, c.tls_key)?)))

@@ -66,7 +66,7 @@ impl Findings {
             // A node at a grant's limit reports `Busy`, and that is a decision too.
             _ if for_condition => drop(self.decided.insert(refusal.node, refusal.clone())),
             RefusalReason::ItemsMismatch => self.suspect(refusal.node, Suspicion::Items),
-            // A node that left the committee has erased its share, and says so honestly.
+            // A node that left the committee has erased its share, and reports that honestly.
             RefusalReason::NoShare => self.moved = true,
             // The first three are temporary, and the last is settled by checking the items.
             RefusalReason::Busy

@@ -9,7 +9,7 @@ use std::{fmt, ops::Range};
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct LogFinding {
-    /// The node whose log it concerns. [`Problem::blames_node`] says whether it is at fault.
+    /// The node whose log it concerns. [`Problem::blames_node`] returns whether it is at fault.
     pub node: NodeIndex,
     /// The problem.
     pub problem: Problem,
@@ -41,7 +41,7 @@ pub enum Problem {
     Unwitnessed(u64),
     /// The node's testimony about its peers is missing, for this reason.
     Silent(String),
-    /// These entries could not be read, for this reason.
+    /// A range of entries could not be read.
     Unread(Range<u64>, String),
     /// The node archived these entries before they were checked.
     Archived(Range<u64>),

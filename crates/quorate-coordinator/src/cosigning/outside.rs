@@ -37,7 +37,7 @@ pub(crate) async fn submit_to(state: Arc<State>, witness: OutsideWitness) {
             }
             let fetch = |size| async move {
                 let deadline = Deadline::after(timing::SWEEP_STEP_TIMEOUT);
-                // A carrier needs no fresh nonce, since it hears the node itself.
+                // A carrier needs no fresh nonce, since it asks the node directly.
                 state.offer(&log, [0; 32], vec![size], deadline).await.ok()
             };
             match witness.cosign(&log, size, fetch).await {

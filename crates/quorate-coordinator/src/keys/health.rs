@@ -69,7 +69,7 @@ impl State {
                 detail(report.as_ref(), fault, split, node.index)
             },
             quarantine: match (split, &report) {
-                // An alarm known here overrides what the node says about itself.
+                // An alarm known here overrides the node's own report.
                 (Some(split), _) => split.id().to_owned(),
                 (None, Some(report)) => report.quarantine.clone(),
                 (None, None) => String::new(),

@@ -62,7 +62,7 @@ impl State {
         pages
     }
 
-    /// Whether one of the nodes shows an order that operators have signed for this key.
+    /// Returns whether one of the nodes shows an order that operators have signed for this key.
     async fn proves_key(&self, nodes: &[NodeIndex], name: &str, deadline: Deadline) -> bool {
         let outcome = self.pool.ask_all(nodes, deadline, |_, channel| {
             let request = deadline.request(HeadsRequest { key: name.to_owned() });
@@ -87,7 +87,7 @@ fn phase(deadline: Deadline) -> Deadline {
     deadline.for_collecting().within(timing::LOOKUP_TIMEOUT)
 }
 
-/// Whether a page keeps its limits, and has only valid names that follow the requested one.
+/// Returns whether a page keeps its limits, and has only valid names that follow the requested one.
 fn is_well_formed(page: &ListKeysResponse, request: &ListKeysRequest) -> bool {
     let follows = |name: &str| *name > *request.after && KeyName::new(name).is_ok();
     page.keys.len() <= request.page_size as usize

@@ -23,7 +23,7 @@ impl Reporter {
         Self { to: mpsc::channel(1).0, deals: false }
     }
 
-    /// Whether the owner of the imported key is connected and can deal it.
+    /// Returns whether the owner of the imported key is connected and can deal it.
     pub(crate) fn has_owner(&self) -> bool {
         self.deals && !self.to.is_closed()
     }

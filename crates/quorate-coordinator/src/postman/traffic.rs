@@ -40,7 +40,7 @@ impl Traffic {
         UnderWay { traffic: self.clone(), message: Some(errand) }
     }
 
-    /// Whether so many ceremonies run that waiting for a fuller batch pays.
+    /// Returns whether so many ceremonies run that waiting for a fuller batch pays.
     pub(super) fn is_busy(&self) -> bool {
         let mut counts = lock(&self.0);
         if counts.ceremonies >= BATCHING_THRESHOLD {
@@ -50,7 +50,8 @@ impl Traffic {
         counts.crowded.is_some_and(|at| at.elapsed() < timing::BUSY_INTERVAL)
     }
 
-    /// Whether messages of earlier steps are under way, whose ceremonies will soon reach this one.
+    /// Returns whether messages of earlier steps are under way, whose ceremonies will soon reach
+    /// this one.
     pub(super) fn has_stragglers(&self, errand: Errand) -> bool {
         // This relies on the sequence in which the variants of `Errand` are declared.
         lock(&self.0).unanswered.range(..errand).any(|(_, count)| *count > 0)

@@ -131,7 +131,7 @@ impl Api {
     ) -> Result<RoundsResponse, Fault> {
         let mut response = RoundsResponse::default();
         match progress {
-            // An empty response tells the carrier to ask again.
+            // An empty response makes the carrier ask again.
             Progress::Pending => {}
             Progress::Letters(letters) => response.letters = letters,
             Progress::Ended => {

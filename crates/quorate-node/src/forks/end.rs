@@ -72,7 +72,7 @@ pub(crate) fn end(
     Ok(End { batch, joins, forgotten })
 }
 
-/// Whether a resolving order decides about `named`: no verdict exists, or it overrules that
+/// Returns whether a resolving order decides about `named`: no verdict exists, or it overrules that
 /// verdict.
 fn may_decide(core: &Core, order: &VerifiedOrder, named: &Hash) -> Result<bool, RecordError> {
     let Some((_, by)) = verdict(core, named)? else { return Ok(true) };

@@ -66,7 +66,7 @@ pub(crate) fn put_verdict(batch: Batch, order: &Hash, verdict: Verdict, by: &Has
     batch.put(Tree::Orders, tagged(tag::VERDICT, order.as_bytes()), value)
 }
 
-/// Whether an applied order was cut from its chain.
+/// Returns whether an applied order was cut from its chain.
 pub(crate) fn is_cut(store: &dyn Store, order: &Hash) -> Read<bool> {
     Ok(store.get(Tree::Orders, &tagged(tag::CUT_ORDER, order.as_bytes()))?.is_some())
 }

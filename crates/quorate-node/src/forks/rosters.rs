@@ -17,7 +17,7 @@ use quorate_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Whether an order was given under a roster of this chain.
+/// Returns whether an order was given under a roster of this chain.
 pub(crate) fn is_under(cluster: &Cluster, order: &Order) -> bool {
     cluster.at(order.roster_version).is_some_and(|(_, hash)| hash == order.roster_hash)
 }
@@ -248,7 +248,7 @@ fn undecide(steps: &mut Steps<'_>, sorted: &Sorted) -> Read<Vec<SignedOrder>> {
     Ok(again.into_iter().map(|entry| entry.signed.clone()).collect())
 }
 
-/// Whether an order that was cut is one of these, or was cut with one of them.
+/// Returns whether an order that was cut is one of these, or was cut with one of them.
 fn follows_any(order: Hash, wanted: &BTreeSet<Hash>, cut: &BTreeMap<Hash, ForkOrder>) -> bool {
     let mut at = order;
     while let Some(entry) = cut.get(&at) {

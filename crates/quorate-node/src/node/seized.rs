@@ -52,7 +52,7 @@ impl SeizedNode {
         self.0.core.cluster()
     }
 
-    /// Tells another copy that its store is current. An adversary signs that without looking.
+    /// Confirms to another copy that its store is current. An adversary signs that without looking.
     ///
     /// # Errors
     /// Fails if the other copy cannot use its store.

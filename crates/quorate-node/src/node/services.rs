@@ -40,6 +40,7 @@ impl Classes {
         let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
         // These calls stay open while a round waits for a processor.
         let rounds = Class::new("rounds", 128, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
+        // Any client can connect, and must not take the places of coordinators and operators.
         let [requests, rounds, ceremony, cosigning, status] =
             [requests, rounds, ceremony, cosigning, Class::status()]
                 .map(|class| for_conductors(class, core));

@@ -36,7 +36,7 @@ pub(crate) fn check_age(core: &Core, order: &VerifiedOrder, by: By) -> Result<()
     Err(Fault::new(FaultKind::FailedPrecondition, text))
 }
 
-/// Whether the node accepts an order however late it arrives. That applies to:
+/// Returns whether the node accepts an order however late it arrives. That applies to:
 ///
 /// * Orders that only remove a right: a revocation, or the closing of an export.
 /// * Key states without a deletion, since only the highest revision counts.
@@ -63,18 +63,18 @@ fn holds_at_any_age(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
     Ok(sets_whole || before_our_time(core, order)?)
 }
 
-/// Whether enough peers have reported that they hold the order.
+/// Returns whether enough peers have reported that they hold the order.
 fn is_held_by_peers(core: &Core, order: &VerifiedOrder) -> bool {
     core.inquiries.vouch(core, &order.hash(), is_signed_today(core, order))
 }
 
-/// Whether as many of the newest roster's operators have signed as an order needs.
+/// Returns whether as many of the newest roster's operators have signed as an order needs.
 fn is_signed_today(core: &Core, order: &VerifiedOrder) -> bool {
     order.is_signed_under(core.cluster().roster())
 }
 
-/// Whether this node could not have applied an order in time: it joined or adopted the roster chain
-/// later, or the order expired before the store existed.
+/// Returns whether this node could not have applied an order in time: it joined or adopted the
+/// roster chain later, or the order expired before the store existed.
 fn before_our_time(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
     let follows = records::follows_from(&*core.store).map_err(|e| e.fault(core))?;
     let joined = core.cluster().joined_at(&core.me.identity).max(follows);

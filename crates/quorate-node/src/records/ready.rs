@@ -98,7 +98,7 @@ fn served_share(
         .map_err(|_| RecordError::Damaged("public values"))
 }
 
-/// Whether an order was given under a roster that has not been discarded.
+/// Returns whether an order was given under a roster that has not been discarded.
 fn counts(core: &Core, signed: &SignedOrder) -> bool {
     Order::from_bytes(&signed.0.body).is_ok_and(|order| forks::is_under(&core.cluster(), &order))
 }

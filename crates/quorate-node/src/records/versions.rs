@@ -112,7 +112,7 @@ fn version_after(store: &dyn Store, name: &KeyName, version: u32) -> Read<Option
     version.map(Some).ok_or(RecordError::Damaged("record's key"))
 }
 
-/// Whether a higher version has been created.
+/// Returns whether a higher version has been created.
 pub(super) fn has_newer(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<bool> {
     let after = version_key(tag::BIRTH, name, version);
     Ok(!store.scan(Tree::Records, &versions_prefix(tag::BIRTH, name), Some(&after), 1)?.is_empty())

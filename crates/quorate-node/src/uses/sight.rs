@@ -85,7 +85,7 @@ operations.iter().any(|o| grant.covers(*o, &r.head.context, &r.claims, now).is_o
         // An access order covers all versions (`None`); a creation covers only its own.
         let lists = match access::held(store, key)? {
             Some(access) => vec![(None, access)],
-            // The issue time only tells "never" from a distant end, and both lie ahead.
+            // The issue time only distinguishes "never" from a distant end, and both lie ahead.
             None => (records::creations(store, key)?.iter())
                 .map(|create| (Some(create.version), SetAccess::initial(create, self.now)))
                 .collect(),

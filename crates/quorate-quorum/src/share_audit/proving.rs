@@ -81,7 +81,7 @@ impl Asker {
             match (self.check(node, batch).await?, batch) {
                 (Some(losses), _) => verdicts.extend(batch.iter().map(|o| o.position).zip(losses)),
                 (None, [single]) => verdicts.push((single.position, Some(Loss::Wrong))),
-                // A failed proof does not say which share is wrong, so each half is proven again.
+                // A failed proof does not show which share is wrong, so each half is proven again.
                 (None, _) => batches.extend(batch.chunks(batch.len().div_ceil(2))),
             }
         }

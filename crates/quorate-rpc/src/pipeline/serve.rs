@@ -27,7 +27,7 @@ pub trait PipelineHandler: Send + Sync + 'static {
     /// The method's response.
     type Response: Message;
 
-    /// Whether a peer may open a stream. Rights can end while it is open, so
+    /// Returns whether a peer may open a stream. Rights can end while it is open, so
     /// [`PipelineHandler::call`] must authorise each call too.
     fn admits(&self, _peer: &Peer) -> bool {
         true
@@ -112,7 +112,7 @@ impl<H: PipelineHandler> Session<H> {
             () = stop.cancelled() => Ok(()),
             ended = timeout(self.port.lifetime, self.take_calls(&mut calls)) => ended.unwrap_or(Ok(())),
         };
-        // The id tells the caller which calls were taken. It may safely send later ones again.
+        // The id shows the caller which calls were taken. It may safely send later ones again.
         let closing = PipelineReply { id: self.last_id, outcome: Some(Outcome::Closing(true)) };
         // The stream ends when the last running call has dropped its sender.
         let _ = self.replies.send(ended.map(|()| closing)).await;
@@ -128,7 +128,7 @@ impl<H: PipelineHandler> Session<H> {
             } else if call.id > self.last_id {
                 self.start(call).await?;
             } else {
-                // Only with ascending ids can a single one say which calls were taken.
+                // Only with ascending ids can a single one show which calls were taken.
                 return Err(Fault::invalid("the ids on a stream must ascend").into());
             }
         }

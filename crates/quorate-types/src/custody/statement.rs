@@ -116,7 +116,8 @@ impl CustodyStatement {
         (body.issuer)
             .verify(Label::SIG_CUSTODY, fingerprint.as_bytes(), &body.to_bytes(), &self.signature)
             .map_err(|_| CustodyError::Signature)?;
-        // Pair each version's birth with its current epoch, which must have the same public key.
+        // Pair each version's first epoch with its current epoch, which must have the same public
+        // key.
         let moves = body.moves.iter().map(|record| record.verify_epoch(&cluster));
         let moves = moves.collect::<Result<Vec<_>, _>>()?;
         let mut versions = Vec::new();

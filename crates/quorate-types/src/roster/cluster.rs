@@ -57,6 +57,7 @@ impl Cluster {
             return Err(RosterError::Rule("the chain must begin with version 1".into()));
         }
         let fingerprint = fingerprint(&genesis.0.body);
+        // Version 2 names the genesis by this hash, which differs from the fingerprint.
         let hash = roster_hash(&fingerprint, &genesis.0.body);
         let mut cluster =
             Self { fingerprint, rosters: vec![(first, hash)], signed: vec![genesis.clone()] };

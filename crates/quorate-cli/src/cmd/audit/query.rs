@@ -15,7 +15,8 @@ use std::io::{self, Write};
 /// Prints the uses that match, oldest first.
 ///
 /// # Errors
-/// Fails if no log can be read, if a node has signed something false, and as `--check` says.
+/// Fails if no log can be read, if a node has signed something false, or if `--check` finds a
+/// problem.
 pub async fn query(global: &Global, args: &AuditQuery) -> Result<(), Failure> {
     let (client, filter) = filter::open(global, &args.filter, args.until).await?;
     let mut listing = Listing { args, output: global.output, shown: 0, flagged: 0, undecided: 0 };

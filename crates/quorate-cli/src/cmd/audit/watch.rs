@@ -101,7 +101,8 @@ impl Watch<'_> {
         Ok(())
     }
 
-    /// Tells the receiver once of each unread log. Silence would let a node hide behind an outage.
+    /// Notifies the receiver once of each unread log. Silence would let a node hide behind an
+    /// outage.
     async fn report_unread(&mut self, uses: &Uses) -> Result<(), Failure> {
         let mut reported = BTreeSet::new();
         for unread in uses.unread() {

@@ -99,8 +99,8 @@ async fn submit_lane(operator: &Operator, batch: &[OrderFile]) -> Result<Lane, F
     Ok(lane)
 }
 
-/// Whether the order has already created its epoch. Submitting a schedule again would move the
-/// shares again.
+/// Returns whether the order has already created its epoch. Submitting a schedule again would move
+/// the shares again.
 async fn is_carried_out(operator: &Operator, entry: &OrderFile) -> Result<bool, Failure> {
     // Orders without a ceremony are idempotent, so they are simply submitted.
     let Some((name, version)) = epoch_of(&entry.order.action) else { return Ok(false) };

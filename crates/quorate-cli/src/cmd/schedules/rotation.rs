@@ -73,7 +73,7 @@ pub(crate) struct RotationStatus {
 }
 
 impl RotationStatus {
-    /// Whether operators must renew the schedule under the newest roster.
+    /// Returns whether operators must renew the schedule under the newest roster.
     pub(crate) fn waits(&self) -> bool {
         self.waits.is_some()
     }

@@ -139,7 +139,7 @@ impl Options {
         }
     }
 
-    /// Whether `--skip-moved-within` excludes a version whose epoch came from this order.
+    /// Returns whether `--skip-moved-within` excludes a version whose epoch came from this order.
     fn skips(&self, moved_by: &VerifiedOrder) -> bool {
         // A key that was recently refreshed by hand still needs its schedule.
         let same_kind = match self.change {
@@ -307,7 +307,7 @@ impl Tally {
         let absent = self.nodes(|m| &m.absent);
         let unerased = self.nodes(|m| &m.unerased);
         let rate = moved as f64 / self.seconds.max(0.001);
-        // The first line says what was done: shares moved, or orders written for signing.
+        // The first line has the result: shares moved, or orders written for signing.
         let mut lines = vec![match self.written {
             0 => format!(
                 "{} moved in {:.1} s ({rate:.0} keys/s), {} not touched, {} failed",

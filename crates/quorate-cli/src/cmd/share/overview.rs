@@ -144,7 +144,7 @@ impl Surveyed {
         self.any(|s| s.spare() < 0)
     }
 
-    /// Whether every member serves every version, regardless of other problems.
+    /// Returns whether every member serves every version, regardless of other problems.
     fn whole(&self) -> bool {
         self.status.as_ref().is_ok_and(|versions| versions.iter().all(Status::is_whole))
     }
@@ -193,7 +193,7 @@ fn hint_line(key: &KeySummary, hint: VersionHint<'_>) -> Line {
         spare_cell(hint.spare()),
         note.to_owned(),
     ];
-    // `hint` tells programs that these figures come from the listing, not from a survey.
+    // `hint` shows programs that these figures come from the listing, not from a survey.
     let json = json!({
         "key": key.name, "version": hint.version, "epoch": hint.epoch,
         "threshold": hint.threshold, "committee": hint.committee,

@@ -180,12 +180,12 @@ impl Status {
         count(self.serving()) - count(self.threshold())
     }
 
-    /// Whether fewer than `t` shares can exist, judging by the answers and the roster.
+    /// Returns whether fewer than `t` shares can exist, judging by the answers and the roster.
     pub(super) fn is_lost(&self) -> bool {
         self.serving() + self.may_come_back() < self.threshold()
     }
 
-    /// Whether every member serves it.
+    /// Returns whether every member serves it.
     pub(super) fn is_whole(&self) -> bool {
         self.serving() >= self.key.public().committee.size()
     }
@@ -197,7 +197,7 @@ impl Status {
         self.needs_attention().then(|| findings::about_keys(severity, title))
     }
 
-    /// Whether there is anything to be done.
+    /// Returns whether there is anything to be done.
     pub(super) fn needs_attention(&self) -> bool {
         !self.is_whole()
             || self.schedule_ended().is_some()
@@ -290,7 +290,7 @@ impl Status {
                 (Some(note), _, _) => note.clone(),
                 (None, true, _) => "serves it".into(),
                 (None, false, Reply::Answer(_)) => "not in the committee".into(),
-                // A silent node outside the committee says nothing about this key.
+                // A silent node outside the committee does not affect this key.
                 (None, false, Reply::Nothing(_)) => continue,
             };
             rows.push(vec![node_cell(*node), state]);

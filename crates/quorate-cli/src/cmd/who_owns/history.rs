@@ -57,7 +57,7 @@ impl History {
     }
 }
 
-/// Whether nodes certainly show this client every use. Its groups are not known here.
+/// Returns whether nodes certainly show this client every use. Its groups are not known here.
 fn reads_all(client: &Client, custody: &KeyCustody) -> bool {
     let identity = client.identity();
     let access = custody.access();

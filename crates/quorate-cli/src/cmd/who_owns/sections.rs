@@ -70,7 +70,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
     sections
         .push(Section::list("Legal processes, according to the issuer", verified.legal.clone()));
     let roster = custody.cluster.roster();
-    // The last section says who vouches for the statement.
+    // The last section lists who vouches for the statement.
     let rows = vec![
         row("Cluster", format!("{}, roster version {}", roster.cluster, roster.version)),
         row("Fingerprint", custody.cluster.fingerprint()),
@@ -157,7 +157,7 @@ fn holders(custody: &KeyCustody) -> Section {
             None => row(format!("node {}", member.index), "in no roster"),
         });
     let mut rows: Vec<_> = members.collect();
-    // Below the members, say who could use the key together, and which losses it survives.
+    // Below the members, list who could use the key together, and which losses it survives.
     let exposure = Exposure::new(roster, committee);
     let operators = names(roster.operators.iter().map(|operator| &operator.name));
     rows.extend([
