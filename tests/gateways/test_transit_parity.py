@@ -83,6 +83,8 @@ SAME = [
     ("PUT", "sign/p256", {**JWS, "batch_input": [INPUT, {"input": "!"}, INPUT]}),
     ("PUT", "sign/p256/none", INPUT),
     *[("PUT", "sign/p256", {**INPUT, option: "x"}) for option in ("hash_algorithm", "marshaling_algorithm")],
+    *[("PUT", "sign/p256", {"input": b64(bytes(range(32))), "prehashed": flag}) for flag in ("no", 2, [])],
+    ("POST", "keys/p256", {"type": "ecdsa-p256", "exportable": "FALSE"}),
     ("PUT", "verify/p256", {**INPUT, "signature": "vault:v1:YQ=="}),
     ("PUT", "verify/p256", {**INPUT, **JWS, "signature": "vault:v1:YQ"}),
     *[("PUT", f"hmac/{name}", INPUT) for name in ("mac", "mac/sha2-384", "mac/md5")],
@@ -196,6 +198,10 @@ def test_status_and_shape_match_openbao(
         ("", {"algorithm": "sha2-512"}, hashes.SHA512(), 5),
         ("", {"hash_algorithm": "sha2-224", "algorithm": "sha2-512"}, hashes.SHA224(), 5),
         ("/sha2-512", {"hash_algorithm": "sha2-224"}, hashes.SHA512(), 5),
+        ("", {"hash_algorithm": ""}, hashes.SHA256(), 5),
+        ("", {"hash_algorithm": "", "algorithm": "sha2-512"}, hashes.SHA512(), 5),
+        # This message has the length of a hash.
+        ("", {"prehashed": "FALSE"}, hashes.SHA256(), 32),
         ("/sha2-384", {"prehashed": True}, hashes.SHA384(), 5),
         # The request of SPIRE's key manager.
         (
@@ -215,7 +221,8 @@ def test_ecdsa_options_mean_the_same(
     size: int,
 ) -> None:
     message = b"m" * size
-    data = hashlib.new(algorithm.name, message).digest() if "prehashed" in options else message
+    is_prehashed = options.get("prehashed") in (True, "true")
+    data = hashlib.new(algorithm.name, message).digest() if is_prehashed else message
     for transit in (openbao.transit, gateway.transit):
         text = transit.write(f"sign/p256{suffix}", input=b64(data), **options)["signature"]
         if options is JWS:

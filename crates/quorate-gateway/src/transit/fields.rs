@@ -85,11 +85,23 @@ impl<'a> Fields<'a> {
 
     /// Returns whether a field has any value but false, zero or empty.
     pub(super) fn is_set(self, name: &str) -> bool {
+        // "0s" turns `auto_rotate_period` off.
+        self.flag(name).unwrap_or(self.0[name] != "0s")
+    }
+
+    /// Returns a boolean, which is false if the field is missing.
+    pub(super) fn flag(self, name: &str) -> Result<bool, Failure> {
+        let illegal = || Failure::invalid(format!("{name} must be true or false"));
         match &self.0[name] {
-            Value::Null | Value::Bool(false) => false,
-            // `bao write` sends booleans as strings, and "0s" turns `auto_rotate_period` off.
-            Value::String(text) => !matches!(text.as_str(), "" | "0" | "0s" | "false" | "False"),
-            value => value.as_u64() != Some(0),
+            Value::Null => Ok(false),
+            Value::Bool(flag) => Ok(*flag),
+            // `bao write` sends every value as a string. These are the spellings that Go parses.
+            Value::String(text) => match text.as_str() {
+                "" | "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
+                "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
+                _ => Err(illegal()),
+            },
+            value => value.as_u64().filter(|bit| *bit <= 1).map(|bit| bit == 1).ok_or_else(illegal),
         }
     }
 

@@ -49,11 +49,12 @@ impl Options {
         let hashing = if !scheme.is_ecdsa() {
             // OpenBao ignores both `prehashed` and the hash function for such a key.
             Hashing::Ed25519
-        } else if fields.is_set("prehashed") {
+        } else if fields.flag("prehashed")? {
             Hashing::Prehashed
         } else {
             // Unlike `hmac`, these routes take `algorithm` only as the field's former name.
-            let in_body = fields.text("hash_algorithm")?.or(fields.text("algorithm")?);
+            let names = [fields.text("hash_algorithm")?, fields.text("algorithm")?];
+            let in_body = names.into_iter().flatten().find(|name| !name.is_empty());
             let algorithm =
                 in_path.or(in_body.map_or(Some(Algorithm::Sha256), Algorithm::from_name));
             Hashing::With(algorithm.ok_or_else(|| unsupported(Algorithm::UNSUPPORTED))?)
