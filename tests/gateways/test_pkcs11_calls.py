@@ -15,7 +15,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
-from harness import PATIENCE, Cluster, Launcher, eventually, restart_under_load
+from harness import PATIENCE, Cluster, Launcher, eventually, restart_under_load, write_secret
 from pkcs11_client import (
     CKA_EC_POINT,
     CKA_LABEL,
@@ -137,6 +137,7 @@ def test_rotation_never_changes_a_handles_key(cluster: Cluster, module: Module) 
     private = module.find(key)
     public = module.find(key, CKO_PUBLIC_KEY)
     point = module.attribute(private, CKA_EC_POINT)
+    cluster.refresh(key)
     signature = module.sign(private, b"hello")
     cluster.rotate(key)
     with pytest.raises(RuntimeError, match="FUNCTION_REJECTED"):
@@ -212,6 +213,21 @@ def test_broken_call_is_repeated_and_blocks_nobody(token: Token, module: Module)
             assert not verdict.done()
             connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
             assert verdict.result() == "DEVICE_ERROR"
+
+
+def test_busy_gateway_hides_no_key(launch: Launcher, monkeypatch: pytest.MonkeyPatch) -> None:
+    module = Module(launch.path)
+    path = str(launch.path / "busy.sock")
+    monkeypatch.setenv("QUORATE_PKCS11_CONFIG", str(write_secret(launch.path / "settings", "keys = tls")))
+    monkeypatch.setenv("QUORATE_PKCS11_SOCKET", path)
+    module.call("Initialize", None)
+    body = b'{"error": "throttled"}'
+    with socket.create_server(path, family=socket.AF_UNIX) as server, ThreadPoolExecutor() as pool:
+        server.settimeout(PATIENCE)
+        search = pool.submit(module.result, "FindObjectsInit", module.session(), None, 0)
+        with server.accept()[0] as connection:
+            connection.sendall(b"HTTP/1.1 429 Busy\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+            assert search.result() == "DEVICE_ERROR"
 
 
 def test_missing_settings_and_gateways_are_explained(

@@ -121,7 +121,9 @@ fn call(settings: &Settings, name: &str, request: &Value) -> Result<Value> {
     // Never CKR_DEVICE_REMOVED: applications would give up their sessions and keys.
     let code = match word {
         "bad_signature" => return Err(CKR_SIGNATURE_INVALID.into()),
-        "denied" | "disabled" | "throttled" => CKR_FUNCTION_REJECTED,
+        "denied" | "disabled" => CKR_FUNCTION_REJECTED,
+        // Only signatures count against a grant. Other calls have met a busy gateway: an outage.
+        "throttled" if name.starts_with("sign-") => CKR_FUNCTION_REJECTED,
         "invalid" | "not_found" | "wrong_purpose" => CKR_FUNCTION_FAILED,
         _ => CKR_DEVICE_ERROR,
     };
