@@ -102,9 +102,7 @@ impl Authority {
                 "the authority's path length is {limit}, and an authority below it needs a lower one"
             )));
         }
-        for name in &certificate.subject_alt_names {
-            self.constraints.check(name)?;
-        }
+        self.constraints.check(certificate)?;
         // Verifiers would take such a certificate for a self-signed one.
         if certificate.distinguished_name == self.subject {
             return Err(invalid("the certificate needs another subject than its authority"));

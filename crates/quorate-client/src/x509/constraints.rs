@@ -5,10 +5,11 @@
 
 use super::{
     invalid,
+    names::resembles_host,
     read::{MAX_DEPTH, check_lengths},
 };
 use crate::error::Error;
-use rcgen::SanType;
+use rcgen::{CertificateParams, DnType, DnValue, IsCa, SanType};
 use std::net::IpAddr;
 use yasna::{ASN1Result, BERReader, Tag, models::TaggedDerValue};
 
@@ -37,7 +38,19 @@ impl Constraints {
     }
 
     /// Refuses a host or an address that verifiers would refuse. Other kinds of names pass.
-    pub(super) fn check(&self, name: &SanType) -> Result<(), Error> {
+    pub(super) fn check(&self, certificate: &CertificateParams) -> Result<(), Error> {
+        if let Some(host) = implied_host(certificate)
+            && !self.allow(HOST, |base| in_domain(&host.to_ascii_lowercase(), base))
+        {
+            return Err(invalid(format!(
+                "OpenSSL takes the common name {host} for a host, which the name constraints of \
+                 the authority do not permit: choose one without a dot, or add a permitted host"
+            )));
+        }
+        certificate.subject_alt_names.iter().try_for_each(|name| self.check_name(name))
+    }
+
+    fn check_name(&self, name: &SanType) -> Result<(), Error> {
         let refused = match name {
             SanType::DnsName(host) if !self.allow(HOST, |base| in_domain(host.as_str(), base)) => {
                 host.as_str().to_owned()
@@ -56,6 +69,17 @@ impl Constraints {
         (permitted.is_empty() || permitted.into_iter().any(&is_within))
             && !bases(&self.excluded, kind).into_iter().any(&is_within)
     }
+}
+
+/// Returns the common name of an end entity without hosts, if OpenSSL would check it as one.
+fn implied_host(certificate: &CertificateParams) -> Option<&str> {
+    let DnValue::Utf8String(name) = certificate.distinguished_name.get(&DnType::CommonName)? else {
+        return None;
+    };
+    let mut names = certificate.subject_alt_names.iter();
+    let has_host = names.any(|name| matches!(name, SanType::DnsName(_)));
+    let is_authority = matches!(certificate.is_ca, IsCa::Ca(_));
+    (!has_host && !is_authority && resembles_host(name)).then_some(name)
 }
 
 fn read_subtrees(reader: BERReader<'_, '_>, field: u64) -> ASN1Result<Vec<TaggedDerValue>> {

@@ -9,6 +9,8 @@ use std::str::FromStr;
 const MAX_ATTRIBUTE: usize = 64;
 /// The most bytes of a URI or a mail address.
 const MAX_NAME: usize = 512;
+/// The schemes of URIs that have no `//`.
+const OPAQUE_SCHEMES: [&str; 3] = ["urn", "sip", "sips"];
 
 /// A distinguished name, parsed from `C=CH,O=Example\, Inc.,CN=Root` or `/C=CH/CN=Root`.
 ///
@@ -107,7 +109,8 @@ impl FromStr for Name {
         alternative_name(text).map(Self).ok_or_else(|| {
             invalid(
                 "a name is a host such as www.example.org or *.example.org (in ASCII, without \
-                 port), an IP address, a mail address or a URI",
+                 port), an IP address, a mail address (without mailto:), or a URI that begins with \
+                 SCHEME://HOST, urn: or sip:",
             )
         })
     }
@@ -118,7 +121,10 @@ impl Name {
     pub(super) fn identifies_server(&self) -> bool {
         match &self.0 {
             // SPIFFE names servers by URI, but no browser compares a URL.
-            SanType::URI(uri) => !uri.as_str().to_ascii_lowercase().starts_with("http"),
+            SanType::URI(uri) => {
+                let uri = uri.as_str().to_ascii_lowercase();
+                !uri.starts_with("http") && !uri.starts_with("urn:")
+            }
             SanType::Rfc822Name(_) => false,
             _ => true,
         }
@@ -139,18 +145,46 @@ fn alternative_name(text: &str) -> Option<SanType> {
     if let Ok(address) = text.parse() {
         return Some(SanType::IpAddress(address));
     }
-    if let Some((scheme, rest)) = text.split_once("://") {
-        return (is_host(scheme) && !rest.is_empty())
-            .then_some(SanType::URI(text.try_into().ok()?));
+    if let Some((scheme, rest)) = text.split_once(':') {
+        return is_uri(scheme, rest).then_some(SanType::URI(text.try_into().ok()?));
     }
     if let Some((user, host)) = text.split_once('@') {
-        return (!user.is_empty() && is_host(host))
+        return (user.split('.').all(is_atom) && is_host(host))
             .then_some(SanType::Rfc822Name(text.try_into().ok()?));
     }
     // No verifier accepts a wildcard directly below a top-level domain.
     let host = text.strip_prefix("*.").filter(|rest| rest.contains('.')).unwrap_or(text);
     let name = text.to_ascii_lowercase().try_into().ok()?;
     is_host(host).then_some(SanType::DnsName(name))
+}
+
+/// Returns whether the parts around a colon make an absolute URI (RFC 5280, §4.2.1.6).
+fn is_uri(scheme: &str, rest: &str) -> bool {
+    let is_complete = match rest.strip_prefix("//") {
+        Some(authority) => !authority.is_empty() && !authority.starts_with(['/', '?', '#', ':']),
+        // Anything else is more likely a host with a port, or `mailto:` before an address.
+        None => !rest.is_empty() && OPAQUE_SCHEMES.contains(&scheme.to_ascii_lowercase().as_str()),
+    };
+    let is_escape = |after: &str| after.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    is_complete
+        && scheme.starts_with(|first: char| first.is_ascii_alphabetic())
+        && consists_of(scheme, b"+-.")
+        && consists_of(rest, b"-._~:/?#[]@!$&'()*+,;=%")
+        && rest.split('%').skip(1).all(is_escape)
+}
+
+/// Returns whether a text may stand between the dots of a mailbox's local part (RFC 5321, §4.1.2).
+fn is_atom(text: &str) -> bool {
+    !text.is_empty() && consists_of(text, b"!#$%&'*+-/=?^_`{|}~")
+}
+
+fn consists_of(text: &str, punctuation: &[u8]) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || punctuation.contains(&byte))
+}
+
+/// Returns whether OpenSSL takes a common name for a host: two or more labels, where `_` is a letter.
+pub(super) fn resembles_host(text: &str) -> bool {
+    text.contains('.') && text.replace('_', "a").split('.').all(is_label)
 }
 
 /// Returns whether a text is a host name (RFC 1123, §2.1).
@@ -161,7 +195,5 @@ pub(super) fn is_host(text: &str) -> bool {
 }
 
 fn is_label(label: &str) -> bool {
-    (1..=63).contains(&label.len())
-        && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-        && label.trim_matches('-') == label
+    (1..=63).contains(&label.len()) && consists_of(label, b"-") && label.trim_matches('-') == label
 }

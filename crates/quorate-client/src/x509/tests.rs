@@ -127,6 +127,29 @@ fn authority_keeps_to_its_name_constraints() {
 }
 
 #[test]
+fn common_name_counts_as_a_missing_host() {
+    let mut root = profile(Usage::Authority, "CN=Root");
+    root.permitted_domains = vec!["example.org".into()];
+    let authority = Authority::parse(&certificate(&root)).unwrap();
+    for (subject, name, is_permitted) in [
+        ("CN=Ann.Lee", "ann@example.org", false),
+        ("CN=build_1.eu2", "ann@example.org", false),
+        ("CN=Ann.Lee", "a.example.org", true),
+        ("CN=A.Example.org", "ann@example.org", true),
+        ("CN=Ann B. Lee", "ann@example.org", true),
+        ("CN=ann", "ann@example.org", true),
+    ] {
+        let leaf =
+            Profile { names: vec![name.parse().unwrap()], ..profile(Usage::Client, subject) };
+        let issuer = authority.issuer_for(&leaf.certificate_params(NOW).unwrap(), NOW);
+        assert_eq!(issuer.is_ok(), is_permitted, "{subject} with {name}");
+    }
+    let intermediate = Profile { days: 1, ..profile(Usage::Authority, "CN=Issuing.v2") };
+    let authority = Authority::parse(&certificate(&Profile { path_length: 1, ..root })).unwrap();
+    assert!(authority.issuer_for(&intermediate.certificate_params(NOW).unwrap(), NOW).is_ok());
+}
+
+#[test]
 fn contradictory_profiles_are_refused() {
     let server =
         Profile { names: vec!["a.example".parse().unwrap()], ..Profile::new([Usage::Server]) };
@@ -167,6 +190,34 @@ fn misleading_names_are_refused() {
     for subject in ["", "Root", "CN=", "CN=a,CN=b", "C=Swiss", "CN=a\nb", "X=1"] {
         assert!(subject.parse::<Subject>().is_err(), "{subject}");
     }
+}
+
+#[test]
+fn mail_addresses_and_uris_follow_their_grammar() {
+    let kind = |name: &str| match name.parse::<Name>().ok()?.0 {
+        rcgen::SanType::URI(_) => Some("uri"),
+        rcgen::SanType::Rfc822Name(_) => Some("mail"),
+        _ => Some("other"),
+    };
+    for (name, expected) in [
+        ("o'neil+ci.1@a.example", Some("mail")),
+        ("mailto:ann@a.example", None),
+        ("ann,bob@a.example", None),
+        ("ann..lee@a.example", None),
+        ("sip:ann@a.example", Some("uri")),
+        ("urn:uuid:f81d4fae-7dec-11d0-a765-00a0c91e6bf6", Some("uri")),
+        ("urn:", None),
+        ("git+ssh://ann@[::1]:22/a%20b", Some("uri")),
+        ("spiffe:///web", None),
+        ("spiffe://a.example/<name>", None),
+        ("spiffe://a.example/100%", None),
+        ("1a://a.example", None),
+    ] {
+        assert_eq!(kind(name), expected, "{name}");
+    }
+    let server =
+        Profile { names: vec!["urn:a:b".parse().unwrap()], ..Profile::new([Usage::Server]) };
+    assert!(server.certificate_params(NOW).is_err());
 }
 
 #[test]
