@@ -123,6 +123,28 @@ def with_cli(arn: str) -> Tool:
     )
 
 
+def curl(operation: str, **parameters: object) -> dict[str, str]:
+    credential = boto3.Session().get_credentials()
+    command = [program("curl"), "-sS", "--fail-with-body", "--aws-sigv4", "aws:amz:eu-west-1:kms"]
+    command += ["-u", f"{credential.access_key}:{credential.secret_key}"]
+    command += ["-H", f"X-Amz-Target: TrentService.{operation}"]
+    result = run(*command, "-d", json.dumps(parameters), os.environ["AWS_ENDPOINT_URL_KMS"], check=False)
+    if result.returncode != 0:
+        raise RuntimeError((result.stderr + result.stdout).decode())
+    return json.loads(result.stdout)
+
+
+def with_curl(arn: str) -> Tool:
+    def call(operation: str, source: str, target: str, data: bytes) -> bytes:
+        field = {source: base64.b64encode(data).decode()}
+        return base64.b64decode(curl(operation, KeyId=arn, EncryptionContext=CONTEXT, **field)[target])
+
+    return Tool(
+        lambda data: call("Encrypt", "Plaintext", "CiphertextBlob", data),
+        lambda data: call("Decrypt", "CiphertextBlob", "Plaintext", data),
+    )
+
+
 def failure_text(tool: Tool, ciphertext: bytes, caplog: pytest.LogCaptureFixture) -> str:
     """Returns what a user sees of a failed decryption. The Encryption SDK only logs the cause."""
     caplog.clear()
@@ -132,7 +154,7 @@ def failure_text(tool: Tool, ciphertext: bytes, caplog: pytest.LogCaptureFixture
     return " ".join(f"{failure.value} {caplog.text}".replace("|", "").split())
 
 
-@pytest.mark.parametrize("make_tool", [with_boto3, with_encryption_sdk, with_sops, with_cli])
+@pytest.mark.parametrize("make_tool", [with_boto3, with_encryption_sdk, with_sops, with_cli, with_curl])
 def test_client_through_the_life_of_a_key(
     cluster: Cluster, gateway: Server, make_tool: Callable[[str], Tool], caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -215,12 +237,8 @@ def test_data_keys_and_reencryption(kms: Any, key: str, other_key: str) -> None:
 
 def test_curl_gets_a_data_key_without_plaintext(key: str) -> None:
     """boto3 would hide a field that its model lacks."""
-    credential = boto3.Session().get_credentials()
-    command = [program("curl"), "-sS", "--aws-sigv4", "aws:amz:eu-west-1:kms"]
-    command += ["-u", f"{credential.access_key}:{credential.secret_key}"]
-    command += ["-H", "X-Amz-Target: TrentService.GenerateDataKeyWithoutPlaintext"]
-    command += ["-d", json.dumps({"KeyId": key, "KeySpec": "AES_256"}), os.environ["AWS_ENDPOINT_URL_KMS"]]
-    assert set(json.loads(run(*command).stdout)) == {"KeyId", "CiphertextBlob"}
+    answer = curl("GenerateDataKeyWithoutPlaintext", KeyId=key, KeySpec="AES_256")
+    assert set(answer) == {"KeyId", "CiphertextBlob"}
 
 
 def test_signatures_verify_elsewhere_and_after_rotation(kms: Any, cluster: Cluster) -> None:

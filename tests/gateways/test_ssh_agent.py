@@ -52,43 +52,57 @@ class Agent:
         verify = ("-Yverify", "-fsigners", "-Ime@example.org", "-n", namespace, "-s", signature)
         assert run("ssh-keygen", *verify, stdin=message, cwd=self.path, check=False).returncode == 0
 
+    def init_repository(self) -> None:
+        self.run("git", "init")
+        for name, value in {
+            "user.name": "Me",
+            "user.email": "me@example.org",
+            "user.signingKey": "key.pub",
+            "gpg.format": "ssh",
+            "gpg.ssh.allowedSignersFile": "signers",
+        }.items():
+            self.run("git", "config", name, value)
+
+    def commit_and_verify(self) -> None:
+        # Unlike `git commit`, these commands lock no branch, so threads can share the repository.
+        tree = self.run("git", "mktree").decode().strip()
+        commit = self.run("git", "commit-tree", "-S", "-m", secrets.token_hex(), tree).decode().strip()
+        assert self.run("git", "log", "--format=%G? %GS", commit) == b"G me@example.org\n"
+
     def generate_key(self, kind: str) -> Path:
         self.run("ssh-keygen", "-t", kind, "-N", "", "-f", kind)
         return self.path / kind
 
 
-def test_signing_follows_the_life_of_a_key(cluster: Cluster, launch: Launcher) -> None:
+@pytest.mark.parametrize("tool", ["ssh-keygen", "git"])
+def test_signing_follows_the_life_of_a_key(cluster: Cluster, launch: Launcher, tool: str) -> None:
     agent = Agent(launch)
-    agent.sign_and_verify()
+    sign = agent.sign_and_verify
+    if tool == "git":
+        agent.init_repository()
+        sign = agent.commit_and_verify
+    sign()
     cluster.refresh(agent.key)
-    agent.sign_and_verify()
+    sign()
     for obstacle, reason in (
         (cluster.grant_withdrawn(agent.key), "refused"),
         (cluster.quorum_lost(), "no quorum"),
     ):
         with obstacle, pytest.raises(RuntimeError, match="agent refused operation"):
-            agent.sign_and_verify()
+            sign()
         assert reason in agent.server.log()
     cluster.rotate(agent.key)
     with pytest.raises(RuntimeError):
-        agent.sign_and_verify()
+        sign()
     agent.export_public_key()
     eventually(lambda: agent.run("ssh-add", "-L") == agent.public_key)
-    restart_under_load(agent.server, agent.sign_and_verify)
+    restart_under_load(agent.server, sign)
 
 
 def test_grant_permits_git_and_nothing_else(cluster: Cluster, launch: Launcher) -> None:
     agent = Agent(launch)
     cluster.grant(agent.key, "--claim", "ssh.namespace=git")
-    agent.run("git", "init")
-    for name, value in {
-        "user.name": "Me",
-        "user.email": "me@example.org",
-        "user.signingKey": "key.pub",
-        "gpg.format": "ssh",
-        "gpg.ssh.allowedSignersFile": "signers",
-    }.items():
-        agent.run("git", "config", name, value)
+    agent.init_repository()
     agent.run("git", "commit", "-S", "--allow-empty", "-m", "first")
     agent.run("git", "tag", "-s", "v1", "-m", "first")
     agent.run("git", "verify-tag", "v1")
