@@ -47,7 +47,7 @@ impl Attempt {
     /// consumes the attempt, so no nonce ever answers two sets of letters.
     ///
     /// # Errors
-    /// [`AttemptError`]. A lie also erases the set-up with its culprit.
+    /// [`AttemptError`]. A lie in a sealed letter also erases the set-up with its culprit.
     pub fn advance(self, letters: &[Letter]) -> Result<Step, AttemptError> {
         let letters = self.by_peer(letters)?;
         // The crate's generator belongs to the thread. A restored snapshot would repeat its output.
