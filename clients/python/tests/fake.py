@@ -491,6 +491,8 @@ class Link:
             epoch, signers, message = read_sign_item(item)
             if epoch != public.epoch:
                 return 11
+            if node.index not in signers:
+                return 9
             own = node.nonces.pop(signers[node.index].handle, None)
             if own is None or node.forgets:
                 return 13

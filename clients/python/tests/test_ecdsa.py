@@ -79,6 +79,8 @@ class Signers(Link):
             r.kind("QECD")
             assert r.epoch() == public.epoch
             signers = r.many(3, "signers", Reader.index)
+            if node.index not in signers:
+                return 9
             task = r.u8("task")
             seed = u16(len(self.carried)) + item
             if task == Task.PRESIGN:
@@ -175,6 +177,16 @@ def test_no_two_liars_stop_signing(signers: Signers, liars: tuple[int, int]) -> 
 def test_blame_follows_the_evidence(signers: Signers, lie: Any, expected: Report) -> None:
     signers.nodes[1].lie = lie
     assert signers.sign_and_verify(b"x") == expected
+
+
+def test_only_signers_lie_by_refusing_an_item(signers: Signers) -> None:
+    def misdirect(operation: str, request: Any) -> None:
+        del request.avoid[:]
+        request.want = len(signers.nodes)
+
+    signers.question = misdirect
+    signers.nodes[1].refuse = (9, 0)
+    assert signers.sign_and_verify(b"x") == Report([2, 3, 4], liars=[1])
 
 
 def test_stalled_set_leaves_time_for_another(signers: Signers, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -403,6 +403,17 @@ def test_a_coordinator_can_neither_change_nor_replay_anything(fake: FakeCluster)
     assert not isinstance(caught.value, RefusedError) and "answered wrongly" not in str(caught.value)
 
 
+def test_misdirected_request_convicts_no_honest_node(fake: FakeCluster, link: Link) -> None:
+    def misdirect(operation: str, request: Any) -> None:
+        if operation == "sign":
+            del request.avoid[:]
+            request.want = len(fake.nodes)
+
+    link.question = misdirect
+    report = signed(client_of(fake, link), MESSAGE)
+    assert (report.nodes, report.liars) == ([1, 2, 3], [])
+
+
 @pytest.mark.parametrize("at", [10, 100, 200, 260, -1])
 def test_a_changed_answer_is_never_taken_and_another_coordinator_asked(fake: FakeCluster, at: int) -> None:
     bad, good = Link(fake, "bad"), Link(fake, "good")

@@ -209,6 +209,7 @@ class Collection:
         self.refusals: dict[int, Refusal] = {}
         self.unread: dict[int, str] = {}  # discarded replies, with the reason
         self.failures: dict[int, str] = {}
+        self.outsiders: set[int] = set()  # members that the items do not name as signers
 
     def gather(self, first: set[int] | None = None) -> dict[int, Answer]:
         """Collects answers of exactly `t` nodes of the known epoch. Begins with the given nodes, if any."""
@@ -242,6 +243,7 @@ class Collection:
 
         The reason is omitted for an unmet condition of the grant, since asking again would not help.
         """
+        self.outsiders = set(self.asking.key.committee.indices) - nodes
         # A node that hangs must leave time to ask others.
         self._ask(nodes, len(nodes), min(self.asking.left, self.asking.asker.timeout / 3))
         answers = {i: self.answers[i] for i in sorted(nodes & set(self.answers))}
@@ -351,7 +353,8 @@ class Collection:
 
     def _judge_accusers(self) -> None:
         """Checks the items that nodes called invalid, to learn whether those nodes are lying."""
-        accusers = [i for i, r in self.refusals.items() if r.reason == INVALID_ITEM]
+        # A coordinator can send the request to a member that is no signer, which rightly refuses it.
+        accusers = {i for i, r in self.refusals.items() if r.reason == INVALID_ITEM} - self.outsiders
         if not accusers:
             return
         bad = self.judge.bad_items()

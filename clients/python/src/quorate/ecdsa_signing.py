@@ -78,8 +78,7 @@ class _AnswerCheck:
         return {}
 
     def is_newer(self) -> bool:
-        # A coordinator can make an honest node refuse the item, by sending it to one that is no signer.
-        return True
+        return False
 
 
 class _Attempt:

@@ -88,6 +88,8 @@ pub(crate) struct Collection<'c, 'a> {
     failures: BTreeMap<NodeIndex, String>,
     /// Nodes whose answers were opened in this round, even wrong ones: each must be in its log.
     opened: Vec<NodeIndex>,
+    /// Members that the items do not name as signers.
+    outsiders: Vec<NodeIndex>,
 }
 
 impl<'c, 'a> Collection<'c, 'a> {
@@ -110,6 +112,7 @@ impl<'c, 'a> Collection<'c, 'a> {
             discarded: BTreeMap::new(),
             failures: BTreeMap::new(),
             opened: Vec::new(),
+            outsiders: Vec::new(),
         })
     }
 
@@ -180,8 +183,8 @@ impl<'c, 'a> Collection<'c, 'a> {
     ) -> Result<Exact, Failed> {
         self.call.journal_request(&self.signed).await?;
         let committee = self.call.key.public().committee.indices();
-        let avoid = committee.filter(|i| !set.contains(i)).collect();
-        let question = self.call.question(&self.signed, avoid, set.len());
+        self.outsiders = committee.filter(|i| !set.contains(i)).collect();
+        let question = self.call.question(&self.signed, self.outsiders.clone(), set.len());
         // If a node of this set hangs, time must remain for another set.
         let soon = Deadline::after(self.call.client.timeout / 3);
         let deadline = self.call.deadline.min(soon);
@@ -413,6 +416,8 @@ impl<'c, 'a> Collection<'c, 'a> {
         let accusers: Vec<_> = (self.refusals.values())
             .filter(|refusal| refusal.reason == RefusalReason::InvalidItem)
             .map(|refusal| refusal.node)
+            // A coordinator can send the request to an outsider, which rightly refuses it.
+            .filter(|node| !self.outsiders.contains(node))
             .collect();
         if accusers.is_empty() {
             return Ok(());

@@ -286,7 +286,8 @@ impl Node {
                 if item.epoch != epoch.public.epoch {
                     return Err(RefusalReason::NoShare);
                 }
-                let own = item.signers.iter().find(|s| s.node == self.index).unwrap();
+                let own = item.signers.iter().find(|s| s.node == self.index);
+                let own = own.ok_or(RefusalReason::InvalidItem)?;
                 let pair = drawn.waiting.remove(&own.handle.number);
                 let pair = pair.filter(|_| behaviour != Behaviour::Forgets);
                 let pair = pair.ok_or(RefusalReason::NonceGone)?;

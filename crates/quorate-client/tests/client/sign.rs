@@ -174,6 +174,23 @@ async fn a_coordinator_can_neither_change_nor_replay_anything() {
     assert!(!matches!(error, Error::Refused { .. }), "{error}");
 }
 
+/// An honest node calls an item invalid if it is not among the item's signers.
+#[tokio::test]
+async fn misdirected_request_convicts_no_honest_node() {
+    let fake = fake();
+    let mut misdirects = Coordinator::honest("misdirects", &fake);
+    misdirects.question = Some(Box::new(|question| {
+        if RequestHead::from_bytes(&question.head).unwrap().operation == Operation::Sign {
+            question.avoid.clear();
+            question.want = question.committee.len();
+        }
+    }));
+    let client = fake.client(&[Arc::new(misdirects)]);
+    fake.behave(1, Behaviour::RefusesToSign(RefusalReason::InvalidItem));
+    let report = signed(&client, &[MESSAGE]).await.unwrap();
+    assert_eq!((indices(&report.nodes), indices(&report.liars)), (vec![2, 3, 4], vec![1]));
+}
+
 #[tokio::test]
 async fn signing_respects_the_purpose_of_keys() {
     let (fake, coordinator, client) = client();
