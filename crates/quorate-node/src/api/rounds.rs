@@ -116,7 +116,7 @@ impl Api {
         let core = Arc::downgrade(&self.core);
         tokio::spawn(async move {
             let begun = Instant::now();
-            let _turn = lanes.enter(exchange.set_up()).await;
+            let _turn = lanes.enter(exchange.client(), exchange.set_up()).await;
             let _ = spawn_blocking(move || exchange.compute()).await;
             if let Some(core) = core.upgrade() {
                 core.metrics.time(ROUNDS_LABEL, begun.elapsed());

@@ -117,6 +117,10 @@ impl Exchange {
         })
     }
 
+    pub(crate) fn client(&self) -> PublicKey {
+        self.request.head.client
+    }
+
     /// Returns the peer with an index that a carrier has stated.
     pub(crate) fn peer(&self, index: u32) -> Option<NodeIndex> {
         self.peers.iter().copied().find(|peer| u32::from(peer.get()) == index)

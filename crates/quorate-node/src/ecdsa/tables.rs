@@ -22,7 +22,8 @@ use std::{
 
 /// The most epochs with pairs. A pair takes 52 kB, so this is about 200 MB at five members.
 const MAX_EPOCHS: usize = 1024;
-/// The most open exchanges of all clients. Each holds up to a few megabytes.
+/// The most open exchanges of all clients. Each holds a few megabytes, or up to 12 MiB of a
+/// hostile carrier's letters.
 const MAX_EXCHANGES: usize = 3 * MAX_OPEN;
 
 /// An epoch of a key version.
@@ -94,7 +95,7 @@ impl Tables {
     pub(super) fn open(&self, exchange: Exchange) -> Result<(), Denial> {
         let mut entries = lock(&self.0);
         // Requests that were decided together have all seen the same free room.
-        entries.check_exchanges(&exchange.request.head.client)?;
+        entries.check_exchanges(&exchange.client())?;
         entries.exchanges.insert(exchange.request.hash, Arc::new(exchange));
         Ok(())
     }
@@ -115,7 +116,7 @@ impl Tables {
         presignatures: Vec<Presignature>,
         now: Now,
     ) -> Result<Vec<PresignatureHandle>, Denial> {
-        let client = exchange.request.head.client;
+        let client = exchange.client();
         let mut entries = lock(&self.0);
         // The epoch's signer may have been dropped while the rounds ran.
         if !entries.signers.contains_key(&exchange.signers.scope) {
@@ -180,7 +181,7 @@ impl Tables {
 
 impl Entries {
     fn check_exchanges(&self, client: &PublicKey) -> Result<(), Denial> {
-        let own = self.exchanges.values().filter(|e| e.request.head.client == *client).count();
+        let own = self.exchanges.values().filter(|e| e.client() == *client).count();
         // One limit for each client and one for the node, so that no client takes all room.
         if own >= MAX_OPEN || self.exchanges.len() >= MAX_EXCHANGES {
             return Err(Denial::unlogged(RefusalReason::Busy));
