@@ -87,11 +87,29 @@ mod tests {
     use quorate_crypto::IdentityKey;
     use quorate_types::{EpochName, Hash, KeyVersion, Millis};
 
+    fn signers(key: &str, number: u64) -> Arc<SignerSet> {
+        let epoch = EpochName { number, bundle: Hash::default() };
+        let scope = Scope { key: key.parse().unwrap(), version: KeyVersion::FIRST, epoch };
+        Arc::new(SignerSet { scope, members: Vec::new() })
+    }
+
+    /// Otherwise a client could sign with one key under the grant and the log entry of another.
+    #[test]
+    fn presignature_serves_no_other_key_or_epoch() {
+        let client = IdentityKey::from_seed(&[1; 32]).public();
+        let handle = PresignatureHandle([1; 32]);
+        let now = Now { wall: Millis(0), steady: Duration::ZERO };
+        for (key, epoch, expected) in [("ca", 1, Some(())), ("web", 1, None), ("ca", 2, None)] {
+            let mut table = Presignatures::default();
+            table.insert(client, &signers("ca", 1), handle, (), now);
+            assert_eq!(table.take(&client, &signers(key, epoch), &handle, now), expected);
+            assert_eq!(table.count(), 0);
+        }
+    }
+
     #[test]
     fn presignatures_are_limited_for_each_and_all() {
-        let epoch = EpochName { number: 1, bundle: Hash::default() };
-        let scope = Scope { key: "ca".parse().unwrap(), version: KeyVersion::FIRST, epoch };
-        let signers = Arc::new(SignerSet { scope, members: Vec::new() });
+        let signers = signers("ca", 1);
         let now = Now { wall: Millis(0), steady: Duration::ZERO };
         let mut table = Presignatures::default();
         for seed in 0..64 {

@@ -14,7 +14,7 @@ use quorate_crypto::{
     ecdsa::{ROUNDS, Signer, digest},
 };
 use quorate_types::{
-    RefusalReason::{Busy, InvalidItem, NoShare, NonceGone, NotGranted, Replayed},
+    RefusalReason::{Busy, InvalidItem, NoShare, NonceGone, NotGranted, Replayed, UnknownClient},
     ecdsa::{EcdsaStatus, EcdsaTask, MAX_OPEN, MAX_PRESIGNED, PresignatureHandle},
     *,
 };
@@ -160,6 +160,16 @@ fn new_epoch_or_state_ends_open_requests() {
         assert!(rig.letters(PAIR, &ask, 0).is_empty());
         assert_eq!(rig.end(PAIR, &ask), [Err(reason), Err(reason)]);
     }
+}
+
+#[test]
+fn revoked_client_gets_no_answer_from_rounds() {
+    let rig = Rig::new(Suite::EcdsaSecp256k1);
+    let ask = rig.ask(PAIR, vec![message(b"m")]);
+    assert!(rig.send(PAIR, &ask).iter().all(Result::is_ok));
+    rig.core(0).clients.revoke(ask.head.client);
+    assert_eq!(rig.end(&[0], &ask), [Err(UnknownClient)]);
+    assert_eq!(rig.last_logged(), (Operation::Sign, Decision::Refused(UnknownClient)));
 }
 
 #[test]
