@@ -1,8 +1,8 @@
 //! The number of calls that a client admits after coordinators have refused one for overload.
 //!
-//! One refusal limits the client only for the pause that it asks for. If the overload outlasts the
-//! pause, the limit stays and grows by one for each round of served calls, like TCP's congestion
-//! window. The client then refuses surplus calls itself, at once and at no cost to the cluster.
+//! It works like TCP's congestion window. After one refusal the allowance doubles in each round of
+//! served calls, and surplus calls wait. If the overload outlasts the requested pause, it grows by
+//! one in each round, and the client refuses surplus calls itself, at no cost to the cluster.
 
 use crate::timing::OVERLOAD_MEMORY;
 use std::time::Duration;
@@ -34,11 +34,17 @@ impl Allowance {
     /// Returns the allowance after a served call; `None` once it exceeds `most`.
     pub(crate) fn after_success(mut self, most: usize) -> Option<Self> {
         self.served += usize::from(self.pause_end().is_none());
-        if self.served >= self.calls {
+        let needed = if self.is_lasting { self.calls } else { 1 };
+        if self.served >= needed {
             self.calls += 1;
             self.served = 0;
         }
         (self.calls <= most).then_some(self)
+    }
+
+    /// Returns the number of calls that may run at once, until the overload is forgotten.
+    pub(crate) fn turns(&self) -> Option<usize> {
+        self.is_recent().then_some(self.calls)
     }
 
     /// Returns the end of the requested pause, while it lasts.

@@ -1,15 +1,17 @@
 //! The queue in which a client's calls wait for their turn, first come, first served.
 //!
 //! A request is signed only when its turn has come, so it neither expires nor costs anything while
-//! it waits. A call that has no prospect of a turn is refused at once, with a time to retry.
+//! it waits. A call that has no prospect of a turn is refused at once, with a time to retry. After a
+//! coordinator has refused a call, there are only as many turns as the [`Allowance`] permits.
 
 use crate::{
     allowance::Allowance,
     error::Error,
-    timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY, OVERLOAD_TRUST},
+    timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY, OVERLOAD_MEMORY, OVERLOAD_TRUST},
 };
 use quorate_rpc::{Fault, MAX_STREAMS};
 use std::{
+    pin::pin,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -42,6 +44,8 @@ struct State {
     samples: u32,
     served_at: Option<Instant>,
     allowance: Option<Allowance>,
+    /// The turns that are out of use because of the allowance.
+    withheld: usize,
 }
 
 /// A call's place in the queue, and then its right to run.
@@ -55,14 +59,14 @@ impl Queue {
         Self { length, turns: Semaphore::new(MAX_RUNNING), state: Mutex::default() }
     }
 
-    /// Waits for a turn, at most for `patience`.
+    /// Waits for a turn: for `patience`, or for up to twice as long while other calls are served.
     pub(crate) async fn enter(&self, patience: Duration) -> Result<Place<'_>, Error> {
         // Dropping the place leaves the queue, also if this call is cancelled while it waits.
         let mut place = self.join(patience)?;
         // The semaphore hands free turns to waiting calls first, so this overtakes none.
         let permit = match self.turns.try_acquire() {
             Ok(permit) => Some(permit),
-            Err(_) => self.wait(Instant::now() + patience).await,
+            Err(_) => self.wait(patience).await,
         };
         place.turn = Some((permit.ok_or_else(|| self.lock().full())?, Instant::now()));
         Ok(place)
@@ -73,8 +77,26 @@ impl Queue {
         self.lock().served_at.is_some_and(|at| at.elapsed() < OVERLOAD_TRUST)
     }
 
-    async fn wait(&self, limit: Instant) -> Option<SemaphorePermit<'_>> {
-        let permit = timeout_at(limit, self.turns.acquire()).await.ok()?.ok()?;
+    async fn wait(&self, patience: Duration) -> Option<SemaphorePermit<'_>> {
+        let joined = Instant::now();
+        let mut limit = joined + patience;
+        // The future outlives each timeout, so the call keeps its place in the line.
+        let mut turn = pin!(self.turns.acquire());
+        let permit = loop {
+            // No event marks the expiry of an allowance, so waiting calls look for it.
+            let wake = limit.min(Instant::now() + OVERLOAD_MEMORY);
+            if let Ok(permit) = timeout_at(wake, &mut turn).await {
+                break permit.ok()?;
+            }
+            let mut state = self.lock();
+            self.adjust_turns(&mut state);
+            // A queue that has merely slowed down would otherwise refuse calls after their whole wait.
+            let progress = state.served_at.map_or(joined, |at| at.max(joined));
+            limit = (progress + patience).min(joined + 2 * patience);
+            if Instant::now() >= limit {
+                return None;
+            }
+        };
         // A refusal frees its turn at once, so a short overload would otherwise fail the whole queue.
         let allowance = self.lock().allowance;
         if let Some(until) = allowance.and_then(|allowance| allowance.pause_end()) {
@@ -96,7 +118,19 @@ impl Queue {
             return Err(state.full());
         }
         state.calls += 1;
+        self.adjust_turns(&mut state);
         Ok(Place { queue: self, turn: None })
+    }
+
+    /// Withholds free turns, or returns withheld ones, to match the allowance.
+    fn adjust_turns(&self, state: &mut State) {
+        let surplus = state.surplus_turns();
+        if state.withheld < surplus {
+            state.withheld += self.turns.forget_permits(surplus - state.withheld);
+        } else {
+            self.turns.add_permits(state.withheld - surplus);
+            state.withheld = surplus;
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -117,7 +151,7 @@ impl Place<'_> {
     pub(crate) fn note_overload(&self, pause: Duration) {
         let mut state = self.queue.lock();
         // Leave out the refused call, and those that wait: their number must shrink.
-        let running = state.calls.min(MAX_RUNNING) - 1;
+        let running = MAX_RUNNING - state.withheld - self.queue.turns.available_permits() - 1;
         state.allowance = Some(Allowance::after_refusal(state.allowance, running, pause));
     }
 }
@@ -127,27 +161,42 @@ impl Drop for Place<'_> {
         let mut state = self.queue.lock();
         state.calls -= 1;
         // A call that never got a turn says nothing about the duration of one.
-        if let Some((_, begun)) = &self.turn {
-            // The average covers about one round of turns.
-            state.duration = (state.duration * (MAX_STREAMS - 1) + begun.elapsed()) / MAX_STREAMS;
-            state.samples = state.samples.saturating_add(1);
+        let Some((permit, begun)) = self.turn.take() else { return };
+        // The average covers about one round of turns.
+        state.duration = (state.duration * (MAX_STREAMS - 1) + begun.elapsed()) / MAX_STREAMS;
+        state.samples = state.samples.saturating_add(1);
+        self.queue.adjust_turns(&mut state);
+        // A returned turn would go straight to a waiting call, before it could be withheld.
+        if state.withheld < state.surplus_turns() {
+            permit.forget();
+            state.withheld += 1;
         }
     }
 }
 
 impl State {
+    /// Returns the number of turns that exceed the allowance.
+    fn surplus_turns(&self) -> usize {
+        let allowed = self.allowance.and_then(|allowance| allowance.turns());
+        allowed.map_or(0, |allowed| MAX_RUNNING.saturating_sub(allowed))
+    }
+
+    fn turns(&self) -> usize {
+        MAX_RUNNING - self.withheld
+    }
+
     fn waiting(&self) -> usize {
         // `calls` includes those that are running.
-        self.calls.saturating_sub(MAX_RUNNING)
+        self.calls.saturating_sub(self.turns())
     }
 
     fn expected_wait(&self) -> Duration {
-        // In each average turn, `MAX_RUNNING` calls leave the queue.
-        self.duration.mul_f64(self.waiting() as f64 / MAX_RUNNING as f64)
+        // In the time of an average turn, one call leaves the queue for each turn.
+        self.duration.mul_f64(self.waiting() as f64 / self.turns() as f64)
     }
 
     fn full(&self) -> Error {
-        let cause = format!("{MAX_RUNNING} calls run and {} wait", self.waiting());
+        let cause = format!("{} calls run and {} wait", self.turns(), self.waiting());
         // By then half of the queue is free, so callers that return together find room.
         refusal(&cause, self.expected_wait() / 2)
     }
@@ -214,6 +263,50 @@ mod tests {
         };
         let calls: JoinSet<_> = (0..2000).map(|_| call(Arc::clone(&queue))).collect();
         assert_eq!(calls.join_all().await.into_iter().sum::<usize>(), MAX_RUNNING);
+    }
+
+    /// Starts calls at a coordinator that runs `capacity` of them for `millis` each and refuses the
+    /// others. Returns the number of refusals by the coordinator, and by the queue.
+    async fn backlog(count: usize, capacity: usize, millis: u64) -> (usize, usize) {
+        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let coordinator = Arc::new(Semaphore::new(capacity));
+        let call = |(queue, coordinator): (Arc<Queue>, Arc<Semaphore>)| async move {
+            let Ok(place) = queue.enter(PATIENCE).await else { return (0, 1) };
+            sleep(Duration::from_millis(1)).await;
+            let Ok(_running) = coordinator.try_acquire() else {
+                place.note_overload(Duration::from_millis(50));
+                return (1, 0);
+            };
+            sleep(Duration::from_millis(millis)).await;
+            place.note_success();
+            (0, 0)
+        };
+        let parties = std::iter::repeat_n((queue, coordinator), count);
+        let results = parties.map(call).collect::<JoinSet<_>>().join_all().await;
+        results.into_iter().fold((0, 0), |sum, (sent, local)| (sum.0 + sent, sum.1 + local))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_calls_do_not_flood_a_full_coordinator() {
+        let (by_coordinator, by_queue) = backlog(1000, 16, 100).await;
+        // 48 of the first 64 are refused, and later only the call that probes for more room.
+        assert!((48..100).contains(&by_coordinator), "{by_coordinator}");
+        assert_eq!(by_queue, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn moving_queue_doubles_the_patience_at_most() {
+        // Turns begin every 3 seconds, the last one after 18.
+        assert_eq!(backlog(8 * MAX_RUNNING, MAX_RUNNING, 3000).await, (0, MAX_RUNNING));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_call_does_not_keep_turns_withheld() {
+        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
+        sleep(Duration::from_millis(300)).await;
+        let _slow = queue.enter(PATIENCE).await.unwrap();
+        assert!(burst(&queue, 100, 1).await.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
