@@ -119,14 +119,19 @@ pub fn count(number: impl Display, singular: &str, plural: &str) -> String {
 /// Aligns rows in columns. On a narrow terminal, the widest columns move to separate lines.
 #[must_use]
 pub fn table(rows: &[Vec<String>]) -> String {
+    table_of_width(rows, terminal_width())
+}
+
+/// Returns the number of columns of stdout, which is unlimited unless it is a terminal.
+pub(crate) fn terminal_width() -> usize {
     let stdout = std::io::stdout();
     let size = if stdout.is_terminal() { tcgetwinsize(stdout).ok() } else { None };
     // A terminal of unknown size reports 0.
     let columns = size.map(|size| usize::from(size.ws_col)).filter(|columns| *columns > 0);
-    table_of_width(rows, columns.unwrap_or(usize::MAX))
+    columns.unwrap_or(usize::MAX)
 }
 
-fn table_of_width(rows: &[Vec<String>], columns: usize) -> String {
+pub(crate) fn table_of_width(rows: &[Vec<String>], columns: usize) -> String {
     let rows = rows.iter().map(|row| row.iter().map(String::as_str).collect()).collect();
     lines(rows, columns).concat().join("\n")
 }

@@ -9,7 +9,7 @@ use crate::{
     args::{Bench, Global},
     failure::Failure,
     floor::{self, Floor, micros},
-    output::{Progress, Report, table},
+    output::{Progress, Report, table_of_width, terminal_width},
     session, timing,
 };
 use serde_json::{Value, json};
@@ -77,20 +77,22 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
         }
     }
     progress.clear();
-    report(&rows)
+    report(&rows, batch_size(args))
 }
 
-fn report(rows: &[Row]) -> Result<Report, Failure> {
+fn report(rows: &[Row], batch: usize) -> Result<Report, Failure> {
     let flush = floor::flush(&std::env::temp_dir())
         .map_err(|e| Failure::io("the temporary directory", &e))?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let machine = Machine { cores: u32::try_from(cores).unwrap_or(1), flush };
-    let mut cells = vec![HEADINGS.map(String::from).to_vec()];
-    cells.extend(rows.iter().map(|row| row.cells(&machine)));
+    let cells: Vec<_> = rows.iter().map(|row| row.cells(&machine)).collect();
     let text = format!(
-        "{}\n\nTimes are milliseconds for one request. CPU counts every program on this machine.\n\
-         LEAST is the floor on {cores} cores, plus one flush of {} ms.",
-        table(&cells).trim_end(),
+        "{}\n\nTimes are milliseconds for one request. A batch has {batch} items.\n\
+         FLOOR      processor time of the cryptography alone (ECDSA: with presigning)\n\
+         CPU        processor time of every program on this machine\n\
+         OF FLOOR   throughput, as a share of what {cores} cores could do at the floor\n\
+         LEAST      the floor on {cores} cores, plus one flush of {} ms",
+        lay_out(&cells, terminal_width()),
         millis(flush),
     );
     let rows: Vec<Value> = rows.iter().map(|row| row.json(&machine)).collect();
@@ -98,6 +100,29 @@ fn report(rows: &[Row]) -> Result<Report, Failure> {
         text,
         json!({ "workload": "compare", "cores": cores, "flush_us": micros(flush), "rows": rows }),
     ))
+}
+
+/// Lays the rows out as one table, or as one for each operation if that is too wide.
+fn lay_out(rows: &[Vec<String>], width: usize) -> String {
+    let headings = HEADINGS.map(String::from).to_vec();
+    let whole = table_of_width(&[std::slice::from_ref(&headings), rows].concat(), usize::MAX);
+    if whole.lines().all(|line| line.chars().count() <= width) {
+        return whole;
+    }
+    let blocks = rows.chunk_by(|a, b| a[..2] == b[..2]).map(|rows| {
+        let first = &rows[0];
+        let cells: Vec<_> = [&headings].into_iter().chain(rows).map(|row| narrow(row)).collect();
+        let table = table_of_width(&cells, width);
+        format!("{} with key {}, floor {}\n{table}", first[1], first[0], first[4])
+    });
+    blocks.collect::<Vec<_>>().join("\n\n")
+}
+
+/// Leaves out the cells that a block's title states, and one percentile.
+fn narrow(row: &[String]) -> Vec<String> {
+    let cells = row.iter().zip(HEADINGS);
+    let kept = cells.filter(|(_, heading)| !["KEY", "OPERATION", "FLOOR", "P95"].contains(heading));
+    kept.map(|(cell, _)| cell.clone()).collect()
 }
 
 impl Row {
@@ -170,4 +195,25 @@ pub(super) fn busy_time() -> Option<Duration> {
     let [user, nice, system, _idle, _iowait, irq, softirq, ..] = ticks[..] else { return None };
     // The kernel reports hundredths of a second here, whatever its own tick is.
     Some(Duration::from_millis(10 * (user + nice + system + irq + softirq)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn narrow_terminal_gets_one_line_per_row() {
+        let rows = [
+            "demo,decrypt,1,547,0.99,2.31,27 %,1.80,2.20,2.70,1.5,2.6,0",
+            "demo,batch-decrypt,1,4676,125.00,109.00,114 %,212.00,290.00,308.00,1.5,1.3,0",
+            "demo,batch-decrypt,4,4676,125.00,109.00,114 %,212.00,290.00,308.00,1.5,-,0",
+        ];
+        let rows = rows.map(|row| row.split(',').map(String::from).collect::<Vec<_>>());
+        assert_eq!(lay_out(&rows, 120).lines().count(), 4);
+        let text = lay_out(&rows, 80);
+        let lines: Vec<_> = text.lines().collect();
+        assert_eq!(lines.len(), 8, "{text}");
+        assert_eq!(lines[4], "batch-decrypt with key demo, floor 125.00");
+        assert!(lines.iter().all(|line| line.len() <= 80), "{text}");
+    }
 }
