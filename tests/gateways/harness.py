@@ -9,6 +9,7 @@ import os
 import re
 import secrets
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -294,6 +295,19 @@ class Cluster:
                 yield
             finally:
                 self.coordinator.start()
+
+    @contextlib.contextmanager
+    def silent(self) -> Iterator[None]:
+        """Freezes the coordinator and all nodes, whose ports then accept connections and never answer."""
+        processes = [server.process for server in (self.coordinator, *self.nodes.values()) if server.process]
+        for process in processes:
+            process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for process in processes:
+                process.send_signal(signal.SIGCONT)
+            eventually(self._all_nodes_serve)
 
     def _server(self, name: str, home: str) -> Server:
         return Server([BIN / name, "run", "--home", self.path / home], self.path / f"{home}.log")

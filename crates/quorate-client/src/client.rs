@@ -134,17 +134,24 @@ impl Client {
             }
             // Encryption needs neither the cluster nor a grant, so the pin is enough.
             Err(error) if error.is_outage() || error.is_denied() => {
-                // Keys are pinned under their own names, so an alias needs its pin too.
-                let mut name = name;
-                if let Some(key) = self.0.pinned_alias(&name)? {
-                    name = key;
-                }
-                match self.0.pins.newest(&name)? {
-                    Some(version) => self.0.pinned_key(&name, version)?.ok_or(error),
-                    None => Err(error),
-                }
+                self.pinned_key(name.as_str())?.ok_or(error)
             }
             other => other,
+        }
+    }
+
+    /// Returns the newest pinned version of a key, by its name or an alias, without asking the
+    /// cluster. The key may have been rotated since it was pinned.
+    ///
+    /// # Errors
+    /// If the name is invalid, or a pin is unreadable or does not verify.
+    pub fn pinned_key(&self, name: &str) -> Result<Option<Key>, Error> {
+        let name = key_name(name)?;
+        // Keys are pinned under their own names, so an alias needs its pin too.
+        let name = self.0.pinned_alias(&name)?.unwrap_or(name);
+        match self.0.pins.newest(&name)? {
+            Some(version) => self.0.pinned_key(&name, version),
+            None => Ok(None),
         }
     }
 

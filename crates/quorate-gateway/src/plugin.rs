@@ -7,7 +7,10 @@ use crate::{
     base::{Backend, ClientSettings},
     process,
 };
-use std::io::{self, Read};
+use std::{
+    io::{self, Read},
+    time::Duration,
+};
 
 /// The tool only shows an error's text.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -18,8 +21,9 @@ fn with_backend<T>(
     request: impl AsyncFnOnce(Backend) -> Result<T>,
 ) -> Result<T> {
     process::harden()?;
+    // No refresh follows here, so behind a slow link an early use of pins would miss every rotation.
     tokio::runtime::Runtime::new()?
-        .block_on(async { request(Backend::new(settings.open()?)).await })
+        .block_on(async { request(Backend::new(settings.open()?, Duration::MAX)).await })
 }
 
 fn read_stdin(max: usize) -> Result<Vec<u8>> {

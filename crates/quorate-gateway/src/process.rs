@@ -3,7 +3,7 @@
 use crate::{
     base::{Backend, Door, Listener, Metrics, Shutdown, StartError},
     config::{Config, LogFormat, Shared},
-    timing::{DEFAULT_REFRESH_MS, EXIT_TIMEOUT},
+    timing::{DEFAULT_REFRESH_MS, EXIT_TIMEOUT, PATIENCE_DIVISOR},
 };
 use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
 use std::{
@@ -62,7 +62,7 @@ async fn serve(Config { shared, doors }: Config) -> Result<(), StartError> {
     if !(10..=60_000).contains(&refresh_ms) {
         return Err(StartError::config("--refresh-ms must be between 10 and 60000"));
     }
-    let backend = Backend::new(shared.client.open()?);
+    let backend = Backend::new(shared.client.open()?, shared.client.timeout() / PATIENCE_DIVISOR);
     let metrics = Arc::new(Metrics::new());
     let shutdown = Shutdown::default();
     shutdown.spawn(backend.clone().refresh_every(Duration::from_millis(refresh_ms)));

@@ -10,7 +10,7 @@ mod wire;
 
 use crate::{
     base::{Door, Failure, FailureKind, Peer, Socket, StartError, Stream},
-    timing::AGENT_TRANSFER,
+    timing::{AGENT_FIRST_LIST_FACTOR, AGENT_LIST_DIVISOR, AGENT_TRANSFER},
 };
 use quorate_client::{EncryptionContext, Key, KeyName, Purpose, Suite, ecdsa::Input};
 use std::{
@@ -19,7 +19,8 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
+    sync::watch,
+    time::{Instant, timeout, timeout_at},
 };
 use wire::Request;
 use zeroize::Zeroizing;
@@ -44,8 +45,14 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
         door.check_key(name, Purpose::Sign);
     }
     let listener = settings.socket.bind()?;
-    let agent =
-        Arc::new(Agent { door: door.clone(), configured: settings.key, offered: Mutex::default() });
+    let agent = Arc::new(Agent {
+        door: door.clone(),
+        configured: settings.key,
+        offered: Mutex::default(),
+        update: Mutex::default(),
+    });
+    // The first login then finds a list, even if an outage has begun since.
+    agent.begin_update();
     door.serve_streams(listener, move |stream, peer| Arc::clone(&agent).converse(stream, peer));
     Ok(())
 }
@@ -55,6 +62,24 @@ struct Agent {
     configured: Vec<String>,
     /// The keys of the last listing. A request to sign names a key only by its public key.
     offered: Mutex<Vec<Identity>>,
+    /// The last update of `offered`, which may still run.
+    update: Mutex<Option<Update>>,
+}
+
+/// A listing of the cluster's keys, which runs in the background. Concurrent requests share it.
+#[derive(Clone)]
+struct Update {
+    start: Instant,
+    result: watch::Receiver<Option<Result<(), Failure>>>,
+}
+
+impl Update {
+    async fn finish(mut self) -> Result<(), Failure> {
+        let result = self.result.wait_for(Option::is_some).await.ok().and_then(|end| end.clone());
+        result.unwrap_or_else(|| {
+            Err(Failure::new(FailureKind::Unavailable, "the gateway is stopping"))
+        })
+    }
 }
 
 /// A key that the agent offers.
@@ -98,7 +123,7 @@ impl Agent {
         }
     }
 
-    async fn respond(&self, message: &[u8], peer: &Peer) -> Option<Vec<u8>> {
+    async fn respond(self: &Arc<Self>, message: &[u8], peer: &Peer) -> Option<Vec<u8>> {
         match Request::parse(message) {
             Some(Request::List) => self.door.observe("list", self.list()).await.ok(),
             Some(Request::Sign { public_key, data }) => {
@@ -112,18 +137,41 @@ impl Agent {
         }
     }
 
-    async fn list(&self) -> Result<Vec<u8>, Failure> {
-        self.update_offered().await?;
+    async fn list(self: &Arc<Self>) -> Result<Vec<u8>, Failure> {
+        let patience = self.door.backend().patience();
+        let has_list = !self.offered().is_empty();
+        let wait = if has_list {
+            patience / AGENT_LIST_DIVISOR
+        } else {
+            patience * AGENT_FIRST_LIST_FACTOR
+        };
+        let update = self.begin_update();
+        // The wait counts from the update's start, so in a silent outage most listings have none.
+        match timeout_at(update.start + wait, update.finish()).await {
+            Ok(result) => result?,
+            Err(_) if has_list => {}
+            Err(_) => {
+                return Err(Failure::new(
+                    FailureKind::Unavailable,
+                    "the cluster has not listed its keys yet",
+                ));
+            }
+        }
         let offered = self.offered();
         Ok(wire::identities(
             offered.iter().map(|Identity { key, blob }| (blob.as_slice(), key.name().as_str())),
         ))
     }
 
-    async fn sign(&self, public_key: &[u8], data: &[u8], peer: &Peer) -> Result<Vec<u8>, Failure> {
+    async fn sign(
+        self: &Arc<Self>,
+        public_key: &[u8],
+        data: &[u8],
+        peer: &Peer,
+    ) -> Result<Vec<u8>, Failure> {
         // A client may remember a key from before the gateway's start, and not list keys again.
         if self.find(public_key).is_none() {
-            self.update_offered().await?;
+            self.begin_update().finish().await?;
         }
         let key = self.find(public_key).ok_or_else(|| {
             Failure::new(FailureKind::Denied, "the agent does not offer this key; was it rotated?")
@@ -150,9 +198,33 @@ impl Agent {
         Some(offered.iter().find(|identity| identity.blob == public_key)?.key.clone())
     }
 
+    /// Returns the running update, or else a new one.
+    fn begin_update(self: &Arc<Self>) -> Update {
+        let mut last = self.update.lock().unwrap_or_else(PoisonError::into_inner);
+        // The task holds the sender, so a closed channel means that it has ended.
+        if let Some(running) = last.as_ref().filter(|update| update.result.has_changed().is_ok()) {
+            return running.clone();
+        }
+        let (sender, result) = watch::channel(None);
+        let agent = Arc::clone(self);
+        self.door.spawn(async move {
+            sender.send_replace(Some(agent.update_offered().await));
+        });
+        last.insert(Update { start: Instant::now(), result }).clone()
+    }
+
     async fn update_offered(&self) -> Result<(), Failure> {
         match self.current_keys().await {
-            Ok(keys) => *self.offered() = keys,
+            Ok(keys) => {
+                let count = keys.len();
+                let before = std::mem::replace(&mut *self.offered(), keys).len();
+                if count > MAX_HARMLESS_KEYS && count != before {
+                    tracing::warn!(
+                        keys = count,
+                        "sshd may refuse logins after trying so many keys; choose some with --key"
+                    );
+                }
+            }
             // With an empty list, OpenSSH would report an outage as a missing private key.
             Err(failure)
                 if failure.kind == FailureKind::Unavailable && !self.offered().is_empty() => {}
@@ -196,5 +268,7 @@ impl Agent {
 
 /// The suites whose signatures OpenSSH verifies.
 const SUITES: [&str; 2] = [Suite::FrostEd25519.as_str(), Suite::EcdsaP256.as_str()];
+/// ssh tries each offered key, and sshd's default `MaxAuthTries` ends a login at the sixth failure.
+const MAX_HARMLESS_KEYS: usize = 5;
 /// The longest message in bytes, as in OpenSSH's agent.
 const MAX_MESSAGE: usize = 256 * 1024;

@@ -51,6 +51,16 @@ pub(crate) const SIGNATURE_RETENTION: Duration =
 
 // The view of the cluster
 
+/// The time for a request at one coordinator, as in the SDK.
+pub(crate) const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+/// A lookup counts as an outage after this part of the timeout. That is 2 s by default: many round
+/// trips, and less than the 3 s of Kubernetes.
+pub(crate) const PATIENCE_DIVISOR: u32 = 5;
+/// The ssh-agent waits this part of that patience for a new list of keys, before it answers with
+/// the last one. Every login waits for the list, even one with another key.
+pub(crate) const AGENT_LIST_DIVISOR: u32 = 4;
+/// The multiple of the patience for which it waits if it has no list. The first one connects.
+pub(crate) const AGENT_FIRST_LIST_FACTOR: u32 = 2;
 /// The pause between refreshes: short enough for Kubernetes, which
 /// polls an unhealthy plugin every ten seconds.
 pub(crate) const DEFAULT_REFRESH_MS: u64 = 5000;
@@ -69,6 +79,9 @@ pub(crate) const XKS_LIST_RETRY: Duration = Duration::from_secs(3);
 pub(crate) const WARNING_PAUSE: Duration = Duration::from_secs(10);
 /// The warning begins this long before a certificate ends. ACME clients renew earlier.
 pub(crate) const EXPIRY_NOTICE: time::Duration = time::Duration::days(14);
+/// A client's certificate also must be in this last part of its life. Short-lived ones are renewed
+/// earlier, and would otherwise cause warnings all the time.
+pub(crate) const CLIENT_EXPIRY_DIVISOR: u32 = 5;
 /// The pause between two looks at the certificate, and so between two warnings.
 pub(crate) const EXPIRY_CHECK: Duration = Duration::from_secs(3600);
 /// The pause between two looks at files that no request reads. Scrapes are rarely more frequent.

@@ -3,6 +3,9 @@
 //! Looking up a key costs a round trip, as much as using it. So the keys in use and the nodes'
 //! health are cached and refreshed in the background. The cache holds public values only and
 //! permits nothing: the nodes decide every request.
+//!
+//! A silent cluster fails a lookup only after several timeouts. So a lookup outlives its caller,
+//! and operations that need no node go on with the key's pin in the meantime.
 
 use super::{Failure, FailureKind, Health, grant};
 use crate::timing::{GRANT_CHECK, KEY_IDLE};
@@ -11,10 +14,15 @@ use quorate_client::{
 };
 use std::{
     collections::HashMap,
+    pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{
+    sync::{Semaphore, mpsc, watch},
+    task::JoinSet,
+    time::timeout,
+};
 
 /// The SDK's client with cached keys and health. Clones share everything.
 #[derive(Clone)]
@@ -24,6 +32,9 @@ pub(crate) struct Backend {
     keys: Arc<Mutex<HashMap<String, CachedKey>>>,
     /// `None` until the first check has ended.
     health: watch::Sender<Option<Arc<Health>>>,
+    /// The time after which an unanswered lookup counts as an outage, until it ends.
+    patience: Duration,
+    lookups: Arc<Semaphore>,
 }
 
 struct CachedKey {
@@ -36,9 +47,26 @@ struct CachedKey {
     grant_checked: Option<Instant>,
 }
 
+impl CachedKey {
+    fn new(newest: Key) -> Self {
+        Self {
+            newest,
+            state: None,
+            last_used: Instant::now(),
+            grant_end: None,
+            grant_checked: None,
+        }
+    }
+}
+
 impl Backend {
-    pub(crate) fn new(client: Client) -> Self {
-        Self { client, keys: Arc::default(), health: watch::Sender::default() }
+    pub(crate) fn new(client: Client, patience: Duration) -> Self {
+        let lookups = Arc::new(Semaphore::new(MAX_LOOKUPS));
+        Self { client, keys: Arc::default(), health: watch::Sender::default(), patience, lookups }
+    }
+
+    pub(crate) fn patience(&self) -> Duration {
+        self.patience
     }
 
     /// Returns the client without claims. Requests of callers go through [`super::Door::client`].
@@ -52,32 +80,12 @@ impl Backend {
             cached.last_used = Instant::now();
             return Ok(cached.newest.clone());
         }
-        self.fresh_key(name).await
+        self.look_up(name, Self::fetch_key, |backend, name| backend.cache_pin(name).map(Ok)).await
     }
 
     /// Asks the cluster for the newest version of a key. In an outage that is the newest pinned one.
     pub(crate) async fn fresh_key(&self, name: &str) -> Result<Key, Failure> {
-        // No lock is held during the lookup, so the entry may have changed when it returns.
-        let key = self.client.key(name).await?;
-        let mut cache = self.cache();
-        if let Some(cached) = cache.get_mut(name) {
-            // A slow lookup must not undo a rotation that a faster one has seen.
-            if cached.newest.name() != key.name() || cached.newest.version() <= key.version() {
-                cached.newest = key;
-            }
-            return Ok(cached.newest.clone());
-        }
-        if cache.len() < MAX_KEYS {
-            let cached = CachedKey {
-                newest: key.clone(),
-                state: None,
-                last_used: Instant::now(),
-                grant_end: None,
-                grant_checked: None,
-            };
-            cache.insert(name.to_owned(), cached);
-        }
-        Ok(key)
+        self.look_up(name, Self::fetch_key, |_, _| None).await
     }
 
     /// Returns one version of a key; 0 means the newest.
@@ -145,7 +153,7 @@ impl Backend {
         self.key(name).await?;
         let state = match self.cached_state(name) {
             Some(state) => state?,
-            None => self.fresh_state(name).await?,
+            None => self.look_up(name, Self::fetch_state, Self::cache_silence).await?,
         };
         Ok(state.deletion.is_none() && !state.disabled.includes(key.version()))
     }
@@ -225,9 +233,9 @@ impl Backend {
     }
 
     async fn refresh_key(self, name: String) {
-        let mut failure = self.fresh_key(&name).await.err();
+        let mut failure = self.clone().fetch_key(name.clone()).await.err();
         if failure.is_none() && self.cached_state(&name).is_some() {
-            failure = self.fresh_state(&name).await.err();
+            failure = self.clone().fetch_state(name.clone()).await.err();
         }
         if failure.is_none() {
             self.refresh_grant(&name).await;
@@ -259,15 +267,90 @@ impl Backend {
         self.cache().get(name)?.state.clone()
     }
 
-    async fn fresh_state(&self, name: &str) -> Result<SetKeyState, Failure> {
-        let state = self.client.key_state(name).await.map(|key| key.state).map_err(Failure::from);
+    /// Runs `fetch` in a task of its own, so that it fills the cache even if the caller gives up.
+    /// Once the patience is over, `stand_in` may answer in its place.
+    async fn look_up<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+        &self,
+        name: &str,
+        fetch: fn(Self, String) -> F,
+        stand_in: fn(&Self, &str) -> Option<Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let place = Arc::clone(&self.lookups).acquire_owned().await;
+        let (sender, mut results) = mpsc::unbounded_channel();
+        let (backend, name) = (self.clone(), name.to_owned());
+        tokio::spawn(async move {
+            let mut lookup = pin!(fetch(backend.clone(), name.clone()));
+            let result = match timeout(backend.patience, &mut lookup).await {
+                Ok(result) => result,
+                Err(_) => {
+                    if let Some(result) = stand_in(&backend, &name) {
+                        let _ = sender.send(result);
+                    }
+                    lookup.await
+                }
+            };
+            // The caller takes only the first result, and may have left.
+            let _ = sender.send(result);
+            drop(place);
+        });
+        let aborted = || Err(Failure::new(FailureKind::Internal, "a key's lookup was aborted"));
+        results.recv().await.unwrap_or_else(aborted)
+    }
+
+    async fn fetch_key(self, name: String) -> Result<Key, Failure> {
+        // No lock is held during the lookup, so the entry may have changed when it returns.
+        let key = self.client.key(&name).await?;
+        let mut cache = self.cache();
+        if let Some(cached) = cache.get_mut(&name) {
+            // A slow lookup must not undo a rotation that a faster one has seen.
+            if cached.newest.name() != key.name() || cached.newest.version() <= key.version() {
+                cached.newest = key;
+            }
+            return Ok(cached.newest.clone());
+        }
+        if cache.len() < MAX_KEYS {
+            cache.insert(name, CachedKey::new(key.clone()));
+        }
+        Ok(key)
+    }
+
+    /// Caches a key's pin, if its public key is of use without the nodes.
+    fn cache_pin(&self, name: &str) -> Option<Key> {
+        // The lookup reports a damaged pin when it ends.
+        let key = self.client.pinned_key(name).ok()??;
+        if !matches!(key.public().purpose, Purpose::Decrypt | Purpose::Sign) {
+            return None;
+        }
+        let mut cache = self.cache();
+        if cache.len() >= MAX_KEYS {
+            return Some(key);
+        }
+        // Another lookup may have been answered, and the pin must not replace its result.
+        Some(cache.entry(name.to_owned()).or_insert_with(|| CachedKey::new(key)).newest.clone())
+    }
+
+    async fn fetch_state(self, name: String) -> Result<SetKeyState, Failure> {
+        let state = self.client.key_state(&name).await.map(|key| key.state).map_err(Failure::from);
+        let is_unknown = |state: &Result<SetKeyState, Failure>| {
+            state.as_ref().is_err_and(|failure| failure.kind == FailureKind::Unavailable)
+        };
         // A failure never replaces a known state: a disabled key stays disabled in an outage.
-        if let Some(cached) = self.cache().get_mut(name)
-            && (state.is_ok() || cached.state.is_none())
+        if let Some(cached) = self.cache().get_mut(&name)
+            && (state.is_ok() || cached.state.as_ref().is_none_or(is_unknown))
         {
             cached.state = Some(state.clone());
         }
         state
+    }
+
+    /// Caches an outage as a key's state, unless another lookup has been answered.
+    fn cache_silence(&self, name: &str) -> Option<Result<SetKeyState, Failure>> {
+        let message = format!("the cluster has not reported the state of key {name}");
+        let silence = Err(Failure::new(FailureKind::Unavailable, message));
+        Some(match self.cache().get_mut(name) {
+            Some(cached) => cached.state.get_or_insert(silence).clone(),
+            None => silence,
+        })
     }
 
     fn cache(&self) -> MutexGuard<'_, HashMap<String, CachedKey>> {
@@ -290,5 +373,7 @@ pub(crate) fn refuse_alias(name: &str, key: Key) -> Result<Key, Failure> {
 const WARM_KEYS: usize = 64;
 /// Cached keys. Further ones work too, with a lookup for each request.
 const MAX_KEYS: usize = 1024;
+/// Lookups at a time for callers, including those who have left. Further callers wait.
+const MAX_LOOKUPS: usize = 4096;
 /// Lookups at a time during a refresh, which must leave the coordinator to real requests.
 const PARALLEL_LOOKUPS: usize = 8;

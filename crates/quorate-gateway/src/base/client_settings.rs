@@ -1,6 +1,7 @@
 //! The gateway's identity and its way to the cluster.
 
 use super::{StartError, reload::read_secret};
+use crate::timing::DEFAULT_TIMEOUT_MS;
 use quorate_client::{Client, Endpoint};
 use serde::Deserialize;
 use std::{path::PathBuf, time::Duration};
@@ -58,13 +59,14 @@ impl ClientSettings {
             }
             builder = builder.direct();
         }
-        if let Some(timeout_ms) = self.timeout_ms {
-            if !(1..=60_000).contains(&timeout_ms) {
-                return Err(StartError::config("--timeout-ms must be between 1 and 60000"));
-            }
-            builder = builder.timeout(Duration::from_millis(timeout_ms));
+        if self.timeout_ms.is_some_and(|timeout_ms| !(1..=60_000).contains(&timeout_ms)) {
+            return Err(StartError::config("--timeout-ms must be between 1 and 60000"));
         }
-        builder.build().map_err(StartError::config)
+        builder.timeout(self.timeout()).build().map_err(StartError::config)
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS))
     }
 
     /// Takes the missing settings from `fallback`.
