@@ -282,3 +282,24 @@ def test_public_keys_encrypt_in_outages_unless_disabled(cluster: Cluster, transi
     assert eventually(lambda: transit.write(f"decrypt/{key}", ciphertext=ciphertext)) == {"plaintext": "YQ=="}
     cluster.operator("key", "disable", key)
     eventually(lambda: "disabled" in transit.request("PUT", f"encrypt/{key}", {"plaintext": ""}).text)
+
+
+def test_used_up_limit_keeps_a_batchs_results(cluster: Cluster, transit: Transit) -> None:
+    key = cluster.create_key()
+    items = [{"plaintext": b64(b"%d" % n), "context": b64(b"tenant-%d" % n)} for n in range(30)]
+    rows = transit.write(f"encrypt/{key}", batch_input=items)["batch_results"]
+    batch = [{"ciphertext": row["ciphertext"], "context": items[n]["context"]} for n, row in enumerate(rows)]
+    # Each node counts for itself, and a day can end meanwhile: at most 24 items pass.
+    cluster.grant(key, "--per-day=8")
+    body = {"batch_input": batch, "partial_failure_response_code": 207}
+    response = transit.request("PUT", f"decrypt/{key}", body)
+    assert response.status_code == 207 and 0 < int(response.headers["Retry-After"]) <= 86_400
+    for item, row in zip(items, response.json()["data"]["batch_results"], strict=True):
+        assert row["plaintext"] == ("" if "error" in row else item["plaintext"])
+
+    def refusal() -> requests.Response:
+        response = transit.request("PUT", f"decrypt/{key}", body)
+        assert response.status_code == 429
+        return response
+
+    assert 0 < int(eventually(refusal).headers["Retry-After"]) <= 86_400

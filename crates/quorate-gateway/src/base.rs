@@ -23,7 +23,7 @@ pub(crate) use backend::{Backend, refuse_alias};
 pub(crate) use client_settings::ClientSettings;
 pub(crate) use context::{Protocol, caller_context};
 pub(crate) use door::Door;
-pub(crate) use failure::{Failure, FailureKind, Outcome};
+pub(crate) use failure::{Failure, FailureKind, Outcome, RetryHeader};
 pub(crate) use health::{Health, Quorum, is_serving};
 pub(crate) use http::{Meter, body_failure, is_from_browser, json_response, read_body};
 pub(crate) use listen::{Access, Listen, Listener, Peer, Socket, Stream};

@@ -196,10 +196,11 @@ struct JsonError(Failure);
 
 impl IntoResponse for JsonError {
     fn into_response(self) -> HttpResponse {
-        let Failure { kind, message } = self.0;
+        let retry = self.0.retry_header();
+        let Failure { kind, message, .. } = self.0;
         let challenge = (kind == FailureKind::Unauthenticated)
             .then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
         let body = serde_json::json!({ "error": kind.as_str(), "message": message });
-        (challenge, json_response(kind.http_status(), &body)).into_response()
+        (challenge, retry, json_response(kind.http_status(), &body)).into_response()
     }
 }

@@ -1,8 +1,8 @@
 //! The classification of failed requests, which each door translates into its protocol.
 
-use http::StatusCode;
+use http::{HeaderName, StatusCode, header::RETRY_AFTER};
 use quorate_client::{CodecError, Error, ErrorKind};
-use std::fmt::Display;
+use std::{fmt::Display, time::Duration};
 use tonic::Code;
 
 /// A failed request. The message is for the caller and the log, and contains no secret.
@@ -11,6 +11,8 @@ use tonic::Code;
 pub(crate) struct Failure {
     pub(crate) kind: FailureKind,
     pub(crate) message: String,
+    /// The time until a used-up limit is reset, or the pause that the cluster has asked for.
+    pub(crate) retry_after: Option<Duration>,
 }
 
 /// The cause of a failure: first the caller's, then the cluster's, then ours.
@@ -46,6 +48,9 @@ pub(crate) enum FailureKind {
     Internal,
 }
 
+/// The header `Retry-After` as a part of a response.
+pub(crate) type RetryHeader = [(HeaderName, String); 1];
+
 /// An error that metrics and logs can classify.
 pub(crate) trait Outcome: Display {
     fn kind(&self) -> FailureKind;
@@ -53,11 +58,18 @@ pub(crate) trait Outcome: Display {
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string() }
+        Self { kind, message: message.to_string(), retry_after: None }
     }
 
     pub(crate) fn invalid(message: impl Display) -> Self {
         Self::new(FailureKind::Invalid, message)
+    }
+
+    /// Returns the header `Retry-After`, if the pause is known.
+    pub(crate) fn retry_header(&self) -> Option<RetryHeader> {
+        // Round up, so that the caller does not return too early.
+        let seconds = self.retry_after?.as_millis().div_ceil(1000).max(1);
+        Some([(RETRY_AFTER, seconds.to_string())])
     }
 }
 
@@ -124,7 +136,7 @@ impl From<Error> for Failure {
             ErrorKind::Tampering => FailureKind::Verification,
             _ => FailureKind::Internal,
         };
-        Self::new(kind, error)
+        Self { retry_after: error.retry_after(), ..Self::new(kind, error) }
     }
 }
 

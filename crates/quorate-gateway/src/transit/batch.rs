@@ -4,7 +4,7 @@ use super::{
     fields::Fields,
     reply::{self, Reply},
 };
-use crate::base::Failure;
+use crate::base::{Failure, FailureKind};
 use futures_util::future::try_join_all;
 use http::StatusCode;
 use serde_json::Value;
@@ -63,6 +63,13 @@ impl<'a> Batch<'a> {
         if self.is_single {
             return results.remove(0).map(Reply::data);
         }
+        let throttled = first_throttled(&results);
+        // Only a request without any result gets 429: clients repeat it, and would drop results
+        // that have counted against the limit.
+        if let Some(failure) = throttled.filter(|_| results.iter().all(Result::is_err)) {
+            return Err(failure.clone());
+        }
+        let retry = throttled.and_then(Failure::retry_header);
         let status = match results.iter().filter(|result| result.is_err()).count() {
             0 => StatusCode::OK,
             failed if failed < results.len() => self.partial_failure,
@@ -79,7 +86,7 @@ impl<'a> Batch<'a> {
             row
         });
         let data = Value::from_iter([("batch_results", Value::from_iter(rows))]);
-        Ok(Reply::data(data).with_status(status))
+        Ok(Reply::data(data).with_status(status).with_retry(retry))
     }
 }
 
@@ -88,6 +95,7 @@ impl<'a> Batch<'a> {
 ///
 /// # Errors
 /// A failure that the items did not cause, such as an outage or a refusal, fails the whole batch.
+/// A used-up limit fails only the groups that it refuses, and those that have not begun.
 pub(super) async fn in_groups<P: Ord, I, O, F>(
     items: Results<(P, I)>,
     work: impl Fn(P, Vec<I>) -> F,
@@ -117,9 +125,22 @@ where
             let (positions, inputs) = members.into_iter().unzip();
             round.push(with_positions(positions, work(parameters, inputs)));
         }
-        results.extend(try_join_all(round).await?.into_iter().flatten());
+        let ended: Vec<_> = try_join_all(round).await?.into_iter().flatten().collect();
+        if let Some(failure) = first_throttled(ended.iter().map(|(_, result)| result)) {
+            // Nodes would have to log a refusal for each of the remaining groups.
+            let rest = std::mem::take(&mut groups).into_values().flatten();
+            results.extend(rest.map(|(position, _)| (position, Err(failure.clone()))));
+        }
+        results.extend(ended);
     }
     Ok(results.into_values().collect())
+}
+
+fn first_throttled<'a, T: 'a>(
+    results: impl IntoIterator<Item = &'a Result<T, Failure>>,
+) -> Option<&'a Failure> {
+    let mut failures = results.into_iter().filter_map(|result| result.as_ref().err());
+    failures.find(|failure| failure.kind == FailureKind::Throttled)
 }
 
 /// Pairs the results of one group with their positions in the batch.
@@ -129,8 +150,11 @@ async fn with_positions<O>(
 ) -> Result<Vec<(usize, Result<O, Failure>)>, Failure> {
     match work.await {
         Ok(results) => Ok(positions.into_iter().zip(results).collect()),
-        // The group's own input is at fault, so the other groups may still succeed.
-        Err(failure) if reply::status(failure.kind) == StatusCode::BAD_REQUEST => {
+        // The group's own input is at fault, or it was late for a limit. Others may still succeed.
+        Err(failure)
+            if reply::status(failure.kind) == StatusCode::BAD_REQUEST
+                || failure.kind == FailureKind::Throttled =>
+        {
             Ok(positions.into_iter().map(|position| (position, Err(failure.clone()))).collect())
         }
         Err(failure) => Err(failure),
@@ -143,7 +167,6 @@ const PARALLEL_GROUPS: usize = 8;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::FailureKind;
 
     /// Echoes 100 numbers in 20 groups, of which one fails.
     async fn echo(kind: FailureKind) -> Result<Results<u32>, Failure> {
@@ -162,6 +185,13 @@ mod tests {
     async fn results_keep_the_order_of_items() {
         let results = echo(FailureKind::Invalid).await.unwrap();
         let expected = (0..100).map(|number| (number % 20 != 7).then_some(number));
+        assert!(results.into_iter().map(Result::ok).eq(expected));
+    }
+
+    #[tokio::test]
+    async fn limit_keeps_results_and_ends_the_batch() {
+        let results = echo(FailureKind::Throttled).await.unwrap();
+        let expected = (0..100).map(|number| (number % 20 < 7).then_some(number));
         assert!(results.into_iter().map(Result::ok).eq(expected));
     }
 

@@ -1,7 +1,7 @@
 //! Responses in OpenBao's envelopes.
 
 use super::fields::SecretJson;
-use crate::base::{Failure, FailureKind, json_response};
+use crate::base::{Failure, FailureKind, RetryHeader, json_response};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use quorate_client::Millis;
@@ -11,12 +11,13 @@ use serde_json::{Value, json};
 pub(super) struct Reply {
     status: StatusCode,
     body: SecretJson,
+    retry: Option<RetryHeader>,
 }
 
 impl Reply {
     /// Returns a reply without an envelope.
     pub(super) fn bare(status: StatusCode, body: Value) -> Self {
-        Self { status, body: SecretJson(body) }
+        Self { status, body: SecretJson(body), retry: None }
     }
 
     /// Returns the envelope of a success.
@@ -47,6 +48,10 @@ impl Reply {
     pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self { status, ..self }
     }
+
+    pub(super) fn with_retry(self, retry: Option<RetryHeader>) -> Self {
+        Self { retry, ..self }
+    }
 }
 
 impl From<Failure> for Reply {
@@ -54,6 +59,7 @@ impl From<Failure> for Reply {
         // Clients recognize a refusal by OpenBao's words.
         let prefix = if failure.kind == FailureKind::Denied { "permission denied: " } else { "" };
         Self::error(status(failure.kind), &format!("{prefix}{}", failure.message))
+            .with_retry(failure.retry_header())
     }
 }
 
@@ -62,7 +68,7 @@ impl IntoResponse for Reply {
         if self.status == StatusCode::NO_CONTENT {
             return self.status.into_response();
         }
-        json_response(self.status, &self.body.0)
+        (self.retry, json_response(self.status, &self.body.0)).into_response()
     }
 }
 
