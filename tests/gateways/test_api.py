@@ -23,6 +23,7 @@ from cryptography.hazmat.primitives.serialization import load_der_public_key, lo
 from google.protobuf import json_format
 from grpc import StatusCode
 from grpc_health.v1 import health_pb2, health_pb2_grpc
+from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
 from harness import (
@@ -345,6 +346,33 @@ def test_sigterm_lets_a_call_finish(launch: Launcher, keys: dict[str, str], clus
     eventually(lambda: "draining" in api.server.log())
     draining.set()
     assert cluster.client("decrypt", stdin=b"".join(piece.data for piece in responses)) == b"before after"
+
+
+def test_sigterm_ends_streams_of_health_and_reflection(launch: Launcher) -> None:
+    api = Api(launch)
+    eventually(api.is_serving)
+    finished = threading.Event()
+
+    def questions() -> Iterator[Any]:
+        yield reflection_pb2.ServerReflectionRequest(list_services="")
+        finished.wait(PATIENCE)
+
+    statuses = health_pb2_grpc.HealthStub(api.channel).Watch(health_pb2.HealthCheckRequest())
+    answers = reflection_pb2_grpc.ServerReflectionStub(api.channel).ServerReflectionInfo(questions())
+    assert next(statuses).status == health_pb2.HealthCheckResponse.SERVING and next(answers)
+    assert api.server.stop() == 0
+    assert next(statuses).status == health_pb2.HealthCheckResponse.NOT_SERVING
+    for stream in (statuses, answers):
+        with fails(StatusCode.UNAVAILABLE, "the gateway is stopping"):
+            list(stream)
+    finished.set()
+
+
+def test_used_up_limit_states_its_end(api: Api, cluster: Cluster) -> None:
+    key = cluster.create_key("derive")
+    cluster.grant(key, "--per-day=1")
+    request = ("-si", f"{api.url}/v1/derive", "-d", json.dumps({"key": key, "input": "YQ=="}))
+    eventually(lambda: b"\r\nretry-after: " in run(program("curl"), *request).stdout)
 
 
 def test_tokens_are_required_and_replaceable(launch: Launcher) -> None:

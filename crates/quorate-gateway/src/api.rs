@@ -9,6 +9,7 @@ mod operations;
 mod routes;
 mod signing;
 mod streams;
+mod until_stop;
 
 #[allow(unreachable_pub)] // generated code
 mod proto {
@@ -27,6 +28,7 @@ use proto::{
     signing_server::{SERVICE_NAME as SIGNING, SigningServer},
 };
 use std::{path::PathBuf, sync::Arc};
+use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::{ServingStatus, server::HealthReporter};
 
@@ -62,14 +64,17 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     let (reporter, health) = tonic_health::server::health_reporter();
     // tonic begins with SERVING, which no probe may see before the first check.
     set_health(&reporter, false).await;
-    door.spawn(follow_health(reporter, door.backend().clone()));
+    let stopped = CancellationToken::new();
+    // `Door::spawn` would cancel this task before its last report.
+    tokio::spawn(report_health(reporter, door.clone(), stopped.clone()));
 
     // Probes and tools carry no token, and learn nothing about keys here.
     let open = Routes::new(health)
         .add_service(reflection().build_v1().map_err(StartError::config)?)
         // The reflection client of Python knows only this version.
         .add_service(reflection().build_v1alpha().map_err(StartError::config)?)
-        .into_axum_router();
+        .into_axum_router()
+        .route_layer(axum::middleware::from_fn_with_state(stopped, until_stop::end_call));
     door.serve_http(listener, open.merge(guarded).fallback(routes::unknown));
     Ok(())
 }
@@ -80,7 +85,17 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }
 
-async fn follow_health(reporter: HealthReporter, backend: Backend) {
+/// Reports health until the gateway stops, then NOT_SERVING, and then cancels `stopped`.
+async fn report_health(reporter: HealthReporter, door: Door, stopped: CancellationToken) {
+    tokio::select! {
+        () = follow_health(&reporter, door.backend()) => {}
+        () = door.stopping() => {}
+    }
+    set_health(&reporter, false).await;
+    stopped.cancel();
+}
+
+async fn follow_health(reporter: &HealthReporter, backend: &Backend) {
     // Wait for the first check of the nodes.
     backend.health().await;
     let mut was_ready = false;
@@ -88,7 +103,7 @@ async fn follow_health(reporter: HealthReporter, backend: Backend) {
         let is_ready = backend.is_ready();
         // Every report wakes the callers of `Watch`.
         if is_ready != was_ready {
-            set_health(&reporter, is_ready).await;
+            set_health(reporter, is_ready).await;
             was_ready = is_ready;
         }
         tokio::time::sleep(HEALTH_PAUSE).await;

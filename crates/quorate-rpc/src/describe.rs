@@ -1,7 +1,7 @@
 //! The standard gRPC services for health and reflection. Both answer every peer that the port
 //! accepts.
 
-use crate::{Class, ServerBuilder, v1};
+use crate::{Class, ServerBuilder, until_stop::UntilStop, v1};
 pub use tonic_health::{ServingStatus, server::HealthReporter};
 use tonic_reflection::server::Builder;
 
@@ -15,9 +15,9 @@ impl ServerBuilder {
     #[must_use]
     pub fn described(self, class: &Class) -> (Self, HealthReporter) {
         let (reporter, health) = tonic_health::server::health_reporter();
-        let v1 = descriptors().build_v1().expect(DESCRIBED);
-        let v1alpha = descriptors().build_v1alpha().expect(DESCRIBED);
-        let health = crate::bounded!(health, MAX_HEALTH_BYTES);
+        let v1 = UntilStop::new(descriptors().build_v1().expect(DESCRIBED), &self.stop);
+        let v1alpha = UntilStop::new(descriptors().build_v1alpha().expect(DESCRIBED), &self.stop);
+        let health = UntilStop::new(crate::bounded!(health, MAX_HEALTH_BYTES), &self.stop);
         let builder =
             self.add_service(class, health).add_service(class, v1).add_service(class, v1alpha);
         (builder, reporter)

@@ -38,6 +38,7 @@ mod suites;
 mod timing;
 mod tls;
 mod tls_root;
+mod until_stop;
 mod verify;
 mod version;
 pub mod web;

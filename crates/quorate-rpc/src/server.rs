@@ -87,7 +87,7 @@ pub struct ServerBuilder {
     open: Option<OpenPort>,
     routes: RoutesBuilder,
     services: Vec<&'static str>,
-    stop: CancellationToken,
+    pub(crate) stop: CancellationToken,
 }
 
 impl std::fmt::Debug for ServerBuilder {

@@ -230,6 +230,32 @@ async fn health_knows_each_service_by_name() {
     }
 }
 
+#[tokio::test]
+async fn drain_ends_streams_of_health_and_reflection() {
+    use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (builder, reporter) = Server::builder(&identity(1)).unwrap().described(&Class::status());
+    let health = ServiceHealth::of_port(reporter, &builder);
+    let builder =
+        builder.limits(Limits { drain_timeout: Duration::from_secs(3600), ..Limits::default() });
+    let handle = builder.serve(listener, std::future::pending()).unwrap();
+    let channel = channel(7, handle.local_addr(), identity(1).public());
+    let mut watcher = HealthClient::new(channel.clone());
+    let mut statuses = watcher.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
+    assert_eq!(statuses.message().await.unwrap().unwrap().status, 1);
+    let mut tool = ServerReflectionClient::new(channel);
+    let mut answers =
+        tool.server_reflection_info(tokio_stream::pending()).await.unwrap().into_inner();
+
+    health.report(false).await;
+    tokio::time::timeout(Duration::from_secs(120), handle.drain())
+        .await
+        .expect("no stream stays open");
+    assert_eq!(statuses.message().await.unwrap().unwrap().status, 2);
+    assert_eq!(statuses.message().await.unwrap_err().message(), "the server is stopping");
+    assert_eq!(answers.message().await.unwrap_err().message(), "the server is stopping");
+}
+
 /// A rough check that a call has no large fixed cost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_takes_well_under_a_millisecond() {
