@@ -93,6 +93,13 @@ def test_requests_of_minio_kes(cluster: Cluster, launch: Launcher) -> None:
     assert status("GET") == 500
 
 
+def test_companions_from_macos_are_no_secrets(cluster: Cluster, launch: Launcher) -> None:
+    transit = start_gateway(launch, "--kv-dir", launch.path, "--kv-key", cluster.create_key("wrap"))
+    transit.write("/kv/._real", a="b")
+    (launch.path / "._db.qrt").write_bytes(b"\0\x05\x16\x07\0\x02\0\0Mac OS X")
+    assert hvac.Client(transit.url, TOKEN).secrets.kv.v1.list_secrets("", "kv")["data"]["keys"] == ["._real"]
+
+
 def test_secrets_are_bound_to_path_and_key(cluster: Cluster, launch: Launcher) -> None:
     transit = start_gateway(launch, "--kv-dir", launch.path, "--kv-key", cluster.create_key("wrap"))
     run(program("bao"), "kv", "put", "kv/team/db", "password=hunter2", env=transit.env)

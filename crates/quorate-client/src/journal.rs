@@ -213,6 +213,13 @@ mod tests {
         }
     }
 
+    #[test]
+    fn companions_from_macos_are_no_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("._0.journal"), b"\0\x05\x16\x07Mac OS X\n").unwrap();
+        assert!(Journals::open(&[dir.path().into()], CLUSTER).unwrap().damaged().is_empty());
+    }
+
     #[tokio::test]
     async fn reader_follows_concurrent_writers() {
         let dir = tempfile::tempdir().unwrap();

@@ -132,7 +132,11 @@ impl Journals {
 fn list(path: &Path, depth: usize) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         // A file that the caller names itself is read whatever its extension is.
-        let is_journal = depth == 0 || path.extension().is_some_and(|e| e == EXTENSION);
+        // In a folder, macOS puts `._NAME` beside each file that it copies.
+        let is_companion =
+            path.file_name().is_some_and(|n| n.as_encoded_bytes().starts_with(b"._"));
+        let is_journal =
+            depth == 0 || (path.extension().is_some_and(|e| e == EXTENSION) && !is_companion);
         return Ok(is_journal.then(|| path.to_owned()).into_iter().collect());
     }
     let mut files = Vec::new();

@@ -59,7 +59,12 @@ impl Store {
         let lock = create_and_lock(dir).map_err(failed)?;
         let mut objects = Objects::new();
         for entry in fs::read_dir(dir).map_err(failed)? {
-            let path = entry.map_err(failed)?.path();
+            let entry = entry.map_err(failed)?;
+            // No object's file is hidden, but macOS puts `._NAME` beside each file that it copies.
+            if entry.file_name().as_encoded_bytes().starts_with(b".") {
+                continue;
+            }
+            let path = entry.path();
             // An interrupted write leaves a file that ends in `.tmp`.
             if path.extension().is_some_and(|extension| extension == "json") {
                 let object = read(&path)?;

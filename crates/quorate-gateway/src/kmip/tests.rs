@@ -160,6 +160,14 @@ fn stored_format_is_pinned() {
 }
 
 #[test]
+fn hidden_files_are_no_objects() {
+    let dir = tempfile::tempdir().unwrap();
+    Store::open(dir.path()).unwrap().insert(object([]), |_| true).unwrap();
+    fs::write(dir.path().join("._x.json"), b"\0\x05\x16\x07\xff").unwrap();
+    assert_eq!(Store::open(dir.path()).unwrap().find(|_| true), ["../id"]);
+}
+
+#[test]
 fn failed_write_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path()).unwrap();

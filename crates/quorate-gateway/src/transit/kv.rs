@@ -121,7 +121,8 @@ impl Secrets {
             // The suffix excludes temporary files. A path has no `+`, so the mapping is reversible.
             Some(entry.file_name().to_str()?.strip_suffix(SUFFIX)?.replace('+', "/"))
         };
-        Ok(entries.map_err(storage_failure)?.iter().filter_map(path).collect())
+        let entries = entries.map_err(storage_failure)?;
+        Ok(entries.iter().filter(|entry| !is_apple_double(entry)).filter_map(path).collect())
     }
 
     fn file(&self, path: &str) -> Result<PathBuf, Failure> {
@@ -135,6 +136,14 @@ impl Secrets {
     }
 }
 
+/// Recognizes the `._NAME` that macOS puts beside a file. A secret may have such a name too.
+fn is_apple_double(entry: &fs::DirEntry) -> bool {
+    let mut magic = [0; 4];
+    entry.file_name().as_encoded_bytes().starts_with(b"._")
+        && block_in_place(|| File::open(entry.path())?.read_exact(&mut magic)).is_ok()
+        && magic == APPLE_DOUBLE
+}
+
 fn context(path: &str) -> Result<EncryptionContext, Failure> {
     // The prefix `quorate.` is reserved, so no caller of another door can ask for this context.
     Ok(EncryptionContext::from_pairs([("quorate.kv", path)])?)
@@ -145,6 +154,8 @@ fn storage_failure(error: impl std::fmt::Display) -> Failure {
 }
 
 const SUFFIX: &str = ".qrt";
+/// The first bytes of a file in which macOS keeps the attributes of another.
+const APPLE_DOUBLE: [u8; 4] = [0x00, 0x05, 0x16, 0x07];
 /// Bytes of a path. With the suffix of a temporary file it fits the 255 of a file's name.
 const MAX_PATH: usize = 200;
 /// Bytes of a secret's JSON. A key of KES has a few hundred.
