@@ -24,28 +24,30 @@ class Authority:
         certificate = self._sign(name, self._key.public_key(), x509.BasicConstraints(ca=True, path_length=0))
         self.path = write_secret(folder / f"{name}.pem", certificate)
 
-    def issue(self, name: str, *dns_names: str) -> Path:
+    def issue(self, name: str, *dns_names: str, days: int = 1, age: int = 1) -> Path:
         """Returns a file with a new key and its certificate, for this common name and for 127.0.0.1."""
         key = ec.generate_private_key(ec.SECP256R1())
         address = x509.SubjectAlternativeName(
             [x509.IPAddress(ip_address("127.0.0.1")), *map(x509.DNSName, dns_names)]
         )
         pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        return write_secret(
-            self.path.with_stem(f"{self.name}-{name}"), pem + self._sign(name, key.public_key(), address)
-        )
+        certificate = self._sign(name, key.public_key(), address, days, age)
+        return write_secret(self.path.with_stem(f"{self.name}-{name}"), pem + certificate)
 
-    def certify(self, name: str, key: PublicKeyTypes, days: int = 1) -> bytes:
+    def certify(self, name: str, key: PublicKeyTypes, days: int = 1, age: int = 1) -> bytes:
         """Returns the chain of somebody else's key, for 127.0.0.1."""
         address = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
-        return self._sign(name, key, address, days) + self.path.read_bytes()
+        return self._sign(name, key, address, days, age) + self.path.read_bytes()
 
     def mutual_tls(self) -> tuple[Argument, ...]:
         """Returns the flags of a gateway that accepts this authority's clients."""
         server = self.issue("server")
         return ("--tls-cert", server, "--tls-key", server, "--tls-client-ca", self.path)
 
-    def _sign(self, name: str, key: PublicKeyTypes, extension: x509.ExtensionType, days: int = 1) -> bytes:
+    def _sign(
+        self, name: str, key: PublicKeyTypes, extension: x509.ExtensionType, days: int = 1, age: int = 1
+    ) -> bytes:
+        """Returns a certificate that began `age` days ago, and ends in `days`."""
         now = datetime.now(UTC)
         return (
             x509.CertificateBuilder()
@@ -53,7 +55,7 @@ class Authority:
             .subject_name(x509.Name.from_rfc4514_string(f"CN={name},O=Tests"))
             .public_key(key)
             .serial_number(x509.random_serial_number())
-            .not_valid_before(now - timedelta(days=1))
+            .not_valid_before(now - timedelta(age))
             .not_valid_after(now + timedelta(days))
             .add_extension(extension, critical=True)
             .sign(self._key, SHA256())

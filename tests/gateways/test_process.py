@@ -106,6 +106,51 @@ def test_log_warns_of_certificates_and_keys(launch: Launcher, cluster: Cluster) 
     assert f'expiry_seconds{{door="kmip"}} {end.timestamp():.0f}\n' in curl(f"127.0.0.1:{port}/metrics")
 
 
+def test_log_warns_of_chains_and_clients(launch: Launcher) -> None:
+    authority = Authority(launch.path)
+    key = authority.issue("server", days=365)
+    chain = write_secret(launch.path / "chain.pem", key.read_bytes() + authority.path.read_bytes())
+    address = f"127.0.0.1:{free_port()}"
+    port = free_port()
+    tls = ("--tls-cert", chain, "--tls-key", key, "--tls-client-ca", authority.path)
+    server = launch.gateway(
+        "api", "--listen", address, f"--metrics-listen=127.0.0.1:{port}", *tls, endpoint=port
+    )
+    end = load_pem_x509_certificate(authority.path.read_bytes()).not_valid_after_utc
+    eventually(lambda: "renew the TLS certificate" in server.log())
+    assert f'expiry_seconds{{door="api"}} {end.timestamp():.0f}\n' in curl(f"127.0.0.1:{port}/metrics")
+    ending = authority.issue("ending", days=10, age=355)
+    for client in (authority.issue("short-lived"), ending, ending):
+        assert "names" in curl(
+            "--cacert", authority.path, "--cert", client, "-d{}", f"https://{address}/v1/list-keys"
+        )
+    assert re.findall(r"client's TLS certificate client=\"(.*?)\"", server.log()) == ["ending"]
+
+
+def test_joined_files_keep_all_authorities(launch: Launcher) -> None:
+    authorities = [Authority(launch.path, name) for name in ("first", "second", "third")]
+    prefixes = (b"\xef\xbb\xbf", b"\xef\xbb\xbf", b"subject=Z\xfcrich\n")
+    files = (
+        prefix + authority.path.read_bytes() for prefix, authority in zip(prefixes, authorities, strict=True)
+    )
+    joined = write_secret(launch.path / "joined.pem", b"".join(files))
+    own = authorities[0].issue("server")
+    write_secret(own, prefixes[2] + own.read_bytes())
+    port = free_port()
+    tls = ("--tls-cert", own, "--tls-key", own, "--tls-client-ca", joined)
+    launch.gateway("api", f"--listen=127.0.0.1:{port}", *tls, endpoint=port)
+    request = ("--cacert", authorities[0].path, "-XPOST", f"https://127.0.0.1:{port}/v1/list-keys")
+    for authority in authorities:
+        assert "names" in curl(*request, "--cert", authority.issue("app"))
+
+
+def test_agent_warns_of_too_many_keys(launch: Launcher, cluster: Cluster) -> None:
+    socket = launch.path / "agent.sock"
+    keys = [f"--key={cluster.create_key('sign')}" for _ in range(6)]
+    server = launch.gateway("ssh-agent", "--socket", socket, *keys, endpoint=socket)
+    eventually(lambda: "sshd may refuse logins" in server.log())
+
+
 def test_gauges_announce_coming_outages(launch: Launcher, cluster: Cluster) -> None:
     key = cluster.create_key()
     cluster.grant(key, "--days", "3")

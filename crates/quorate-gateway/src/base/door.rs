@@ -184,7 +184,7 @@ impl Door {
             if let Some(expiry) = tls.expiry() {
                 self.metrics.set_expiry(self.name, expiry.unix_timestamp());
                 if expiry - OffsetDateTime::now_utc() < EXPIRY_NOTICE {
-                    tracing::warn!(door = self.name, %expiry, "renew the TLS certificate");
+                    tracing::warn!(door = self.name, %expiry, "renew the TLS certificate or its chain");
                 }
             }
             tokio::time::sleep(EXPIRY_CHECK).await;

@@ -60,7 +60,7 @@ impl Metrics {
         registry.register("ready", "Whether a quorum serves", ready.clone());
         registry.register(
             "certificate_expiry_seconds",
-            "End of the TLS certificate",
+            "First end in the TLS chain",
             expiries.clone(),
         );
         registry.register("reload_failing", "Whether files are invalid", failing_reloads.clone());

@@ -116,6 +116,12 @@ pub(crate) fn secrets_equal(left: &[u8], right: &[u8]) -> bool {
 
 /// Reads a text file that other users must not be able to open.
 pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<String>, StartError> {
+    require_private(path)?;
+    quorate_client::file::read_text(path, MAX_FILE).map_err(StartError::config)
+}
+
+/// Fails if other users can open the file.
+pub(super) fn require_private(path: &Path) -> Result<(), StartError> {
     // A pipe can be opened only once, and keeps nothing for others to read.
     if path.is_file() {
         let exposure = File::open(path).and_then(|file| quorate_host::exposure(&file));
@@ -123,11 +129,7 @@ pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<String>, StartError> 
             return Err(StartError::config(format!("{}: {exposed}", path.display())));
         }
     }
-    read_text(path)
-}
-
-pub(super) fn read_text(path: &Path) -> Result<Zeroizing<String>, StartError> {
-    quorate_client::file::read_text(path, MAX_FILE).map_err(StartError::config)
+    Ok(())
 }
 
 fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
@@ -140,7 +142,7 @@ fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
 }
 
 /// Bytes of a file: room for a system's whole bundle of authorities.
-const MAX_FILE: u64 = 1024 * 1024;
+pub(super) const MAX_FILE: u64 = 1024 * 1024;
 
 #[cfg(test)]
 mod tests {

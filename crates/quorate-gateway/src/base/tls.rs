@@ -2,14 +2,13 @@
 
 mod expiry;
 mod names;
+mod pem;
 
 pub(super) use names::ClientNames;
 
-use super::{
-    SecretFile, StartError, Stream,
-    reload::{read_secret, read_text},
-};
+use super::{SecretFile, StartError, Stream, reload::require_private};
 use crate::timing::HANDSHAKE_TIMEOUT;
+use expiry::ClientWarnings;
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig,
     SignatureScheme,
@@ -34,6 +33,7 @@ use tokio_rustls::TlsAcceptor;
 pub(super) struct Tls {
     files: SecretFile<Loaded>,
     client_names: ClientNames,
+    client_warnings: ClientWarnings,
 }
 
 impl Tls {
@@ -53,10 +53,10 @@ impl Tls {
             client_names: client_names.clone(),
         };
         let files = SecretFile::watch(paths, move || source.load())?;
-        Ok(Self { files, client_names })
+        Ok(Self { files, client_names, client_warnings: ClientWarnings::default() })
     }
 
-    /// Returns the end of the server certificate's validity.
+    /// Returns the time at which the first certificate of the server's chain expires.
     pub(super) fn expiry(&self) -> Option<OffsetDateTime> {
         self.files.current().expiry
     }
@@ -71,8 +71,11 @@ impl Tls {
         let handshake = TlsAcceptor::from(Arc::clone(&self.files.current().config)).accept(stream);
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??;
         // The verifier has accepted a name already, but rustls gives it no way to return that.
-        let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let name = leaf.and_then(|leaf| self.client_names.find(leaf));
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let name = chain.first().and_then(|leaf| self.client_names.find(leaf));
+        if let Some(name) = &name {
+            self.client_warnings.check(name, chain);
+        }
         Ok((Box::new(stream), name))
     }
 }
@@ -91,12 +94,12 @@ struct Source {
 
 impl Source {
     fn load(&self) -> Result<Loaded, StartError> {
+        require_private(&self.key)?;
         // The parser's own error could quote a line of the key.
-        let key = PrivateKeyDer::from_pem_slice(read_secret(&self.key)?.as_bytes())
+        let key = PrivateKeyDer::from_pem_slice(&pem::read(&self.key)?)
             .map_err(|_| unusable(&self.key, "expected an unencrypted private key in PEM"))?;
         let chain = read_certificates(&self.cert)?;
-        // The chain is never empty, and begins with the server's own certificate.
-        let expiry = expiry::not_after(&chain[0]);
+        let expiry = expiry::first_end(&chain);
         let mut config = ServerConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
             .map_err(StartError::config)?
@@ -124,7 +127,7 @@ impl Source {
 }
 
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, StartError> {
-    CertificateDer::pem_slice_iter(read_text(path)?.as_bytes())
+    CertificateDer::pem_slice_iter(&pem::read(path)?)
         .collect::<Result<Vec<_>, _>>()
         .ok()
         .filter(|certificates| !certificates.is_empty())
