@@ -17,7 +17,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import load_ssh_public_key
 
-from harness import PATIENCE, Launcher, eventually, free_port, library, program, write_secret
+from harness import PATIENCE, Launcher, eventually, free_port, library, program, run, write_secret
 from pkcs11_client import ED25519, KEYS, MODULE, P256, SECP256K1, Token
 
 LIBRARIES = f"/usr/lib/{sysconfig.get_config_var('MULTIARCH')}"
@@ -215,3 +215,16 @@ def test_ssh_logs_in_with_a_quorums_key(token: Token, launch: Launcher) -> None:
     options = ["-Fnone", "-oBatchMode=yes", "-oIdentityFile=none", f"-oUserKnownHostsFile={folder}/known"]
     options += ["-I", MODULE, f"-p{port}", "tester@127.0.0.1", "true"]
     assert token.run("ssh", *options, QUORATE_PKCS11_KEYS=P256) == b"welcome\n"
+
+
+def test_future_certificate_waits_for_its_time(token: Token, tmp_path: Path) -> None:
+    folder = tmp_path / "certificates"
+    folder.mkdir()
+    for name, days, age in (("expired", -1, 9), ("current", 5, 1), ("future", 90, -3)):
+        chain = token.authority.certify(name, token.public_keys[P256], days, age)
+        (folder / f"{name}.pem").write_bytes(b"subject=Z\xfcrich\n" * (name == "current") + chain)
+    (folder / "._current.pem").write_bytes(b"\0\x05\x16\x07\xff")
+    env = token.env | {"QUORATE_PKCS11_CERTIFICATES": str(folder)}
+    listed = run(program("pkcs11-tool"), "--module", MODULE, "--list-objects", "--type=cert", env=env)
+    assert b"CN=current" in listed.stdout and b"CN=future" not in listed.stdout
+    assert b"left out" not in listed.stderr

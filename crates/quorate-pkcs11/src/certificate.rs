@@ -4,6 +4,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    time::SystemTime,
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -18,6 +19,8 @@ pub(crate) struct Certificate {
     pub(crate) issuer: Vec<u8>,
     pub(crate) subject: Vec<u8>,
     pub(crate) spki: Vec<u8>,
+    /// The beginning of the validity, in the form of `not_after`.
+    pub(crate) not_before: Vec<u8>,
     /// The expiry as the text `YYYYMMDDHHMMSSZ`, which sorts by time.
     pub(crate) not_after: Vec<u8>,
 }
@@ -50,6 +53,10 @@ fn certificate_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
         paths.push(entry?.path());
     }
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "pem" || ending == "crt"));
+    // macOS puts `._NAME` beside each file that it copies.
+    paths.retain(|path| {
+        !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"._"))
+    });
     // All processes then choose the same one of two certificates with equal expiry.
     paths.sort();
     Ok(paths)
@@ -57,10 +64,14 @@ fn certificate_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn parse_file(file: &[u8]) -> Option<Vec<Certificate>> {
     // keytool and Windows export DER unless they are told otherwise.
-    match Certificate::from_der(file) {
-        Some(certificate) => Some(vec![certificate]),
-        None => parse_pem(str::from_utf8(file).ok()?),
+    if let Some(certificate) = Certificate::from_der(file) {
+        return Some(vec![certificate]);
     }
+    // Blocks are ASCII. This drops the zeros of UTF-16, and accents of any encoding around them.
+    let ascii = file.iter().filter(|byte| byte.is_ascii() && **byte != 0);
+    let chain = parse_pem(&ascii.map(|byte| char::from(*byte)).collect::<String>())?;
+    // A text without certificates may be a key's file. Other bytes are a damaged certificate.
+    (!chain.is_empty() || str::from_utf8(file).is_ok()).then_some(chain)
 }
 
 /// Parses all certificates in a text, and ignores what stands between them.
@@ -87,14 +98,49 @@ impl Certificate {
         let _algorithm = take(fields, SEQUENCE)?;
         let issuer = take(fields, SEQUENCE)?.der.to_vec();
         let validity = &mut take(fields, SEQUENCE)?.content;
-        let _not_before = take_time(validity)?;
+        let not_before = take_time(validity)?;
         let not_after = take_time(validity)?;
         let subject = take(fields, SEQUENCE)?.der.to_vec();
         let spki = take(fields, SEQUENCE)?.der.to_vec();
         let der = certificate.der.to_vec();
         // Nothing may follow the certificate. Its signature is not checked here.
-        input.is_empty().then_some(Self { der, serial, issuer, subject, spki, not_after })
+        input.is_empty().then_some(Self {
+            der,
+            serial,
+            issuer,
+            subject,
+            spki,
+            not_before,
+            not_after,
+        })
     }
+
+    /// Returns whether the certificate is valid at a time from [`time_text`].
+    pub(crate) fn is_valid_at(&self, time: &str) -> bool {
+        (self.not_before.as_slice()..=self.not_after.as_slice()).contains(&time.as_bytes())
+    }
+}
+
+/// Formats a time as `YYYYMMDDHHMMSSZ`.
+pub(crate) fn time_text(time: SystemTime) -> String {
+    let seconds = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    let (mut year, mut month, mut day) = (1970_u64, 1, seconds / 86_400);
+    loop {
+        let is_leap =
+            year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+        let length = match month {
+            2 => 28 + u64::from(is_leap),
+            4 | 6 | 9 | 11 => 30,
+            _ => 31,
+        };
+        if day < length {
+            break;
+        }
+        day -= length;
+        (year, month) = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
+    }
+    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+    format!("{year:04}{month:02}{:02}{hour:02}{minute:02}{second:02}Z", day + 1)
 }
 
 struct Element<'a> {
@@ -142,9 +188,26 @@ mod tests {
         let der = crate::fuzz::SEEDS[0];
         let digits = STANDARD.encode(der);
         let pem = format!("-----BEGIN CERTIFICATE-----\n{digits}\n-----END CERTIFICATE-----");
-        for file in [der, pem.as_bytes()] {
+        let latin1 = [b"subject=Z\xfcrich\n", pem.as_bytes()].concat();
+        let utf16: Vec<u8> =
+            format!("\u{feff}{pem}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for file in [der, pem.as_bytes(), &latin1, &utf16] {
             assert_eq!(parse_file(file).unwrap()[0].der, der);
         }
         assert!(parse_file(&der[..10]).is_none());
+    }
+
+    #[test]
+    fn time_text_follows_the_calendar() {
+        for (seconds, text) in [
+            (0, "19700101000000Z"),
+            (1_835_481_599, "20280229235959Z"),
+            (4_107_542_400, "21000301000000Z"),
+        ] {
+            assert_eq!(
+                time_text(SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds)),
+                text
+            );
+        }
     }
 }

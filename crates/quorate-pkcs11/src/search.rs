@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Instant,
+    time::{Instant, SystemTime},
 };
 
 use cryptoki_sys::*;
@@ -121,7 +121,7 @@ fn refresh() -> Result<()> {
 fn load(settings: &Settings) -> Result<Vec<Entry>> {
     let keys = gateway::keys(settings)?;
     let chains = settings.certificates.as_deref().map(certificate::read_folder).unwrap_or_default();
-    let objects = assemble(&keys, &chains);
+    let objects = assemble(&keys, &chains, &certificate::time_text(SystemTime::now()));
     if objects.len() > MAX_LISTED {
         let reason = format!("a token has at most {MAX_LISTED} objects; use the setting `keys`");
         return Err(Failure::new(CKR_DEVICE_MEMORY, reason));
@@ -130,16 +130,19 @@ fn load(settings: &Settings) -> Result<Vec<Entry>> {
 }
 
 /// Makes the objects of the keys, and of the chains that begin with one of them.
-fn assemble(keys: &[Key], chains: &[Vec<Certificate>]) -> Vec<Object> {
+fn assemble(keys: &[Key], chains: &[Vec<Certificate>], now: &str) -> Vec<Object> {
     let mut objects = Vec::new();
     let mut leaves = Vec::new();
     let mut issuers = Vec::new();
     for key in keys {
         objects.extend([Object::PrivateKey(key.clone()), Object::PublicKey(key.clone())]);
-        // Java refuses a key with two certificates, so a renewed one hides its predecessor.
+        // Java refuses a key with two certificates, so a renewed one hides its predecessor,
+        // but only once it is valid.
         let chains = chains.iter().filter_map(|chain| chain.split_first());
         let own = chains.filter(|(leaf, _)| leaf.spki == key.spki);
-        if let Some((leaf, rest)) = own.max_by_key(|(leaf, _)| &leaf.not_after) {
+        if let Some((leaf, rest)) =
+            own.max_by_key(|(leaf, _)| (leaf.is_valid_at(now), &leaf.not_after))
+        {
             objects.push(Object::Certificate(key.clone(), leaf.clone()));
             leaves.push(leaf);
             issuers.extend(rest);

@@ -58,6 +58,8 @@ impl Settings {
         let mut settings = Self { timeout: timing::CALL, ..Self::default() };
         // Some editors begin a file with a byte-order mark.
         let text = text.trim_start_matches('\u{feff}');
+        // With `\r` alone as the line end, a first comment would swallow the whole file.
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
         for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
@@ -133,6 +135,15 @@ mod tests {
             Settings::parse("\u{feff}# ours\n\nsocket = \"api.sock\"\nkeys = a, b").unwrap();
         assert_eq!(settings.socket, env::current_dir().unwrap().join("api.sock"));
         assert_eq!(settings.keys, ["a", "b"]);
+    }
+
+    #[test]
+    fn all_line_ends_count_once() {
+        for end in ["\n", "\r\n", "\r"] {
+            let lines = ["# ours", "socket = /a", "keys = b", ""].join(end);
+            assert_eq!(Settings::parse(&lines).unwrap().socket, Path::new("/a"));
+            assert!(Settings::parse(&(lines + "x")).unwrap_err().starts_with("line 4: "));
+        }
     }
 
     #[test]
