@@ -186,3 +186,41 @@ def test_sender_with_a_home_notices_a_deletion(
     for command in (("age", "-r", key.recipient), (BIN / "age-plugin-quorate", "--recipient", key.name)):
         with pytest.raises(RuntimeError, match="scheduled for deletion"):
             run(*command)
+
+
+def test_sender_with_a_home_hints_at_a_rotation(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:
+    env = {"QUORATE_HOME": str(cluster.home), "SOPS_AGE_KEY_FILE": str(key.identity)}
+    file = write_secret(tmp_path / "a.yaml", key.encrypt("sops"))
+    hint = b"has version 2, but this recipient encrypts to version 1"
+
+    def hints(*command: Argument) -> bool:
+        return hint in run(*command, stdin=MESSAGE, env=env).stderr
+
+    cluster.rotate(key.name)
+    for tool in ("age", "rage"):
+        eventually(lambda tool=tool: hints(program(tool), "-r", key.recipient))
+    eventually(lambda: hints("sops", "--verbose", "-r", file))
+    newer = cluster.client("key", "show", key.name, "--age").decode().strip()
+    assert not run("age", "-r", newer, stdin=MESSAGE, env=env).stderr
+    run("sops", "rotate", "-i", "--add-age", newer, "--rm-age", key.recipient, file, env=env)
+    cluster.operator("key", "disable", key.name, "--version=1")
+    assert key.decrypt("sops", file.read_bytes()) == MESSAGE
+
+
+def test_missing_home_leaves_the_other_ways(cluster: Cluster, key: AgeKey, tmp_path: Path) -> None:
+    backup = tmp_path / "backup"
+    run(program("age-keygen"), "-o", backup)
+    file = key.encrypt("age", "-e", "-i", backup)
+    assert key.decrypt("age", file, QUORATE_HOME=str(tmp_path / "absent")) == MESSAGE
+    home = shutil.copytree(cluster.home, tmp_path / "home")
+    key.identity.write_bytes(
+        run(BIN / "quorate", "--home", home, "key", "show", key.name, "--age-identity").stdout
+    )
+    shutil.rmtree(home)
+    both = write_secret(tmp_path / "both", key.identity.read_bytes() + backup.read_bytes())
+    for tool in ("age", "rage"):
+        opened = run(program(tool), "-d", "-i", both, stdin=file)
+        # age tries its own kind of identity first.
+        assert opened.stdout == MESSAGE and (tool == "age" or b"is no home" in opened.stderr)
+    with pytest.raises(RuntimeError, match="absent is no home"):
+        key.decrypt("age", key.encrypt("age"), QUORATE_HOME=str(tmp_path / "absent"))

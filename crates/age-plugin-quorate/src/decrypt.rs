@@ -74,15 +74,21 @@ async fn unwrap_file_key(
             Ok(file_key) => return age.call(&format!("file-key {file}"), &file_key).map(drop),
             // After a mere message age goes on to its other identities, such as a backup key.
             // SOPS shows only errors, and its files have one stanza each.
-            Err(Error::Client(error))
-                if stanzas.len() > 1 && error.kind() != ErrorKind::InvalidCiphertext =>
-            {
-                age.call("msg", format!("key {key}: {}", Error::Client(error)).as_bytes())?;
+            Err(error) if stanzas.len() > 1 && !is_damage(&error) => {
+                age.call("msg", format!("key {key}: {error}").as_bytes())?;
             }
             Err(error) => first_error = first_error.or(Some((format!("identity {index}"), error))),
         }
     }
     first_error.or(newer_stanza).map_or(Ok(()), |(subject, error)| age.report(&subject, &error))
+}
+
+/// Returns whether the file is at fault, and not the home or the cluster.
+fn is_damage(error: &Error) -> bool {
+    match error {
+        Error::Client(error) => error.kind() == ErrorKind::InvalidCiphertext,
+        error => matches!(error, Error::Malformed(_)),
+    }
 }
 
 /// Returns the header of a stanza's ciphertext, or `None` for a stanza of another type.

@@ -19,7 +19,12 @@ pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Resu
     for command in age.receive_commands()? {
         match command.words()[..] {
             ["add-recipient", text] => match sender::checked_recipient(text).await {
-                Ok(recipient) => recipients.push(recipient),
+                Ok((recipient, hint)) => {
+                    if let Some(hint) = hint {
+                        age.call("msg", hint.as_bytes())?;
+                    }
+                    recipients.push(recipient);
+                }
                 Err(error) => return age.fail(&format!("recipient {}", recipients.len()), &error),
             },
             // `age -e -i FILE` encrypts to an identity, which has no public key and needs a lookup.

@@ -39,6 +39,8 @@ pub(crate) fn find_home(identity: &Identity) -> Result<Home, Error> {
         (Err(Error::NoHome | Error::OtherCluster(_) | Error::RelativePath(_)), Some(dir)) => {
             open(identity, dir)
         }
+        // If neither home opens, the variable's is the one that the user has tried to choose.
+        (Err(error @ Error::Home(_)), Some(dir)) => open(identity, dir).or(Err(error)),
         (result, _) => result,
     }
 }

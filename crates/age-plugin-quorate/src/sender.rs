@@ -8,7 +8,8 @@ use quorate_client::{
 use std::{env, time::Duration};
 
 /// Parses a recipient, and refuses it if the sender can know that it is foreign or unusable.
-pub(crate) async fn checked_recipient(text: &str) -> Result<Recipient, Error> {
+/// Also returns a hint for the user if the key has a newer version.
+pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<String>), Error> {
     let recipient = match env::var_os("QUORATE_AGE_CLUSTERS") {
         // An empty or mistyped list matches nothing, so a mistake cannot turn the check off.
         Some(trusted) => trusted_recipient(text, &trusted.to_string_lossy())?,
@@ -17,13 +18,27 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<Recipient, Error> {
     let lookup = async {
         let home = home::find_home(&Identity::new(&recipient, None))?;
         // Without the connection to age, this optional check never prompts for a passphrase.
-        check_state(&home::client(&home, None)?, &recipient.0).await
+        let client = home::client(&home, None)?;
+        check_state(&client, &recipient.0).await?;
+        rotation_hint(&client, &recipient.0).await
     };
     match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
+        Ok(Ok(hint)) => Ok((recipient, hint)),
         Ok(Err(error @ Error::Disabled(_))) => Err(error),
         // Encryption to a recipient needs no home, no grant and no network.
-        _ => Ok(recipient),
+        _ => Ok((recipient, None)),
     }
+}
+
+async fn rotation_hint(client: &Client, key: &EncryptionKey) -> Result<Option<String>, Error> {
+    let (name, version) = (key.name(), key.version());
+    let newest = client.key(name.as_str()).await?.version();
+    Ok((newest > version).then(|| {
+        format!(
+            "key {name} has version {newest}, but this recipient encrypts to version {version}: \
+             replace it with the output of `quorate key show {name} --age`"
+        )
+    }))
 }
 
 fn trusted_recipient(text: &str, trusted: &str) -> Result<Recipient, Error> {
