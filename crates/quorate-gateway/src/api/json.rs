@@ -18,7 +18,45 @@ pub(super) fn parse<T: de::DeserializeOwned>(body: &[u8]) -> Result<T, Failure> 
     if !text.trim_start().starts_with('{') {
         return Err(Failure::invalid("expected a JSON object"));
     }
-    serde_json::from_str(text).map_err(|error| Failure::invalid(describe(&error)))
+    serde_json::from_str(text).map_err(|error| {
+        let reason = describe(&error);
+        // serde names an unknown or repeated field itself, but not one with a wrong value.
+        let is_wrong_value = error.is_data() && reason.starts_with("expected ");
+        match is_wrong_value.then(|| field_at(text, &error)).flatten() {
+            Some(field) => Failure::invalid(format!("field `{field}`: {reason}")),
+            None => Failure::invalid(reason),
+        }
+    })
+}
+
+/// Returns the request's last field that begins before an error.
+fn field_at(text: &str, error: &serde_json::Error) -> Option<String> {
+    let earlier_lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
+    let end = earlier_lines.map(str::len).sum::<usize>() + error.column();
+    let mut field = None;
+    let mut before = serde_json::Deserializer::from_slice(text.as_bytes().get(..end)?);
+    // This fails where the text is cut off, after it has seen the field's name.
+    let _ = before.deserialize_map(LastField(&mut field));
+    field
+}
+
+/// Records the names in an object, and copies none of its values.
+struct LastField<'a>(&'a mut Option<String>);
+
+impl<'de> de::Visitor<'de> for LastField<'_> {
+    type Value = ();
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some(name) = map.next_key()? {
+            *self.0 = Some(name);
+            map.next_value::<de::IgnoredAny>()?;
+        }
+        Ok(())
+    }
 }
 
 /// Leaves out the value that serde quotes, which may be a plaintext in the wrong field.
@@ -108,8 +146,15 @@ mod tests {
     #[test]
     fn errors_name_the_cause_and_no_value() {
         for (text, expected) in [
-            (r#"{"plaintexts": "secret, expected secret"}"#, "expected a sequence"),
-            (r#"{"plaintexts": ["secret!"]}"#, "expected base64"),
+            (
+                r#"{"plaintexts": "secret, expected secret"}"#,
+                "field `plaintexts`: expected a sequence",
+            ),
+            (r#"{"plaintexts": ["secret!"]}"#, "field `plaintexts`: expected base64"),
+            (
+                "{\"context\": {},\n\"plaintexts\": [\"!\"],\"key\": \"a\"}",
+                "field `plaintexts`: expected",
+            ),
             (r#"{"plaintext": "secret"}"#, "unknown field `plaintext`"),
             (r#"["secret"]"#, "expected a JSON object"),
         ] {
