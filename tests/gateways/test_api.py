@@ -186,6 +186,19 @@ def test_ecdsa_signatures_verify_elsewhere(call: Any, key: str) -> None:
     assert call("Verify", key=key, message=b"two", signature=raw).version == 1
 
 
+def test_signers_pair_up_after_a_refresh(api: Api, cluster: Cluster) -> None:
+    key = cluster.create_curve_key("secp256k1")
+
+    def draws() -> int:
+        return sum(request["operation"] == "sign-commit" for request in cluster.requests(key))
+
+    api.grpc("SignMessage", key=key, message=b"one")
+    before = draws()
+    cluster.refresh(key)
+    eventually(lambda: draws() > before)
+    api.grpc("SignMessage", key=key, message=b"two")
+
+
 @pytest.mark.usefixtures("curve_keys")
 def test_mistakes_in_signing_are_named(api: Api, keys: dict[str, str], cluster: Cluster) -> None:
     for method, request, text in [

@@ -23,6 +23,7 @@ use crate::{
 use job::{Goal, Job};
 use quorate_types::{EncryptionContext, Operation, ecdsa::MAX_PRESIGNATURES, signing::MAX_MESSAGE};
 use std::sync::PoisonError;
+use stock::Caller;
 
 impl Client {
     /// Signs a message of at most [`MAX_SIGN_MESSAGE`](crate::MAX_SIGN_MESSAGE) bytes with ECDSA
@@ -120,11 +121,33 @@ impl Client {
             signatures.extend(done.signatures);
             report.merge(done.report);
         }
+        if !inputs.is_empty() {
+            let caller = Caller { claims: self.claims().clone(), context: context.clone() };
+            self.0.stocks.for_key(key).note_caller(caller);
+        }
         // Digests use no presignatures, and a refused client causes no background requests.
         if inputs.iter().any(|input| input.operation() == Operation::Sign) {
             self.refill_presignatures(key, context);
         }
         Ok((signatures, report))
+    }
+
+    /// Has the signers pair up in the epoch of `key`, if this client has signed with the key in an
+    /// earlier one. A service that looks its keys up periodically calls this after each lookup, so
+    /// that the first signature after a refresh does not wait for seconds.
+    ///
+    /// It draws one presignature, with the claims and context of the last signature, and tries once
+    /// in each epoch. In all other cases it returns at once and sends nothing.
+    ///
+    /// # Errors
+    /// The same as for [`Client::sign_ecdsa`].
+    pub async fn keep_paired(&self, key: &Key) -> Result<(), Error> {
+        let stock = self.0.stocks.find(key);
+        match stock.and_then(|stock| stock.begin_pairing(key.public().epoch)) {
+            // A grant may demand these claims and this context for presigning too.
+            Some(last) => self.with_claims(last.claims).presign(key, 1, &last.context).await,
+            None => Ok(()),
+        }
     }
 
     /// Returns the nodes that this client last left out because signatures of a key were spoiled.

@@ -186,9 +186,9 @@ impl Backend {
         self.health.borrow().clone().unwrap_or_default()
     }
 
-    /// Refreshes health and keys until it is cancelled.
+    /// Refreshes health, keys and the pairs of ECDSA signers until it is cancelled.
     pub(crate) async fn refresh_every(self, pause: Duration) {
-        // Two loops, so that many slow lookups of keys cannot delay the news of an outage.
+        // Separate loops, so that slow lookups or pairing cannot delay the news of an outage.
         let health = async {
             loop {
                 self.refresh_health().await;
@@ -201,7 +201,26 @@ impl Backend {
                 self.refresh_keys().await;
             }
         };
-        tokio::join!(health, keys);
+        let pairs = async {
+            loop {
+                tokio::time::sleep(pause).await;
+                self.refresh_pairs().await;
+            }
+        };
+        tokio::join!(health, keys, pairs);
+    }
+
+    /// Has the signers of refreshed ECDSA keys pair up again before a caller needs them.
+    async fn refresh_pairs(&self) {
+        let is_ecdsa = |key: &&Key| key.public().suite.curve().is_some();
+        let keys: Vec<Key> =
+            self.cache().values().map(|cached| &cached.newest).filter(is_ecdsa).cloned().collect();
+        // One key at a time, since each costs its signers seconds of processor time.
+        for key in keys {
+            if let Err(error) = self.client.keep_paired(&key).await {
+                tracing::info!(key = %key.name(), %error, "signers will pair up at the next signature");
+            }
+        }
     }
 
     async fn refresh_health(&self) {

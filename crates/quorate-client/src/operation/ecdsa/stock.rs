@@ -10,7 +10,7 @@ use crate::{
 };
 use quorate_rpc::Fault;
 use quorate_types::{
-    EpochName, KeyName, KeyVersion, NodeIndex,
+    Claims, EncryptionContext, EpochName, KeyName, KeyVersion, NodeIndex,
     ecdsa::{MAX_OPEN, MAX_PRESIGNATURES, PresignatureHandle},
 };
 use std::{
@@ -55,6 +55,12 @@ impl Stocks {
         Arc::clone(keys.entry(id).or_default())
     }
 
+    /// Returns the stock of a key, unless the client has never used the key for ECDSA.
+    pub(super) fn find(&self, key: &Key) -> Option<Arc<Stock>> {
+        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        keys.get(&(key.name().clone(), key.version())).cloned()
+    }
+
     /// Waits for the right to run the rounds of `count` signatures. With too many at once, all of
     /// them would miss their deadlines.
     pub(super) async fn turn(
@@ -87,6 +93,17 @@ struct State {
     handles: VecDeque<(Instant, PresignatureHandle)>,
     /// The times of the latest calls that signed messages.
     uses: VecDeque<Instant>,
+    /// The origin of the latest signature.
+    caller: Option<Caller>,
+    /// The newest epoch in which pairing was begun ahead of a signature.
+    pairing: Option<EpochName>,
+}
+
+/// The parts of a request on which a grant can set conditions.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub(super) claims: Claims,
+    pub(super) context: EncryptionContext,
 }
 
 /// The experience of earlier calls. It orders the nodes and excludes none.
@@ -173,6 +190,20 @@ impl Stock {
         self.lock().preference.suspects = suspects;
     }
 
+    pub(super) fn note_caller(&self, caller: Caller) {
+        self.lock().caller = Some(caller);
+    }
+
+    /// Returns the latest signature's origin, once for each epoch after the one that last worked.
+    pub(super) fn begin_pairing(&self, epoch: EpochName) -> Option<Caller> {
+        let mut state = self.lock();
+        if Some(epoch) <= state.epoch.max(state.pairing) {
+            return None;
+        }
+        state.pairing = Some(epoch);
+        state.caller.clone()
+    }
+
     /// Counts a call. Returns a refill if the key signs often and half of its stock is gone.
     pub(super) fn note_use(&self) -> Option<Refill> {
         let mut state = self.lock();
@@ -250,6 +281,15 @@ mod tests {
         assert_eq!(stock.available(epoch(2)), 2);
         stock.note_success(epoch(3), &nodes([1, 2]), &nodes([1, 2]));
         assert_eq!(stock.available(epoch(2)) + stock.available(epoch(3)), 0);
+    }
+
+    #[test]
+    fn pairing_begins_once_in_each_later_epoch() {
+        let stock = filled();
+        assert!(stock.begin_pairing(epoch(3)).is_none(), "nothing was signed");
+        stock.note_caller(Caller { claims: Claims::default(), context: Default::default() });
+        let begun = [2, 4, 4, 3, 5].map(|number| stock.begin_pairing(epoch(number)).is_some());
+        assert_eq!(begun, [false, true, false, false, true]);
     }
 
     #[tokio::test(start_paused = true)]
