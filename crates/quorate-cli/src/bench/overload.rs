@@ -15,7 +15,9 @@ use crate::{
 use quorate_client::{Client, Error};
 use serde_json::{Value, json};
 use std::{
+    future::poll_fn,
     sync::Arc,
+    task::Poll,
     time::{Duration, Instant},
 };
 use tokio::task::JoinSet;
@@ -109,11 +111,14 @@ async fn flood(
             tokio::time::sleep_until((begun + due).into()).await;
         }
         let client = number % clients.len();
-        let request = operation.request(&clients[client], number);
-        calls.spawn(async move {
-            let result = request.await;
-            Finished { client, due, ended: begun.elapsed(), result }
-        });
+        let mut request = operation.request(&clients[client], number);
+        let finish = move |result| Finished { client, due, ended: begun.elapsed(), result };
+        // Make the call here. As a new task it would wait behind all connections of this process,
+        // and the measurement would show the runtime's queue instead of the client's.
+        match poll_fn(|context| Poll::Ready(request.as_mut().poll(context))).await {
+            Poll::Ready(result) => flood.count(finish(result)),
+            Poll::Pending => drop(calls.spawn(async move { finish(request.await) })),
+        }
         // Collect results on the way, so that finished tasks do not pile up in memory.
         while let Some(finished) = calls.try_join_next() {
             flood.count(finished.map_err(Failure::new)?);
