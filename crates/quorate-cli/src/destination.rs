@@ -6,7 +6,7 @@ use quorate_client::file::{Target, target};
 use std::{
     fs::{File, Metadata},
     io::{self, IoSlice, IsTerminal, Write},
-    os::fd::AsFd,
+    os::{fd::AsFd, unix::fs::MetadataExt},
     path::{Path, PathBuf},
 };
 use zeroize::Zeroizing;
@@ -128,6 +128,41 @@ pub fn is_terminal(path: Option<&Path>) -> bool {
     path.is_none() && io::stdout().is_terminal()
 }
 
+/// Refuses an output file that is also the input, where the result could not restore it. An input
+/// of `None` or `-` is stdin.
+pub(crate) fn protect_input(input: Option<&Path>, out: Option<&Path>) -> Result<(), Failure> {
+    let Some((out, old)) = out.zip(replaced_file(out)) else { return Ok(()) };
+    let input = match input.filter(|path| path.as_os_str() != STANDARD_STREAM) {
+        Some(path) => path.metadata(),
+        None => stream_metadata(io::stdin()),
+    };
+    if input.is_ok_and(|input| is_same_file(&input, &old)) {
+        let out = out.display();
+        return Err(Failure::usage(format!(
+            "{out} is an input of this command, and the output would replace it: name another file"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the metadata of the existing file that this output would replace.
+pub(crate) fn replaced_file(out: Option<&Path>) -> Option<Metadata> {
+    // A path that cannot be examined fails later, when it is opened.
+    match Target::from_path(out.filter(|path| path.as_os_str() != STANDARD_STREAM)?).ok()? {
+        Target::File { old, .. } => old,
+        Target::Other => None,
+    }
+}
+
+pub(crate) fn stream_metadata(stream: impl AsFd) -> io::Result<Metadata> {
+    File::from(stream.as_fd().try_clone_to_owned()?).metadata()
+}
+
+pub(crate) fn is_same_file(first: &Metadata, second: &Metadata) -> bool {
+    // Inodes also catch links. Devices such as /dev/null may be both input and output.
+    first.is_file() && (first.dev(), first.ino()) == (second.dev(), second.ino())
+}
+
 /// Returns whether the bytes contain control characters or invalid UTF-8.
 fn is_binary(bytes: &[u8]) -> bool {
     // An error without a length is a character cut off at the end, which the next write completes.
@@ -160,7 +195,7 @@ mod tests {
     use super::*;
     use std::{
         fs,
-        os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, symlink},
+        os::unix::fs::{FileTypeExt, PermissionsExt, symlink},
     };
 
     fn write(path: &Path, content: Content, bytes: &[u8]) {
@@ -185,6 +220,21 @@ mod tests {
             assert!(link.is_symlink());
         }
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "something is left");
+    }
+
+    #[test]
+    fn input_is_protected_under_every_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |name: &str| dir.path().join(name);
+        fs::write(at("input"), "x").unwrap();
+        fs::write(at("copy"), "x").unwrap();
+        symlink("input", at("soft")).unwrap();
+        fs::hard_link(at("input"), at("hard")).unwrap();
+        let is_allowed = |out| protect_input(Some(&at("input")), Some(&at(out))).is_ok();
+        assert_eq!(["input", "./input", "soft", "hard"].map(is_allowed), [false; 4]);
+        assert_eq!(["copy", "new"].map(is_allowed), [true; 2]);
+        let null = Some(Path::new("/dev/null"));
+        assert!(protect_input(null, null).is_ok());
     }
 
     #[test]

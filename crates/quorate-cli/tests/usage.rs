@@ -1,6 +1,9 @@
 //! Help and usage errors, which need no cluster.
 
-use std::process::{Command, Output};
+use std::{
+    fs::File,
+    process::{Command, Output},
+};
 
 fn quorate(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -30,6 +33,32 @@ fn help_names_every_command_and_exit_code() {
     ] {
         assert!(help.contains(word), "{word}: {help}");
     }
+}
+
+#[test]
+fn output_replaces_no_input_and_no_root() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("f");
+    std::fs::write(&file, "precious").expect("a file");
+    for (line, words) in [
+        ("sign --key k f --out f", "is an input"),
+        ("sign --key k --jsonl --out ./f", "is an input"),
+        ("derive --key k --in f --out f", "is an input"),
+        ("ca issue f --key k --issuer other --name a.example --out f", "is an input"),
+        ("ca issue other --key k --issuer f --name a.example --out f", "is an input"),
+        ("ca root --key k --subject CN=a --out f", "replaces no file"),
+        ("key import k --from f --order-out f", "is an input"),
+        ("cluster add --node-file f --roster-out f", "is an input"),
+        ("cluster replace 1 --node-file f --roster-out f", "is an input"),
+        ("cluster coordinator add --coordinator-file f --roster-out f", "is an input"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        command.args(line.split(' ')).env("QUORATE_HOME", dir.path()).current_dir(&dir);
+        let out = command.stdin(File::open(&file).expect("the file")).output().expect("it runs");
+        assert!(text(&out.stderr).contains(words), "{line}: {out:?}");
+        assert_eq!(out.status.code(), Some(2), "{line}");
+    }
+    assert_eq!(std::fs::read(&file).expect("the file"), b"precious");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     args::{Crypt, Encrypt, Global, Reencrypt},
     armored::{Sealed, unarmored},
-    destination::{Content, Destination, STANDARD_STREAM},
+    destination::{Content, Destination, STANDARD_STREAM, is_same_file, stream_metadata},
     failure::Failure,
     render, session,
 };
@@ -17,7 +17,6 @@ use std::{
     collections::BTreeMap,
     fs::File,
     io::{self, Read},
-    os::{fd::AsFd, unix::fs::MetadataExt},
     path::Path,
 };
 
@@ -202,10 +201,9 @@ fn refuse_same_file(input: Option<&Path>, out: Option<&Path>) -> Result<(), Fail
     if out.is_some_and(|path| !is_stream(&path)) {
         return Ok(());
     }
-    let stdout = io::stdout().as_fd().try_clone_to_owned().and_then(|fd| File::from(fd).metadata());
+    let stdout = stream_metadata(io::stdout());
     let (Ok(stdout), Ok(file)) = (stdout, input.metadata()) else { return Ok(()) };
-    // Inodes also catch links. Devices such as /dev/null may be both input and output.
-    if !file.is_file() || (stdout.dev(), stdout.ino()) != (file.dev(), file.ino()) {
+    if !is_same_file(&file, &stdout) {
         return Ok(());
     }
     Err(Failure::usage(format!(

@@ -4,6 +4,7 @@ use super::{client::known_clients, key, key_state, sign::KEY_ID_TAG, threshold};
 use crate::{
     args::{Global, KeyDescribe, KeyImport, OrderOut},
     compose,
+    destination::protect_input,
     failure::Failure,
     ordering::{self, checks::warn_of_few_liars},
     output::{Report, count},
@@ -24,6 +25,7 @@ use std::path::Path;
 /// # Errors
 /// Fails if the file has no key, the parameters are invalid, or the ceremony fails.
 pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
+    protect_input(Some(&args.from), args.create.order.order_out.as_deref())?;
     let bad = |e: KeyFileFault| Failure::usage(format!("{}: {e}", args.from.display()));
     let file = KeyFile::read(&args.from).map_err(bad)?;
     // The option overrides a key id in the file.

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     args::{Changing, ClusterCoordinator, ClusterOperator, Global},
+    destination::protect_input,
     failure::Failure,
     output::Report,
     text_file,
@@ -76,6 +77,7 @@ pub async fn operator(global: &Global, args: &ClusterOperator) -> Result<Report,
 pub async fn coordinator(global: &Global, args: &ClusterCoordinator) -> Result<Report, Failure> {
     match args {
         ClusterCoordinator::Add { file, how } => {
+            protect_input(Some(&file.coordinator_file), how.out.roster_out.as_deref())?;
             change(global, signing(how), |_, roster| {
                 roster.coordinators.push(new_coordinator(&file.coordinator_file)?);
                 Ok(())
@@ -97,6 +99,7 @@ pub async fn coordinator(global: &Global, args: &ClusterCoordinator) -> Result<R
             .await
         }
         ClusterCoordinator::Replace { name, file, how } => {
+            protect_input(Some(&file.coordinator_file), how.out.roster_out.as_deref())?;
             change(global, signing(how), |_, roster| {
                 let at = coordinator_at(roster, name)?;
                 roster.coordinators[at] = new_coordinator(&file.coordinator_file)?;

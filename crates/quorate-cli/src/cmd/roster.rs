@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     args::{Global, Losing, NodeFile, RosterOut},
+    destination::protect_input,
     failure::Failure,
     findings::{Known, findings},
     output::{Report, count},
@@ -31,6 +32,7 @@ use std::{io::IsTerminal, path::Path, sync::Arc};
 /// # Errors
 /// Fails if the new roster is invalid or refused.
 pub async fn add(global: &Global, file: &NodeFile, out: &RosterOut) -> Result<Report, Failure> {
+    protect_input(Some(&file.node_file), out.roster_out.as_deref())?;
     change(global, Change::for_nodes(out, LOSES_NONE), |cluster, roster| {
         let mut entry = newcomer(cluster, &file.node_file)?;
         // The card's index is only a preference.
@@ -70,6 +72,7 @@ pub async fn replace(
     losing: &Losing,
     out: &RosterOut,
 ) -> Result<Report, Failure> {
+    protect_input(Some(&file.node_file), out.roster_out.as_deref())?;
     change(global, Change::for_nodes(out, losing.accept_lost_keys), |cluster, roster| {
         let entry = newcomer(cluster, &file.node_file)?;
         let old = member(roster, node)?;

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     args::{Global, Output as Form, Sign, SignOptions, SignatureForm, ecdsa::SignFormat},
-    destination::{Content, Destination, is_terminal},
+    destination::{Content, Destination, is_terminal, protect_input},
     failure::Failure,
     render, session,
     signature::{
@@ -70,6 +70,7 @@ pub(crate) async fn sign_with(
     let json = global.output == Form::Json;
     let context = context(&args.context)?;
     // Checked first, so that nodes do not log and count a signature that is then discarded.
+    protect_input(args.message.path(), args.out.as_deref())?;
     if args.format == SignatureForm::Raw && !json && !args.jsonl && is_terminal(args.out.as_deref())
     {
         return Err(Failure::usage(

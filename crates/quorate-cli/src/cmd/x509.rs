@@ -9,7 +9,7 @@ use crate::{
         Ca, CaIssue, CaRoot, Csr, Global, Output,
         x509::{Holder, Signing},
     },
-    destination::{Content, Destination},
+    destination::{Content, Destination, protect_input, replaced_file},
     failure::Failure,
     session,
 };
@@ -41,6 +41,15 @@ pub(crate) async fn ca(global: &Global, command: &Ca) -> Result<(), Failure> {
 }
 
 async fn root(global: &Global, args: &CaRoot) -> Result<(), Failure> {
+    // Verifiers have pinned the old root, and a new one is never the same certificate.
+    if let Some(out) = &args.signing.out
+        && replaced_file(Some(out)).is_some_and(|old| old.len() > 0)
+    {
+        return Err(Failure::usage(format!(
+            "{} exists, and a new root replaces no file: name another one, or move it away",
+            out.display()
+        )));
+    }
     let mut profile = Profile::new([Usage::Authority]);
     profile.subject = Some(args.subject.clone());
     profile.days = args.days;
@@ -53,6 +62,9 @@ async fn root(global: &Global, args: &CaRoot) -> Result<(), Failure> {
 }
 
 async fn issue(global: &Global, args: &CaIssue) -> Result<(), Failure> {
+    for input in [Some(args.issuer.as_path()), args.request.as_deref()] {
+        protect_input(input, args.signing.out.as_deref())?;
+    }
     // Read both files first, so that bad input fails before the cluster is contacted.
     let authority = read(Some(&args.issuer), Authority::parse)?;
     let request = read(args.request.as_deref(), Request::parse)?;

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     args::{AuditExport, Global},
+    destination::protect_input,
     failure::{Failure, code},
 };
 use quorate_client::audit::UseCursor;
@@ -34,6 +35,10 @@ pub async fn export(global: &Global, args: &AuditExport) -> Result<(), Failure> 
         }
     };
     let mut sink = Sink::stream(args.out.as_deref())?;
+    // Only now does the output exist for certain.
+    if let Some(cursor) = &args.cursor {
+        protect_input(Some(cursor), args.out.as_deref())?;
+    }
     loop {
         let batch = uses.next_batch().await?;
         let selected = batch.iter().flatten().filter(|used| filter::keeps(&args.filter, used));
