@@ -12,6 +12,7 @@ mod times;
 pub mod uses;
 
 pub use moves::{Before, Moves, member};
+pub(crate) use orders::ends_signing;
 pub use orders::{order, order_after};
 pub(crate) use parties::ownership_in_brief;
 pub use parties::{former, node, nodes, ownership};

@@ -103,6 +103,25 @@ async fn encrypt_warns_of_a_changed_grant() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rotation_warns_that_signing_ends() {
+    let running = Running::start().await;
+    for (line, warns) in [
+        ("key create root --purpose sign", false),
+        ("key rotate payroll --order-out payroll.order", false),
+        ("order show payroll.order", false),
+        ("key rotate root --order-out root.order", true),
+        ("order show root.order", true),
+        ("key schedule-rotation root --every 90d", true),
+        ("key schedule-rotation root --end", false),
+        ("key rotate root", true),
+        ("key create root --purpose sign --version 3", true),
+    ] {
+        let text = running.run("operator-1", line, 0);
+        assert_eq!(text.contains("never sign"), warns, "{line}: {text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn homes_and_names_are_understood() {
     let running = Running::start().await;
     running.expect("client", "dev", 2, "unset QUORATE_HOME");

@@ -79,7 +79,8 @@ pub struct NewVersion {
     /// Accept that losing one jurisdiction may make the key unavailable
     #[arg(long)]
     pub acknowledge_fragile: bool,
-    /// Do not ask about a short interval, or an order that tolerates fewer than t - 1 lying nodes
+    /// Do not ask about a signing key, a short interval, or an order that tolerates fewer than
+    /// t - 1 lying nodes
     #[arg(long)]
     pub yes: bool,
 }

@@ -6,7 +6,10 @@ use crate::{
     compose,
     destination::protect_input,
     failure::Failure,
-    ordering::{self, checks::warn_of_few_liars},
+    ordering::{
+        self,
+        checks::{warn_of_ended_signing, warn_of_few_liars},
+    },
     output::{Report, count},
     prompt::confirmed,
     render,
@@ -53,6 +56,7 @@ pub async fn run(global: &Global, args: &KeyImport) -> Result<Report, Failure> {
         file.key(suite, reading).map_err(bad)
     })
     .await?;
+    warn_of_ended_signing(&order.0.action, args.create.yes)?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
     let cluster = operator.cluster();
     let identity = operator.identity().public();

@@ -16,7 +16,11 @@ use crate::{
     args::{Global, KeyCreate},
     compose::{self, KnownClient},
     failure::Failure,
-    ordering::{Fate, checks::warn_of_few_liars, make},
+    ordering::{
+        Fate,
+        checks::{warn_of_ended_signing, warn_of_few_liars},
+        make,
+    },
     output::Report,
     render,
     session::up_to_date,
@@ -66,6 +70,7 @@ pub(crate) async fn create_on(
         create.grants.retain(|g| chosen.iter().any(|name| name == g.name.as_str()));
     }
     let action = Action::CreateKey(create);
+    warn_of_ended_signing(&action, args.yes)?;
     warn_of_few_liars(&action, args.yes)?;
     match make(&operator, action, heads.key, &args.order).await? {
         Fate::Written(text) => Ok(Report::new(text, json!({ "done": false }))),

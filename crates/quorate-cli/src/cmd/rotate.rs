@@ -10,7 +10,12 @@ use crate::{
     args::{Global, KeyRotate, NewVersion},
     compose,
     failure::Failure,
-    ordering::{Fate, chain::Chain, checks::warn_of_few_liars, make},
+    ordering::{
+        Fate,
+        chain::Chain,
+        checks::{warn_of_ended_signing, warn_of_few_liars},
+        make,
+    },
     output::Report,
     render,
     session::up_to_date,
@@ -40,6 +45,7 @@ pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
     let roster = operator.cluster();
     let create = compose(roster.roster(), &newest, version, chain.first_number, grants, &args.new)?;
     let action = Action::CreateKey(create);
+    warn_of_ended_signing(&action, args.new.yes)?;
     warn_of_few_liars(&action, args.new.yes)?;
     match make(&operator, action, chain.head, &args.order).await? {
         Fate::Written(text) => Ok(Report::new(text, json!({ "done": false }))),
@@ -184,7 +190,9 @@ fn remaining_use(before: &Key) -> String {
     let version = before.version();
     match before.public().purpose {
         Purpose::Decrypt => format!("version {version} still decrypts what it has encrypted"),
-        Purpose::Sign => format!("signatures of version {version} still verify"),
+        Purpose::Sign => {
+            format!("signatures of version {version} still verify, and it signs no more")
+        }
         Purpose::Wrap => format!("version {version} still unwraps what it has wrapped"),
         Purpose::Derive => format!("version {version} still derives what it has derived"),
     }

@@ -11,7 +11,12 @@ use crate::{
     args::{Global, KeyScheduleRotation},
     compose::first_number,
     failure::Failure,
-    ordering::{Fate, chain::Chain, checks::warn_of_few_liars, make},
+    ordering::{
+        Fate,
+        chain::Chain,
+        checks::{warn_of_ended_signing, warn_of_few_liars},
+        make,
+    },
     output::{Report, count},
     prompt::confirmed,
     render,
@@ -54,6 +59,7 @@ pub async fn run(global: &Global, args: &KeyScheduleRotation) -> Result<Report, 
         None => (end(&name, before, first_number(&heads))?, None),
     };
     let action = Action::RotateKey(rotate.clone());
+    warn_of_ended_signing(&action, args.new.yes)?;
     warn_of_few_liars(&action, args.new.yes)?;
     // Rotation schedules have their own chain, so this order does not end a refresh schedule.
     match make(&operator, action, heads.rotation, &args.order).await? {

@@ -2,6 +2,7 @@
 
 use crate::{failure::Failure, output::count, prompt::confirmed, render, time::now};
 use quorate_types::{Action, Cluster, Order, Terms, export::ExportStep, order::check_rules};
+use std::io::{IsTerminal, stderr, stdin};
 
 /// The reason why this cluster would refuse an order, if there is one.
 pub(crate) fn fault(order: &Order, cluster: &Cluster) -> Option<String> {
@@ -32,6 +33,31 @@ pub(crate) fn outdated(order: &Order, cluster: &Cluster) -> Option<String> {
             cluster.roster().version
         )
     })
+}
+
+/// Warns if a new version ends signing with the older ones, and asks on a terminal.
+pub(crate) fn warn_of_ended_signing(action: &Action, yes: bool) -> Result<(), Failure> {
+    let create = match action {
+        Action::CreateKey(create) => create,
+        Action::ImportKey(import) => &import.create,
+        // Zero rotations encode the end of a schedule.
+        Action::RotateKey(rotate) if rotate.times > 0 => &rotate.create,
+        _ => return Ok(()),
+    };
+    if !render::ends_signing(create) {
+        return Ok(());
+    }
+    eprintln!(
+        "warning: once {name} has a new version, the older ones never sign again. Verifiers need \
+         the new public key, and an authority needs a new certificate to issue. To renew only the \
+         shares: quorate share refresh {name}",
+        name = create.name
+    );
+    // Scripts get no question, also if they have a terminal's input and capture the output.
+    if yes || !stdin().is_terminal() || !stderr().is_terminal() {
+        return Ok(());
+    }
+    if confirmed("Go on? [y/N] ")? { Ok(()) } else { Err(Failure::new("not ordered")) }
 }
 
 /// Asks for confirmation if the order tolerates fewer than `t − 1` lying nodes.

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::time::now;
 use quorate_types::{
-    Action, ChainId, Cluster, CreateKey, Disabled, ExportKey, ExportStep, ImportKey, Millis,
-    NodeEntry, Order, Ownership, ResolveFork, Roster, RotateKey, SetKeyState,
+    Action, ChainId, Cluster, CreateKey, Disabled, ExportKey, ExportStep, ImportKey, KeyVersion,
+    Millis, NodeEntry, Order, Ownership, Purpose, ResolveFork, Roster, RotateKey, SetKeyState,
 };
 use serde_json::{Value, json};
 
@@ -142,6 +142,11 @@ fn predecessor(order: &Order) -> String {
     }
 }
 
+/// Returns whether older versions stop signing once this one exists.
+pub(crate) fn ends_signing(create: &CreateKey) -> bool {
+    create.purpose == Purpose::Sign && create.version > KeyVersion::FIRST
+}
+
 fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<String>, Value) {
     let action = &Action::CreateKey(create.clone());
     let mut lines = vec![
@@ -164,6 +169,9 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         lines.push("  client        none: nobody may use it".into());
     }
     // Show every risk that the order accepts, and every right that it gives.
+    if ends_signing(create) {
+        lines.push("  ENDS SIGNING  older versions never sign or issue certificates again".into());
+    }
     if create.danger_concentrated {
         lines.push("  DANGER        one provider or jurisdiction may hold enough shares".into());
     }
