@@ -49,7 +49,7 @@ pub enum KeyFileFault {
     #[error("no key on {0}: as a big-endian number it must be above 0 and below the curve's order")]
     OutOfRange(Curve),
     /// The file's format declares another suite than the caller has asked for.
-    #[error("the file holds a key of another suite: say --suite {0}")]
+    #[error("the file holds a signing key for {0}: say --suite {0}")]
     OtherSuite(Suite),
     /// The caller expected a seed, but the suite is one of ECDSA.
     #[error("an ECDSA key has no seed: omit --seed")]

@@ -147,7 +147,8 @@ fn signed_integers_keep_their_value() {
 #[test]
 fn ecdsa_key_enters_no_other_suite() {
     for suite in Suite::ALL.iter().copied().filter(|suite| *suite != Suite::EcdsaP256) {
-        assert!(refusal(P256.as_bytes(), suite, None).contains("say --suite ecdsa-p256"));
+        let text = refusal(P256.as_bytes(), suite, None);
+        assert!(text.contains("a signing key for ecdsa-p256: say --suite ecdsa-p256"), "{text}");
         assert_eq!(read(P256.as_bytes()).unwrap().public_key(suite), Err(ImportError::PublicKey));
     }
     let suite = Suite::EcdsaP256;
