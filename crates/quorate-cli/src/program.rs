@@ -12,6 +12,11 @@ use std::{
     io::{ErrorKind, IsTerminal},
     process::ExitCode,
 };
+use tracing::Subscriber;
+use tracing_subscriber::{
+    fmt::{MakeWriter, format::debug_fn},
+    util::SubscriberInitExt,
+};
 
 /// Runs the command line of this process, and prints a failure.
 #[must_use]
@@ -74,20 +79,53 @@ fn asks_for_json() -> bool {
 /// Starts logging to stderr: events with `-v`, details with `-vv`.
 fn start_log(verbose: u8) {
     let level = match verbose {
-        // Users need three warnings even without `-v`: an unwritable home, a canary, and the
-        // reason why a first ECDSA signature waits.
-        0 => {
-            "off,quorate_client::state=warn,quorate_client::canary=warn,quorate_client::pairing=warn"
-        }
+        0 => return plain_warnings(std::io::stderr).init(),
         1 => "info",
         _ => "debug",
     };
-    let filter = tracing_subscriber::EnvFilter::new(level);
     tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(level)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         // The subscriber reports a failed write with `eprintln!`, which panics on a closed stderr.
         .log_internal_errors(false)
         .init();
+}
+
+/// Prints the SDK's warnings that users need without `-v`, in the form of the command's own: an
+/// unwritable home, a canary, and the reason why a first ECDSA signature waits.
+fn plain_warnings(
+    writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+) -> impl Subscriber + Send + Sync {
+    let message = debug_fn(|line, field, value| match field.name() {
+        "message" => write!(line, "warning: {value:?}"),
+        _ => Ok(()),
+    });
+    tracing_subscriber::fmt()
+        .with_env_filter(
+            "off,quorate_client::state=warn,quorate_client::canary=warn,quorate_client::pairing=warn",
+        )
+        .with_writer(writer)
+        .with_ansi(false)
+        .log_internal_errors(false)
+        .without_time()
+        .with_level(false)
+        .with_target(false)
+        .fmt_fields(message)
+        .finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_are_plain_lines() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        tracing::subscriber::with_default(plain_warnings(file.reopen().unwrap()), || {
+            tracing::warn!(target: "quorate_client::pairing", key = "k", "signers are pairing up");
+            tracing::warn!(target: "quorate_client::other", "a detail");
+        });
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), "warning: signers are pairing up\n");
+    }
 }
