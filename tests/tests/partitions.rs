@@ -136,8 +136,7 @@ fn ends_with_a_reason(mut child: Child, node: u16, when: &str) -> bool {
     );
     let through = out.status.success();
     if !through {
-        // By its index, as commands take it.
-        let named = stderr(&out).contains(&format!("from nodes [{node}]"));
+        let named = stderr(&out).contains(&format!("from node-{node};"));
         assert!(named, "{when}: node {node} is not named: {}", stderr(&out));
     }
     through

@@ -53,7 +53,7 @@ impl State {
         let mut conductor = conductor.map_err(|e| Fault::invalid(e.to_string()))?;
         let mut refusals = Refusals::default();
         let outcome = self.drive(&mut conductor, order, deadline, report, &mut refusals).await?;
-        self.ended(&outcome, &refusals)
+        self.ended(order, &outcome, &refusals)
     }
 
     /// Conducts the next reshare of a schedule.
@@ -274,7 +274,12 @@ impl State {
     }
 
     /// Caches the new record, if there is one, and returns the final progress message.
-    fn ended(&self, outcome: &Outcome, refusals: &Refusals) -> Result<OrderProgress, Fault> {
+    fn ended(
+        &self,
+        order: &VerifiedOrder,
+        outcome: &Outcome,
+        refusals: &Refusals,
+    ) -> Result<OrderProgress, Fault> {
         match outcome {
             Outcome::Born { record, as_ordered: true, absent, culprits } => {
                 self.keep(record);
@@ -313,7 +318,7 @@ impl State {
             // A failed ceremony is a progress message too, so that it can name its culprits.
             Outcome::Failed { reason, culprits, .. } => Ok(OrderProgress {
                 step: "failed".into(),
-                message: refusals.explain(reason),
+                message: refusals.explain_to_operator(reason, order, self.cluster().roster()),
                 ..blamed(culprits)
             }),
         }

@@ -3,7 +3,7 @@
 
 use crate::postman::StepAnswer;
 use quorate_ceremony::FailReason;
-use quorate_types::NodeIndex;
+use quorate_types::{Committee, KeyVersion, NodeIndex, Roster, VerifiedOrder};
 use std::collections::BTreeMap;
 
 /// The messages of the nodes that did not perform a step.
@@ -42,10 +42,52 @@ impl Refusals {
     }
 
     pub(crate) fn explain(&self, reason: &FailReason) -> String {
+        self.with_quotes(reason.to_string())
+    }
+
+    /// Like [`Self::explain`], but names silent nodes, and says how to go on without them.
+    pub(crate) fn explain_to_operator(
+        &self,
+        reason: &FailReason,
+        order: &VerifiedOrder,
+        roster: &Roster,
+    ) -> String {
+        let (step, nodes) = match reason {
+            FailReason::Silent { step, nodes } if !nodes.contains(&NodeIndex::OWNER) => {
+                (step, nodes)
+            }
+            _ => return self.explain(reason),
+        };
+        let name = |node: &NodeIndex| {
+            roster
+                .node(*node)
+                .map_or_else(|| format!("node {node}"), |entry| entry.name.to_string())
+        };
+        let names = nodes.iter().map(name).collect::<Vec<_>>().join(", ");
+        let subject = if nodes.len() == 1 { "it is" } else { "they are" };
+        let mut text =
+            format!("no answer to the {step} step from {names}; try again when {subject} back");
+        // All members take part in a key's first version.
+        let terms = order.terms();
+        let terms = terms.filter(|t| order.reshare().is_some() || t.version > KeyVersion::FIRST);
+        if let Some(absent) = terms.and_then(|t| absent_to_allow(t.committee, t.q, nodes)) {
+            text += &format!(", or order it with --allow-absent {absent}");
+        }
+        self.with_quotes(text)
+    }
+
+    fn with_quotes(&self, text: String) -> String {
         let quotes =
             self.silent.iter().map(|(node, message)| format!("; node {node} says: {message}"));
-        quotes.fold(reason.to_string(), |text, message| text + &message)
+        quotes.fold(text, |text, message| text + &message)
     }
+}
+
+/// Returns the number of silent members, if `q` is too high for them and a lower one is valid.
+fn absent_to_allow(committee: &Committee, q: u16, silent: &[NodeIndex]) -> Option<usize> {
+    let absent = committee.indices().filter(|member| silent.contains(member)).count();
+    let present = committee.size() - absent;
+    (usize::from(committee.least_q())..usize::from(q)).contains(&present).then_some(absent)
 }
 
 #[cfg(test)]
@@ -68,6 +110,28 @@ mod tests {
         assert_eq!(text, format!("{silent}; node 4 says: only 2.0"));
         refusals.note(node(4), &StepAnswer::Done(Vec::new()));
         assert_eq!(refusals.explain(&silent), silent.to_string());
+    }
+
+    #[test]
+    fn silent_nodes_are_named_with_a_remedy() {
+        use crate::tests::fixtures::{cluster, genesis, key, node};
+        let cluster = cluster([1, 2, 3]);
+        let silent = FailReason::Silent { step: StepKind::Prepare, nodes: vec![node(1)] };
+        assert_eq!(
+            Refusals::default().explain_to_operator(
+                &silent,
+                &genesis(&cluster, 2),
+                cluster.roster()
+            ),
+            "no answer to the prepare step from node-1; try again when it is back"
+        );
+        let members =
+            (1..=5).map(|i| quorate_types::Member { index: node(i), identity: key(i).public() });
+        let committee = Committee::new(members.collect(), 3).unwrap();
+        // Node 6 is no member, and 3 of 5 need a `q` of at least 4.
+        assert_eq!(absent_to_allow(&committee, 5, &[node(1), node(6)]), Some(1));
+        assert_eq!(absent_to_allow(&committee, 5, &[node(1), node(2)]), None);
+        assert_eq!(absent_to_allow(&committee, 4, &[node(1)]), None);
     }
 
     #[test]
