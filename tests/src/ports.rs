@@ -36,7 +36,7 @@ pub(crate) fn reserve_configured(root: &Path) -> Vec<TcpSocket> {
     homes
         .flat_map(|home| ["node.toml", "coordinator.toml"].map(|file| home.path().join(file)))
         .filter_map(|config| listen_address(&fs::read_to_string(config).ok()?))
-        .map(|address| reserve(address).expect("the port was free a moment ago"))
+        .map(|address| reserve(address).expect("`cluster init` reserves its ports for a minute"))
         .collect()
 }
 

@@ -8,11 +8,11 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 use quorate_client::{Client, EncryptionContext};
-use quorate_tests::{base_image, binary, ok, repository};
+use quorate_tests::{base_image, binary, ok, repository, reserved_address};
 use std::{
     fs,
     io::Write,
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::Path,
     process::{Command, Output, Stdio},
@@ -133,7 +133,7 @@ fn three_of_five_containers_decrypt_a_file() {
         return;
     };
     image_takes_programs_that_exist(&programs, &runtime);
-    let [first, second] = free_ports();
+    let [first, second] = [(); 2].map(|()| reserved_address().port().to_string());
     let compose = Compose {
         command,
         project: format!("quoratetest{}", std::process::id()),
@@ -170,12 +170,6 @@ fn image_takes_programs_that_exist(programs: &Path, runtime: &str) {
     let used = docker(&["run", "--rm", "--network", "none", &image, "sh", "-c", &first_use]);
     assert_eq!(ok(&used), "hello\n");
     docker(&["image", "rm", &image]);
-}
-
-/// Two ports that were free a moment ago, for the coordinators on this machine.
-fn free_ports() -> [String; 2] {
-    let held = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    held.map(|port| port.local_addr().unwrap().port().to_string())
 }
 
 /// No container is root or writes to its own file system, and nodes reach nobody.

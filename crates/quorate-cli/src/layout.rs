@@ -1,7 +1,10 @@
 //! The providers, jurisdictions and ports of a cluster on one machine.
 
 use crate::failure::Failure;
-use std::net::TcpListener;
+use std::{
+    io,
+    net::{Ipv4Addr, TcpListener, TcpStream},
+};
 
 /// Invented providers in distinct jurisdictions. Larger clusters repeat the list with numbered
 /// providers.
@@ -34,19 +37,42 @@ pub fn cast(i: usize) -> (String, String) {
     (provider, jurisdiction.to_owned())
 }
 
-/// Finds `count` distinct loopback ports that are free now.
+/// Finds `count` distinct loopback ports on which servers can listen.
+///
+/// For a minute, Linux gives none of them to another program that asks for any free port.
 ///
 /// # Errors
 /// Fails if loopback has no free port.
 pub fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
-    let bind = || TcpListener::bind(("127.0.0.1", 0));
     // All listeners stay open until the end, or the system could return a port twice.
-    let held: Vec<TcpListener> = (0..count)
-        .map(|_| bind())
-        .collect::<Result<_, _>>()
-        .map_err(|e| Failure::io("no free loopback port", &e))?;
-    held.iter()
-        .map(|l| l.local_addr().map(|a| a.port()))
-        .collect::<Result<_, _>>()
+    let held: io::Result<Vec<_>> =
+        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
+    held.and_then(|held| held.iter().map(reserve).collect())
         .map_err(|e| Failure::io("no free loopback port", &e))
+}
+
+/// Leaves the listener's port in `TIME_WAIT`, which outlasts this process and hinders no server
+/// that sets `SO_REUSEADDR`.
+fn reserve(listener: &TcpListener) -> io::Result<u16> {
+    let address = listener.local_addr()?;
+    let client = TcpStream::connect(address)?;
+    // The side that closes first gets that state.
+    drop(listener.accept()?);
+    drop(client);
+    Ok(address.port())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_stay_reserved_for_their_servers() {
+        for port in free_ports(3).unwrap() {
+            let address = (Ipv4Addr::LOCALHOST, port).into();
+            let stranger = tokio::net::TcpSocket::new_v4().unwrap().bind(address);
+            assert_eq!(stranger.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            TcpListener::bind(address).unwrap();
+        }
+    }
 }

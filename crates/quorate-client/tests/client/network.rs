@@ -20,7 +20,7 @@ use quorate_rpc::{
 };
 use quorate_types::*;
 use std::{sync::Arc, time::Duration};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tonic::{Request, Response, Status, async_trait};
 
 fn deadline() -> Deadline {
@@ -404,10 +404,11 @@ async fn past_every_coordinator() {
 
 #[tokio::test]
 async fn calls_at_once_all_find_new_coordinators() {
-    // Nobody listens at the address that the client knows.
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    // Nobody listens at the address that the client knows. The socket keeps other servers from it.
+    let dead = TcpSocket::new_v4().unwrap();
+    dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let moved = |roster: &mut Roster| {
-        roster.coordinators[0].endpoint = free.to_string().parse().unwrap();
+        roster.coordinators[0].endpoint = dead.local_addr().unwrap().to_string().parse().unwrap();
     };
     let fake = served_after(120, moved).await;
     let client = builder(&fake).build().unwrap();

@@ -151,8 +151,9 @@ fn trouble_that_passes_asks_for_another_start() {
     signal(&running, "-TERM");
     assert_eq!(wait(running), 0);
 
-    let taken = listen_on_a_port_that_is_known(&home);
-    let _held = TcpListener::bind(taken).unwrap();
+    let held = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = held.local_addr().unwrap();
+    listen_on(&home, taken);
     let refused = run();
     let text = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(code(&refused), 75, "{text}");
@@ -259,7 +260,11 @@ async fn node_with_10_000_keys_starts_within_bounds() {
         node.stop().await;
     }
     let home = laid.home(1);
-    listen_on_a_port_that_is_known(&home);
+    // The node can share this socket's port, which the kernel gives to nobody else.
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.set_reuseaddr(true).unwrap();
+    reserved.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    listen_on(&home, reserved.local_addr().unwrap());
     let begun = Instant::now();
     multiply(&laid);
     println!("{MANY} keys laid out in {:?}", begun.elapsed());
@@ -286,14 +291,12 @@ async fn node_with_10_000_keys_starts_within_bounds() {
     }
 }
 
-fn listen_on_a_port_that_is_known(home: &Path) -> SocketAddr {
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+fn listen_on(home: &Path, address: SocketAddr) {
     let file = home.join("node.toml");
     let toml = fs::read_to_string(&file).unwrap();
-    let known = toml.replacen("listen = \"127.0.0.1:0\"", &format!("listen = \"{free}\""), 1);
+    let known = toml.replacen("listen = \"127.0.0.1:0\"", &format!("listen = \"{address}\""), 1);
     assert_ne!(known, toml);
     fs::write(file, known).unwrap();
-    free
 }
 
 /// What `/proc/PID/status` says, in MiB.

@@ -95,10 +95,10 @@ async fn a_deadline_travels_to_the_server() {
 
 #[tokio::test]
 async fn an_absent_peer_is_an_outage() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap();
-    drop(listener);
-    let channel = channel(7, addr, crate::identity(1).public());
+    // The socket refuses connections, and keeps other tests' servers from its port.
+    let dead = tokio::net::TcpSocket::new_v4().unwrap();
+    dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let channel = channel(7, dead.local_addr().unwrap(), crate::identity(1).public());
     let mut client = crate::NodeClient::new(channel);
     let fault = call(&mut client).await.unwrap_err();
     assert_eq!(fault.kind, FaultKind::Unavailable, "{fault}");
