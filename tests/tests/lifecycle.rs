@@ -178,7 +178,7 @@ fn keys_are_found_by_alias_tag_and_prefix() {
 
 #[test]
 fn deleted_key_is_destroyed_also_at_returning_nodes() {
-    let mut cluster = Cluster::of(3).threshold(2).start();
+    let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
     ok(&cluster.operator(&["key", "create", "slow"]));
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
@@ -195,8 +195,9 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
     ok(&cluster.operator(&["key", "cancel-deletion", "demo"]));
     decrypts(&cluster, &ciphertext);
 
-    ok(&delete("demo", "4s"));
+    ok(&delete("demo", "1h"));
     cluster.kill(3);
+    cluster.pass(Duration::from_secs(3600));
     let destroyed = |cluster: &Cluster| -> Vec<bool> {
         let nodes = show(cluster, "demo")["state"]["nodes"].clone();
         let is = |n: &Value| n["destroyed_at"].is_u64();

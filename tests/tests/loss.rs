@@ -85,12 +85,16 @@ fn clients_that_are_killed_leave_nothing_under_way() {
     cluster.wait_until_serving();
     cluster.kill(3); // so that it is needed
 
-    let begun = Instant::now();
-    assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
-    let whole = begun.elapsed();
     let before = uses(&cluster);
     const CLIENTS: u32 = 100;
+    let (mut whole, mut measured) = (Duration::ZERO, 0);
     for client in 0..CLIENTS {
+        // The time of a request changes with the machine's load.
+        if client % 10 == 0 {
+            let begun = Instant::now();
+            assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
+            (whole, measured) = (begun.elapsed(), measured + 1);
+        }
         let mut child = cluster.start_quorate("client", &["decrypt", "--in", file]);
         // From before it has asked to after it has its answer.
         std::thread::sleep(whole * (20 + client) / 100);
@@ -103,7 +107,7 @@ fn clients_that_are_killed_leave_nothing_under_way() {
         std::thread::sleep(Duration::from_millis(20));
     }
     let killed: Vec<u32> =
-        uses(&cluster).iter().zip(before).map(|(now, then)| now - then).collect();
+        uses(&cluster).iter().zip(before).map(|(now, then)| now - then - measured).collect();
     println!("of {CLIENTS} killed clients the nodes had answered {killed:?}");
     assert!(killed.iter().all(|uses| *uses <= CLIENTS) && killed.iter().any(|uses| *uses > 0));
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);

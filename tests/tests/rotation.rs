@@ -164,13 +164,15 @@ fn schedule_refreshes_until_an_order_ends_it() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("demo");
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
+    // The intervals begin during the command, however long it takes.
+    let begun = std::time::Instant::now();
     ok(&cluster.operator(&["share", "schedule", "demo", "--every", "10s"]));
-    let (first, begun) = (epoch_of(&cluster), std::time::Instant::now());
+    let first = epoch_of(&cluster);
     while epoch_of(&cluster) < first + 2 {
         assert!(begun.elapsed() < Duration::from_secs(60), "no refresh comes by itself");
         std::thread::sleep(Duration::from_millis(500));
     }
-    assert!(begun.elapsed() > Duration::from_secs(17), "twice in {:?}", begun.elapsed());
+    assert!(begun.elapsed() > Duration::from_secs(19), "twice in {:?}", begun.elapsed());
     assert_eq!(ok(&cluster.decrypt(&ciphertext)).as_bytes(), PLAINTEXT);
     let text = ok(&cluster.operator(&["share", "status", "demo"]));
     assert!(text.contains("scheduled: every 10 s"), "{text}");

@@ -9,6 +9,9 @@ use std::{
 };
 
 const PLAINTEXT: &[u8] = b"who owns my key?";
+const MINUTE: Duration = Duration::from_secs(60);
+/// A coordinator looks at its schedules every five seconds, and a ceremony takes about one.
+const NEXT_LOOK: Duration = Duration::from_secs(7);
 
 fn refused(out: &Output) -> String {
     assert!(!out.status.success(), "{}", String::from_utf8_lossy(&out.stdout));
@@ -25,14 +28,20 @@ fn newest(cluster: &Cluster) -> u64 {
     status["version"].as_u64().expect("a version")
 }
 
-/// Waits until a version is born, and gives how long that took.
-fn wait_for(cluster: &Cluster, version: u64) -> Duration {
+/// Waits until a version is born.
+fn wait_for(cluster: &Cluster, version: u64) {
     let begun = Instant::now();
     while newest(cluster) < version {
         assert!(begun.elapsed() < Duration::from_secs(60), "version {version} does not come");
         std::thread::sleep(Duration::from_millis(500));
     }
-    begun.elapsed()
+}
+
+/// Lets time pass, and returns the newest version after the coordinator has had its chance.
+fn newest_after(cluster: &Cluster, time: Duration) -> u64 {
+    cluster.pass(time);
+    std::thread::sleep(NEXT_LOOK);
+    newest(cluster)
 }
 
 fn decrypts(cluster: &Cluster, ciphertext: &[u8]) {
@@ -41,12 +50,12 @@ fn decrypts(cluster: &Cluster, ciphertext: &[u8]) {
 
 #[test]
 fn scheduled_and_manual_rotations_coexist() {
-    let mut cluster = Cluster::of(4).threshold(2).start();
+    let mut cluster = Cluster::of(4).threshold(2).clocks().start();
     cluster.key("demo");
     let first = cluster.encrypt("demo", PLAINTEXT);
     let none = refused(&cluster.operator(&["key", "schedule-rotation", "demo", "--end"]));
     assert!(none.contains("demo has no schedule of versions"), "{none}");
-    let given = ["key", "schedule-rotation", "demo", "--every", "10s"];
+    let given = ["key", "schedule-rotation", "demo", "--every", "1h"];
     // Who signs it sees which versions come when, for whom, and who could use them.
     let file = cluster.home("order");
     let file = file.to_str().expect("a path");
@@ -57,7 +66,7 @@ fn scheduled_and_manual_rotations_coexist() {
     for line in [
         "version 2     is due",
         "version 4     is due",
-        "every 10 s",
+        "every 1 h",
         "client        client without end",
     ] {
         assert!(shown.contains(line), "{line}: {shown}");
@@ -67,10 +76,10 @@ fn scheduled_and_manual_rotations_coexist() {
     let asked = cluster.operator(&["key", "schedule-rotation", "demo", "--every", "3m"]);
     assert!(refused(&asked).contains("are used up in 2 days"), "{}", refused(&asked));
     let text = ok(&cluster.operator(&[&given[..], &["--yes"]].concat()));
-    assert!(text.contains("version 2 is due") && text.contains("every 10 s"), "{text}");
-    let begun = Instant::now();
+    assert!(text.contains("version 2 is due") && text.contains("every 1 h"), "{text}");
+    assert_eq!(newest_after(&cluster, 50 * MINUTE), 1, "before its time");
+    cluster.pass(10 * MINUTE);
     wait_for(&cluster, 2);
-    assert!(begun.elapsed() > Duration::from_secs(7), "before its time: {:?}", begun.elapsed());
     let second = cluster.encrypt("demo", PLAINTEXT);
     decrypts(&cluster, &first);
     decrypts(&cluster, &second);
@@ -82,18 +91,23 @@ fn scheduled_and_manual_rotations_coexist() {
     // Nor does a refresh, whose order states the newest version.
     let text = ok(&cluster.operator(&["share", "refresh", "demo"]));
     assert!(text.contains("demo version 3 is in epoch"), "{text}");
+    assert_eq!(newest_after(&cluster, 110 * MINUTE), 3, "version 4 has a date of its own");
+    cluster.pass(10 * MINUTE);
     wait_for(&cluster, 4);
-    let waited = begun.elapsed();
-    assert!(waited > Duration::from_secs(27), "version 4 has a date of its own: {waited:?}");
     let shown = ask(&cluster, &["key", "show", "demo"]);
     let schedule = &shown["schedule"];
-    assert_eq!((&schedule["every"], &schedule["next_version"]), (&10.into(), &5.into()), "{shown}");
+    assert_eq!(
+        (&schedule["every"], &schedule["next_version"]),
+        (&3600.into(), &5.into()),
+        "{shown}"
+    );
     assert_eq!(shown["versions"].as_array().map(Vec::len), Some(4));
 
     // A coordinator that has just started knows the schedule from the nodes.
     cluster.stop_coordinator_hard();
     cluster.start_coordinator();
     cluster.wait_until_serving();
+    cluster.pass(60 * MINUTE);
     wait_for(&cluster, 5);
     // What moves shares knows of versions that no order of the key's chain names.
     let text = ok(&cluster.operator(&["share", "refresh", "demo"]));
@@ -107,17 +121,15 @@ fn scheduled_and_manual_rotations_coexist() {
     let last = newest(&cluster);
     let text = ok(&cluster.operator(&["share", "status", "demo"]));
     assert!(!text.contains("schedule"), "{text}");
-    std::thread::sleep(Duration::from_secs(16));
-    assert_eq!(newest(&cluster), last, "it went on");
+    assert_eq!(newest_after(&cluster, 100 * MINUTE), last, "it went on");
     // By hand it goes on, and under another schedule.
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
     assert!(text.contains(&format!("demo version {} is born", last + 1)), "{text}");
-    let again = ["key", "schedule-rotation", "demo", "--every", "10s", "--from", "0s"];
+    let again = ["key", "schedule-rotation", "demo", "--every", "1h", "--from", "0s"];
     let text = ok(&cluster.operator(&[&again[..], &["--times", "1"]].concat()));
     assert!(text.contains(&format!("version {} is the last one", last + 2)), "{text}");
     wait_for(&cluster, last + 2);
-    std::thread::sleep(Duration::from_secs(16));
-    assert_eq!(newest(&cluster), last + 2);
+    assert_eq!(newest_after(&cluster, 100 * MINUTE), last + 2);
     decrypts(&cluster, &first);
     decrypts(&cluster, &cluster.encrypt("demo", PLAINTEXT));
 }

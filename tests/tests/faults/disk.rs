@@ -7,7 +7,6 @@ use std::{
     io::Write,
     path::{Path, PathBuf},
     process::Command,
-    thread,
     time::Duration,
 };
 
@@ -25,7 +24,6 @@ fn failed_sync_stops_the_node_and_loses_nothing() {
     fault.ask("sync 1");
     let birth_under_load = birth(&cluster, "under-load");
     fail_stopped(&mut cluster, 1, &fault);
-    thread::sleep(Duration::from_millis(500));
     let (served, failures) = load.stop();
     assert!(served > 0 && failures.is_empty(), "{served}, {failures:?}");
     assert!(!birth_under_load.join().unwrap().status.success());

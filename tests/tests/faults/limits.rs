@@ -190,10 +190,16 @@ fn node_short_of_descriptors_stops_and_recovers() {
     assert!(!cluster.is_healthy(1), "a new connection");
     assert_eq!(cluster.decrypt(&sealed).stdout, b"kept", "others go on");
     limit(cluster.pid(1), Resource::Nofile, 1024 + 64);
-    thread::sleep(Duration::from_millis(200));
-    if let Some(status) = cluster.ended(1) {
-        assert_eq!(status.code(), Some(FAIL_STOP));
-        cluster.start_node(1);
+    // The node may have met the limit or not. That is open until the birth is over.
+    let mut is_open = true;
+    while is_open {
+        is_open = !birth.is_finished();
+        if let Some(status) = cluster.ended(1) {
+            assert_eq!(status.code(), Some(FAIL_STOP));
+            cluster.start_node(1);
+            break;
+        }
+        thread::sleep(Duration::from_millis(20));
     }
     cluster.wait_until_serving();
     if !birth.join().unwrap().status.success() {

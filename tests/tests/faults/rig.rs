@@ -18,8 +18,8 @@ pub(crate) const TRY_AGAIN: i32 = 75;
 pub(crate) const NO_QUORUM: i32 = 4;
 pub(crate) const ABORT: i32 = 6;
 
-/// How long a process may take to serve or to end.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a process may take to serve or to end, also on a loaded machine.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A fault that one process may have, once it is asked for.
 pub(crate) struct Fault {
@@ -88,7 +88,10 @@ impl Load {
             let (stop, home, sealed) = (stop.clone(), cluster.home("client"), sealed.to_owned());
             thread::spawn(move || {
                 let (mut served, mut failures) = (0, Vec::new());
-                while !stop.load(Ordering::Relaxed) {
+                // The last request begins after the stop, and so after the fault.
+                let mut is_last = false;
+                while !is_last {
+                    is_last = stop.load(Ordering::Relaxed);
                     let out = run(&home, &["decrypt"], &sealed);
                     if out.status.success() && out.stdout == plain {
                         served += 1;
