@@ -5,6 +5,7 @@
 //! [`Client::with_x509_key`] hands the key to [`rcgen`].
 
 mod authority;
+mod certificate;
 mod constraints;
 mod names;
 mod profile;
@@ -80,14 +81,15 @@ impl Client {
         Ok(Document { label: CERTIFICATE, der: certificate.der().to_vec() })
     }
 
-    /// Certifies the public key of a request. `authority` is the certificate of `key`.
+    /// Certifies the public key of a request. `authority` holds the certificate of `key`.
     ///
     /// Everything else comes from the profile, so a requester cannot add a name or a right. The
     /// caller must have checked that the requester owns the profile's names.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the authority has another key, ends before the certificate, or may
-    /// not certify it; otherwise as for [`Client::certificate_request`].
+    /// [`Error::Invalid`] if the authority has another key, lacks a key identifier or repeats an
+    /// attribute in its subject, or if it or one above it ends before the certificate or may not
+    /// certify it; otherwise as for [`Client::certificate_request`].
     pub async fn issue_certificate(
         &self,
         key: &Key,
@@ -97,21 +99,21 @@ impl Client {
         context: &EncryptionContext,
     ) -> Result<Document, Error> {
         // Otherwise the result would not verify under the authority's certificate.
-        if authority.spki != key.verifying_key()?.to_spki_der() {
+        let Some(chain) = authority.chain(&key.verifying_key()?.to_spki_der()) else {
             return Err(invalid(format!(
                 "the authority's certificate has another public key than {} version {}: check \
                  both; after a rotation, the new version needs its own certificate",
                 key.name(),
                 key.version()
             )));
-        }
+        };
         let now = (self.0.clock)();
         let mut params = profile.certificate_params(now)?;
         // TLS 1.2 can encrypt its secret to an RSA server key.
         if request.is_rsa() && profile.usages.contains(&Usage::Server) {
             params.key_usages.push(rcgen::KeyUsagePurpose::KeyEncipherment);
         }
-        let issuer = authority.issuer_for(&params, now)?;
+        let issuer = chain.issuer_for(&params, now)?;
         let request = request.clone();
         let signing = self.with_x509_key(key, context, move |key| {
             params.signed_by(&request, &rcgen::Issuer::new(issuer, key))

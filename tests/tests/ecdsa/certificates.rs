@@ -64,6 +64,12 @@ fn intermediate_is_bound_by_its_certificate(cluster: &Cluster) {
     run(cluster, "openssl verify -x509_strict -CAfile root.pem -untrusted issuing.pem www.pem");
     assert_eq!(verify(cluster, &["issuing.pem"], "a.example.org"), Ok(()));
     fails(cluster, &format!("{issue} --name bank.example"), 1, "do not permit bank.example");
+    run(
+        cluster,
+        "cat root.pem issuing.pem > chain.pem
+        client ca issue www.csr --key issuing --issuer chain.pem --name a.example.org --out www.pem
+        openssl verify -x509_strict -CAfile root.pem -untrusted issuing.pem www.pem",
+    );
     // The key's user can avoid that check, but not the verifier's.
     run(
         cluster,

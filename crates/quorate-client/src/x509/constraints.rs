@@ -1,15 +1,16 @@
-//! The hosts and addresses for which an authority may vouch (RFC 5280, §4.2.1.10).
+//! The names for which an authority may vouch (RFC 5280, §4.2.1.10).
 //!
 //! Verifiers enforce these constraints. The issuer checks them too, so that a mistake shows before
 //! the certificate is deployed.
 
 use super::{
+    certificate::read_name,
     invalid,
-    names::resembles_host,
+    names::{is_host, resembles_host},
     read::{MAX_DEPTH, check_lengths},
 };
 use crate::error::Error;
-use rcgen::{CertificateParams, DnType, DnValue, IsCa, SanType};
+use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, IsCa, SanType};
 use std::net::IpAddr;
 use yasna::{ASN1Result, BERReader, Tag, models::TaggedDerValue};
 
@@ -37,7 +38,7 @@ impl Constraints {
         constraints.ok()
     }
 
-    /// Refuses a host or an address that verifiers would refuse. Other kinds of names pass.
+    /// Refuses a subject or an alternative name that verifiers would refuse.
     pub(super) fn check(&self, certificate: &CertificateParams) -> Result<(), Error> {
         if let Some(host) = implied_host(certificate)
             && !self.allow(HOST, |base| in_domain(&host.to_ascii_lowercase(), base))
@@ -46,6 +47,15 @@ impl Constraints {
                 "OpenSSL takes the common name {host} for a host, which the name constraints of \
                  the authority do not permit: choose one without a dot, or add a permitted host"
             )));
+        }
+        let subject = &certificate.distinguished_name;
+        // An empty subject names nobody, and is exempt.
+        if subject.iter().next().is_some()
+            && !self.allow(SUBJECT, |base| begins_with(subject, base))
+        {
+            return Err(invalid(
+                "the name constraints of the authority do not permit this subject",
+            ));
         }
         certificate.subject_alt_names.iter().try_for_each(|name| self.check_name(name))
     }
@@ -58,9 +68,23 @@ impl Constraints {
             SanType::IpAddress(ip) if !self.allow(ADDRESS, |base| in_subnet(*ip, base)) => {
                 ip.to_string()
             }
+            SanType::Rfc822Name(mail)
+                if !self.allow(MAIL, |base| is_mail_of(mail.as_str(), base)) =>
+            {
+                mail.as_str().to_owned()
+            }
+            SanType::URI(uri) if !self.allow_uri(uri.as_str()) => uri.as_str().to_owned(),
             _ => return Ok(()),
         };
         Err(invalid(format!("the name constraints of the authority do not permit {refused}")))
+    }
+
+    fn allow_uri(&self, uri: &str) -> bool {
+        match uri_host(uri) {
+            Some(host) => self.allow(URI, |base| matches_host(host, base)),
+            // Any constraint on URIs, also an exclusion, refuses one without a plain host.
+            None => bases(&self.permitted, URI).is_empty() && bases(&self.excluded, URI).is_empty(),
+        }
     }
 
     fn allow(&self, kind: u64, is_within: impl Fn(&[u8]) -> bool) -> bool {
@@ -103,6 +127,52 @@ fn in_domain(host: &str, domain: &[u8]) -> bool {
     matches!(front, [] | [.., b'.']) || matches!(domain[..], [] | [b'.', ..])
 }
 
+/// Returns whether a mail address is the given mailbox, or at the given host or domain.
+fn is_mail_of(address: &str, base: &[u8]) -> bool {
+    let (user, host) = address.rsplit_once('@').unwrap_or_default();
+    match base.iter().rposition(|byte| *byte == b'@') {
+        // Only the host ignores case. OpenSSL reads `@host` as `host`.
+        Some(at) => {
+            (at == 0 || base[..at] == *user.as_bytes()) && matches_host(host, &base[at + 1..])
+        }
+        None => matches_host(host, base),
+    }
+}
+
+/// Returns the host name of a URI, unless it has none, or a user before it.
+fn uri_host(uri: &str) -> Option<&str> {
+    let authority = uri.split_once("://")?.1.split(['/', '?', '#']).next()?;
+    authority.split(':').next().filter(|host| !authority.contains('@') && is_host(host))
+}
+
+/// Compares the host of a mail address or URI. Here only a leading dot covers the hosts below.
+fn matches_host(host: &str, base: &[u8]) -> bool {
+    let (host, base) = (host.as_bytes().to_ascii_lowercase(), base.to_ascii_lowercase());
+    if base.starts_with(b".") { host.ends_with(&base) } else { host == base }
+}
+
+/// Returns whether a subject begins with the attributes of an encoded name.
+fn begins_with(subject: &DistinguishedName, base: &[u8]) -> bool {
+    // A profile's subject cannot have the repeated or combined attributes that fail here.
+    let Ok(base) = yasna::parse_der(base, read_name) else { return false };
+    attributes(subject).starts_with(&attributes(&base))
+}
+
+/// Lists the attributes of a name as verifiers compare them: without regard to case and spacing.
+fn attributes(name: &DistinguishedName) -> Vec<(&DnType, String)> {
+    let folded = |value: &DnValue| {
+        let text = match value {
+            DnValue::Utf8String(text) => text.as_str(),
+            DnValue::PrintableString(text) => text.as_str(),
+            DnValue::Ia5String(text) => text.as_str(),
+            // Neither a profile nor `read_name` gives another type.
+            _ => "",
+        };
+        text.split_ascii_whitespace().collect::<Vec<_>>().join(" ").to_ascii_lowercase()
+    };
+    name.iter().map(|(kind, value)| (kind, folded(value))).collect()
+}
+
 /// Returns whether an address is in a subnet, which is an address followed by a mask.
 fn in_subnet(address: IpAddr, subnet: &[u8]) -> bool {
     let octets = match address {
@@ -114,7 +184,13 @@ fn in_subnet(address: IpAddr, subnet: &[u8]) -> bool {
         && octets.iter().zip(base).zip(mask).all(|((own, base), mask)| (own ^ base) & mask == 0)
 }
 
+/// The tag of an `rfc822Name`.
+const MAIL: u64 = 1;
 /// The tag of a `dNSName`.
 const HOST: u64 = 2;
+/// The tag of a `directoryName`.
+const SUBJECT: u64 = 4;
+/// The tag of a `uniformResourceIdentifier`.
+const URI: u64 = 6;
 /// The tag of an `iPAddress`.
 const ADDRESS: u64 = 7;

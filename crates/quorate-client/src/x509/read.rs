@@ -23,13 +23,27 @@ pub(super) struct Envelope {
 impl Envelope {
     /// Reads a file that is DER or base64, or else its first PEM block with this label.
     pub(super) fn read(file: &[u8], label: &str) -> Result<Self, Error> {
-        let what = label.to_lowercase();
+        let first = Self::documents(file, label)?.into_iter().next();
+        first.flatten().ok_or_else(|| unreadable(label))
+    }
+
+    /// Like [`Self::read`], but reads every PEM block with this label.
+    pub(super) fn read_all(file: &[u8], label: &str) -> Result<Vec<Self>, Error> {
+        let all: Option<_> = Self::documents(file, label)?.into_iter().collect();
+        all.ok_or_else(|| unreadable(label))
+    }
+
+    /// Returns at least one entry, which is `None` for a damaged document.
+    fn documents(file: &[u8], label: &str) -> Result<Vec<Option<Self>>, Error> {
         if file.len() > MAX_FILE {
+            let what = label.to_lowercase();
             return Err(invalid(format!("a file with a {what} has at most {MAX_FILE} bytes")));
         }
         // DER comes first, or PEM inside one of its fields could replace the document.
-        let envelope = Self::from_der(file).or_else(|| Self::from_der(&pem_block(file, label)?));
-        envelope.ok_or_else(|| invalid(format!("not a {what} in PEM or DER")))
+        if let Some(envelope) = Self::from_der(file) {
+            return Ok(vec![Some(envelope)]);
+        }
+        Ok(pem_blocks(file, label).into_iter().map(|der| Self::from_der(&der?)).collect())
     }
 
     fn from_der(der: &[u8]) -> Option<Self> {
@@ -73,13 +87,21 @@ pub(super) fn content(reader: BERReader<'_, '_>) -> ASN1Result<Vec<u8>> {
     Ok(reader.read_tagged_der()?.value().to_vec())
 }
 
-fn pem_block(file: &[u8], label: &str) -> Option<Vec<u8>> {
+fn unreadable(label: &str) -> Error {
+    invalid(format!("not a {} in PEM or DER", label.to_lowercase()))
+}
+
+fn pem_blocks(file: &[u8], label: &str) -> Vec<Option<Vec<u8>>> {
+    // The text around a block may be in any encoding, such as Latin-1.
+    let text = text::decode(file).unwrap_or_else(|_| String::from_utf8_lossy(file).into_owned());
     // keytool and Windows write NEW CERTIFICATE REQUEST (RFC 7468, §7).
-    let text = text::decode(file).ok()?.replace(" NEW CERTIFICATE", " CERTIFICATE");
-    let body = match text.split_once(&format!("-----BEGIN {label}-----")) {
-        Some((_, rest)) => rest.split_once(&format!("-----END {label}-----"))?.0,
-        // Web forms and JSON interfaces pass the base64 alone.
-        None => text.as_str(),
-    };
-    STANDARD.decode(body.split_whitespace().collect::<String>()).ok()
+    let text = text.replace(" NEW CERTIFICATE", " CERTIFICATE");
+    let decode = |body: &str| STANDARD.decode(body.split_whitespace().collect::<String>()).ok();
+    let begin = format!("-----BEGIN {label}-----");
+    let end = format!("-----END {label}-----");
+    // Web forms and JSON interfaces pass the base64 alone.
+    if !text.contains(&begin) {
+        return vec![decode(&text)];
+    }
+    text.split(&begin).skip(1).map(|rest| decode(rest.split_once(&end)?.0)).collect()
 }

@@ -1,6 +1,6 @@
 use super::*;
 use quorate_types::Millis;
-use rcgen::{KeyPair, PublicKeyData};
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, PublicKeyData};
 
 const NOW: Millis = Millis(1_800_000_000_000);
 
@@ -11,6 +11,43 @@ fn profile(usage: Usage, subject: &str) -> Profile {
 fn certificate(profile: &Profile) -> Vec<u8> {
     let params = profile.self_signed_params(NOW).unwrap();
     params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+}
+
+/// Returns the chain of a file's first certificate.
+fn chain(file: &[u8]) -> authority::Chain {
+    let authority = Authority::parse(file).unwrap();
+    authority.chain(&authority.0[0].spki).unwrap()
+}
+
+/// Returns the reason why the chain does not issue this profile, or an empty text.
+fn refusal(chain: &authority::Chain, profile: &Profile) -> String {
+    let issuer = chain.issuer_for(&profile.certificate_params(NOW).unwrap(), NOW);
+    issuer.err().map(|error| error.to_string()).unwrap_or_default()
+}
+
+/// Returns the chain of a root with fields that no profile can express.
+fn foreign_root(change: impl FnOnce(&mut CertificateParams)) -> authority::Chain {
+    let mut params = profile(Usage::Authority, "CN=Root").self_signed_params(NOW).unwrap();
+    change(&mut params);
+    chain(params.self_signed(&KeyPair::generate().unwrap()).unwrap().der())
+}
+
+/// Returns a root with one name constraint: permitted in list 0, or excluded in list 1.
+fn constrained_root(list: u64, kind: u64, base: &str) -> authority::Chain {
+    let value = yasna::construct_der(|writer| {
+        writer.write_sequence(|fields| {
+            fields.next().write_tagged_implicit(yasna::Tag::context(list), |subtrees| {
+                subtrees.write_sequence(|subtrees| {
+                    subtrees.next().write_sequence(|subtree| {
+                        let tag = yasna::Tag::context(kind);
+                        subtree.next().write_tagged_implicit(tag, |w| w.write_ia5_string(base));
+                    });
+                });
+            });
+        });
+    });
+    let extension = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 30], value);
+    foreign_root(|root| root.custom_extensions.push(extension))
 }
 
 fn request(key: &KeyPair) -> Vec<u8> {
@@ -89,7 +126,7 @@ fn damaged_certificates_cause_no_panic() {
 #[test]
 fn authority_issues_only_within_its_own_limits() {
     let root = profile(Usage::Authority, r"C=CH,O=Zürich\, Inc.,CN=Root");
-    let authority = Authority::parse(&certificate(&root)).unwrap();
+    let authority = chain(&certificate(&root));
     let leaf = profile(Usage::Client, "CN=a");
     let issuer = authority.issuer_for(&leaf.certificate_params(NOW).unwrap(), NOW).unwrap();
     assert_eq!(Some(Subject(issuer.distinguished_name)), root.subject);
@@ -109,7 +146,7 @@ fn authority_issues_only_within_its_own_limits() {
 fn authority_keeps_to_its_name_constraints() {
     let mut root = profile(Usage::Authority, "CN=Root");
     root.permitted_domains = vec!["Example.org".into(), "b.example".into()];
-    let authority = Authority::parse(&certificate(&root)).unwrap();
+    let authority = chain(&certificate(&root));
     for (name, is_permitted) in [
         ("example.org", true),
         ("*.a.EXAMPLE.org", true),
@@ -130,7 +167,7 @@ fn authority_keeps_to_its_name_constraints() {
 fn common_name_counts_as_a_missing_host() {
     let mut root = profile(Usage::Authority, "CN=Root");
     root.permitted_domains = vec!["example.org".into()];
-    let authority = Authority::parse(&certificate(&root)).unwrap();
+    let authority = chain(&certificate(&root));
     for (subject, name, is_permitted) in [
         ("CN=Ann.Lee", "ann@example.org", false),
         ("CN=build_1.eu2", "ann@example.org", false),
@@ -145,8 +182,109 @@ fn common_name_counts_as_a_missing_host() {
         assert_eq!(issuer.is_ok(), is_permitted, "{subject} with {name}");
     }
     let intermediate = Profile { days: 1, ..profile(Usage::Authority, "CN=Issuing.v2") };
-    let authority = Authority::parse(&certificate(&Profile { path_length: 1, ..root })).unwrap();
+    let authority = chain(&certificate(&Profile { path_length: 1, ..root }));
     assert!(authority.issuer_for(&intermediate.certificate_params(NOW).unwrap(), NOW).is_ok());
+}
+
+#[test]
+fn authority_issues_only_its_own_usages() {
+    let chain =
+        foreign_root(|root| root.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]);
+    let leaf = |usages: &[Usage]| Profile {
+        names: vec!["a.example".parse().unwrap()],
+        ..Profile::new(usages)
+    };
+    assert_eq!(refusal(&chain, &leaf(&[Usage::Server])), "");
+    assert!(refusal(&chain, &leaf(&[Usage::Server, Usage::Client])).contains("usage client"));
+    assert!(refusal(&chain, &leaf(&[Usage::CodeSigning])).contains("usage code-signing"));
+}
+
+#[test]
+fn mail_addresses_and_uris_are_constrained() {
+    for (kind, base, name, is_within) in [
+        (1, "example.org", "bob@Example.org", true),
+        (1, "example.org", "bob@other.net", false),
+        (1, "example.org", "bob@a.example.org", false),
+        (1, ".example.org", "bob@a.example.org", true),
+        (1, ".example.org", "bob@example.org", false),
+        (1, "bob@example.org", "bob@example.org", true),
+        (1, "bob@example.org", "Bob@example.org", false),
+        (6, "example.org", "spiffe://example.org:1/web", true),
+        (6, "example.org", "spiffe://a.example.org/web", false),
+        (6, ".example.org", "spiffe://a.example.org", true),
+        (6, ".example.org", "spiffe://other.net/a.example.org", false),
+    ] {
+        let leaf = Profile { names: vec![name.parse().unwrap()], ..Profile::new([Usage::Client]) };
+        let is_issued =
+            [0, 1].map(|list| refusal(&constrained_root(list, kind, base), &leaf).is_empty());
+        assert_eq!(is_issued, [is_within, !is_within], "{name} and {base}");
+    }
+    let leaf = Profile { names: vec!["urn:a:b".parse().unwrap()], ..Profile::new([Usage::Client]) };
+    assert!(refusal(&constrained_root(1, 6, "example.org"), &leaf).contains("urn:a:b"));
+}
+
+#[test]
+fn subjects_are_constrained() {
+    // A name with the single attribute O=Example, in the tags of a permitted subtree.
+    let value = b"\x30\x1a\xa0\x18\x30\x16\xa4\x14\x30\x12\x31\x10\x30\x0e\x06\x03\x55\x04\x0a\x13\x07Example";
+    let extension = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 30], value.to_vec());
+    let chain = foreign_root(|root| root.custom_extensions.push(extension));
+    for (subject, is_permitted) in
+        [("O=example,CN=a", true), ("O=Other,CN=a", false), ("CN=a,O=Example", false)]
+    {
+        assert_eq!(
+            refusal(&chain, &profile(Usage::Client, subject)).is_empty(),
+            is_permitted,
+            "{subject}"
+        );
+    }
+}
+
+#[test]
+fn whole_chain_binds_in_any_order() {
+    let [root_key, key] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let root = Profile {
+        days: 30,
+        path_length: 1,
+        permitted_domains: vec!["example.org".into()],
+        ..profile(Usage::Authority, "CN=Root")
+    };
+    let root = root.self_signed_params(NOW).unwrap();
+    let issuing = Profile { path_length: 1, ..profile(Usage::Authority, "CN=Issuing") };
+    let issuing = issuing.certificate_params(NOW).unwrap();
+    // This namesake of the root has another key, so its early end does not count.
+    let stranger = certificate(&Profile { days: 1, ..profile(Usage::Authority, "CN=Root") });
+    let mut blocks = [
+        pem(CERTIFICATE, &stranger),
+        pem(CERTIFICATE, root.self_signed(&root_key).unwrap().der()),
+        pem(CERTIFICATE, issuing.signed_by(&key, &Issuer::new(root, &root_key)).unwrap().der()),
+    ];
+    let leaf = |name: &str, days| Profile {
+        names: vec![name.parse().unwrap()],
+        days,
+        ..Profile::new([Usage::Server])
+    };
+    let below = Profile { days: 9, ..profile(Usage::Authority, "CN=Below") };
+    for _ in 0..blocks.len() {
+        blocks.rotate_left(1);
+        let authority = Authority::parse(blocks.concat().as_bytes()).unwrap();
+        let chain = authority.chain(&key.subject_public_key_info()).unwrap();
+        let params = leaf("example.org", 30).certificate_params(NOW).unwrap();
+        let issuer = chain.issuer_for(&params, NOW).unwrap();
+        assert_eq!(issuer.distinguished_name, issuing.distinguished_name);
+        assert!(refusal(&chain, &leaf("example.org", 31)).contains("fewer days"));
+        assert!(refusal(&chain, &leaf("other.net", 30)).contains("do not permit other.net"));
+        assert!(refusal(&chain, &below).contains("path length is 1"));
+    }
+    // A damaged block could be the one with the limits.
+    assert!(Authority::parse((blocks.concat() + &pem(CERTIFICATE, b"x")).as_bytes()).is_err());
+}
+
+#[test]
+fn text_around_a_block_may_be_latin1() {
+    let file = |label, der: &[u8]| [b"Z\xfcrich\n", pem(label, der).as_bytes(), b"\xe9"].concat();
+    Request::parse(&file(REQUEST, &request(&KeyPair::generate().unwrap()))).unwrap();
+    Authority::parse(&file(CERTIFICATE, &certificate(&profile(Usage::Authority, "CN=a")))).unwrap();
 }
 
 #[test]
