@@ -62,6 +62,12 @@ fn output_replaces_no_input_and_no_root() {
 }
 
 #[test]
+fn request_without_a_name_suggests_other_usages() {
+    let out = quorate(&["csr", "--key", "k", "--subject", "CN=Issuing"]);
+    assert!(text(&out.stderr).contains("--usage authority"), "{out:?}");
+}
+
+#[test]
 fn every_command_parses() {
     use clap::CommandFactory;
     // Two arguments with one id and different types would otherwise panic only when used.

@@ -27,9 +27,10 @@ use std::{
 const AUTHORITY_DAYS: u32 = 1825;
 
 pub(crate) async fn csr(global: &Global, args: &Csr) -> Result<(), Failure> {
+    let profile = profile(&args.holder)?;
     let signer = Signer::open(global, &args.signing).await?;
     let Signer { client, key, context, .. } = &signer;
-    let request = client.certificate_request(key, &profile(&args.holder), context).await?;
+    let request = client.certificate_request(key, &profile, context).await?;
     signer.write(global, &request)
 }
 
@@ -68,7 +69,7 @@ async fn issue(global: &Global, args: &CaIssue) -> Result<(), Failure> {
     // Read both files first, so that bad input fails before the cluster is contacted.
     let authority = read(Some(&args.issuer), Authority::parse)?;
     let request = read(args.request.as_deref(), Request::parse)?;
-    let mut profile = profile(&args.holder);
+    let mut profile = profile(&args.holder)?;
     // An intermediate authority has a default lifetime of its own.
     let usual_days =
         if profile.usages == [Usage::Authority] { AUTHORITY_DAYS } else { profile.days };
@@ -82,11 +83,18 @@ async fn issue(global: &Global, args: &CaIssue) -> Result<(), Failure> {
     signer.write(global, &certificate)
 }
 
-fn profile(holder: &Holder) -> Profile {
+fn profile(holder: &Holder) -> Result<Profile, Failure> {
+    // The SDK refuses this too, but cannot know that `server` is only the option's default.
+    if holder.name.is_empty() && holder.usage.contains(&Usage::Server) {
+        return Err(Failure::usage(
+            "a server's certificate needs a --name such as www.example.org; for an intermediate \
+             say --usage authority, and for a client --usage client",
+        ));
+    }
     let mut profile = Profile::new(holder.usage.clone());
     profile.subject.clone_from(&holder.subject);
     profile.names.clone_from(&holder.name);
-    profile
+    Ok(profile)
 }
 
 fn read<T>(path: Option<&Path>, parse: fn(&[u8]) -> Result<T, Error>) -> Result<T, Failure> {
