@@ -199,7 +199,7 @@ fn a_file_needs_three(compose: &Compose) {
     let born = compose.quorate(&["--home", "/operator/operator-1", "key", "create", "demo"], b"");
     let said = String::from_utf8_lossy(&born.stdout).into_owned();
     assert!(born.status.success(), "{said}{}", String::from_utf8_lossy(&born.stderr));
-    assert!(said.contains("demo version 1 is born: 3 of 5 nodes use it"), "{said}");
+    assert!(said.contains("demo version 1 is created: 3 of 5 nodes use it"), "{said}");
     let sealed =
         compose.quorate(&["--home", "/operator/client", "encrypt", "--key", "demo"], SECRET);
     assert!(sealed.status.success(), "{}", String::from_utf8_lossy(&sealed.stderr));

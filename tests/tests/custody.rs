@@ -83,7 +83,7 @@ fn imported_ed25519_key_keeps_its_public_key() {
     assert_eq!(out.status.code(), Some(2));
     assert!(stderr(&out).contains("say --purpose sign"), "{}", stderr(&out));
     let text = ok(&cluster.operator(&[&import[..], &["--purpose", "sign"]].concat()));
-    assert!(text.contains("legacy version 1 is born"), "{text}");
+    assert!(text.contains("legacy version 1 is created"), "{text}");
     assert!(text.contains("whoever else has it can use it without the nodes"), "{text}");
     let raw = cluster.client(&["key", "show", "legacy", "--raw"], b"").stdout;
     assert_eq!(raw, public, "the seed's public key");
@@ -130,7 +130,7 @@ fn imported_wrap_key_survives_a_refresh() {
     let from = file(&cluster, "operator-1", "scalar", &scalar);
     let import = |name, purpose| ["key", "import", name, "--purpose", purpose, "--from", &from];
     let text = ok(&cluster.operator(&import("vault", "wrap")));
-    assert!(text.contains("vault version 1 is born"), "{text}");
+    assert!(text.contains("vault version 1 is created"), "{text}");
     is_shown_as_imported(&cluster, "vault");
     // It is the scalar of the file, whatever it is used for.
     ok(&cluster.operator(&import("twin", "decrypt")));

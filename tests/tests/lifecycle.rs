@@ -46,7 +46,7 @@ fn older_versions_decrypt_and_move_after_rotation() {
     cluster.key("demo");
     let first = cluster.encrypt("demo", PLAINTEXT);
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
-    assert!(text.contains("demo version 2 is born"), "{text}");
+    assert!(text.contains("demo version 2 is created"), "{text}");
     assert!(text.contains("version 1 still decrypts"), "{text}");
     let second = cluster.encrypt("demo", PLAINTEXT);
     decrypts(&cluster, &first);
@@ -97,7 +97,7 @@ fn unfinished_version_is_not_the_newest() {
     cluster.wait_until_serving();
     // The same version is finished, or made anew.
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
-    assert!(text.contains("demo version 2 is born"), "{text}");
+    assert!(text.contains("demo version 2 is created"), "{text}");
     assert_eq!(show(&cluster, "demo")["version"], 2);
     decrypts(&cluster, &ciphertext);
 }

@@ -1,4 +1,4 @@
-//! Keys that were ordered and never born, and keys that exist already.
+//! Keys that were ordered and never created, and keys that exist already.
 
 use quorate_tests::Cluster;
 use std::process::Output;
@@ -21,18 +21,18 @@ fn failed_creation_blocks_no_command_about_all_keys() {
     assert!(told.contains(&format!("{cause}. Waiting: start node-3")), "{told}");
     let help = "Start node-3 and run the same command again; or make the key with the others: --committee \
                 node-1,node-2";
-    assert!(told.contains(&format!("typo is not born: {cause}. {help}")), "{told}");
+    assert!(told.contains(&format!("typo is not created: {cause}. {help}")), "{told}");
     cluster.start_node(3);
     cluster.wait_until_serving();
 
     for command in [&["cluster", "plan"][..], &["share", "refresh", "--all"]] {
         let (_, told) = text(&cluster.operator(command));
-        assert!(told.contains("typo was ordered and never born"), "{told}");
+        assert!(told.contains("typo was ordered and never created"), "{told}");
         assert!(told.contains("quorate key schedule-deletion typo"), "{told}");
     }
     text(&cluster.operator(&["key", "schedule-deletion", "typo", "--yes"]));
     let (_, told) = text(&cluster.operator(&["cluster", "plan"]));
-    assert!(!told.contains("never born"), "{told}");
+    assert!(!told.contains("never created"), "{told}");
 }
 
 /// An order for it would make nothing, and say that the key is of another kind.

@@ -86,7 +86,7 @@ fn scheduled_and_manual_rotations_coexist() {
 
     // By hand: it counts as the one that was due next. Nothing of it ends the schedule.
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
-    assert!(text.contains("demo version 3 is born"), "{text}");
+    assert!(text.contains("demo version 3 is created"), "{text}");
     assert!(text.contains("version 4 is due"), "{text}");
     // Nor does a refresh, whose order states the newest version.
     let text = ok(&cluster.operator(&["share", "refresh", "demo"]));
@@ -124,7 +124,7 @@ fn scheduled_and_manual_rotations_coexist() {
     assert_eq!(newest_after(&cluster, 100 * MINUTE), last, "it went on");
     // By hand it goes on, and under another schedule.
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
-    assert!(text.contains(&format!("demo version {} is born", last + 1)), "{text}");
+    assert!(text.contains(&format!("demo version {} is created", last + 1)), "{text}");
     let again = ["key", "schedule-rotation", "demo", "--every", "1h", "--from", "0s"];
     let text = ok(&cluster.operator(&[&again[..], &["--times", "1"]].concat()));
     assert!(text.contains(&format!("version {} is the last one", last + 2)), "{text}");

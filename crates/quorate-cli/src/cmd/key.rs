@@ -114,7 +114,7 @@ fn ask_for_clients(known: &[KnownClient]) -> Result<Vec<String>, Failure> {
 pub(super) fn announce_rotation(key: &VerifiedKey) -> String {
     let create = key.create();
     format!(
-        "{} version {} is born: {} of {} nodes use it; who may use it is unchanged: quorate key access {}",
+        "{} version {} is created: {} of {} nodes use it; who may use it is unchanged: quorate key access {}",
         create.name,
         create.version,
         create.committee.threshold(),
@@ -139,7 +139,7 @@ pub(super) fn announce_creation(key: &VerifiedKey) -> String {
         clients.join(", ")
     };
     format!(
-        "{} version {} is born: {} of {} nodes use it; granted to {clients}",
+        "{} version {} is created: {} of {} nodes use it; granted to {clients}",
         create.name,
         create.version,
         create.committee.threshold(),

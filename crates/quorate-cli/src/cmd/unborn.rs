@@ -14,7 +14,7 @@ pub(super) async fn existing_keys(operator: &Operator, keys: Vec<KeySummary>) ->
             existing.push(key);
         } else if key.lifecycle.is_empty() {
             eprintln!(
-                "{0} was ordered and never born, and is passed over: give the same `quorate key create` again, \
+                "{0} was ordered and never created, and is passed over: give the same `quorate key create` again, \
                  or drop it: quorate key schedule-deletion {0}",
                 key.name
             );

@@ -106,7 +106,7 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
         String::new()
     };
     let mut failure = Failure::new(format!(
-        "{name} is not born: {cause}. Start {nodes} and run the same command again{without}"
+        "{name} is not created: {cause}. Start {nodes} and run the same command again{without}"
     ));
     // Name the absent nodes in the JSON error too.
     failure.details.nodes = away
