@@ -9,6 +9,7 @@ use std::{
 /// Makes a base image and returns its name, or `None` without a Docker engine or a Debian mirror.
 #[must_use]
 pub fn base_image(args: &[&str]) -> Option<String> {
+    crate::wait_for_room();
     // The second test that needs an image finds it finished.
     static BUILDING: Mutex<()> = Mutex::new(());
     let _building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);

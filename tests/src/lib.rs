@@ -8,6 +8,7 @@
 //! assert_eq!(cluster.decrypt(&sealed).stdout, b"secret");
 //! ```
 
+mod admission;
 mod clock;
 mod docker;
 mod machines;
@@ -19,6 +20,7 @@ mod ports;
 pub mod stock;
 mod tail;
 
+pub use admission::wait_for_room;
 pub use docker::base_image;
 pub use machines::{Machines, Ran};
 pub use network::{CENTRE, Cut, Network};
@@ -40,8 +42,10 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// How long a process may take to serve.
-const START: Duration = Duration::from_secs(20);
+/// How long a process may take to serve, also on a loaded machine.
+const START: Duration = Duration::from_secs(60);
+/// How long a process may take to end on SIGTERM.
+const STOP: Duration = Duration::from_secs(20);
 
 const PROGRAMS: [&str; 5] =
     ["quorate", "quorate-node", "quorate-coordinator", "quorate-gateway", "age-plugin-quorate"];
@@ -423,7 +427,7 @@ impl Cluster {
     /// Waits until coordinator and all started nodes answer.
     ///
     /// # Panics
-    /// If they do not within twenty seconds.
+    /// If they do not within a minute.
     pub fn wait_until_serving(&self) {
         let begun = Instant::now();
         loop {
@@ -561,7 +565,7 @@ fn terminate(mut child: Child) -> ExitStatus {
         if let Some(status) = child.try_wait().expect("a child can be waited for") {
             return status;
         }
-        assert!(begun.elapsed() < START, "the process does not end on SIGTERM");
+        assert!(begun.elapsed() < STOP, "the process does not end on SIGTERM");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -55,6 +55,7 @@ impl Machines {
     /// Machines with these names; where no namespaces can be made, one line on stderr says why.
     #[must_use]
     pub fn named(names: &[String]) -> Option<Self> {
+        crate::wait_for_room();
         Self::build(names).inspect_err(|missing| eprintln!("skipped: {missing}")).ok()
     }
 

@@ -22,6 +22,7 @@ impl Plan {
     #[must_use]
     pub fn open_pack(mut self, release: &str, after: Duration) -> Cluster {
         let turn = wait_for_turn();
+        crate::wait_for_room();
         let dir = tempfile::tempdir().expect("a temporary directory");
         let pack = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat").join(release);
         let mut tar = Command::new("tar");

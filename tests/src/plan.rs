@@ -1,6 +1,8 @@
 //! Lays a cluster out and starts it.
 
-use crate::{CENTRE, Cluster, Network, clock::Clocks, done, network, ports, program};
+use crate::{
+    CENTRE, Cluster, Network, clock::Clocks, done, network, ports, program, wait_for_room,
+};
 use std::{
     collections::BTreeMap,
     fs,
@@ -69,6 +71,7 @@ impl Plan {
     /// If anything does not start.
     #[must_use]
     pub fn start(self) -> Cluster {
+        wait_for_room();
         let dir = tempfile::tempdir().expect("a temporary directory");
         let root = dir.path().join("c");
         let out = self
@@ -93,6 +96,7 @@ impl Plan {
     /// If anything does not start.
     #[must_use]
     pub fn start_in(self, network: Network) -> Cluster {
+        wait_for_room();
         let dir = tempfile::tempdir().expect("a temporary directory");
         let root = dir.path().join("c");
         let mut init = self.program("quorate");

@@ -1,6 +1,6 @@
 //! `quorate demo`: the story that a newcomer sees, told by checks that can fail.
 
-use quorate_tests::binary;
+use quorate_tests::{binary, wait_for_room};
 use std::{fs, process::Command};
 
 /// Every line that is a check. What they do is in `crates/quorate-cli/src/demo.rs`; here it is
@@ -9,6 +9,7 @@ const CHECKS: usize = 11;
 
 #[test]
 fn the_demonstration_holds_and_fits_a_page() {
+    wait_for_room();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("figures.txt");
     fs::write(&file, b"figures that nobody alone may read\n".repeat(9000)).unwrap();
