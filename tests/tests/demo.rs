@@ -28,7 +28,7 @@ fn the_demonstration_holds_and_fits_a_page() {
     let last = lines.last().unwrap();
     assert!(last.starts_with(&format!("All {CHECKS} checks held")), "{last}");
     for told in [
-        "born split",
+        "created split",
         "verifies it",
         "without a public key",
         "byte for byte",

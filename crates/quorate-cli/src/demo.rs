@@ -133,7 +133,7 @@ impl Stage {
         let public = hex::encode(key.public().public_key());
         self.story.check(
             &format!(
-                "A key was born split: {THRESHOLD} of {NODES} use it, nobody has ever held it."
+                "A key was created split: {THRESHOLD} of {NODES} use it, nobody has ever held it."
             ),
             true,
         )?;
