@@ -46,7 +46,7 @@ fn older_versions_decrypt_and_move_after_rotation() {
     cluster.key("demo");
     let first = cluster.encrypt("demo", PLAINTEXT);
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
-    assert!(text.contains("demo version 2 is born"), "{text}");
+    assert!(text.contains("demo version 2 is created"), "{text}");
     assert!(text.contains("version 1 still decrypts"), "{text}");
     let second = cluster.encrypt("demo", PLAINTEXT);
     decrypts(&cluster, &first);
@@ -97,7 +97,7 @@ fn unfinished_version_is_not_the_newest() {
     cluster.wait_until_serving();
     // The same version is finished, or made anew.
     let text = ok(&cluster.operator(&["key", "rotate", "demo"]));
-    assert!(text.contains("demo version 2 is born"), "{text}");
+    assert!(text.contains("demo version 2 is created"), "{text}");
     assert_eq!(show(&cluster, "demo")["version"], 2);
     decrypts(&cluster, &ciphertext);
 }
@@ -178,7 +178,7 @@ fn keys_are_found_by_alias_tag_and_prefix() {
 
 #[test]
 fn deleted_key_is_destroyed_also_at_returning_nodes() {
-    let mut cluster = Cluster::of(3).threshold(2).start();
+    let mut cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
     ok(&cluster.operator(&["key", "create", "slow"]));
     let ciphertext = cluster.encrypt("demo", PLAINTEXT);
@@ -195,8 +195,9 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
     ok(&cluster.operator(&["key", "cancel-deletion", "demo"]));
     decrypts(&cluster, &ciphertext);
 
-    ok(&delete("demo", "4s"));
+    ok(&delete("demo", "1h"));
     cluster.kill(3);
+    cluster.pass(Duration::from_secs(3600));
     let destroyed = |cluster: &Cluster| -> Vec<bool> {
         let nodes = show(cluster, "demo")["state"]["nodes"].clone();
         let is = |n: &Value| n["destroyed_at"].is_u64();

@@ -16,7 +16,11 @@ use crate::{
     args::{Global, KeyCreate},
     compose::{self, KnownClient},
     failure::Failure,
-    ordering::{Fate, checks::warn_of_few_liars, make},
+    ordering::{
+        Fate,
+        checks::{warn_of_ended_signing, warn_of_few_liars},
+        make,
+    },
     output::Report,
     render,
     session::up_to_date,
@@ -66,6 +70,7 @@ pub(crate) async fn create_on(
         create.grants.retain(|g| chosen.iter().any(|name| name == g.name.as_str()));
     }
     let action = Action::CreateKey(create);
+    warn_of_ended_signing(&action, args.yes)?;
     warn_of_few_liars(&action, args.yes)?;
     match make(&operator, action, heads.key, &args.order).await? {
         Fate::Written(text) => Ok(Report::new(text, json!({ "done": false }))),
@@ -109,7 +114,7 @@ fn ask_for_clients(known: &[KnownClient]) -> Result<Vec<String>, Failure> {
 pub(super) fn announce_rotation(key: &VerifiedKey) -> String {
     let create = key.create();
     format!(
-        "{} version {} is born: {} of {} nodes use it; who may use it is unchanged: quorate key access {}",
+        "{} version {} is created: {} of {} nodes use it; who may use it is unchanged: quorate key access {}",
         create.name,
         create.version,
         create.committee.threshold(),
@@ -134,7 +139,7 @@ pub(super) fn announce_creation(key: &VerifiedKey) -> String {
         clients.join(", ")
     };
     format!(
-        "{} version {} is born: {} of {} nodes use it; granted to {clients}",
+        "{} version {} is created: {} of {} nodes use it; granted to {clients}",
         create.name,
         create.version,
         create.committee.threshold(),
