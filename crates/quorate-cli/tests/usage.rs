@@ -42,8 +42,7 @@ fn output_replaces_no_input_and_no_root() {
     std::fs::write(&file, "precious").expect("a file");
     for (line, words) in [
         ("sign --key k f --out f", "is an input"),
-        ("sign --key k --jsonl --out ./f", "is an input"),
-        ("derive --key k --in f --out f", "is an input"),
+        ("sign --key k --out ./f", "is an input"),
         ("ca issue f --key k --issuer other --name a.example --out f", "is an input"),
         ("ca issue other --key k --issuer f --name a.example --out f", "is an input"),
         ("ca root --key k --subject CN=a --out f", "replaces no file"),

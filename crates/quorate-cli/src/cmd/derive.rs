@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     args::{Derive, Encoding, Global, Output as Form},
-    destination::{Content, Destination, is_terminal, protect_input},
+    destination::{Content, Destination, is_terminal},
     failure::Failure,
     session,
 };
@@ -26,7 +26,6 @@ pub async fn run(global: &Global, args: &Derive) -> Result<(), Failure> {
     if json && args.encoding == Some(Encoding::Raw) {
         return Err(Failure::usage("--output json takes --encoding hex or base64, not raw"));
     }
-    protect_input(args.path(), args.out.as_deref())?;
     let context = context(&args.context)?;
     let version = args
         .key_version

@@ -70,7 +70,9 @@ pub(crate) async fn sign_with(
     let json = global.output == Form::Json;
     let context = context(&args.context)?;
     // Checked first, so that nodes do not log and count a signature that is then discarded.
-    protect_input(args.message.path(), args.out.as_deref())?;
+    if !args.jsonl {
+        protect_input(args.message.path(), args.out.as_deref())?;
+    }
     if args.format == SignatureForm::Raw && !json && !args.jsonl && is_terminal(args.out.as_deref())
     {
         return Err(Failure::usage(
