@@ -141,6 +141,8 @@ fn directory_of_orders_is_signed_and_submitted() {
     assert!(stderr(&asked).contains("12 ORDERS: 12 create-key"), "{asked:?}");
     assert!(stderr(&asked).contains("CREATE KEY key-07 version 1"), "{asked:?}");
     assert!(!asked.status.success() && stderr(&asked).contains("say --yes"), "{asked:?}");
+    // macOS adds such files to a folder that it copies. They are no orders.
+    std::fs::write(format!("{births}/._key-01.order"), b"\0\x05\x16\x07").unwrap();
     let damaged = format!("{births}/x.order");
     std::fs::write(&damaged, "nothing").expect("a file");
     assert!(stderr(&sign(&births)).contains("x.order"));
