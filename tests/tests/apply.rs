@@ -123,7 +123,7 @@ fn apply_names_absent_member_and_repair_restores_it() {
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
     // All members are asked for unless the order allows less, and the silent one is named.
     let said = failed(&cluster.operator(&["cluster", "apply"]));
-    assert!(said.contains("nodes [5]"), "{said}");
+    assert!(said.contains("step from node-5"), "{said}");
     assert!(said.contains("the same command again"), "{said}");
     let absent = ["cluster", "apply", "--allow-absent", "1", "--yes"];
     let applied = ok(&cluster.operator(&absent));

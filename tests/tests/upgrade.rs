@@ -132,7 +132,8 @@ fn rolling_upgrade_under_load_fails_no_request() {
             if let Some(refresh) = refresh {
                 let out = ends(refresh);
                 // It has gone on, or names whom it waited for; then it is given again.
-                let named = stderr(&out).contains("[4]") || stderr(&out).contains("version");
+                let named =
+                    stderr(&out).contains("from node-4") || stderr(&out).contains("version");
                 assert!(out.status.success() || named, "{}", stderr(&out));
                 println!("refresh while node 4 was upgraded: {}{}", ok_text(&out), stderr(&out));
             }

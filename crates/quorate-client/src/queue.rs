@@ -289,8 +289,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waiting_calls_do_not_flood_a_full_coordinator() {
         let (by_coordinator, by_queue) = backlog(1000, 16, 100).await;
-        // 48 of the first 64 are refused, and later only the call that probes for more room.
-        assert!((48..100).contains(&by_coordinator), "{by_coordinator}");
+        // 48 of the first 64 are refused, 16 when the allowance doubles, and then one in each round.
+        assert!((48..=48 + 16 + 1000 / 16).contains(&by_coordinator), "{by_coordinator}");
         assert_eq!(by_queue, 0);
     }
 

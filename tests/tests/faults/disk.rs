@@ -150,7 +150,7 @@ fn full_disk_suspends_node_until_space_returns() {
     cluster.wait_until_serving();
     assert_eq!(cluster.decrypt(&sealed).stdout, b"kept", "with the others");
     let out = cluster.operator(&["key", "create", "more"]);
-    assert!(!out.status.success() && said(&out).contains("[1]"), "{}", said(&out));
+    assert!(!out.status.success() && said(&out).contains("step from node-1"), "{}", said(&out));
     let out = cluster.operator(&["cluster", "status"]);
     assert!(String::from_utf8_lossy(&out.stdout).contains("node-1: the disk is full"));
     cluster.kill(2);
