@@ -54,10 +54,12 @@ class Load:
         return {"encrypt": latencies[0::2], "decrypt": latencies[1::2]}
 
     async def in_sequence(self, seconds: float) -> list[float]:
+        """Sends requests without a pause, like `quorate bench`: idle processors wake slowly."""
+        requests = [self._sign("encrypt") for _ in range(int(seconds * 1000))]
         end = time.monotonic() + seconds
         latencies = []
-        while time.monotonic() < end:
-            latencies.append(await self._call(self._sign("encrypt"), time.monotonic()))
+        while requests and time.monotonic() < end:
+            latencies.append(await self._call(requests.pop(), time.monotonic()))
         return latencies
 
     def _sign(self, name: str) -> bytes:
