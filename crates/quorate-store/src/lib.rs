@@ -29,6 +29,7 @@ mod memory;
 mod merkle;
 mod open;
 mod read;
+mod read_ahead;
 mod record;
 mod room;
 mod seal;

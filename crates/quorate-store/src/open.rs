@@ -26,6 +26,7 @@ use crate::{
     medium,
     merkle::Index,
     read::{Census, Reading, census},
+    read_ahead::ReadAhead,
     record::MANIFEST_KEY,
     room::{Limits, Room},
     seal::Owner,
@@ -140,6 +141,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
     let slots = Slots::open(dir)?;
     let newest = slots.newest(&owner, &public)?;
 
+    let _read_ahead = ReadAhead::start(&sled_dir(dir).join("db"));
     let engine = Engine::open(Arc::clone(&disk), &sled_dir(dir), cache_for(newest.count))?;
     // Verification: the records against the manifest, then their keys, then the audit log.
     let reading = Reading { engine: &engine, owner: &owner, keyring: &keyring };
