@@ -195,6 +195,11 @@ impl AuditLog {
         Ok(())
     }
 
+    /// Removes the padding of the newest segment. `&mut` rules out an append that is under way.
+    pub(crate) fn trim(&mut self) -> Result<(), StoreError> {
+        self.durable().newest.trim(&self.disk)
+    }
+
     /// The length and head of the durable log.
     pub(crate) fn chain(&self) -> Chain {
         self.durable().chain.clone()
@@ -279,6 +284,8 @@ impl AuditLog {
         // Files change only between frames, so no frame spans two segments.
         if self.durable().newest.frames.end >= self.segment_len.load(Ordering::SeqCst) {
             let durable = &mut *self.durable.write().unwrap_or_else(PoisonError::into_inner);
+            // Only the newest segment may end in padding, so it goes before the next one exists.
+            durable.newest.trim(&self.disk)?;
             // A crash after this leaves a segment without entries. The closing record of the one
             // before it comes with a later commit: until then a start reads it whole.
             let next = Segment::create(&self.disk, &self.dir, &self.owner, &durable.chain)?;
@@ -288,11 +295,12 @@ impl AuditLog {
         }
         // A crash before the sync leaves a torn frame that was never acknowledged. A crash after it
         // leaves entries whose answers were never sent. In both cases every answer has its entry.
-        self.durable().newest.write(&self.disk, &frame)?;
+        let len = frame.len();
+        self.durable().newest.write(&self.disk, frame)?;
         // Readers go on during the sync, and see the entries only now. So no log checkpoint covers
         // an entry that a crash can lose.
         let mut durable = self.durable.write().unwrap_or_else(PoisonError::into_inner);
-        durable.newest.frames.add_frame(entry, frame.len());
+        durable.newest.frames.add_frame(entry, len);
         durable.tree.append(&leaves);
         durable.chain = chain;
         Ok(())

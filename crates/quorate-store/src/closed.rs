@@ -137,7 +137,7 @@ impl Closed {
         let mut chain = self.before.clone();
         let (segment, tail) = Segment::verify(&path, owner, &mut chain, |_, _| Ok(()))?;
         // The segment was durable when it was closed, so a torn end is damage.
-        if let Tail::Torn { why } = tail {
+        if let Tail::Torn { why, .. } = tail {
             return Err(segment.broken(chain.length(), &why));
         }
         // Anybody can compute a consistent chain. Only the closing record is signed, through the

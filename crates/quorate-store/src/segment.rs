@@ -5,9 +5,13 @@
 //!   ‖ check 32
 //! then frames of quorate-audit
 //! ```
+//!
+//! While a store is open, zeros may follow the last frame of its newest segment. A frame that
+//! replaces them changes neither the file's length nor its blocks, so its sync writes no metadata.
 
 use quorate_audit::{Chain, Frame, FrameError, HEADER_LEN, MAX_FRAME, finds_frame};
 use std::{
+    io::ErrorKind,
     ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
@@ -40,8 +44,9 @@ pub(crate) struct Frames {
 pub(crate) enum Tail {
     /// The file ends with a complete frame.
     Whole,
-    /// The file ends with invalid bytes that a single torn write can explain.
-    Torn { why: FrameError },
+    /// The file ends with invalid bytes that a single torn write can explain. If all are zeros, they
+    /// are probably just [padding](Segment::write).
+    Torn { why: FrameError, is_blank: bool },
 }
 
 impl Segment {
@@ -102,23 +107,43 @@ impl Segment {
                 // allowed.
                 Err(why) => {
                     segment.check_torn(entry, &why, bytes)?;
-                    return Ok((segment, Tail::Torn { why }));
+                    let is_blank = bytes.iter().all(|byte| *byte == 0);
+                    return Ok((segment, Tail::Torn { why, is_blank }));
                 }
             }
         }
     }
 
     /// Writes the next frame, durably. Readers see it after [`Frames::add_frame`].
-    pub(crate) fn write(&self, disk: &Disk, frame: &[u8]) -> Result<(), StoreError> {
-        disk.write_at(&self.file, self.frames.end, frame)?;
+    ///
+    /// A frame that passes a multiple of [`PADDING`] is padded with zeros to the next one.
+    pub(crate) fn write(&self, disk: &Disk, mut frame: Vec<u8>) -> Result<(), StoreError> {
+        let start = self.frames.end;
+        let padded_end = (start + frame.len() as u64).next_multiple_of(PADDING);
+        if padded_end > start.next_multiple_of(PADDING) {
+            // A start of any release takes at most `MAX_FRAME` invalid bytes for a torn write.
+            frame.resize((padded_end - start).min(MAX_FRAME as u64) as usize, 0);
+        }
+        disk.write_at(&self.file, start, &frame)?;
         disk.sync(&self.file)
+    }
+
+    /// Cuts off whatever follows the last frame, durably.
+    pub(crate) fn trim(&self, disk: &Disk) -> Result<(), StoreError> {
+        if self.file_len()? <= self.frames.end {
+            return Ok(());
+        }
+        disk.truncate(&self.file, self.frames.end)
+    }
+
+    fn file_len(&self) -> Result<u64, StoreError> {
+        let metadata = self.file.file.metadata();
+        Ok(metadata.map_err(|e| unreadable(&self.file.path, "look at", &e))?.len())
     }
 
     /// Checks that one torn write explains the rest of the file.
     fn check_torn(&self, entry: u64, why: &FrameError, bytes: &[u8]) -> Result<(), StoreError> {
-        let len =
-            self.file.file.metadata().map_err(|e| unreadable(&self.file.path, "look at", &e))?;
-        let rest = len.len().saturating_sub(self.frames.end);
+        let rest = self.file_len()?.saturating_sub(self.frames.end);
         let torn = match why {
             // A complete frame from another log or version is not the result of a crash.
             FrameError::Chain(_) | FrameError::Version { got: 1.. } => false,
@@ -238,12 +263,18 @@ pub(crate) fn first_index(path: &Path) -> Option<u64> {
 
 fn read_at(file: &DiskFile, at: u64, len: usize) -> Result<(Vec<u8>, u64), StoreError> {
     let unreadable = |e: std::io::Error| unreadable(&file.path, "read", &e);
-    let total = file.file.metadata().map_err(unreadable)?.len();
+    let length = || file.file.metadata().map(|metadata| metadata.len()).map_err(unreadable);
+    let total = length()?;
     // A file that ends early gives fewer bytes, not an error.
     let available = usize::try_from(total.saturating_sub(at)).unwrap_or(usize::MAX);
     let mut bytes = vec![0; len.min(available)];
-    file.file.read_exact_at(&mut bytes, at).map_err(unreadable)?;
-    Ok((bytes, total))
+    match file.file.read_exact_at(&mut bytes, at) {
+        // The segment was closed meanwhile, and has lost its padding.
+        Err(e) if e.kind() == ErrorKind::UnexpectedEof && length()? < total => {
+            read_at(file, at, len)
+        }
+        result => result.map(|()| (bytes, total)).map_err(unreadable),
+    }
 }
 
 /// A sliding view of a file that always shows a whole frame, if one is there.
@@ -280,6 +311,9 @@ impl Window {
 
 const KIND: &[u8; 4] = b"QSAU";
 const HEADER: usize = 4 + 2 + 2 + 32 + 8 + 32 + CHECK_LEN;
+
+/// The bytes by which the newest segment grows at a time. Tests have short segments.
+const PADDING: u64 = if cfg!(test) { 256 } else { 64 << 10 };
 
 /// The entries between two marks, and so roughly the most that a read has to skip.
 const MARK_EVERY: u64 = 1024;

@@ -303,7 +303,7 @@ impl Drop for SledStore {
     fn drop(&mut self) {
         // No acknowledged write depends on this. It only lets the next start detect a cut log.
         if !self.disk.is_poisoned() && !std::thread::panicking() {
-            let _ = self.fold_audit_head();
+            let _ = self.fold_audit_head().and_then(|()| self.audit.trim());
         }
     }
 }
