@@ -87,10 +87,15 @@ pub fn deal(
     }
     // Proof of knowledge of c_d, bound to context, dealer and commitments
     let statement = statement(params, &commitments);
-    let constant = polynomial.constant();
-    let knowledge =
-        schnorr::prove(params.group(), Label::DEALING_POK, &[&statement], &constant, rng)
-            .map_err(|_| DealError::Seal)?;
+    let knowledge = schnorr::prove_encoded(
+        params.group(),
+        Label::DEALING_POK,
+        &[&statement],
+        &polynomial.constant(),
+        commitments.constant_bytes(),
+        rng,
+    )
+    .map_err(|_| DealError::Seal)?;
 
     // Seal one value to each receiver. All values use the same ephemeral secret e.
     let ephemeral_secret = ephemeral_secret(polynomial, &statement, rng);
@@ -114,12 +119,13 @@ pub fn deal(
         values,
         ephemeral_knowledge: KnowledgeProof([0; schnorr::PROOF_LEN]),
     };
-    dealing.ephemeral_knowledge = schnorr::prove(
+    dealing.ephemeral_knowledge = schnorr::prove_encoded(
         // E is in the group of the ceremony keys, which is ristretto255 in every suite.
         Group::Ristretto255,
         Label::DEALING_EPHEMERAL,
         &[&statement, &dealing.body_bytes()],
         &ephemeral_secret,
+        ephemeral.bytes(),
         rng,
     )
     .map_err(|_| DealError::Seal)?;

@@ -57,14 +57,27 @@ pub fn prove(
     secret: &SecretScalar,
     rng: &mut impl CryptoRng,
 ) -> Result<KnowledgeProof, DecodeError> {
+    prove_encoded(group, label, parts, secret, &group.mul_base(secret).encode(), rng)
+}
+
+/// Does [`prove`] for a caller that has computed the encoding of `secret·B`.
+pub(crate) fn prove_encoded(
+    group: Group,
+    label: Label,
+    parts: &[&[u8]],
+    secret: &SecretScalar,
+    public: &PointBytes,
+    rng: &mut impl CryptoRng,
+) -> Result<KnowledgeProof, DecodeError> {
     let fresh = SecretBytes::<32>::random(rng);
-    with_points!(group, P => prove_in::<P>(label, parts, secret, &fresh))
+    with_points!(group, P => prove_in::<P>(label, parts, secret, public, &fresh))
 }
 
 fn prove_in<P: GroupPoint>(
     label: Label,
     parts: &[&[u8]],
     secret: &SecretScalar,
+    public: &PointBytes,
     fresh: &SecretBytes<32>,
 ) -> Result<KnowledgeProof, DecodeError> {
     // No verifier would decode the public point of zero.
@@ -77,8 +90,7 @@ fn prove_in<P: GroupPoint>(
     let nonce = Zeroizing::new(P::Scalar::hashed(Label::SCHNORR_NONCE, &nonce_parts));
 
     // R = r·B; c = H(label, parts…, P, R); s = r + c·k
-    let public = P::times_generator(k).to_element().encode();
-    let c = challenge(label, parts, &public, P::times_generator(&nonce));
+    let c = challenge(label, parts, public, P::times_generator(&nonce));
     Ok(KnowledgeProof::new(&c, &(*nonce + c * k)))
 }
 

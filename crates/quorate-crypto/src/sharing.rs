@@ -21,10 +21,14 @@ pub use polynomial::{Polynomial, PolynomialError};
 use crate::{
     group::{Element, GroupPoint, GroupScalar, with_points, with_scalars},
     index::{MAX_COMMITTEE, ShareIndex, Threshold},
+    memo::Verdicts,
     secret::SecretScalar,
 };
 use curve25519_dalek::{ristretto::RistrettoPoint, scalar::Scalar, traits::VartimeMultiscalarMul};
 use group::ff::BatchInverter;
+
+/// The encoded Lagrange coefficients of recent quorums. An inversion costs a third of a partial.
+static COEFFICIENTS: Verdicts<Vec<[u8; 32]>> = Verdicts::new(256);
 
 /// The reason for which indices have no Lagrange coefficients, or shares cannot be combined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -65,6 +69,15 @@ pub fn lagrange_at_zero(indices: &[ShareIndex]) -> Result<Vec<Scalar>, CombineEr
 
 /// Returns the coefficients of [`lagrange_at_zero`] in any field.
 pub(crate) fn lagrange<S: GroupScalar>(indices: &[ShareIndex]) -> Result<Vec<S>, CombineError> {
+    let quorum: Vec<u8> = indices.iter().flat_map(|index| index.get().to_be_bytes()).collect();
+    // The same indices have other coefficients in another field.
+    let encoded = COEFFICIENTS.check(&[S::MODULUS.as_bytes(), &quorum], || {
+        Ok(compute_lagrange(indices)?.iter().map(S::encode).collect())
+    })?;
+    encoded.iter().map(|bytes| S::decode(bytes).ok_or(CombineError::Mismatch)).collect()
+}
+
+fn compute_lagrange<S: GroupScalar>(indices: &[ShareIndex]) -> Result<Vec<S>, CombineError> {
     // A repeated index would make a denominator zero.
     check_distinct(indices.iter().copied(), 1)?;
     let x: Vec<S> = indices.iter().map(|i| S::from(u64::from(i.get()))).collect();

@@ -7,10 +7,11 @@
 mod frequent;
 
 use crate::{hash::Label, memo::Memo};
-use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use ed25519_dalek::VerifyingKey;
 use rand_core::CryptoRng;
 use sha2::{Digest, Sha256};
-use std::fmt;
+use std::{fmt, sync::Arc};
 use zeroize::Zeroizing;
 
 /// The decoded public keys in recent use. Each message of a committee needs the same ones.
@@ -105,10 +106,17 @@ impl fmt::Debug for PublicKey {
     }
 }
 
-/// An Ed25519 private key, the identity of a node, client, operator or coordinator. ed25519-dalek
-/// wipes it on drop. It is never printed.
+/// An Ed25519 private key, the identity of a node, client, operator or coordinator. It is wiped
+/// when its last clone is dropped, and never printed.
 #[derive(Clone)]
-pub struct IdentityKey(SigningKey);
+pub struct IdentityKey(Arc<Identity>);
+
+struct Identity {
+    /// AWS-LC signs about twice as fast as ed25519-dalek, with the same result. It wipes what it frees.
+    pair: Ed25519KeyPair,
+    seed: Zeroizing<[u8; 32]>,
+    public: PublicKey,
+}
 
 impl IdentityKey {
     /// Draws a new key.
@@ -121,26 +129,28 @@ impl IdentityKey {
     /// Returns the key with this RFC 8032 seed.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
-        Self(SigningKey::from_bytes(seed))
+        let pair = Ed25519KeyPair::from_seed_unchecked(seed).expect("any 32 bytes are a seed");
+        let public = pair.public_key().as_ref().try_into().expect("a public key has 32 bytes");
+        Self(Arc::new(Identity { pair, seed: Zeroizing::new(*seed), public: PublicKey(public) }))
     }
 
     /// Returns the RFC 8032 seed, wiped on drop.
     #[must_use]
     pub fn seed(&self) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(self.0.to_bytes())
+        self.0.seed.clone()
     }
 
     /// Returns the public key.
     #[must_use]
     pub fn public(&self) -> PublicKey {
-        PublicKey(self.0.verifying_key().to_bytes())
+        self.0.public
     }
 
     /// Returns the signature over `label ‖ fingerprint ‖ bytes`.
     #[must_use]
     pub fn sign(&self, label: Label, fingerprint: &[u8; 32], bytes: &[u8]) -> Signature {
         let input = signed_input(label, fingerprint, bytes);
-        let signature = Signature(self.0.sign(&input).to_bytes());
+        let signature = self.sign_input(&input);
         // The next step of a ceremony shows these signatures to their signer again.
         if [Label::SIG_PREPARE, Label::SIG_DEALING, Label::SIG_RECEIPT, Label::SIG_ACTIVE]
             .contains(&label)
@@ -159,7 +169,11 @@ impl IdentityKey {
     #[must_use]
     pub fn sign_note(&self, text: &str) -> Option<Signature> {
         let is_note = text.starts_with("quorate-log/") || text.starts_with("cosignature/v1\n");
-        is_note.then(|| Signature(self.0.sign(text.as_bytes()).to_bytes()))
+        is_note.then(|| self.sign_input(text.as_bytes()))
+    }
+
+    fn sign_input(&self, input: &[u8]) -> Signature {
+        Signature(self.0.pair.sign(input).as_ref().try_into().expect("a signature has 64 bytes"))
     }
 }
 
