@@ -118,3 +118,5 @@ pub(crate) const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause while a stopping node waits for the last use of its store, about one flush.
 pub(crate) const STORE_RELEASE_POLL: Duration = Duration::from_millis(5);
+/// The time for which an idle worker waits for the next request. A stopping node waits for it too.
+pub(crate) const WORKER_LINGER: Duration = Duration::from_millis(10);

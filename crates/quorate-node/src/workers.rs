@@ -2,19 +2,21 @@
 //!
 //! A free worker starts on a request at once. Requests that arrive while all workers are busy form
 //! the next batch, so batches grow with the load and no request waits for company. A worker
-//! finishes its batch even if the callers disconnect.
+//! finishes its batch even if the callers disconnect. The last one then waits a moment for the next
+//! request, since tokio would give that to its longest idle thread, whose caches are cold.
 
 use crate::{
     core::Core,
     requests::{self, Answered, Incoming},
     sync::lock,
+    timing::WORKER_LINGER,
 };
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Format, signing::NonceOrder};
 use std::{
     collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex},
+    sync::{Arc, Condvar, Mutex, PoisonError},
     time::Instant,
 };
 use tokio::{
@@ -35,6 +37,7 @@ pub(crate) struct Workers {
     core: Arc<Core>,
     limit: usize,
     queue: Mutex<Queue>,
+    arrived: Condvar,
 }
 
 #[derive(Default)]
@@ -42,6 +45,8 @@ struct Queue {
     /// The permits of the jobs bound their number.
     jobs: VecDeque<Job>,
     workers: usize,
+    /// Whether one of the workers waits for a job, and has not been woken yet.
+    is_lingering: bool,
 }
 
 struct Job {
@@ -55,7 +60,7 @@ impl Workers {
     pub(crate) fn new(core: Arc<Core>) -> Arc<Self> {
         // By default this is one for each core. With two, one computes while the other flushes.
         let limit = (core.permits.count() / 2).max(2);
-        Arc::new(Self { core, limit, queue: Mutex::default() })
+        Arc::new(Self { core, limit, queue: Mutex::default(), arrived: Condvar::new() })
     }
 
     /// Answers a request. The permit is held until the work ends, even if this future is dropped.
@@ -80,7 +85,10 @@ impl Workers {
         let mut queue = lock(&self.queue);
         queue.jobs.push_back(job);
         // If all workers are busy, the first to finish takes this job into its next batch.
-        if queue.workers < self.limit {
+        if std::mem::take(&mut queue.is_lingering) {
+            drop(queue);
+            self.arrived.notify_one();
+        } else if queue.workers < self.limit {
             queue.workers += 1;
             drop(queue);
             spawn_blocking(move || {
@@ -93,6 +101,12 @@ impl Workers {
 
     fn next_batch(&self) -> Option<Vec<Job>> {
         let mut queue = lock(&self.queue);
+        if queue.jobs.is_empty() && queue.workers == 1 {
+            queue.is_lingering = true;
+            let waited = self.arrived.wait_timeout_while(queue, WORKER_LINGER, |q| q.is_lingering);
+            (queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            queue.is_lingering = false;
+        }
         let count = queue.jobs.len().min(MAX_BATCH);
         if count == 0 {
             // The worker retires under the lock, so no job can arrive unnoticed.
