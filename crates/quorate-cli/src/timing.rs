@@ -12,6 +12,10 @@ pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(30);
 /// a good fallback, and the command itself reports silent parties.
 pub(crate) const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The longest time between the look-up of a key and its order, in a run over many keys. After a
+/// longer wait it is looked up again, since another operator's order would fork the chain.
+pub(crate) const MAX_LOOKUP_AGE: Duration = Duration::from_secs(2);
+
 /// Interval of the checks for unreachable nodes while a key is created. Two checks must agree, so a
 /// restart causes no warning, and the user still has most of the coordinator's minute to react.
 pub(crate) const NODE_POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -78,6 +82,13 @@ pub(crate) const CONSOLE_ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Time that `bench` runs before it measures, so that connections and sessions are established.
 pub(crate) const BENCH_WARM_UP: Duration = Duration::from_secs(1);
+
+/// The load between two measurements of the floor. It is long beside a request, so that the start
+/// and end of a slice cost little throughput.
+pub(crate) const BENCH_SLICE: Duration = Duration::from_millis(500);
+
+/// The pause after an overload. Clients remember one for 3 seconds.
+pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
 
 /// The time before which an expiring grant is reported.
 pub(crate) fn notice_horizon(now: Millis) -> Millis {

@@ -12,8 +12,12 @@ use crate::{
     output::{Progress, Report, table_of_width, terminal_width},
     session, timing,
 };
+use quorate_client::Client;
 use serde_json::{Value, json};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 const HEADINGS: [&str; 13] = [
     "KEY",
@@ -60,24 +64,57 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
     let mut progress = Progress::new();
     let mut rows = Vec::new();
     for operation in operations {
-        let shared = Arc::clone(&operation);
-        // The floor is measured between the runs, so that it does not compete with them.
-        let floor =
-            tokio::task::spawn_blocking(move || shared.floor()).await.map_err(Failure::new)?;
+        let begun = Instant::now();
+        let first_floor = measure_floor(&operation).await?;
+        // Some floors take seconds to measure. They are measured once, and serve all levels.
+        let slow_floor = (begun.elapsed() > timing::BENCH_SLICE).then_some(first_floor);
         let levels: &[usize] = if operation.items() == 1 { &[1, 16, 64] } else { &[1, 4] };
         for &at_once in levels {
             progress.show(&format!("{}, {at_once} at once", operation.name()));
             // Each level has its own warm-up, whose results are discarded.
             closed_loop(&client, &operation, at_once, timing::BENCH_WARM_UP.min(span / 4)).await?;
-            let before = busy_time();
-            let measured = closed_loop(&client, &operation, at_once, span).await?;
-            let busy = busy_time().zip(before).map(|(after, before)| after.saturating_sub(before));
-            let (operation, floor) = (Arc::clone(&operation), floor.clone());
-            rows.push(Row { operation, at_once, floor, measured, busy });
+            rows.push(measure_row(&client, &operation, at_once, span, slow_floor.as_ref()).await?);
         }
     }
     progress.clear();
     report(&rows, batch_size(args))
+}
+
+/// Runs the load in slices, and measures the floor after each unless one is given. A shared machine
+/// changes its speed within seconds, so both sides of a ratio must come from the same seconds.
+async fn measure_row(
+    client: &Client,
+    operation: &Arc<Operation>,
+    at_once: usize,
+    span: Duration,
+    known_floor: Option<&Floor>,
+) -> Result<Row, Failure> {
+    let mut floors: Vec<Floor> = known_floor.cloned().into_iter().collect();
+    let slices = match known_floor {
+        Some(_) => 1,
+        None => (span.div_duration_f64(timing::BENCH_SLICE) as u32).max(1),
+    };
+    let mut measured = Measured::new()?;
+    let mut busy = Some(Duration::ZERO);
+    for _ in 0..slices {
+        let before = busy_time();
+        measured.add(closed_loop(client, operation, at_once, span / slices).await?)?;
+        let worked = busy_time().zip(before).map(|(after, before)| after.saturating_sub(before));
+        busy = busy.zip(worked).map(|(sum, worked)| sum + worked);
+        if known_floor.is_none() {
+            floors.push(measure_floor(operation).await?);
+        }
+    }
+    floors.sort_by_key(Floor::total);
+    // The lower median, which flatters no ratio.
+    let floor = floors.swap_remove((floors.len() - 1) / 2);
+    Ok(Row { operation: Arc::clone(operation), at_once, floor, measured, busy })
+}
+
+/// Measures the floor. No load may run meanwhile, since the two would compete.
+async fn measure_floor(operation: &Arc<Operation>) -> Result<Floor, Failure> {
+    let operation = Arc::clone(operation);
+    tokio::task::spawn_blocking(move || operation.floor()).await.map_err(Failure::new)
 }
 
 fn report(rows: &[Row], batch: usize) -> Result<Report, Failure> {

@@ -38,6 +38,15 @@ impl Measured {
         }
     }
 
+    /// Appends a later run.
+    pub(super) fn add(&mut self, later: Self) -> Result<(), Failure> {
+        self.elapsed += later.elapsed;
+        for (class, count) in later.failed {
+            *self.failed.entry(class).or_default() += count;
+        }
+        self.latency.add(later.latency).map_err(Failure::new)
+    }
+
     pub(super) fn rate(&self) -> f64 {
         self.latency.len() as f64 / self.elapsed.as_secs_f64().max(1e-9)
     }

@@ -73,16 +73,23 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
     }
     closed_loop(first, &operation, KNEE_AT_ONCE, timing::BENCH_WARM_UP.min(span)).await?;
     // The knee is the rate that the cluster sustains when callers wait for their answers.
-    let knee = closed_loop(first, &operation, KNEE_AT_ONCE, span).await?.rate();
+    let find_knee = async || closed_loop(first, &operation, KNEE_AT_ONCE, span).await;
+    let knee = find_knee().await?.rate();
 
     let mut cells = vec![HEADINGS.map(String::from).to_vec()];
     let mut rows = Vec::new();
+    let mut before = knee;
     // Offer a multiple of that rate, first from one client and then spread over many.
     for count in [1, CROWD] {
         progress.show(&format!("overload from {count} of {CROWD} clients"));
         let flood = flood(&clients[..count], &operation, FACTOR * knee, span).await?;
-        cells.push(flood.cells(knee));
-        rows.push(flood.json(knee));
+        // A shared machine changes its speed, so the goodput is compared with the knees around it.
+        // The pause lets the client forget the overload, which would hold the next knee down.
+        tokio::time::sleep(timing::BENCH_RECOVERY.min(span)).await;
+        let after = find_knee().await?.rate();
+        cells.push(flood.cells(before.midpoint(after)));
+        rows.push(flood.json(before.midpoint(after)));
+        before = after;
     }
     progress.clear();
     let text = format!(
