@@ -1,6 +1,9 @@
 //! Pins: the verified records and orders by which the client detects a later substitution or
 //! rollback.
 
+mod listing;
+
+use self::listing::Listing;
 use crate::{
     file::{self, FileError},
     state_folder,
@@ -9,12 +12,11 @@ use quorate_types::{
     Canary, CodecError, Format, KeyName, KeyRecord, KeyVersion, NodeIndex, Part, Reader,
     SignedOrder, Writer,
     armor::{self, Title},
-    order::MAX_VERSIONS,
 };
 use quorate_witness::{AuditedLog, NodeLog};
 use std::{
     collections::BTreeMap,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{Mutex, MutexGuard, PoisonError},
 };
 use thiserror::Error;
@@ -100,6 +102,8 @@ pub(crate) struct Memory {
     /// The pinned orders, by the file names that they would have.
     states: BTreeMap<String, StatePin>,
     canaries: BTreeMap<NodeIndex, Canary>,
+    /// The listing of each folder, by its position.
+    listings: BTreeMap<usize, Listing>,
 }
 
 /// The store of pins: one file for each, or memory if no folder is writable.
@@ -135,7 +139,9 @@ impl Pins {
         let id = (public.key.clone(), public.version);
         // After a successful write, an older pin in memory would hide the file.
         if self.write(&file, pin)? {
-            self.lock().keys.remove(&id);
+            let mut memory = self.lock();
+            memory.keys.remove(&id);
+            memory.listings.entry(0).or_default().note(&file);
         } else {
             self.lock().keys.insert(id, pin.clone());
         }
@@ -216,10 +222,14 @@ impl Pins {
 
     /// Returns the highest pinned version of a key.
     pub(crate) fn newest(&self, name: &KeyName) -> Result<Option<KeyVersion>, PinError> {
-        // No name contains `@`, so the pins of `pay` do not match those of `payroll`.
-        let prefix = format!("{}@", file_name(name));
-        let stored = self.dirs.iter().filter_map(|dir| newest_in(dir, &prefix)).max();
-        let in_memory = self.lock().keys.keys().filter(|(n, _)| n == name).map(|(_, v)| *v).max();
+        let key = file_name(name);
+        let mut memory = self.lock();
+        let stored = (self.dirs.iter().enumerate())
+            .filter_map(|(at, dir)| memory.listings.entry(at).or_default().newest(dir, &key))
+            .max();
+        let pinned = memory.keys.range((name.clone(), KeyVersion::FIRST)..);
+        let in_memory =
+            pinned.map_while(|((n, version), _)| (n == name).then_some(*version)).last();
         Ok(stored.max(in_memory))
     }
 
@@ -249,30 +259,9 @@ impl Pins {
     }
 }
 
-/// Returns the highest version among a folder's pin files that begin with `prefix`.
-fn newest_in(dir: &Path, prefix: &str) -> Option<KeyVersion> {
-    // Listing the folder for each of many keys would take quadratic time.
-    if dir.metadata().ok()?.len() > LARGE_FOLDER {
-        let mut versions = (1..=MAX_VERSIONS).filter_map(KeyVersion::new);
-        // Versions can have gaps, so search down from the highest possible one.
-        return versions.rfind(|version| dir.join(format!("{prefix}{version}")).exists());
-    }
-    dir.read_dir().ok()?.filter_map(|entry| pinned_version(&entry.ok()?, prefix)).max()
-}
-
-/// The size of a folder's entries, in bytes, above which trying every version is faster than listing.
-const LARGE_FOLDER: u64 = 256 * 1024;
-
 fn log_file(log: &NodeLog) -> String {
     // A replacement starts a new log, which must not look like a rewind of the old one.
     format!("{}-{}@log", log.node, log.identity)
-}
-
-/// Returns the version in the name of a pin file that begins with `prefix`.
-fn pinned_version(entry: &std::fs::DirEntry, prefix: &str) -> Option<KeyVersion> {
-    let name = entry.file_name().into_string().ok()?;
-    // This skips `@state`, `@access`, `@alias` and temporary files, which are no numbers.
-    KeyVersion::new(name.strip_prefix(prefix)?.parse().ok()?)
 }
 
 /// Maps `payroll/2026` to `payroll%2026`. No key name contains `%`, so names cannot collide.

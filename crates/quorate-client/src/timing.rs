@@ -18,6 +18,10 @@ pub(crate) const BUSY_PAUSES: [Duration; 4] = [
     Duration::from_millis(400),
 ];
 
+/// The time for which a run over many keys shares one listing of the pins. For 100,000 pins, listing
+/// then takes about a hundredth of the time.
+pub(crate) const PIN_LISTING_LIFETIME: Duration = Duration::from_secs(10);
+
 /// The shortest pause that a full queue asks for, or the load would return at once.
 pub(crate) const MIN_QUEUE_RETRY: Duration = Duration::from_millis(50);
 

@@ -45,6 +45,20 @@ impl Selection {
             Via::Node(endpoint) => Self::Node(endpoint.clone()),
         })
     }
+
+    /// Returns a channel to each selected party. It connects at its first call.
+    fn dial(&self, dialer: &Dialer, roster: &Roster) -> Result<Vec<OrdersApi>, Error> {
+        match self {
+            Self::Coordinators(endpoints) => coordinators(dialer, roster, endpoints),
+            Self::Node(endpoint) => Ok(vec![node(dialer, roster, endpoint)?]),
+            Self::AnyNode => {
+                roster.nodes.iter().map(|entry| node(dialer, roster, &entry.endpoint)).collect()
+            }
+            Self::Beside(Beside { endpoint, key }) => {
+                Ok(vec![OrdersApi::new(BESIDE.into(), dialer.channel(endpoint.as_str(), *key)?)])
+            }
+        }
+    }
 }
 
 /// Channels to the parties of one roster.
@@ -52,6 +66,8 @@ impl Selection {
 pub(crate) struct Links {
     /// The parties that accept orders.
     pub(crate) orders: Vec<OrdersApi>,
+    /// Second connections to them, since running ceremonies could occupy all streams of the first.
+    pub(crate) submissions: Vec<OrdersApi>,
     /// The coordinators that report on nodes and keys.
     pub(crate) coordinators: Vec<Arc<CoordinatorTransport>>,
 }
@@ -64,16 +80,11 @@ impl Links {
         statements: &Arc<Statements>,
     ) -> Result<Self, Error> {
         let dialer = Dialer::new(identity, DialOptions::default())?;
-        let orders = match selection {
-            Selection::Coordinators(endpoints) => coordinators(&dialer, roster, endpoints)?,
-            Selection::Node(endpoint) => vec![node(&dialer, roster, endpoint)?],
-            Selection::AnyNode => (roster.nodes.iter())
-                .map(|entry| node(&dialer, roster, &entry.endpoint))
-                .collect::<Result<_, _>>()?,
-            Selection::Beside(Beside { endpoint, key }) => {
-                vec![OrdersApi::new(BESIDE.into(), dialer.channel(endpoint.as_str(), *key)?)]
-            }
+        let dial = || -> Result<Vec<OrdersApi>, Error> {
+            let parties = selection.dial(&dialer, roster)?;
+            Ok(parties.into_iter().map(|party| party.with_statements(statements)).collect())
         };
+        let (orders, submissions) = (dial()?, dial()?);
         let coordinators = match selection {
             Selection::Coordinators(endpoints) => {
                 CoordinatorTransport::all(identity, roster, endpoints)?
@@ -87,7 +98,8 @@ impl Links {
             }
         };
         Ok(Self {
-            orders: orders.into_iter().map(|o| o.with_statements(statements)).collect(),
+            orders,
+            submissions,
             coordinators: coordinators
                 .into_iter()
                 .map(|c| Arc::new(c.with_statements(statements)))

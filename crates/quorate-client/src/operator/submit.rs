@@ -127,7 +127,7 @@ impl Operator {
             verified.terms().is_some() && !awaits_owner && !self.parties.is_single_node();
         // This is not `first_success`, because every attempt borrows the callbacks mutably.
         let mut failures = Failures::default();
-        for party in &self.links().orders {
+        for party in &self.links().submissions {
             let deadline = Deadline::after(time_limit);
             let owner = owner.as_mut().map(|owner| &mut **owner as &mut Owner<'_>);
             match party.submit(&verified, deadline, progress, owner).await {

@@ -14,11 +14,13 @@ use crate::{
     prompt::confirmed,
     render,
     time::now,
+    timing,
 };
-use quorate_client::{CarriedOut, Moved, Operator, Progress};
+use quorate_client::{CarriedOut, Key, Moved, Operator, Progress};
+use quorate_rpc::MAX_STREAMS;
 use quorate_types::{Cluster, KeyName, Millis, NodeIndex, VerifiedOrder};
 use serde_json::json;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Instant};
 use tokio::sync::Semaphore;
 
 /// Applies a change to every key that it affects. A failed key is reported and does not stop the
@@ -54,11 +56,14 @@ pub(super) async fn move_keys_paced(
     let keys = existing_keys(&operator, operator.keys().await?).await;
     let keys = keys.into_iter().filter(|k| !k.is_destroyed());
     let names = keys.map(|k| k.name).collect();
+    // Further orders would only wait for a stream of the connection, while their look-ups age.
+    let at_once = usize::from(many.at_once).clamp(1, MAX_STREAMS as usize);
     // All concurrent tasks share these settings and limits.
     let work = Arc::new(Work {
         operator,
         pacer: pace.map(Pacer::new),
         head_lookups: Semaphore::new(HEAD_LOOKUPS),
+        moving: Semaphore::new(at_once),
         how: Options {
             change,
             allow_absent: how.allow_absent,
@@ -79,7 +84,9 @@ pub(super) async fn move_keys_paced(
         eprintln!("this ENDS the schedule of each key that it moves");
     }
     let begun = now();
-    let tally = run(&work, names, usize::from(many.at_once)).await;
+    // While some keys move, as many more are looked up and pinned. Their orders then leave together,
+    // so the nodes get full batches and never wait for this machine's disk.
+    let tally = run(&work, names, 2 * at_once).await;
     let advice = work.how.resume_advice(begun, now());
     let repaired = match work.how.change {
         Change::Repair(node) => Some(node),
@@ -101,7 +108,18 @@ struct Work {
     operator: Operator,
     pacer: Option<Pacer>,
     head_lookups: Semaphore,
+    /// Limits the keys whose orders are under way.
+    moving: Semaphore,
     how: Options,
+}
+
+/// The state of a key that its orders build on.
+struct Lookup {
+    begun: Instant,
+    chain: Chain,
+    schedule: Option<Schedule>,
+    /// The versions that `--skip-moved-within` leaves, ascending.
+    versions: Vec<Key>,
 }
 
 /// An owned copy of [`ShareHow`] and [`Many`], for spawned tasks.
@@ -183,7 +201,7 @@ async fn run(work: &Arc<Work>, names: Vec<String>, at_once: usize) -> Tally {
         |key: &KeyOutcome| !key.moved.is_empty(),
         |name| {
             let work = Arc::clone(work);
-            async move { work.move_versions(&name).await }
+            async move { work.move_key(&name).await }
         },
     )
     .await;
@@ -201,24 +219,51 @@ async fn run(work: &Arc<Work>, names: Vec<String>, at_once: usize) -> Tally {
 }
 
 impl Work {
-    async fn move_versions(&self, name: &str) -> Result<KeyOutcome, Failure> {
-        let how = &self.how;
+    /// Waits for the key's turn, and moves its versions.
+    async fn move_key(&self, name: &str) -> Result<KeyOutcome, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
+        // Skipped keys take no turn, so a resumed run soon reaches the rest.
+        let Some(mut lookup) = self.look_up(&name).await? else { return Ok(KeyOutcome::default()) };
+        let _turn = self.moving.acquire().await;
+        self.keep_pace().await;
+        if lookup.begun.elapsed() > timing::MAX_LOOKUP_AGE {
+            let Some(newer) = self.look_up(&name).await? else { return Ok(KeyOutcome::default()) };
+            lookup = newer;
+        }
+        self.move_versions(&name, lookup).await
+    }
+
+    async fn keep_pace(&self) {
+        if let Some(pacer) = &self.pacer {
+            pacer.turn().await;
+        }
+    }
+
+    /// Reads the key's chain and versions. Returns `None` if none is to be moved.
+    async fn look_up(&self, name: &KeyName) -> Result<Option<Lookup>, Failure> {
+        let begun = Instant::now();
         // The permit covers only this lookup, not the ceremonies that follow.
         let heads = {
             let _turn = self.head_lookups.acquire().await;
-            self.operator.heads(Some(&name)).await?
+            self.operator.heads(Some(name)).await?
         };
-        let Some(mut chain) = Chain::from_heads(&heads)? else {
-            return Ok(KeyOutcome::default());
-        };
+        let Some(chain) = Chain::from_heads(&heads)? else { return Ok(None) };
+        let schedule = schedule_of(&heads, &self.operator.cluster());
         let roster_ended = |s: &Schedule| matches!(s.ended, Some(Ended::Roster(_)));
         // A schedule that expired, or that operators ended on purpose, must stay ended.
-        if matches!(how.change, Change::Again)
-            && !schedule_of(&heads, &self.operator.cluster()).is_some_and(|s| roster_ended(&s))
+        if matches!(self.how.change, Change::Again) && !schedule.as_ref().is_some_and(roster_ended)
         {
-            return Ok(KeyOutcome::default());
+            return Ok(None);
         }
+        // Versions come after the heads, so an order in between is refused and not silently undone.
+        let mut versions = versions(&self.operator, name, None, &self.how.change).await?;
+        versions.retain(|key| !self.how.skips(key.epoch().order()));
+        Ok((!versions.is_empty()).then_some(Lookup { begun, chain, schedule, versions }))
+    }
+
+    async fn move_versions(&self, name: &KeyName, lookup: Lookup) -> Result<KeyOutcome, Failure> {
+        let Lookup { mut chain, schedule, versions, .. } = lookup;
+        let how = &self.how;
         let share_how = ShareHow {
             allow_absent: how.allow_absent,
             grace: how.grace,
@@ -229,20 +274,16 @@ impl Work {
             yes: true,
             order: OrderOut { order_out: None, order_days: how.days },
         };
-        let ends = schedule_of(&heads, &self.operator.cluster());
-        let ends = ends.filter(|s| how.end_schedule && s.ended.is_none());
+        let ends = schedule.filter(|s| how.end_schedule && s.ended.is_none());
         let mut outcome = KeyOutcome::default();
         // The versions of a key share one chain, so they move one after the other.
-        for key in versions(&self.operator, &name, None, &how.change).await? {
-            if how.skips(key.epoch().order()) {
-                continue;
-            }
-            // Skipped keys take no turn, so a resumed run soon reaches the rest.
-            if let Some(pacer) = &self.pacer {
-                pacer.turn().await;
+        for (position, key) in versions.iter().enumerate() {
+            // The first version has waited already.
+            if position > 0 {
+                self.keep_pace().await;
             }
             let cluster = self.operator.cluster();
-            let action = action(cluster.roster(), &key, &chain, &how.change, &share_how)?;
+            let action = action(cluster.roster(), key, &chain, &how.change, &share_how)?;
             let Some(action) = action else { continue };
             let (order, signed) = signed(&self.operator, action, chain.head, how.days)?;
             // The next version's order follows this one, even if both are only written to files.
