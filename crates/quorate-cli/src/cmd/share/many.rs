@@ -172,7 +172,7 @@ impl Options {
 struct Tally {
     /// The number of keys with at least one moved version.
     keys: usize,
-    moved: Vec<Moved>,
+    moved: Vec<Stragglers>,
     written: usize,
     untouched: usize,
     ended: Vec<String>,
@@ -182,10 +182,16 @@ struct Tally {
     messages: BTreeSet<String>,
 }
 
+/// The nodes that missed the move of one version. Its record is not kept, since it takes kilobytes.
+struct Stragglers {
+    absent: Vec<NodeIndex>,
+    unerased: Vec<NodeIndex>,
+}
+
 /// The result for all versions of one key.
 #[derive(Default)]
 struct KeyOutcome {
-    moved: Vec<Moved>,
+    moved: Vec<Stragglers>,
     written: usize,
     /// The command that renews the key's schedule, if this run ended it.
     ended: Option<String>,
@@ -311,7 +317,8 @@ impl Work {
             match result? {
                 CarriedOut::Moved(moved) => {
                     outcome.messages.extend((!message.is_empty()).then_some(message));
-                    outcome.moved.push(*moved);
+                    let Moved { absent, unerased, .. } = *moved;
+                    outcome.moved.push(Stragglers { absent, unerased });
                 }
                 _ => return Err(Failure::new("the order was applied, and no share has moved")),
             }
@@ -331,7 +338,7 @@ impl Tally {
     }
 
     /// The nodes that any move lists in `field`, sorted and without duplicates.
-    fn nodes(&self, field: fn(&Moved) -> &Vec<NodeIndex>) -> Vec<NodeIndex> {
+    fn nodes(&self, field: fn(&Stragglers) -> &Vec<NodeIndex>) -> Vec<NodeIndex> {
         let nodes: BTreeSet<NodeIndex> = self.moved.iter().flat_map(field).copied().collect();
         nodes.into_iter().collect()
     }
