@@ -214,3 +214,29 @@ fn unfitting_signed_order_changes_nothing() {
     is_settled(&cluster, "demo");
     assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
 }
+
+/// One key waits out the other's grace, and gets another operator's order meanwhile.
+#[test]
+fn waiting_key_is_looked_up_again() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    ["a", "b"].into_iter().for_each(|key| cluster.key(key));
+    let second = second_home(&cluster);
+    let all = "--output json share refresh --all --at-once 1 --grace 8";
+    let run = cluster.start_quorate("operator-1", &all.split(' ').collect::<Vec<_>>());
+    let is_moving = |key: &&str| {
+        let status = cluster.quorate(second, &["--output", "json", "share", "status", key], b"");
+        !json(&status)["nodes"][0]["note"].is_null()
+    };
+    let moving = ["a", "b"].into_iter().cycle().take(1000).find(is_moving).unwrap();
+    let waiting = if moving == "a" { "b" } else { "a" };
+    ok(&cluster.quorate(
+        second,
+        &["share", "reshare", waiting, "--threshold", "3", "--acknowledge-fragile", "--yes"],
+        b"",
+    ));
+    assert_eq!(json(&run.wait_with_output().unwrap())["moved"], 2);
+    let log = fs::read_to_string(cluster.log("coordinator")).unwrap();
+    assert!(!log.contains("was not carried out"), "{log}");
+    let status = json(&cluster.operator(&["--output", "json", "share", "status", waiting]));
+    assert_eq!(status["threshold"], 3, "the refresh must not undo the reshare");
+}

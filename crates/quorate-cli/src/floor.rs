@@ -19,7 +19,7 @@ use rand_core::UnwrapErr;
 use serde_json::{Value, json};
 use std::{
     hint::black_box,
-    io::Write,
+    io::{Seek, Write},
     path::Path,
     time::{Duration, Instant},
 };
@@ -193,16 +193,17 @@ fn envelope(t: u16, items: usize) -> Floor {
     Floor { items, threshold: t, node, client }
 }
 
-/// The median time of a durable 200-byte append in `dir`. Every answer of a node waits for such a
-/// flush.
+/// The median time of a durable 200-byte write in `dir`. It replaces zeros, like the entry in a
+/// node's log for which every answer waits.
 ///
 /// # Errors
 /// Fails if the directory cannot be written.
 pub fn flush(dir: &Path) -> std::io::Result<Duration> {
     let mut file = tempfile::tempfile_in(dir)?;
     // The first sync also pays for creating the file, so it is not measured.
-    file.write_all(&[0; 4096])?;
+    file.write_all(&vec![0; 64 << 10])?;
     file.sync_all()?;
+    file.rewind()?;
     let mut times = Vec::new();
     for _ in 0..51 {
         let begun = Instant::now();

@@ -12,10 +12,6 @@ pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(30);
 /// a good fallback, and the command itself reports silent parties.
 pub(crate) const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The longest time between the look-up of a key and its order, in a run over many keys. After a
-/// longer wait it is looked up again, since another operator's order would fork the chain.
-pub(crate) const MAX_LOOKUP_AGE: Duration = Duration::from_secs(2);
-
 /// Interval of the checks for unreachable nodes while a key is created. Two checks must agree, so a
 /// restart causes no warning, and the user still has most of the coordinator's minute to react.
 pub(crate) const NODE_POLL_INTERVAL: Duration = Duration::from_secs(2);

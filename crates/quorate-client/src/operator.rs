@@ -75,6 +75,7 @@ impl Operator {
         }
         let selection = Selection::new(via, || Ok(home.coordinators()?))?;
         let client = builder.build()?;
+        client.0.pins.share_listings();
         let parties = Parties::new(identity.clone(), selection, &client)?;
         Ok(Self { client, identity, parties })
     }
@@ -95,6 +96,7 @@ impl Operator {
         let transport = CoordinatorTransport::beside(&identity, endpoint, *key)?;
         let client = Client::builder().home(home.dir()).identity(identity.clone());
         let client = client.transport(Arc::new(transport)).build()?;
+        client.0.pins.share_listings();
         let selection = Selection::Beside(coordinator);
         let parties = Parties::new(identity.clone(), selection, &client)?;
         Ok(Self { client, identity, parties })

@@ -104,6 +104,7 @@ pub(crate) struct Memory {
     canaries: BTreeMap<NodeIndex, Canary>,
     /// The listing of each folder, by its position.
     listings: BTreeMap<usize, Listing>,
+    may_share_listings: bool,
 }
 
 /// The store of pins: one file for each, or memory if no folder is writable.
@@ -220,12 +221,21 @@ impl Pins {
         Ok(())
     }
 
+    /// Lets many calls of [`Self::newest`] share a listing, which can miss the pins of others for
+    /// some seconds. Only for operators: a client that encrypts must notice every rollback.
+    pub(crate) fn share_listings(&self) {
+        self.lock().may_share_listings = true;
+    }
+
     /// Returns the highest pinned version of a key.
     pub(crate) fn newest(&self, name: &KeyName) -> Result<Option<KeyVersion>, PinError> {
         let key = file_name(name);
         let mut memory = self.lock();
+        let may_share = memory.may_share_listings;
         let stored = (self.dirs.iter().enumerate())
-            .filter_map(|(at, dir)| memory.listings.entry(at).or_default().newest(dir, &key))
+            .filter_map(|(at, dir)| {
+                memory.listings.entry(at).or_default().newest(dir, &key, may_share)
+            })
             .max();
         let pinned = memory.keys.range((name.clone(), KeyVersion::FIRST)..);
         let in_memory =

@@ -44,9 +44,12 @@ pub(crate) struct Frames {
 pub(crate) enum Tail {
     /// The file ends with a complete frame.
     Whole,
-    /// The file ends with invalid bytes that a single torn write can explain. If all are zeros, they
-    /// are probably just [padding](Segment::write).
-    Torn { why: FrameError, is_blank: bool },
+    /// The file ends with invalid bytes that a single torn write can explain.
+    Torn {
+        why: FrameError,
+        /// Whether the bytes look like the [padding](Segment::write) that any crash leaves.
+        is_padding: bool,
+    },
 }
 
 impl Segment {
@@ -107,8 +110,9 @@ impl Segment {
                 // allowed.
                 Err(why) => {
                     segment.check_torn(entry, &why, bytes)?;
-                    let is_blank = bytes.iter().all(|byte| *byte == 0);
-                    return Ok((segment, Tail::Torn { why, is_blank }));
+                    let is_padding =
+                        (bytes.len() as u64) < PADDING && bytes.iter().all(|b| *b == 0);
+                    return Ok((segment, Tail::Torn { why, is_padding }));
                 }
             }
         }
@@ -121,7 +125,7 @@ impl Segment {
         let start = self.frames.end;
         let padded_end = (start + frame.len() as u64).next_multiple_of(PADDING);
         if padded_end > start.next_multiple_of(PADDING) {
-            // A start of any release takes at most `MAX_FRAME` invalid bytes for a torn write.
+            // A start takes at most `MAX_FRAME` invalid bytes for a torn write.
             frame.resize((padded_end - start).min(MAX_FRAME as u64) as usize, 0);
         }
         disk.write_at(&self.file, start, &frame)?;

@@ -2,7 +2,7 @@
 
 use super::{
     batch_size,
-    load::{Measured, closed_loop},
+    load::{Measured, closed_loop, continue_loop},
     operation::{Kind, Operation},
 };
 use crate::{
@@ -66,14 +66,15 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
     for operation in operations {
         let begun = Instant::now();
         let first_floor = measure_floor(&operation).await?;
-        // Some floors take seconds to measure. They are measured once, and serve all levels.
-        let slow_floor = (begun.elapsed() > timing::BENCH_SLICE).then_some(first_floor);
+        // Some floors take seconds to measure. And in a pause, signers would draw nonces unseen.
+        let is_once = begun.elapsed() > timing::BENCH_SLICE || operation.kind == Kind::Sign;
+        let known_floor = is_once.then_some(first_floor);
         let levels: &[usize] = if operation.items() == 1 { &[1, 16, 64] } else { &[1, 4] };
         for &at_once in levels {
             progress.show(&format!("{}, {at_once} at once", operation.name()));
             // Each level has its own warm-up, whose results are discarded.
             closed_loop(&client, &operation, at_once, timing::BENCH_WARM_UP.min(span / 4)).await?;
-            rows.push(measure_row(&client, &operation, at_once, span, slow_floor.as_ref()).await?);
+            rows.push(measure_row(&client, &operation, at_once, span, known_floor.as_ref()).await?);
         }
     }
     progress.clear();
@@ -98,7 +99,7 @@ async fn measure_row(
     let mut busy = Some(Duration::ZERO);
     for _ in 0..slices {
         let before = busy_time();
-        measured.add(closed_loop(client, operation, at_once, span / slices).await?)?;
+        measured = continue_loop(measured, client, operation, at_once, span / slices).await?;
         let worked = busy_time().zip(before).map(|(after, before)| after.saturating_sub(before));
         busy = busy.zip(worked).map(|(sum, worked)| sum + worked);
         if known_floor.is_none() {

@@ -38,15 +38,6 @@ impl Measured {
         }
     }
 
-    /// Appends a later run.
-    pub(super) fn add(&mut self, later: Self) -> Result<(), Failure> {
-        self.elapsed += later.elapsed;
-        for (class, count) in later.failed {
-            *self.failed.entry(class).or_default() += count;
-        }
-        self.latency.add(later.latency).map_err(Failure::new)
-    }
-
     pub(super) fn rate(&self) -> f64 {
         self.latency.len() as f64 / self.elapsed.as_secs_f64().max(1e-9)
     }
@@ -165,6 +156,17 @@ pub(super) async fn closed_loop(
     at_once: usize,
     span: Duration,
 ) -> Result<Measured, Failure> {
+    continue_loop(Measured::new()?, client, operation, at_once, span).await
+}
+
+/// Does [`closed_loop`], and adds its results to earlier ones. Fails if none of all has succeeded.
+pub(super) async fn continue_loop(
+    mut measured: Measured,
+    client: &Client,
+    operation: &Arc<Operation>,
+    at_once: usize,
+    span: Duration,
+) -> Result<Measured, Failure> {
     let begun = Instant::now();
     let mut callers = JoinSet::new();
     for first in 0..at_once {
@@ -186,9 +188,10 @@ pub(super) async fn closed_loop(
         });
     }
     let mut results: Vec<_> = callers.join_all().await.into_iter().flatten().collect();
-    let mut measured = Measured { elapsed: begun.elapsed(), ..Measured::new()? };
+    measured.elapsed += begun.elapsed();
     // Without a single success, the user needs the error and not a table.
-    if results.iter().all(|(_, result)| result.is_err())
+    if measured.latency.is_empty()
+        && results.iter().all(|(_, result)| result.is_err())
         && let Some((_, Err(error))) = results.pop()
     {
         return Err(error.into());

@@ -36,7 +36,7 @@ impl Kind {
 
 pub(super) struct Operation {
     pub(super) key: Key,
-    kind: Kind,
+    pub(super) kind: Kind,
     message: Vec<u8>,
     ciphertexts: Vec<Vec<u8>>,
 }

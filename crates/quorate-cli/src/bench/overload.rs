@@ -78,23 +78,24 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
 
     let mut cells = vec![HEADINGS.map(String::from).to_vec()];
     let mut rows = Vec::new();
-    let mut before = knee;
+    let mut row_knee = knee;
     // Offer a multiple of that rate, first from one client and then spread over many.
     for count in [1, CROWD] {
         progress.show(&format!("overload from {count} of {CROWD} clients"));
-        let flood = flood(&clients[..count], &operation, FACTOR * knee, span).await?;
-        // A shared machine changes its speed, so the goodput is compared with the knees around it.
-        // The pause lets the client forget the overload, which would hold the next knee down.
-        tokio::time::sleep(timing::BENCH_RECOVERY.min(span)).await;
-        let after = find_knee().await?.rate();
-        cells.push(flood.cells(before.midpoint(after)));
-        rows.push(flood.json(before.midpoint(after)));
-        before = after;
+        // A shared machine changes its speed, so each flood directly follows its knee.
+        if count > 1 {
+            // A client that remembers the overload would hold the knee down.
+            tokio::time::sleep(timing::BENCH_RECOVERY).await;
+            row_knee = find_knee().await?.rate();
+        }
+        let flood = flood(&clients[..count], &operation, FACTOR * row_knee, span).await?;
+        cells.push(flood.cells(row_knee));
+        rows.push(flood.json(row_knee));
     }
     progress.clear();
     let text = format!(
-        "{}\n\nThe knee is {knee:.0}/s, and {FACTOR} times as much was offered. Times are milliseconds.\n\
-         LEAST/MEAN compares the least served client with the average one.",
+        "{}\n\nThe knees were {knee:.0}/s and {row_knee:.0}/s, and {FACTOR} times as much was offered.\n\
+         Times are milliseconds. LEAST/MEAN compares the least served client with the mean.",
         table(&cells).trim_end(),
     );
     Ok(Report::new(text, json!({ "workload": "overload", "knee_per_second": knee, "rows": rows })))
@@ -180,6 +181,7 @@ impl Flood {
         json!({
             "clients": self.by_client.len(),
             "goodput_per_second": self.goodput(),
+            "knee_per_second": knee,
             "of_knee": self.goodput() / knee,
             "least_over_mean": self.least_over_mean(),
             "measured": self.served.json(),

@@ -98,12 +98,12 @@ async fn start_copy(home: &Path, copy: &Path) -> Result<SeizedNode, Failure> {
         copy_tree(&original.store, &config.store).map_err(failed)?;
         match SeizedNode::start(copy, config.clone()).await {
             Ok(node) => return Ok(node),
-            // A running node may commit meanwhile. The start detects the torn copy by its manifest.
+            // A running node may commit or log meanwhile. The start detects the torn copy.
             Err(_) if attempt < ATTEMPTS => fs::remove_dir_all(copy).map_err(failed)?,
             Err(error) => {
                 return Err(Failure::new(format!(
                     "the copy of {} does not start: {error}. The original is untouched; if it is \
-                     busy with ceremonies, try later or name a snapshot of it",
+                     busy, try later or name a snapshot of it",
                     home.display()
                 )));
             }
@@ -166,7 +166,7 @@ fn children(dir: &Path) -> io::Result<Vec<PathBuf>> {
 /// The loopback address of the copies. On 127.0.0.1 a copy could get the port of its stopped
 /// original, where a local coordinator would find it.
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 113, 1);
-/// The copies of one node before the drill gives up. Commits are rare outside ceremonies.
+/// The copies of one node before the drill gives up. Outside ceremonies, few copies are torn.
 const ATTEMPTS: u32 = 4;
 /// The bytes that must stay free beside a copy, so that a live node keeps room for ceremonies.
 const SPARE_BYTES: u64 = 512 << 20;

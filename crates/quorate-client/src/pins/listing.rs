@@ -1,12 +1,12 @@
 //! Finds the highest pinned version of a key in a folder.
 //!
-//! One search costs a listing of the folder, or a probe for each possible version. A run over many
-//! keys shares one listing for some seconds instead. It sees the pins of this process at once, and
-//! those of another process if they continue the listed versions without a gap.
+//! One search costs a listing of the folder, or a probe for each possible version. An operator's run
+//! over many keys shares one listing for some seconds instead. It sees its own pins at once, and
+//! those of others if they continue the listed versions without a gap.
 
 use crate::timing::PIN_LISTING_LIFETIME;
 use quorate_types::{KeyVersion, order::MAX_VERSIONS};
-use std::{collections::HashMap, path::Path, time::Instant};
+use std::{collections::HashMap, io, path::Path, time::Instant};
 
 /// The recent searches in one folder. Keys are named by their part of the file name.
 #[derive(Debug, Default)]
@@ -18,18 +18,22 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// Returns the highest version for which `dir` has a file `<key>@<version>`.
-    pub(super) fn newest(&mut self, dir: &Path, key: &str) -> Option<KeyVersion> {
+    /// Returns the highest version for which `dir` has a file `<key>@<version>`. The result is exact
+    /// unless the caller allows searches to share a listing.
+    pub(super) fn newest(&mut self, dir: &Path, key: &str, may_share: bool) -> Option<KeyVersion> {
         if self.begun.is_none_or(|begun| begun.elapsed() > PIN_LISTING_LIFETIME) {
             *self = Self { begun: Some(Instant::now()), ..Self::default() };
         }
         self.searches += 1;
-        let listed = if self.searches > SINGLE_SEARCHES {
-            self.shared.get_or_insert_with(|| list(dir)).get(key).copied().unwrap_or(0)
+        if may_share && self.searches > SINGLE_SEARCHES && self.shared.is_none() {
+            self.shared = list(dir).ok();
+        }
+        let listed = if let Some(shared) = &self.shared {
+            shared.get(key).copied().unwrap_or(0)
         } else if dir.metadata().ok()?.len() > LARGE_FOLDER {
             MAX_VERSIONS
         } else {
-            list(dir).get(key).copied().unwrap_or(0)
+            list(dir).ok()?.get(key).copied().unwrap_or(0)
         };
         let is_pinned = |version: &u32| dir.join(format!("{key}@{version}")).exists();
         let added = (listed + 1..=MAX_VERSIONS).take_while(is_pinned).last();
@@ -45,12 +49,12 @@ impl Listing {
     }
 }
 
-fn list(dir: &Path) -> HashMap<String, u32> {
+fn list(dir: &Path) -> io::Result<HashMap<String, u32>> {
     let mut newest = HashMap::new();
-    for entry in dir.read_dir().into_iter().flatten().flatten() {
-        add(&mut newest, &entry.file_name().to_string_lossy());
+    for entry in dir.read_dir()? {
+        add(&mut newest, &entry?.file_name().to_string_lossy());
     }
-    newest
+    Ok(newest)
 }
 
 fn add(newest: &mut HashMap<String, u32>, file: &str) {
@@ -77,7 +81,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
         let pin = |file: &str| std::fs::write(dir.join(file), "").unwrap();
-        let newest = |listing: &mut Listing, key| listing.newest(dir, key).map(KeyVersion::get);
+        let newest =
+            |listing: &mut Listing, key| listing.newest(dir, key, true).map(KeyVersion::get);
         // A start in the future keeps the listing from expiring on a slow machine.
         let begun = Some(Instant::now() + 100 * PIN_LISTING_LIFETIME);
         let mut listing = Listing { begun, ..Listing::default() };
@@ -95,5 +100,15 @@ mod tests {
         assert_eq!(newest(&mut listing, "pay"), Some(5));
         listing.begun = None;
         assert_eq!(newest(&mut listing, "pay"), Some(9));
+    }
+
+    #[test]
+    fn unshared_searches_see_every_pin() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut listing = Listing::default();
+        for version in (2..200).step_by(2) {
+            std::fs::write(folder.path().join(format!("pay@{version}")), "").unwrap();
+            assert_eq!(listing.newest(folder.path(), "pay", false), KeyVersion::new(version));
+        }
     }
 }

@@ -1,10 +1,22 @@
 //! Requests that share a batch are each decided and logged as if they came alone.
 
 use super::fixture::*;
-use crate::requests::{Answered, Incoming, Reply, answer_all};
+use crate::{
+    requests::{Answered, Incoming, Reply, answer_all},
+    timing::WORKER_LINGER,
+    workers::Workers,
+};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::*;
-use std::{sync::atomic::Ordering, time::Instant};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::Semaphore,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 fn together(world: &World, batch: &[Incoming]) -> Vec<Result<Answered, Fault>> {
     answer_all(&world.nodes[0].core, &batch.iter().collect::<Vec<_>>())
@@ -77,4 +89,25 @@ fn proved_partials_are_never_divided() {
     let results = together(&world, &[ask.incoming(), Incoming { divisor: 48, ..ask.incoming() }]);
     let partials = |at: usize| world.open(0, &results[at].as_ref().unwrap().reply).1.partials;
     assert_eq!(partials(0), partials(1));
+}
+
+/// The pauses let requests find a worker that is busy, waits, is about to leave, or has left.
+#[tokio::test]
+async fn workers_miss_no_request_after_any_pause() {
+    let world = World::with_key();
+    let workers = Workers::new(Arc::clone(&world.nodes[0].core));
+    let room = Arc::new(Semaphore::new(3));
+    for eighths in 0..=12 {
+        for at_once in 1..=3 {
+            let mut calls = JoinSet::new();
+            for _ in 0..at_once {
+                let (workers, incoming) = (Arc::clone(&workers), world.ask().incoming());
+                let permit = Arc::clone(&room).try_acquire_owned().unwrap();
+                calls.spawn(async move { workers.answer(incoming, permit).await });
+            }
+            let results = timeout(Duration::from_secs(60), calls.join_all()).await.unwrap();
+            assert_eq!(results.iter().map(outcome).collect::<Vec<_>>(), vec!["granted"; at_once]);
+            sleep(WORKER_LINGER * eighths / 8).await;
+        }
+    }
 }

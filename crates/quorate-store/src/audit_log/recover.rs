@@ -60,14 +60,16 @@ pub(super) fn recover(
             check_head(path, chain, remembered, &mut head_seen)
         };
         let (segment, tail) = Segment::verify(path, owner, &mut chain, check)?;
-        if let Tail::Torn { why, is_blank } = tail {
+        if let Tail::Torn { why, is_padding } = tail {
             // Only the very last write can be torn. Cutting anywhere else would lose acknowledged
             // entries.
             let last = number + 1 == paths.len();
             if !last || chain.length() < remembered.length() {
                 return Err(segment.broken(chain.length(), &why));
             }
-            if !is_blank {
+            if is_padding {
+                tracing::info!(entry = chain.length(), "cut zeros off the audit log");
+            } else {
                 tracing::warn!(entry = chain.length(), "cut a torn batch off the audit log");
             }
             segment.trim(disk)?;

@@ -196,3 +196,46 @@ fn frame_torn_within_its_header_is_cut() {
     fs::write(&path, [whole, frame].concat()).unwrap();
     assert_eq!(refused(&dir).exit_code(), 65);
 }
+
+#[test]
+fn padding_is_cut_at_start_close_and_rollover() {
+    let home = home();
+    let (dir, copy) = (home.path().join("store"), home.path().join("copy"));
+    let store = SledStore::open(&dir, opening()).unwrap();
+    let is_padded = |path: &PathBuf| fs::read(path).unwrap().ends_with(&[0; 8]);
+    let mut padded_crashes = 0;
+    // The last frame is so long that its padding must end early.
+    let longest = vec![vec![7; quorate_audit::MAX_BATCH_BYTES / 1024]; 1024];
+    for leaves in (1..=24).map(|byte| vec![vec![byte; 40]]).chain([longest]) {
+        store.audit_append_many(leaves).unwrap();
+        write_all(&copy, &read_all(&dir));
+        let files = || fs::read_dir(copy.join("audit")).unwrap().map(|e| e.unwrap().path());
+        padded_crashes += files().filter(is_padded).count();
+        let restarted = SledStore::open(&copy, opening()).unwrap();
+        assert_eq!(restarted.audit_read(0, 2000).unwrap(), store.audit_read(0, 2000).unwrap());
+        assert_eq!(files().find(is_padded), None);
+        drop(restarted);
+        fs::remove_dir_all(&copy).unwrap();
+    }
+    assert!(padded_crashes > 12, "{padded_crashes}");
+    store.audit_append(vec![9; 200]).unwrap();
+    assert_eq!(segments(&dir).iter().position(is_padded), Some(segments(&dir).len() - 1));
+    store.close().unwrap();
+    assert!(!segments(&dir).iter().any(is_padded));
+}
+
+/// None of the write has reached the disk, except for the file's new length.
+#[test]
+fn longest_frame_torn_with_its_padding_is_cut() {
+    let (home, dir) = filled();
+    let store = SledStore::open(&dir, opening()).unwrap();
+    store.audit.set_segment_len(u64::MAX);
+    let (mut files, head) = (read_all(&dir), store.audit_head());
+    store.audit_append_many(vec![vec![7; quorate_audit::MAX_BATCH_BYTES / 1024]; 1024]).unwrap();
+    let newest = segments(&dir).pop().unwrap();
+    let length = fs::read(&newest).unwrap().len();
+    files.get_mut(newest.strip_prefix(&dir).unwrap()).unwrap().resize(length, 0);
+    let copy = home.path().join("copy");
+    write_all(&copy, &files);
+    assert_eq!(SledStore::open(&copy, opening()).unwrap().audit_head(), head);
+}

@@ -14,13 +14,12 @@ use crate::{
     prompt::confirmed,
     render,
     time::now,
-    timing,
 };
-use quorate_client::{CarriedOut, Key, Moved, Operator, Progress};
+use quorate_client::{CarriedOut, Heads, Key, Moved, Operator, Progress};
 use quorate_rpc::MAX_STREAMS;
 use quorate_types::{Cluster, KeyName, Millis, NodeIndex, VerifiedOrder};
 use serde_json::json;
-use std::{collections::BTreeSet, sync::Arc, time::Instant};
+use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::Semaphore;
 
 /// Applies a change to every key that it affects. A failed key is reported and does not stop the
@@ -56,7 +55,7 @@ pub(super) async fn move_keys_paced(
     let keys = existing_keys(&operator, operator.keys().await?).await;
     let keys = keys.into_iter().filter(|k| !k.is_destroyed());
     let names = keys.map(|k| k.name).collect();
-    // Further orders would only wait for a stream of the connection, while their look-ups age.
+    // Further orders would only wait for a stream of the connection, while their heads age.
     let at_once = usize::from(many.at_once).clamp(1, MAX_STREAMS as usize);
     // All concurrent tasks share these settings and limits.
     let work = Arc::new(Work {
@@ -111,15 +110,6 @@ struct Work {
     /// Limits the keys whose orders are under way.
     moving: Semaphore,
     how: Options,
-}
-
-/// The state of a key that its orders build on.
-struct Lookup {
-    begun: Instant,
-    chain: Chain,
-    schedule: Option<Schedule>,
-    /// The versions that `--skip-moved-within` leaves, ascending.
-    versions: Vec<Key>,
 }
 
 /// An owned copy of [`ShareHow`] and [`Many`], for spawned tasks.
@@ -228,15 +218,38 @@ impl Work {
     /// Waits for the key's turn, and moves its versions.
     async fn move_key(&self, name: &str) -> Result<KeyOutcome, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
+        let early = match self.how.change {
+            // Only the chain shows whether this change concerns the key.
+            Change::Again => None,
+            // After a failure the key is looked up again in its turn, which reports the cause.
+            _ => versions(&self.operator, &name, None, &self.how.change).await.ok(),
+        };
         // Skipped keys take no turn, so a resumed run soon reaches the rest.
-        let Some(mut lookup) = self.look_up(&name).await? else { return Ok(KeyOutcome::default()) };
+        let is_skipped = |key: &Key| self.how.skips(key.epoch().order());
+        if early.as_ref().is_some_and(|versions| versions.iter().all(is_skipped)) {
+            return Ok(KeyOutcome::default());
+        }
         let _turn = self.moving.acquire().await;
         self.keep_pace().await;
-        if lookup.begun.elapsed() > timing::MAX_LOOKUP_AGE {
-            let Some(newer) = self.look_up(&name).await? else { return Ok(KeyOutcome::default()) };
-            lookup = newer;
+        // The heads are read only now, since an order that follows an outdated one forks the chain.
+        let heads = {
+            let _turn = self.head_lookups.acquire().await;
+            self.operator.heads(Some(&name)).await?
+        };
+        let Some(chain) = Chain::from_heads(&heads)? else { return Ok(KeyOutcome::default()) };
+        let schedule = schedule_of(&heads, &self.operator.cluster());
+        let roster_ended = |s: &Schedule| matches!(s.ended, Some(Ended::Roster(_)));
+        // A schedule that expired, or that operators ended on purpose, must stay ended.
+        if matches!(self.how.change, Change::Again) && !schedule.as_ref().is_some_and(roster_ended)
+        {
+            return Ok(KeyOutcome::default());
         }
-        self.move_versions(&name, lookup).await
+        let mut versions = match early {
+            Some(early) if are_current(&early, &heads) => early,
+            _ => versions(&self.operator, &name, None, &self.how.change).await?,
+        };
+        versions.retain(|key| !is_skipped(key));
+        self.move_versions(&name, &versions, chain, schedule).await
     }
 
     async fn keep_pace(&self) {
@@ -245,30 +258,13 @@ impl Work {
         }
     }
 
-    /// Reads the key's chain and versions. Returns `None` if none is to be moved.
-    async fn look_up(&self, name: &KeyName) -> Result<Option<Lookup>, Failure> {
-        let begun = Instant::now();
-        // The permit covers only this lookup, not the ceremonies that follow.
-        let heads = {
-            let _turn = self.head_lookups.acquire().await;
-            self.operator.heads(Some(name)).await?
-        };
-        let Some(chain) = Chain::from_heads(&heads)? else { return Ok(None) };
-        let schedule = schedule_of(&heads, &self.operator.cluster());
-        let roster_ended = |s: &Schedule| matches!(s.ended, Some(Ended::Roster(_)));
-        // A schedule that expired, or that operators ended on purpose, must stay ended.
-        if matches!(self.how.change, Change::Again) && !schedule.as_ref().is_some_and(roster_ended)
-        {
-            return Ok(None);
-        }
-        // Versions come after the heads, so an order in between is refused and not silently undone.
-        let mut versions = versions(&self.operator, name, None, &self.how.change).await?;
-        versions.retain(|key| !self.how.skips(key.epoch().order()));
-        Ok((!versions.is_empty()).then_some(Lookup { begun, chain, schedule, versions }))
-    }
-
-    async fn move_versions(&self, name: &KeyName, lookup: Lookup) -> Result<KeyOutcome, Failure> {
-        let Lookup { mut chain, schedule, versions, .. } = lookup;
+    async fn move_versions(
+        &self,
+        name: &KeyName,
+        versions: &[Key],
+        mut chain: Chain,
+        schedule: Option<Schedule>,
+    ) -> Result<KeyOutcome, Failure> {
         let how = &self.how;
         let share_how = ShareHow {
             allow_absent: how.allow_absent,
@@ -329,6 +325,14 @@ impl Work {
         }
         Ok(outcome)
     }
+}
+
+/// Returns whether versions that were read before `heads` reflect every order of the key. Outdated
+/// ones could undo another operator's reshare.
+fn are_current(versions: &[Key], heads: &Heads) -> bool {
+    // A schedule creates versions without a new order in the key's chain.
+    heads.rotation_order.is_none()
+        && versions.last().is_some_and(|newest| newest.epoch().order().hash() == heads.key)
 }
 
 impl Tally {
