@@ -20,7 +20,7 @@ use quorate_rpc::MAX_STREAMS;
 use quorate_types::{Cluster, KeyName, Millis, NodeIndex, VerifiedOrder};
 use serde_json::json;
 use std::{collections::BTreeSet, sync::Arc};
-use tokio::sync::Semaphore;
+use tokio::{runtime::Handle, sync::Semaphore, task::spawn_blocking};
 
 /// Applies a change to every key that it affects. A failed key is reported and does not stop the
 /// others.
@@ -216,13 +216,12 @@ async fn run(work: &Arc<Work>, names: Vec<String>, at_once: usize) -> Tally {
 
 impl Work {
     /// Waits for the key's turn, and moves its versions.
-    async fn move_key(&self, name: &str) -> Result<KeyOutcome, Failure> {
+    async fn move_key(self: &Arc<Self>, name: &str) -> Result<KeyOutcome, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
         let early = match self.how.change {
             // Only the chain shows whether this change concerns the key.
             Change::Again => None,
-            // After a failure the key is looked up again in its turn, which reports the cause.
-            _ => versions(&self.operator, &name, None, &self.how.change).await.ok(),
+            _ => Arc::clone(self).look_ahead(name.clone()).await,
         };
         // Skipped keys take no turn, so a resumed run soon reaches the rest.
         let is_skipped = |key: &Key| self.how.skips(key.epoch().order());
@@ -250,6 +249,15 @@ impl Work {
         };
         versions.retain(|key| !is_skipped(key));
         self.move_versions(&name, &versions, chain, schedule).await
+    }
+
+    /// Fetches and pins a key's versions. After a failure its turn tries again, and reports the cause.
+    async fn look_ahead(self: Arc<Self>, name: KeyName) -> Option<Vec<Key>> {
+        let runtime = Handle::current();
+        // Pinning waits for the disk. On the runtime's threads that would stall the keys that move.
+        let fetch =
+            move || runtime.block_on(versions(&self.operator, &name, None, &self.how.change));
+        spawn_blocking(fetch).await.ok()?.ok()
     }
 
     async fn keep_pace(&self) {
