@@ -97,7 +97,8 @@ async fn workers_miss_no_request_after_any_pause() {
     let world = World::with_key();
     let workers = Workers::new(Arc::clone(&world.nodes[0].core));
     let room = Arc::new(Semaphore::new(3));
-    for eighths in 0..=12 {
+    // These are 48 requests, which the fixture's replay cache just holds.
+    for fifths in 0..8 {
         for at_once in 1..=3 {
             let mut calls = JoinSet::new();
             for _ in 0..at_once {
@@ -107,7 +108,7 @@ async fn workers_miss_no_request_after_any_pause() {
             }
             let results = timeout(Duration::from_secs(60), calls.join_all()).await.unwrap();
             assert_eq!(results.iter().map(outcome).collect::<Vec<_>>(), vec!["granted"; at_once]);
-            sleep(WORKER_LINGER * eighths / 8).await;
+            sleep(WORKER_LINGER * fifths / 5).await;
         }
     }
 }
