@@ -5,6 +5,7 @@
 mod branches;
 mod clients;
 mod coordinators;
+mod detour;
 mod keys;
 mod orders;
 mod paging;
@@ -114,11 +115,17 @@ impl Operator {
     }
 
     /// Asks the parties that accept orders in turn, until one succeeds.
-    async fn ask_parties<T, F>(&self, ask: impl FnMut(OrdersApi) -> F) -> Result<T, Error>
+    async fn ask_parties<T, F>(&self, mut ask: impl FnMut(OrdersApi) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let parties = self.links().orders.clone();
+        let links = self.links();
+        let detour = &links.detour;
+        let ask = |(position, party)| {
+            let asked = ask(party);
+            async move { asked.await.inspect(|_| detour.note_success(position)) }
+        };
+        let parties = detour.in_turn(&links.orders);
         first_success(parties, |_| true, ask).await.map_err(|error| self.explain_outage(error))
     }
 

@@ -18,6 +18,10 @@ pub(crate) const BUSY_PAUSES: [Duration; 4] = [
     Duration::from_millis(400),
 ];
 
+/// The time for which an operator begins with the party that answered in place of the first. It is
+/// long beside the wait for a party that hangs.
+pub(crate) const DETOUR: Duration = Duration::from_secs(120);
+
 /// The time for which a run over many keys shares one listing of the pins. For 100,000 pins, listing
 /// then takes about a hundredth of the time.
 pub(crate) const PIN_LISTING_LIFETIME: Duration = Duration::from_secs(10);

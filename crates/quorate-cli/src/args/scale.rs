@@ -25,7 +25,7 @@ pub(super) fn pace() -> Arg {
     Arg::new("pace")
         .long("pace")
         .value_name("N")
-        .help("Start at most N keys a second (default: no limit)")
+        .help("Start at most N key versions a second (default: no limit)")
         .value_parser(value_parser!(u16).range(1..))
         .conflicts_with_all(["key", "order_out"])
 }

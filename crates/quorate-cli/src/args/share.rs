@@ -130,7 +130,7 @@ pub struct Many {
     /// Skip keys whose shares moved in the last MINUTES, to resume an interrupted run
     #[arg(long, value_name = "MINUTES")]
     pub skip_moved_within: Option<u64>,
-    /// Number of keys that move at once, 64 at most. As many more are looked up meanwhile
+    /// Number of keys that move at once; larger numbers count as 64
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub at_once: u16,
 }

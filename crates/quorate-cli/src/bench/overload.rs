@@ -94,7 +94,8 @@ pub(super) async fn run(global: &Global, args: &Bench) -> Result<Report, Failure
     }
     progress.clear();
     let text = format!(
-        "{}\n\nThe knees were {knee:.0}/s and {row_knee:.0}/s, and {FACTOR} times as much was offered.\n\
+        "{}\n\nBefore each row, {KNEE_AT_ONCE} callers reached {knee:.0}/s and {row_knee:.0}/s: the knee.\n\
+         Then {FACTOR} times as much was offered. SERVED/S is the goodput.\n\
          Times are milliseconds. LEAST/MEAN compares the least served client with the mean.",
         table(&cells).trim_end(),
     );

@@ -1,6 +1,6 @@
 //! The parties to which an operator connects, as the newest roster names them.
 
-use super::Via;
+use super::{Via, detour::Detour};
 use crate::{
     api::{CoordinatorTransport, OrdersApi},
     client::Client,
@@ -68,6 +68,7 @@ pub(crate) struct Links {
     pub(crate) orders: Vec<OrdersApi>,
     /// Second connections to them, since running ceremonies could occupy all streams of the first.
     pub(crate) submissions: Vec<OrdersApi>,
+    pub(crate) detour: Detour,
     /// The coordinators that report on nodes and keys.
     pub(crate) coordinators: Vec<Arc<CoordinatorTransport>>,
 }
@@ -100,6 +101,7 @@ impl Links {
         Ok(Self {
             orders,
             submissions,
+            detour: Detour::default(),
             coordinators: coordinators
                 .into_iter()
                 .map(|c| Arc::new(c.with_statements(statements)))

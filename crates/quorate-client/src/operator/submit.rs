@@ -127,10 +127,12 @@ impl Operator {
             verified.terms().is_some() && !awaits_owner && !self.parties.is_single_node();
         // This is not `first_success`, because every attempt borrows the callbacks mutably.
         let mut failures = Failures::default();
-        for party in &self.links().submissions {
+        let links = self.links();
+        for (position, party) in links.detour.in_turn(&links.submissions) {
             let deadline = Deadline::after(time_limit);
             let owner = owner.as_mut().map(|owner| &mut **owner as &mut Owner<'_>);
-            match party.submit(&verified, deadline, progress, owner).await {
+            let ended = party.submit(&verified, deadline, progress, owner).await;
+            match ended.inspect(|_| links.detour.note_success(position)) {
                 Ok(last) if last.step != "done" => return Err(self.failure(&last)),
                 Ok(_) if !runs_ceremony => return Ok(CarriedOut::Applied),
                 Ok(last) => return self.carried_out(&verified, &party.party, &last),

@@ -8,7 +8,7 @@ use crate::{
         schedules::{Ended, Schedule},
         unborn::existing_keys,
     },
-    failure::Failure,
+    failure::{Failure, code},
     ordering::{chain::Chain, signed, warn_of_culprits, write},
     output::{Report, count},
     prompt::confirmed,
@@ -412,8 +412,11 @@ impl Tally {
         }
         // The command ends with the highest exit code of all keys.
         if let Some((_, worst)) = self.failed.iter().max_by_key(|(_, f)| f.code) {
-            let text = format!("{}\n{resume_advice}", lines.join("\n"));
-            return Err(Failure { code: worst.code, ..Failure::new(text) });
+            // A command whose options do not fit the keys would only fail again.
+            if self.failed.iter().any(|(_, failure)| failure.code != code::USAGE) {
+                lines.push(resume_advice.to_owned());
+            }
+            return Err(Failure { code: worst.code, ..Failure::new(lines.join("\n")) });
         }
         // Every refresh may succeed without the very node that was to be repaired.
         if let Some(node) = repaired.filter(|node| absent.contains(node)) {
