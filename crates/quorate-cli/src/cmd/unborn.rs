@@ -9,7 +9,7 @@ pub(super) async fn existing_keys(operator: &Operator, keys: Vec<KeySummary>) ->
     let (pending, mut existing): (Vec<_>, Vec<_>) =
         keys.into_iter().partition(|key| key.state == "pending" && !key.is_destroyed());
     for key in pending {
-        if !all_answer(operator, &key.committee).await {
+        if has_record(operator, &key.name).await || !all_answer(operator, &key.committee).await {
             // An absent member may hold the proof of its creation.
             existing.push(key);
         } else if key.lifecycle.is_empty() {
@@ -23,6 +23,12 @@ pub(super) async fn existing_keys(operator: &Operator, keys: Vec<KeySummary>) ->
     // Restore the order by name, which the appended keys have broken.
     existing.sort_by(|a, b| a.name.cmp(&b.name));
     existing
+}
+
+/// Returns whether a key has a valid record. A list misses it if the members were slow just then.
+async fn has_record(operator: &Operator, name: &str) -> bool {
+    let Ok(name) = KeyName::new(name) else { return false };
+    operator.key_in_force(&name).await.is_ok()
 }
 
 /// Returns whether all these nodes are reachable. Only then does a missing record show that a key

@@ -108,7 +108,7 @@ fn recency(key: &KeySummary) -> (bool, u32, u64) {
     (is_created(key), key.version, key.epoch)
 }
 
-fn is_created(key: &KeySummary) -> bool {
+pub(super) fn is_created(key: &KeySummary) -> bool {
     key.state != "pending"
 }
 

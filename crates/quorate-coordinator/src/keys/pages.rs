@@ -1,12 +1,12 @@
 //! Reads pages of keys from the nodes, and drops those with which a liar could end or stall a list.
 
-use super::list::merge_pages;
+use super::list::{is_created, merge_pages};
 use crate::{paging::MAX_PAGE_BYTES, state::State, timing};
 use prost::Message;
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{
-        HeadsRequest, ListKeysRequest, ListKeysResponse, node_client::NodeClient,
+        HeadsRequest, KeySummary, ListKeysRequest, ListKeysResponse, node_client::NodeClient,
         orders_client::OrdersClient,
     },
 };
@@ -22,13 +22,20 @@ impl State {
         request: ListKeysRequest,
         deadline: Deadline,
     ) -> Result<ListKeysResponse, Fault> {
-        let mut pages = self.read_pages(&request, phase(deadline)).await;
+        let nodes = self.nodes();
+        let mut pages = self.read_pages(&nodes, &request, phase(deadline)).await;
         if pages.is_empty() {
             return Err(Fault::unavailable("no node could be asked for its keys"));
         }
+        let mut merged = merge_pages(&pages, request.page_size);
+        // Only its members know that a key was created, so those that were too slow are asked again.
+        let unheard = unheard_members(&merged, &pages, &nodes);
+        if !unheard.is_empty() {
+            pages.extend(self.read_pages(&unheard, &request, phase(deadline)).await);
+            merged = merge_pages(&pages, request.page_size);
+        }
         // Each turn drops at least one page, because some node has reported the cursor.
         loop {
-            let merged = merge_pages(&pages, request.page_size);
             let sources = pages.iter().filter(|(_, page)| mentions(page, &merged.next));
             let sources: Vec<_> = sources.map(|(node, _)| *node).collect();
             // A cursor that most nodes report needs no proof, which saves a round of calls.
@@ -40,17 +47,18 @@ impl State {
             }
             // The cursor is unproven, so merge again without the pages that contain it.
             pages.retain(|(node, _)| !sources.contains(node));
+            merged = merge_pages(&pages, request.page_size);
         }
     }
 
     /// Returns the well-formed pages that arrive in time.
     async fn read_pages(
         &self,
+        nodes: &[NodeIndex],
         request: &ListKeysRequest,
         deadline: Deadline,
     ) -> Vec<(NodeIndex, ListKeysResponse)> {
-        let nodes = self.nodes();
-        let outcome = self.pool.ask_all(&nodes, deadline, |_, channel| {
+        let outcome = self.pool.ask_all(nodes, deadline, |_, channel| {
             let request = deadline.request(request.clone());
             async move {
                 let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
@@ -80,6 +88,19 @@ impl State {
             .filter_map(|signed| VerifiedOrder::verify(&cluster, &signed).ok())
             .any(|order| order.order().action.key().is_some_and(|key| key.as_str() == name))
     }
+}
+
+/// Returns the members of the keys that look pending because none of their members has sent a page.
+fn unheard_members(
+    merged: &ListKeysResponse,
+    pages: &[(NodeIndex, ListKeysResponse)],
+    nodes: &[NodeIndex],
+) -> Vec<NodeIndex> {
+    let is_member = |key: &KeySummary, node: NodeIndex| key.committee.contains(&node.get().into());
+    let unknown: Vec<_> = (merged.keys.iter())
+        .filter(|key| !is_created(key) && !pages.iter().any(|(node, _)| is_member(key, *node)))
+        .collect();
+    nodes.iter().copied().filter(|node| unknown.iter().any(|key| is_member(key, *node))).collect()
 }
 
 /// Returns the limit for one question, so that a node that hangs leaves time for the next.

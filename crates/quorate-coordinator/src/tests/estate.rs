@@ -30,6 +30,8 @@ pub(crate) struct Estate {
     pub(super) orders: Vec<VerifiedOrder>,
     pub(super) orders_sent: AtomicUsize,
     pub(super) batches: AtomicUsize,
+    /// The nodes whose next page of keys is unusable, as if it came too late.
+    pub(super) lapses: Mutex<Vec<u32>>,
     /// The key and epoch number of each record that a retire step has brought.
     pub(crate) retired: Mutex<Vec<(KeyName, u64)>>,
 }
@@ -52,6 +54,7 @@ impl Estate {
             orders: Vec::new(),
             orders_sent: 0.into(),
             batches: 0.into(),
+            lapses: Mutex::default(),
             retired: Mutex::default(),
         };
         estate.orders = (0..keys.min(2100)).map(|number| estate.order(number)).collect();
@@ -116,6 +119,9 @@ impl Estate {
 
     /// Lists keys as a node does, which knows only the order of a key that lives elsewhere.
     pub(super) fn keys(&self, index: u8, request: &v1::ListKeysRequest) -> v1::ListKeysResponse {
+        if self.lapses.lock().unwrap().extract_if(.., |node| *node == index.into()).count() > 0 {
+            return v1::ListKeysResponse { keys: Vec::new(), next: "no name".into() };
+        }
         let first = request.after.parse().map_or(0, |after: usize| after + 1);
         let names = (first..self.committees.len()).map(|number| Self::name(number).to_string());
         let mut page = mock::page(names, request);

@@ -134,6 +134,17 @@ fn placement_names_what_the_roster_lacks() {
 }
 
 #[tokio::test]
+async fn lapse_of_a_committee_leaves_its_key_active() {
+    let (estate, state) = Estate::start(8, 1);
+    let committee = members(&estate.committees[0]);
+    estate.lapses.lock().unwrap().clone_from(&committee);
+    let page = ListKeysRequest { page_size: 10, after: String::new() };
+    let listed = state.list_keys(page, deadline()).await.unwrap();
+    assert_eq!((&*listed.keys[0].state, &listed.keys[0].serving), ("active", &committee));
+    assert!(estate.lapses.lock().unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn liar_hides_no_order_behind_its_digests() {
     let (estate, state) = Estate::start(8, 2100);
     let missed = state.gather_missed(node(3), deadline()).await.unwrap();
