@@ -83,8 +83,8 @@ pub(super) async fn move_keys_paced(
         eprintln!("this ENDS the schedule of each key that it moves");
     }
     let begun = now();
-    // While some keys move, as many more are looked up and pinned. Their orders then leave together,
-    // so the nodes get full batches and never wait for this machine's disk.
+    // While some keys move, as many more are looked up and pinned. So the nodes spend less time
+    // waiting for this machine's disk.
     let tally = run(&work, names, 2 * at_once).await;
     let advice = work.how.resume_advice(begun, now());
     let repaired = match work.how.change {
