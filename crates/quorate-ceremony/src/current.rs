@@ -31,7 +31,7 @@ pub(crate) fn plan(
         if prepared_on != Some(parent.certificate.public.epoch) {
             return Err(Fault::Parent);
         }
-        Plan::reshare(order, number, parent.verify_epoch(me.cluster)?)?
+        Plan::reshare(order, number, state.verify_epoch(me.cluster, parent)?)?
     };
     party(me, &plan)?;
     Ok(plan)

@@ -26,7 +26,8 @@ pub(crate) fn prepare(
 ) -> Result<Done, Fault> {
     // The conductor has no authority of its own: only the operators' order starts a ceremony.
     let order = VerifiedOrder::verify(me.cluster, &request.order)?;
-    let descent = request.descent.as_ref().map(|d| VerifiedDescent::verify(me, d)).transpose()?;
+    let descent =
+        request.descent.as_ref().map(|d| VerifiedDescent::verify(me, state, d)).transpose()?;
     let plan = make_plan(order, request, descent.as_ref())?;
     let parent = plan.parent().map(VerifiedEpoch::name);
     current::party(me, &plan)?;
@@ -169,10 +170,10 @@ struct VerifiedDescent {
 }
 
 impl VerifiedDescent {
-    fn verify(me: &Me<'_>, descent: &Descent) -> Result<Self, Fault> {
-        let birth = descent.birth.verify(me.cluster)?;
+    fn verify(me: &Me<'_>, state: &VersionState, descent: &Descent) -> Result<Self, Fault> {
+        let birth = state.verify_epoch(me.cluster, &descent.birth)?.into_birth()?;
         let parent = match &descent.newest {
-            Some(newest) => newest.verify_epoch(me.cluster)?,
+            Some(newest) => state.verify_epoch(me.cluster, newest)?,
             None => birth.epoch().clone(),
         };
         // Both records are valid, but they could belong to different keys.

@@ -68,7 +68,7 @@ fn birth(
     let first_record = epoch.terms().is_birth().then_some(&request.record);
     // The stored certificate goes before the request's, which the conductor chose.
     let record = first_record.or(state.record.as_ref()).or(request.birth.as_ref());
-    let birth = record.ok_or(Fault::Parent)?.verify(me.cluster)?;
+    let birth = state.verify_epoch(me.cluster, record.ok_or(Fault::Parent)?)?.into_birth()?;
     if birth.has(epoch) { Ok(birth) } else { Err(Fault::OtherBirth) }
 }
 

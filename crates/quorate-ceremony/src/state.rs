@@ -15,12 +15,15 @@ use crate::message::{
 };
 use quorate_crypto::SecretScalar;
 use quorate_types::{
-    Cluster, CodecError, Format, KeyName, KeyRecord, KeyVersion, NodeIndex, OrderError, Part,
-    Reader, RotateKey, SignedOrder, VerifiedKey, VerifiedOrder, Writer, codec::ascending,
+    CertificateError, Cluster, CodecError, Format, KeyName, KeyRecord, KeyVersion, NodeIndex,
+    OrderError, Part, Reader, RotateKey, SignedOrder, VerifiedEpoch, VerifiedKey, VerifiedOrder,
+    Writer, codec::ascending,
 };
 use zeroize::Zeroizing;
 
 /// The state that a step reads. The driver loads it for one [`crate::Subject`] and one step.
+///
+/// Steps trust it, so it must contain only what earlier steps have persisted.
 #[derive(Default)]
 pub struct VersionState {
     /// The newest order of the key's chain known here.
@@ -81,6 +84,19 @@ impl VersionState {
             beside = Some(proven.clone());
         }
         Ok((head, beside))
+    }
+
+    /// Verifies the record of an epoch. The nodes' signatures in a stored record were verified
+    /// before it was stored, so a copy that is equal in every byte needs only its order checked.
+    pub(crate) fn verify_epoch(
+        &self,
+        cluster: &Cluster,
+        record: &KeyRecord,
+    ) -> Result<VerifiedEpoch, CertificateError> {
+        if self.record.iter().chain(&self.newest).any(|stored| stored == record) {
+            return record.danger_verify_order_only(cluster);
+        }
+        record.verify_epoch(cluster)
     }
 
     /// Returns the change that stores `history`, unless it equals the stored one.

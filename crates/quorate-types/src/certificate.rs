@@ -312,12 +312,7 @@ impl KeyRecord {
     /// [`CertificateError`]; also for the record of a later epoch, which does not prove who created
     /// the key.
     pub fn verify(&self, cluster: &Cluster) -> Result<VerifiedKey, CertificateError> {
-        let epoch = self.verify_epoch(cluster)?;
-        // The record of a reshare verifies too, but its order did not create the key.
-        let create = epoch.order.create_key_of(epoch.public().version);
-        let create = create.map(Cow::into_owned);
-        let create = create.ok_or(CertificateError::NotAsOrdered { what: "action" })?;
-        Ok(VerifiedKey { epoch, create })
+        self.verify_epoch(cluster)?.into_birth()
     }
 
     /// Verifies the record of any epoch of a key.
@@ -336,6 +331,23 @@ impl KeyRecord {
         // the certificate. A forged record cannot lower them.
         let q = terms(&order, public.version)?.q;
         public.check_quorum("the epoch active", Label::SIG_ACTIVE, q, &self.actives)?;
+        Ok(VerifiedEpoch { record: self.clone(), order })
+    }
+
+    /// Does [`Self::verify_epoch`] for a record that has passed it before, and skips the nodes'
+    /// signatures. Their verdict depends on the record alone, while the order's depends on `cluster`.
+    ///
+    /// # Security
+    /// The caller must have kept the record safe from changes since it verified it.
+    ///
+    /// # Errors
+    /// [`CertificateError`].
+    pub fn danger_verify_order_only(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<VerifiedEpoch, CertificateError> {
+        let order = VerifiedOrder::verify(cluster, &self.order)?;
+        matches_order(&self.certificate.public, &order)?;
         Ok(VerifiedEpoch { record: self.clone(), order })
     }
 }
@@ -400,6 +412,16 @@ impl VerifiedEpoch {
     #[must_use]
     pub fn record(&self) -> &KeyRecord {
         &self.record
+    }
+
+    /// Returns the key version whose first epoch this is.
+    ///
+    /// # Errors
+    /// [`CertificateError::NotAsOrdered`] for a later epoch, whose order did not create the key.
+    pub fn into_birth(self) -> Result<VerifiedKey, CertificateError> {
+        let create = self.order.create_key_of(self.public().version).map(Cow::into_owned);
+        let create = create.ok_or(CertificateError::NotAsOrdered { what: "action" })?;
+        Ok(VerifiedKey { epoch: self, create })
     }
 }
 
