@@ -241,6 +241,52 @@ fn a_retire_certificate_of_too_few_erases_nothing() {
     key.reshare(&mut world, &SAME);
 }
 
+/// A node skips the signatures of a record that it has stored, but of no other for the same epoch.
+#[test]
+fn stored_record_vouches_for_no_forged_copy() {
+    let mut world = World::new();
+    let mut key = Key::born(&mut world);
+    key.reshare(&mut world, &SAME);
+    let order = key.order(&world, &SAME);
+    let forgeries: [fn(&mut KeyRecord); 3] = [
+        |record| record.actives[4].signature.0[0] ^= 1,
+        |record| record.certificate.receipts[4].signature.0[0] ^= 1,
+        |record| record.certificate.public.commitments.swap(1, 2),
+    ];
+    let refuses = |world: &mut World, step, request: Vec<u8>| {
+        let fault = world.ask(1, step, &request).unwrap_err();
+        assert!(
+            matches!(fault, Fault::Certificate(CertificateError::Signatures { .. })),
+            "{fault}"
+        );
+    };
+    let mut forged_steps = Vec::new();
+    let mut conductor = key.conductor(&world, &order);
+    let outcome = world.run(&mut conductor, |world, ticket, request| {
+        for forge in forgeries.iter().filter(|_| ticket.node == index(1)) {
+            match Request::parse(ticket.step, request).unwrap().1 {
+                Request::Prepare(mut birth) => {
+                    let mut newest = birth.clone();
+                    forge(&mut birth.descent.as_mut().unwrap().birth);
+                    forge(newest.descent.as_mut().unwrap().newest.as_mut().unwrap());
+                    refuses(world, ticket.step, birth.to_bytes());
+                    refuses(world, ticket.step, newest.to_bytes());
+                }
+                Request::Receive(mut receive) => {
+                    forge(receive.parent.as_mut().unwrap());
+                    refuses(world, ticket.step, receive.to_bytes());
+                }
+                _ => continue,
+            }
+            forged_steps.push(ticket.step);
+        }
+        None
+    });
+    assert_eq!(forged_steps, [[StepKind::Prepare; 3], [StepKind::Receive; 3]].concat());
+    key.moved(order, outcome);
+    key.is_whole(&world, &[1, 2, 3]);
+}
+
 #[test]
 fn superseded_epochs_are_never_activated_or_received() {
     let mut world = World::new();

@@ -236,6 +236,17 @@ fn later_epoch_needs_parent_and_same_key() {
 }
 
 #[test]
+fn known_record_still_needs_its_order() {
+    let (cluster, record) = good();
+    assert_eq!(record.danger_verify_order_only(&cluster), record.verify_epoch(&cluster));
+    let unordered = moved(|p| p.commitments[0] = [7; 32]).danger_verify_order_only(&cluster);
+    assert_eq!(unordered, Err(CertificateError::NotAsOrdered { what: "public key" }));
+    let order = SignedOrder(Signed::unsigned(record.order.0.body.clone()));
+    let unsigned = KeyRecord { order, ..record }.danger_verify_order_only(&cluster);
+    assert!(matches!(unsigned, Err(CertificateError::Order(OrderError::Signatures { .. }))));
+}
+
+#[test]
 fn verified_record_vouches_for_no_changed_one() {
     let (cluster, record) = good();
     record.verify(&cluster).unwrap();
