@@ -211,6 +211,9 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
     };
     // Invalidate the caches after an error too, since some steps may have been committed.
     for (_, [before, after], step) in steps {
+        if step.persist.list.iter().any(|change| matches!(change, Change::Head(_))) {
+            core.order_digests.forget();
+        }
         if !step.persist.list.is_empty() {
             core.keys.forget(&step.persist.key);
             core.nonces.forget(&step.persist.key);

@@ -19,6 +19,7 @@ use crate::{
     locks::Locks,
     metrics::Metrics,
     nonces::{NonceLimits, Nonces},
+    orders::DigestCache,
     outlook::Outlooks,
     permits::Permits,
     quarantine::{self, Quarantine},
@@ -87,6 +88,7 @@ pub(crate) struct Core {
     pub(crate) metrics: Metrics,
     /// The sequence number of the newest order.
     pub(crate) order_sequence: AtomicU64,
+    pub(crate) order_digests: DigestCache,
     pub(crate) unlogged: Unlogged,
     pub(crate) archive: ArchiveStatus,
     pub(crate) promised: Promised,
@@ -154,6 +156,7 @@ impl Core {
             locks: Locks::default(),
             metrics: Metrics::new(),
             order_sequence: AtomicU64::new(0),
+            order_digests: DigestCache::default(),
             unlogged: Unlogged::default(),
             archive: ArchiveStatus::default(),
             promised: Promised::default(),

@@ -1,12 +1,14 @@
 //! Verifies orders, and applies each once and in sequence.
 
 mod age;
+mod digests;
 mod effects;
 mod list;
 
 pub(crate) use age::check_age;
+pub(crate) use digests::{DigestCache, digests};
 pub(crate) use effects::apply;
-pub(crate) use list::{PAGE_BYTES, digests, head_orders, heads, list, list_filtered};
+pub(crate) use list::{PAGE_BYTES, head_orders, heads, list, list_filtered};
 
 use crate::{
     access,

@@ -10,7 +10,7 @@ use crate::{
     states,
 };
 use quorate_crypto::PublicKey;
-use quorate_store::{Batch, Store, Tree};
+use quorate_store::{Batch, Tree};
 use quorate_types::{
     Action, ChainId, Cluster, Format, Hash, KeyName, KeyRecord, Millis, Order, Revised,
     SignedOrder, StateRank, VerifiedOrder, order::order_hash,
@@ -45,7 +45,7 @@ pub(crate) fn proven_under_fallen(core: &Core, next: &Cluster) -> Read<BTreeSet<
 /// applied again.
 pub(crate) fn take_back(core: &Core, next: &Cluster) -> Read<Vec<SignedOrder>> {
     let sorted = sort(core, next)?;
-    let mut steps = Steps { store: &*core.store, batch: Batch::new() };
+    let mut steps = Steps { core, batch: Batch::new() };
     let chains = sorted.fallen.values().filter_map(|fallen| fallen.order.chain());
     // Cut each chain once, however many of its orders are discarded.
     for chain in chains.collect::<BTreeSet<ChainId>>() {
@@ -65,7 +65,7 @@ pub(crate) fn take_back(core: &Core, next: &Cluster) -> Read<Vec<SignedOrder>> {
 
 /// A batch that commits itself when it grows large.
 struct Steps<'a> {
-    store: &'a dyn Store,
+    core: &'a Core,
     batch: Batch,
 }
 
@@ -77,7 +77,8 @@ impl Steps<'_> {
 
     fn commit(&mut self) -> Read<()> {
         if !self.batch.is_empty() {
-            self.store.commit(std::mem::take(&mut self.batch))?;
+            self.core.store.commit(std::mem::take(&mut self.batch))?;
+            self.core.order_digests.forget();
         }
         Ok(())
     }

@@ -47,6 +47,7 @@ fn commit(core: &Core, orders: &[&VerifiedOrder]) -> Result<Vec<Event>, RecordEr
     }
     core.store.commit(unlogged::mark(core, batch, &events))?;
     // Update memory only now, so that requests never see a change that a crash would undo.
+    core.order_digests.forget();
     end.forgotten.iter().for_each(|client| core.clients.forget(client));
     // A grant may still name a forgotten client. The orders are committed, so an error here must
     // not keep them from memory and from the audit log.

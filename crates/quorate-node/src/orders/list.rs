@@ -5,10 +5,7 @@ use crate::{
     core::Core,
     records::{self, Read, RecordError},
 };
-use quorate_rpc::{
-    Fault,
-    v1::{ListOrdersRequest, OrderDigestsResponse},
-};
+use quorate_rpc::{Fault, v1::ListOrdersRequest};
 use quorate_types::{ChainId, Format, Hash, KeyName, SignedOrder, order_buckets};
 use std::collections::BTreeSet;
 
@@ -28,16 +25,6 @@ pub(crate) fn list_filtered(
         buckets => in_buckets(core, buckets, request.after, limit),
     };
     page(request.page_size, read).map_err(|e| e.fault(core))
-}
-
-/// Summarises all listed orders, without reading any.
-pub(crate) fn digests(core: &Core) -> Result<OrderDigestsResponse, Fault> {
-    let hashes = records::order_hashes(&*core.store, 0).map(|listed| Ok(listed?.1));
-    let hashes = hashes.collect::<Read<Vec<Hash>>>().map_err(|e| e.fault(core))?;
-    Ok(OrderDigestsResponse {
-        orders: hashes.len() as u64,
-        digests: order_buckets::digests(hashes).concat(),
-    })
 }
 
 /// Orders, each with the cursor that continues after it.

@@ -132,6 +132,15 @@ fn buckets_list_the_orders_of_their_digests() {
 }
 
 #[test]
+fn digests_follow_an_order_that_steps_carry() {
+    let (world, birth, order) = born();
+    let listed = || crate::orders::digests(&world.nodes[0].core).unwrap().orders;
+    let before = listed();
+    world.move_shares(&world.refresh_order(&birth, &order), descent(&birth, None), |_| {});
+    assert_eq!(listed(), before + 1);
+}
+
+#[test]
 fn epoch_is_superseded_only_after_retirement() {
     use crate::served::{list, superseded};
     let (world, birth, order) = born();

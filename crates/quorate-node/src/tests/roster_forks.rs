@@ -73,6 +73,20 @@ fn set(world: &World, state: SetKeyState) -> Order {
 }
 
 #[test]
+fn digests_follow_orders_that_come_and_fall() {
+    let world = World::with_key();
+    let core = &world.nodes[0].core;
+    let digests = || orders::digests(core).unwrap();
+    let before = digests();
+    let (ended, falls) = sides(&world.cluster);
+    rosters::put(core, &bytes(&falls)).unwrap();
+    submit(&world, &signed_under(&world, &falls, set(&world, state(KEY, 1)))).unwrap();
+    assert_eq!(digests().orders, before.orders + 1);
+    rosters::put(core, &bytes(&ended)).unwrap();
+    assert_eq!(digests(), before);
+}
+
+#[test]
 fn orders_under_fallen_roster_count_no_more() {
     let mut world = World::with_key();
     let core = |world: &World| std::sync::Arc::clone(&world.nodes[0].core);
