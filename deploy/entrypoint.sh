@@ -91,6 +91,8 @@ node)
         --public-out /data/public.json "$@"
     publish /data/public.json /public/public.json
     wait_for /roster/roster.json
+    # glibc otherwise keeps up to eight heaps for each core, which doubles the memory of a node with many keys.
+    export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-2}"
     exec quorate-node run --home /data --roster /roster/roster.json --orders /roster/orders
     ;;
 coordinator)
