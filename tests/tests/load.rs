@@ -1,5 +1,5 @@
-//! Real processes under load: bursts, a full queue, changes while streams are open, and the table
-//! of `quorate bench compare`.
+//! Real processes under load: bursts, a full queue, changes while streams are open, and the tables
+//! of `quorate bench`.
 
 use quorate_client::{Client, EncryptionContext, Error, ErrorKind};
 use quorate_tests::{Cluster, json, ok};
@@ -49,4 +49,21 @@ async fn busy_cluster_serves_bursts_and_keeps_its_rules() {
     ok(&cluster.operator(&["client", "revoke", "client"]));
     let errors = burst(&client, &sealed, 20).await;
     assert_eq!(errors.iter().map(Error::kind).collect::<Vec<_>>(), [ErrorKind::Denied; 20]);
+}
+
+#[test]
+fn overload_benchmark_accounts_for_every_request() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    cluster.key("demo");
+    let overload = "--output json bench overload --key demo --seconds 0.2";
+    let table = json(&cluster.client(&overload.split(' ').collect::<Vec<_>>(), b""));
+    let rows = table["rows"].as_array().unwrap();
+    assert_eq!(rows.iter().map(|row| &row["clients"]).collect::<Vec<_>>(), [1, 100]);
+    for row in rows {
+        let offered = 10.0 * row["knee_per_second"].as_f64().unwrap() * 0.2;
+        let count = |value: &serde_json::Value| value.as_f64().unwrap();
+        let failed: f64 = row["measured"]["failed"].as_object().unwrap().values().map(count).sum();
+        let ended = count(&row["measured"]["served"]) + count(&row["refusals"]["served"]) + failed;
+        assert!(ended > 0.0 && (offered - ended).abs() <= 1.0, "{row}");
+    }
 }

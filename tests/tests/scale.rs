@@ -59,6 +59,21 @@ fn placed_key_lives_on_five_of_eight() {
     assert!(!cluster.decrypt(&ciphertext).status.success());
 }
 
+#[test]
+fn long_run_says_first_how_to_resume() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    cluster.key("one");
+    cluster.key("two");
+    let refresh =
+        |more: &[&str]| cluster.operator(&[&["share", "refresh", "--all"], more].concat());
+    let long = refresh(&["--at-once", "1"]);
+    assert!(ok(&long).contains("2 keys moved"));
+    assert!(stderr(&long).contains("give --skip-moved-within with the minutes since 20"));
+    let resumed = refresh(&["--skip-moved-within", "10"]);
+    assert!(ok(&resumed).contains("2 not touched"));
+    assert!(!stderr(&resumed).contains("to resume"));
+}
+
 /// `cargo build --release && cargo test --release -p quorate-tests many_keys -- --ignored --nocapture`
 ///
 /// `QUORATE_KEYS` and `QUORATE_NODES` set the size. The keys are seeded, not created by ceremonies.
@@ -73,10 +88,10 @@ fn many_keys_start_list_and_refresh() {
     timed("seeding", || seed::seed(&cluster.home(""), keys, nodes.into()));
     for node in 1..=nodes {
         // The first start also replays sled's log of the seeding.
-        cluster.start_node(node);
+        cluster.start_node_with(node, DEPLOYED);
         timed("first start", || wait_for("a node starts", || cluster.is_healthy(node)));
         cluster.kill(node);
-        cluster.start_node(node);
+        cluster.start_node_with(node, DEPLOYED);
         timed("next start", || wait_for("a node starts", || cluster.is_healthy(node)));
     }
     cluster.start_coordinator();
@@ -123,7 +138,7 @@ fn full_node_starts_with_all_its_shares() {
     let log = cluster.log("node-1");
     for _ in 0..3 {
         std::fs::write(&log, "").unwrap();
-        cluster.start_node(1);
+        cluster.start_node_with(1, DEPLOYED);
         timed("listening", || {
             wait_for("it listens", || std::fs::read_to_string(&log).unwrap().contains("serving"))
         });
@@ -132,6 +147,9 @@ fn full_node_starts_with_all_its_shares() {
         assert!(cluster.stop(1).success());
     }
 }
+
+/// The environment that the systemd unit and the image give a node.
+const DEPLOYED: &[(&str, &str)] = &[("MALLOC_ARENA_MAX", "2")];
 
 fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
     let begun = Instant::now();

@@ -50,11 +50,12 @@ pub(crate) fn seed(root: &Path, keys: u64, nodes: usize) {
             dealer.key(number, placement.place(Shape::new(3, 5), &mut rand::rng()).unwrap())
         };
         let keys: Vec<Key> = (first..keys.min(first + 350)).map(make).collect();
-        for (node, store) in &stores {
-            store
-                .commit(keys.iter().fold(Batch::new(), |batch, key| key.put(batch, *node)))
-                .unwrap();
-        }
+        std::thread::scope(|scope| {
+            for (node, store) in &stores {
+                let batch = keys.iter().fold(Batch::new(), |batch, key| key.put(batch, *node));
+                scope.spawn(move || store.commit(batch).unwrap());
+            }
+        });
     }
 }
 

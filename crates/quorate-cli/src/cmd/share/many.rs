@@ -54,7 +54,7 @@ pub(super) async fn move_keys_paced(
     // A key that was never created has no shares, and would fail again on every run.
     let keys = existing_keys(&operator, operator.keys().await?).await;
     let keys = keys.into_iter().filter(|k| !k.is_destroyed());
-    let names = keys.map(|k| k.name).collect();
+    let names: Vec<_> = keys.map(|k| k.name).collect();
     // Further orders would only wait for a stream of the connection, while their heads age.
     let at_once = usize::from(many.at_once).clamp(1, MAX_STREAMS as usize);
     // All concurrent tasks share these settings and limits.
@@ -83,6 +83,14 @@ pub(super) async fn move_keys_paced(
         eprintln!("this ENDS the schedule of each key that it moves");
     }
     let begun = now();
+    // A run that is killed, or loses its terminal, cannot give advice at its end.
+    if let Some(since) = work.how.resume_point(begun).filter(|_| names.len() > at_once) {
+        eprintln!(
+            "to resume this run if it is interrupted, give --skip-moved-within with the minutes \
+             since {}",
+            render::time(since)
+        );
+    }
     // While some keys move, as many more are looked up and pinned. So the nodes spend less time
     // waiting for this machine's disk.
     let tally = run(&work, names, 2 * at_once).await;
@@ -131,20 +139,24 @@ impl Options {
         if self.out.is_some() {
             return "the same command again writes all orders again".into();
         }
-        match self.change {
-            // These changes apply every time, so a plain rerun would move finished keys too.
-            Change::Refresh | Change::Schedule(_) | Change::Repair(_) => {
-                let since = Millis(self.since.unwrap_or(begun.0));
-                // One extra minute leaves time to type the command.
-                let minutes = now.0.saturating_sub(since.0).div_ceil(60_000) + 1;
-                format!(
-                    "with --skip-moved-within {minutes} the same command finishes the rest: it \
-                     counts the minutes since {}, so raise it if you wait",
-                    render::time(since)
-                )
-            }
-            _ => "run the same command again to finish the rest".into(),
-        }
+        let Some(since) = self.resume_point(begun) else {
+            return "run the same command again to finish the rest".into();
+        };
+        // One extra minute leaves time to type the command.
+        let minutes = now.0.saturating_sub(since.0).div_ceil(60_000) + 1;
+        format!(
+            "with --skip-moved-within {minutes} the same command finishes the rest: it counts the \
+             minutes since {}, so raise it if you wait",
+            render::time(since)
+        )
+    }
+
+    /// Returns the time whose later moves a resumed run must skip; `None` if a plain rerun will do.
+    fn resume_point(&self, begun: Millis) -> Option<Millis> {
+        // These changes apply every time, so a plain rerun would move finished keys too.
+        let repeats =
+            matches!(self.change, Change::Refresh | Change::Schedule(_) | Change::Repair(_));
+        (repeats && self.out.is_none()).then(|| self.since.map_or(begun, Millis))
     }
 
     /// Returns whether `--skip-moved-within` excludes a version whose epoch came from this order.
