@@ -178,7 +178,7 @@ impl State {
     }
 
     /// Reads a page of a chain from any of these nodes that has it.
-    async fn page(
+    pub(crate) async fn page(
         &self,
         nodes: &[NodeIndex],
         from: &Hash,

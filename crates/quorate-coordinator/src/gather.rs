@@ -39,6 +39,9 @@ pub(crate) struct Gathered {
     pub(crate) orders: Vec<Vec<u8>>,
     /// Whether a limit was reached, so that orders are missing.
     pub(crate) cut: bool,
+    /// Whether at least half of the nodes were not read to the end in time, so that orders are
+    /// probably missing. Fewer may be liars that hang.
+    pub(crate) is_late: bool,
 }
 
 impl State {
@@ -51,7 +54,14 @@ impl State {
     ) -> Result<Gathered, Fault> {
         match self.digests(Deadline::after(deadline.remaining() / 2)).await {
             Some(digests) => {
-                self.gather_buckets(&digests, buckets::distinct(&digests), deadline, keep).await
+                let gathering = Gathering::new(LIMITS, keep);
+                let wanted = buckets::distinct(&digests);
+                let gathered = self.gather_buckets(&digests, wanted, deadline, gathering).await;
+                // Nodes list their oldest orders first, so a part would lack the newest revocations.
+                if gathered.is_late {
+                    return Err(Fault::unavailable("the nodes' orders could not be read in time"));
+                }
+                Ok(gathered)
             }
             // With few orders, or with a node of an earlier release, every node's list is read.
             None => self.gather_filtered(ListOrdersRequest::default(), deadline, keep).await,
@@ -82,10 +92,12 @@ impl State {
         let mut differing: Vec<u32> = wanted.keys().map(|(bucket, _)| *bucket).collect();
         // The map is sorted by bucket, so equal numbers are adjacent.
         differing.dedup();
-        let known = self.known_at(node, differing, part(4)).await;
-        let lacks = move |order: &VerifiedOrder| !known.contains(&order.hash());
+        // The node's own orders come first in every list. They count as seen, and so cost no
+        // verification.
+        let seen = self.known_at(node, differing, part(4)).await;
+        let gathering = Gathering { seen, ..Gathering::new(LIMITS, |_: &VerifiedOrder| true) };
         let reading = part(3);
-        let mut gathered = self.gather_buckets(&digests, wanted, reading, lacks).await.ok()?;
+        let mut gathered = self.gather_buckets(&digests, wanted, reading, gathering).await;
         // A long backlog takes several rounds, each of which leaves fewer buckets that differ.
         gathered.cut |= reading.remaining().is_zero();
         Some(gathered)
@@ -297,7 +309,7 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
 
     fn end(&mut self) -> Gathered {
         let orders = std::mem::take(&mut self.held).into_values().collect();
-        Gathered { orders, cut: !self.cut.is_empty() }
+        Gathered { orders, cut: !self.cut.is_empty(), is_late: false }
     }
 }
 

@@ -31,7 +31,7 @@ impl State {
     /// Runs one round, and returns whether another is useful: orders remain and the node has made
     /// progress. Returns `None` if the node is away or the time has run out.
     async fn catch_up_round(&self, node: NodeIndex, deadline: Deadline) -> Option<bool> {
-        let Gathered { mut orders, cut } = self.gather_missed(node, deadline).await?;
+        let Gathered { mut orders, cut, is_late } = self.gather_missed(node, deadline).await?;
         drop_superseded(&mut orders, |bytes| parse_order(bytes)?.action.revises());
         let only = [node];
         let versions = self.learn_rosters(deadline).await;
@@ -79,8 +79,9 @@ impl State {
         self.bring_rosters(&self.pool, node, version, newest, deadline).await;
         // An order that is too old alone may be accepted as part of its chain.
         any_applied |= self.bring_refused(node, &refused, deadline).await?;
-        // Without progress, another round would gather the same orders again.
-        Some(cut && any_applied)
+        // Without progress, another round would gather the same orders again. After a late reading
+        // the node may still be behind.
+        (any_applied || !is_late).then_some((cut || is_late) && any_applied)
     }
 
     /// Returns the predecessors of an order, oldest first, for nodes that have missed them.
@@ -91,13 +92,20 @@ impl State {
     ) -> Vec<SignedOrder> {
         let Some(chain_id) = order.order().chain() else { return Vec::new() };
         let of_chain = move |o: &VerifiedOrder| o.order().chain().as_ref() == Some(&chain_id);
-        let orders = self.gather(deadline, of_chain).await.unwrap_or_default().orders;
+        let mut before = order.order().predecessor;
+        if before == Hash::default() {
+            return Vec::new();
+        }
+        let orders = match self.page(&self.nodes(), &before, deadline).await {
+            Some(page) => page,
+            // Nodes of an earlier release send no pages, so all their orders must be read.
+            None => self.gather(deadline, of_chain).await.unwrap_or_default().orders,
+        };
         let mut by_hash: BTreeMap<Hash, SignedOrder> = BTreeMap::new();
         for signed in orders.iter().filter_map(|bytes| SignedOrder::from_bytes(bytes).ok()) {
             by_hash.insert(order_hash(self.cluster().fingerprint(), &signed.0.body), signed);
         }
         let mut chain = Vec::new();
-        let mut before = order.order().predecessor;
         // Follow the hashes back, which leaves out the orders on another branch of a fork.
         while let Some(signed) = by_hash.remove(&before) {
             let Ok(link) = VerifiedOrder::verify(&self.cluster(), &signed) else { break };

@@ -158,7 +158,8 @@ impl State {
     async fn read_schedules(&self) {
         let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
         self.measure_orders(&self.nodes(), deadline.within(timing::DIGEST_TIMEOUT)).await;
-        let Ok(Gathered { orders, cut }) = self.gather(deadline, affects_schedules).await else {
+        let Ok(Gathered { orders, cut, .. }) = self.gather(deadline, affects_schedules).await
+        else {
             return;
         };
         if cut {

@@ -4,7 +4,7 @@
 //! node that holds it, and compared with the digest. If that node withholds an order or hangs, all
 //! other holders are asked. So the result has the orders of every honest node that answers.
 
-use super::{Gathered, Gathering, LIMITS, read};
+use super::{Gathered, Gathering, read};
 use crate::{lock::lock, state::State};
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
@@ -103,15 +103,15 @@ impl State {
         Some(by_node)
     }
 
-    /// Reads the wanted buckets. Fails if none of the nodes in `digests` could be read completely.
-    pub(crate) async fn gather_buckets(
+    /// Reads the wanted buckets into a gathering, and ends it.
+    pub(super) async fn gather_buckets(
         &self,
         digests: &Digests,
         mut wanted: Wanted,
         deadline: Deadline,
-        keep: impl FnMut(&VerifiedOrder) -> bool + Send + 'static,
-    ) -> Result<Gathered, Fault> {
-        let gathering = Arc::new(Mutex::new(Gathering::new(LIMITS, keep)));
+        gathering: Gathering<impl FnMut(&VerifiedOrder) -> bool + Send + 'static>,
+    ) -> Gathered {
+        let gathering = Arc::new(Mutex::new(gathering));
         lock(&gathering).received = Some(BTreeMap::new());
         let mut assigned: BTreeMap<NodeIndex, Vec<u32>> = BTreeMap::new();
         // First round: ask one holder for each bucket. The bucket's number spreads the load.
@@ -133,10 +133,10 @@ impl State {
             holders.into_iter().for_each(|node| assigned.entry(node).or_default().push(bucket));
         }
         let finished = self.read_buckets(&assigned, &gathering, deadline).await;
-        if digests.keys().all(|node| assigned.contains_key(node) && !finished.contains(node)) {
-            return Err(Fault::unavailable("no node could be asked for its orders"));
-        }
-        Ok(lock(&gathering).end())
+        let gathered = lock(&gathering).end();
+        // A reading that stopped at a limit has finished, and is reported as cut.
+        let unread = assigned.len() - finished.len();
+        Gathered { is_late: 2 * unread >= digests.len(), ..gathered }
     }
 
     /// Reads each node's buckets into a gathering, and returns the nodes that have finished.

@@ -5,9 +5,9 @@ use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{HeadsRequest, HeadsResponse, orders_client::OrdersClient},
 };
-use quorate_types::Hash;
+use quorate_types::{Format, Hash, NodeIndex, SignedOrder, VerifiedOrder};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
 };
 
@@ -34,8 +34,8 @@ impl State {
                 Ok(node.heads(deadline.request(request)?).await?.into_inner())
             }
         });
-        let answers: Vec<HeadsResponse> =
-            outcome.await.answers.into_iter().map(|(_, answer)| answer).collect();
+        let (answered, answers): (Vec<NodeIndex>, Vec<HeadsResponse>) =
+            outcome.await.answers.into_iter().unzip();
         if answers.is_empty() {
             return Err(Fault::unavailable("no node could be asked for its order chains"));
         }
@@ -44,9 +44,10 @@ impl State {
             hashes(&answers, |a| &a.key_head),
             hashes(&answers, |a| &a.rotation_head),
         ];
-        // Reading all orders is costly, and needed only if the nodes disagree.
-        let agree = chains.iter().all(|heads| heads.iter().all(|head| *head == heads[0]));
-        let predecessors = if agree { BTreeMap::new() } else { self.predecessors(deadline).await };
+        let predecessors = match self.nearby_links(&answered, &chains, deadline).await {
+            Some(links) => links,
+            None => self.predecessors(deadline).await,
+        };
         let [policy, key, rotation] = chains.map(|heads| furthest(&heads, &predecessors));
         // Take each head's order from a node that has reported that head.
         let key_order = answers.iter().find(|a| a.key_head == key.0).map(|a| &a.key_order);
@@ -59,6 +60,40 @@ impl State {
             rotation_head: rotation.0.to_vec(),
             rotation_order: rotation_order.cloned().unwrap_or_default(),
         })
+    }
+
+    /// Maps the newest orders of the chains on which nodes disagree to their predecessors. Returns
+    /// `None` unless that shows the other heads to be merely behind, as those of returning nodes are.
+    async fn nearby_links(
+        &self,
+        nodes: &[NodeIndex],
+        chains: &[Vec<Hash>],
+        deadline: Deadline,
+    ) -> Option<BTreeMap<Hash, Hash>> {
+        // The reading of all orders may still follow, and needs most of the time.
+        let deadline = Deadline::after(deadline.remaining() / 4);
+        let cluster = self.cluster();
+        let mut links = BTreeMap::new();
+        for heads in chains {
+            let heads: BTreeSet<Hash> = heads.iter().copied().collect();
+            if heads.len() <= 1 {
+                continue;
+            }
+            // Zeros stand for an empty chain.
+            for head in heads.iter().filter(|head| **head != Hash::default()) {
+                for bytes in self.page(nodes, head, deadline).await? {
+                    let signed = SignedOrder::from_bytes(&bytes).ok()?;
+                    let order = VerifiedOrder::verify(&cluster, &signed).ok()?;
+                    links.insert(order.hash(), order.order().predecessor);
+                }
+            }
+            let is_ahead = |head: &Hash| {
+                ancestors(head, &links).filter(|order| heads.contains(*order)).count() + 1
+                    == heads.len()
+            };
+            heads.iter().find(|head| is_ahead(head))?;
+        }
+        Some(links)
     }
 
     /// Maps each order that any node holds to its predecessor.
@@ -90,15 +125,21 @@ fn furthest(heads: &[Hash], predecessor: &BTreeMap<Hash, Hash>) -> Hash {
         *counts.entry(*head).or_default() += 1;
     }
     let best = counts.iter().max_by_key(|(head, count)| {
-        // A hash cannot name itself, so the chain has an end.
-        let ancestors =
-            std::iter::successors(predecessor.get(*head), |order| predecessor.get(*order));
         // An invented head has no verified ancestors, so it never counts as further along.
-        let heads_behind = ancestors.filter(|order| counts.contains_key(*order)).count();
+        let heads_behind =
+            ancestors(head, predecessor).filter(|order| counts.contains_key(*order)).count();
         // Ties go to the majority, then to the smallest hash, so that coordinators agree.
         (heads_behind, **count, std::cmp::Reverse(**head))
     });
     best.map_or_else(Hash::default, |(head, _)| *head)
+}
+
+fn ancestors<'a>(
+    head: &Hash,
+    predecessor: &'a BTreeMap<Hash, Hash>,
+) -> impl Iterator<Item = &'a Hash> + use<'a> {
+    // A hash cannot name itself, so the chain has an end.
+    std::iter::successors(predecessor.get(head), |order| predecessor.get(*order))
 }
 
 #[cfg(test)]

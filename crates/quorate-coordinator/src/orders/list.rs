@@ -34,7 +34,7 @@ impl State {
         {
             return Ok(Arc::clone(orders));
         }
-        let Gathered { orders, cut } = self.gather(deadline, |_| true).await?;
+        let Gathered { orders, cut, .. } = self.gather(deadline, |_| true).await?;
         // Callers derive access rights from this list, so a truncated one would be wrong.
         if cut {
             let text = "there are more orders than a coordinator lists; ask a node: --direct";

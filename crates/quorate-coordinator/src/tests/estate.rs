@@ -30,6 +30,8 @@ pub(crate) struct Estate {
     pub(super) orders: Vec<VerifiedOrder>,
     pub(super) orders_sent: AtomicUsize,
     pub(super) batches: AtomicUsize,
+    /// The nodes whose lists of orders never end.
+    pub(super) endless: Mutex<Vec<u8>>,
     /// The nodes whose next page of keys is unusable, as if it came too late.
     pub(super) lapses: Mutex<Vec<u32>>,
     /// The key and epoch number of each record that a retire step has brought.
@@ -54,6 +56,7 @@ impl Estate {
             orders: Vec::new(),
             orders_sent: 0.into(),
             batches: 0.into(),
+            endless: Mutex::default(),
             lapses: Mutex::default(),
             retired: Mutex::default(),
         };
@@ -169,6 +172,17 @@ impl Estate {
         &self.orders[usize::from(index == 2)..]
     }
 
+    pub(super) fn heads(&self, index: u8, name: &str) -> v1::HeadsResponse {
+        let order = &self.orders[name.parse::<usize>().unwrap()];
+        let head = if self.held(index).contains(order) { order.hash() } else { Hash::default() };
+        v1::HeadsResponse { key_head: head.0.to_vec(), ..Default::default() }
+    }
+
+    pub(super) fn chain(&self, index: u8, newest: &[u8]) -> v1::ReadChainResponse {
+        let orders = self.held(index).iter().filter(|order| order.hash().0 == newest);
+        v1::ReadChainResponse { orders: orders.map(|order| order.signed().to_bytes()).collect() }
+    }
+
     pub(super) fn digests(&self, index: u8) -> v1::OrderDigestsResponse {
         let hashes: Vec<Hash> = self.held(index).iter().map(VerifiedOrder::hash).collect();
         v1::OrderDigestsResponse {
@@ -182,6 +196,9 @@ impl Estate {
         index: u8,
         request: &v1::ListOrdersRequest,
     ) -> v1::ListOrdersResponse {
+        if self.endless.lock().unwrap().contains(&index) {
+            return v1::ListOrdersResponse { orders: vec![Vec::new()], next: request.after + 1 };
+        }
         let is_asked = |order: &&VerifiedOrder| {
             request.buckets.is_empty()
                 || request.buckets.contains(&order_buckets::bucket(&order.hash()))

@@ -204,7 +204,10 @@ service! {
     };
     deal(OwnerDealingRequest) -> OwnerDealingResponse;
     export(ExportRequest) -> ExportResponse;
-    heads(HeadsRequest) -> HeadsResponse = |mock, _| {
+    heads(HeadsRequest) -> HeadsResponse = |mock, request| {
+        if let Some(estate) = mock.estate() {
+            return estate.heads(mock.index, &request.key);
+        }
         HeadsResponse { key_order: mock.genesis().signed().to_bytes(), ..Default::default() }
     };
     {
@@ -235,7 +238,10 @@ service! {
 
 service! {
     chains_server::Chains;
-    read(ReadChainRequest) -> ReadChainResponse = |mock, _| {
+    read(ReadChainRequest) -> ReadChainResponse = |mock, request| {
+        if let Some(estate) = mock.estate() {
+            return estate.chain(mock.index, &request.order);
+        }
         ReadChainResponse { orders: mock.orders() }
     };
     follow(FollowChainRequest) -> FollowChainResponse = |mock, request| {

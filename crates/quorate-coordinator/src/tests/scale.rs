@@ -3,12 +3,17 @@
 use super::{
     deadline,
     estate::{Estate, roster},
-    fixtures::{CLIENT, key, node},
+    fixtures::{CLIENT, OPERATOR, key, node},
     mock::{Behaviour, start},
     request,
 };
-use crate::keys::KeysService;
-use quorate_rpc::v1::{EvaluateRequest, ListKeysRequest, keys_server::Keys};
+use crate::{keys::KeysService, orders::OrdersService};
+use quorate_rpc::{
+    Deadline,
+    v1::{
+        EvaluateRequest, HeadsRequest, ListKeysRequest, keys_server::Keys, orders_server::Orders,
+    },
+};
 use quorate_types::{
     placement::{Placement, PlacementError, Shape},
     *,
@@ -17,6 +22,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use std::{
     collections::{BTreeMap, HashSet},
     sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
 };
 use tokio::task::JoinSet;
 
@@ -155,6 +161,25 @@ async fn liar_hides_no_order_behind_its_digests() {
 
     assert_eq!(state.gather(deadline(), |_| true).await.unwrap().orders.len(), 2100);
     assert!(estate.orders_sent.load(Relaxed) < 2400, "most orders are read once");
+}
+
+#[tokio::test]
+async fn unfinished_reading_of_orders_is_no_success() {
+    let (estate, state) = Estate::start(8, 2100);
+    state.measure_orders(&[node(3)], deadline()).await;
+    let soon = || Deadline::after(Duration::from_secs(3));
+    *estate.endless.lock().unwrap() = vec![1, 3, 4, 5, 6, 7, 8];
+    assert!(!state.catch_up(node(2), soon()).await);
+    assert!(state.gather(soon(), |_| true).await.is_err());
+}
+
+#[tokio::test]
+async fn lagging_head_costs_no_reading_of_all_orders() {
+    let (estate, state) = Estate::start(8, 3);
+    let heads = HeadsRequest { key: Estate::name(0).to_string() };
+    let heads = OrdersService(state).heads(request(OPERATOR, heads)).await.unwrap();
+    assert_eq!(heads.get_ref().key_head, estate.orders[0].hash().0);
+    assert_eq!(estate.orders_sent.load(Relaxed), 0);
 }
 
 #[tokio::test]
