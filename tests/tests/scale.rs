@@ -111,6 +111,8 @@ fn many_keys_start_list_and_refresh() {
     assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
     print_memory(&cluster);
     miss_a_refresh(&mut cluster, &format!("k{:07}", keys - 1));
+    timed("revocation", || ok(&cluster.operator(&["client", "revoke", "client"])));
+    assert!(!cluster.decrypt(&ciphertext).status.success());
 }
 
 /// Checks that a member which missed a refresh has erased its old share by the time it serves.

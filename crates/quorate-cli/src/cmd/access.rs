@@ -283,7 +283,7 @@ async fn grantees(
     clients: &[String],
     groups: &[String],
 ) -> Result<Vec<Grantee>, Failure> {
-    let known = operator.clients().await?;
+    let known = super::client::Lookup::read(operator).await?.clients;
     let mut grantees = Vec::new();
     for text in clients {
         let (name, client) = client(&known, text)?;

@@ -1,5 +1,9 @@
 //! `quorate client add|revoke|list`.
 
+mod lookup;
+
+pub(crate) use lookup::Lookup;
+
 use crate::{
     args::{Global, OrderOut},
     compose::KnownClient,
@@ -51,7 +55,7 @@ pub async fn add_pasted(
     let hex = key.rsplit_once('=').map_or(key, |(_, hex)| hex);
     let client = parse_public_key(hex).map_err(Failure::usage)?;
     let operator = session::operator(global)?;
-    let known = operator.clients().await?;
+    let known = Lookup::read(&operator).await?.clients;
     if known.iter().any(|k| k.client == client && k.revoked) {
         return Err(Failure::usage(format!(
             "this key was revoked permanently: have {name} make a new one with `quorate client keygen`"
@@ -87,7 +91,7 @@ pub async fn revoke_asking(
     out: &OrderOut,
 ) -> Result<Report, Failure> {
     let operator = session::operator(global)?;
-    let known = operator.clients().await?;
+    let Lookup { clients: known, is_complete } = Lookup::read(&operator).await?;
     // A revoked client's name may have been reused, and then means the active client.
     let named = known
         .iter()
@@ -109,7 +113,11 @@ pub async fn revoke_asking(
             .flat_map(|c| &c.grants)
             .map(|(key, _)| key.as_str())
             .collect();
-        let keys = if grants.is_empty() { "no key".to_owned() } else { grants.join(", ") };
+        let keys = match &grants[..] {
+            _ if !is_complete => "keys that cannot be listed now".to_owned(),
+            [] => "no key".to_owned(),
+            grants => grants.join(", "),
+        };
         eprintln!(
             "{client} ({key}) may use {keys}. Revocation is permanent: its owner needs a new key then."
         );
