@@ -42,7 +42,6 @@ pub mod sign;
 mod threshold;
 mod unborn;
 pub mod verify;
-mod waves;
 pub(crate) mod who_owns;
 pub mod witnesses;
 pub(crate) mod x509;

@@ -86,10 +86,6 @@ pub(crate) const BENCH_SLICE: Duration = Duration::from_millis(500);
 /// The pause after an overload. Clients remember one for 3 seconds.
 pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
 
-/// The longest wait of a group of keys for the group before it. It exceeds a ceremony's duration on
-/// busy nodes, and the time for which a step waits for a silent one.
-pub(crate) const WAVE_WAIT: Duration = Duration::from_secs(5);
-
 /// The time before which an expiring grant is reported.
 pub(crate) fn notice_horizon(now: Millis) -> Millis {
     now.plus(GRANT_EXPIRY_NOTICE.as_secs() * 1000)

@@ -3,7 +3,7 @@
 use super::directory::{OrderFile, read};
 use crate::{
     args::Global,
-    cmd::{pipeline, waves::Waves},
+    cmd::pipeline,
     failure::Failure,
     ordering::warn_of_culprits,
     output::{Report, count},
@@ -28,18 +28,14 @@ pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Fa
     let total = batch.len();
     // A lane holds the orders about one key. Different lanes run concurrently.
     let lanes = lanes(batch).into_iter().map(|(name, lane)| (name, Arc::new(lane)));
-    let waves = Arc::new(Waves::new(at_once));
     let outcome = pipeline::run(
         lanes,
         "keys",
         usize::from(at_once),
         |lane: &Lane| lane.done > 0,
         |batch| {
-            let (operator, waves) = (Arc::clone(&operator), Arc::clone(&waves));
-            async move {
-                let _turn = waves.turn().await;
-                submit_lane(&operator, &batch).await
-            }
+            let operator = Arc::clone(&operator);
+            async move { submit_lane(&operator, &batch).await }
         },
     )
     .await;

@@ -7,7 +7,6 @@ use crate::{
         pipeline::{self, Pacer},
         schedules::{Ended, Schedule},
         unborn::existing_keys,
-        waves::Waves,
     },
     failure::{Failure, code},
     ordering::{chain::Chain, signed, warn_of_culprits, write},
@@ -57,14 +56,13 @@ pub(super) async fn move_keys_paced(
     let keys = keys.into_iter().filter(|k| !k.is_destroyed());
     let names: Vec<_> = keys.map(|k| k.name).collect();
     // Further orders would only wait for a stream of the connection, while their heads age.
-    let wave = many.at_once.clamp(1, u16::try_from(MAX_STREAMS).unwrap_or(u16::MAX));
-    let at_once = usize::from(wave);
+    let at_once = usize::from(many.at_once).clamp(1, MAX_STREAMS as usize);
     // All concurrent tasks share these settings and limits.
     let work = Arc::new(Work {
         operator,
         pacer: pace.map(Pacer::new),
         head_lookups: Semaphore::new(HEAD_LOOKUPS),
-        moving: Waves::new(wave),
+        moving: Semaphore::new(at_once),
         how: Options {
             change,
             allow_absent: how.allow_absent,
@@ -118,7 +116,7 @@ struct Work {
     pacer: Option<Pacer>,
     head_lookups: Semaphore,
     /// Limits the keys whose orders are under way.
-    moving: Waves,
+    moving: Semaphore,
     how: Options,
 }
 
@@ -242,7 +240,7 @@ impl Work {
         if early.as_ref().is_some_and(|versions| versions.iter().all(is_skipped)) {
             return Ok(KeyOutcome::default());
         }
-        let _turn = self.moving.turn().await;
+        let _turn = self.moving.acquire().await;
         self.keep_pace().await;
         // The heads are read only now, since an order that follows an outdated one forks the chain.
         let heads = {
