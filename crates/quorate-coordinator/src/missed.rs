@@ -96,9 +96,14 @@ impl State {
         if before == Hash::default() {
             return Vec::new();
         }
-        let orders = match self.page(&self.nodes(), &before, deadline).await {
+        let is_first = |bytes: &Vec<u8>| {
+            parse_order(bytes).is_some_and(|order| order.predecessor == Hash::default())
+        };
+        let page = self.page(&self.nodes(), &before, deadline).await;
+        let orders = match page.filter(|p| p.len() >= MAX_EARLIER || p.last().is_some_and(is_first))
+        {
             Some(page) => page,
-            // Nodes of an earlier release send no pages, so all their orders must be read.
+            // A node that joined late sends a short page, and one of an earlier release none.
             None => self.gather(deadline, of_chain).await.unwrap_or_default().orders,
         };
         let mut by_hash: BTreeMap<Hash, SignedOrder> = BTreeMap::new();

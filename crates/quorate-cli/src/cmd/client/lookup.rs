@@ -23,7 +23,9 @@ impl Lookup {
         };
         // If this fails too, the cause is not the number of orders.
         let Ok(added) = operator.added_clients().await else { return Err(error.into()) };
-        eprintln!("not all orders can be read now: only clients from `quorate client add` are known");
+        eprintln!(
+            "not all orders can be read now: only clients from `quorate client add` are known"
+        );
         Ok(Self::from_added(&added))
     }
 
