@@ -79,9 +79,11 @@ impl State {
         self.bring_rosters(&self.pool, node, version, newest, deadline).await;
         // An order that is too old alone may be accepted as part of its chain.
         any_applied |= self.bring_refused(node, &refused, deadline).await?;
-        // Without progress, another round would gather the same orders again. After a late reading
-        // the node may still be behind.
-        (any_applied || !is_late).then_some((cut || is_late) && any_applied)
+        if is_late && !any_applied {
+            return None; // the missed orders may be among those that were not read
+        }
+        // Without progress, another round would gather the same orders again.
+        Some((cut || is_late) && any_applied)
     }
 
     /// Returns the predecessors of an order, oldest first, for nodes that have missed them.

@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use quorate_client::{Error, Operator, operator::ClientEntry};
 use quorate_crypto::PublicKey;
 use quorate_types::PartyName;
+use std::collections::BTreeMap;
 
 pub(crate) struct Lookup {
     pub(crate) clients: Vec<ClientEntry>,
@@ -30,11 +31,12 @@ impl Lookup {
     }
 
     fn from_added(added: &[(PartyName, PublicKey)]) -> Self {
+        let mut owners: BTreeMap<&str, usize> = BTreeMap::new();
+        added.iter().for_each(|(name, _)| *owners.entry(name.as_str()).or_default() += 1);
         let clients = added.iter().map(|(name, client)| {
             // A node that missed a revocation also lists the name's former owner. Neither gets the
             // name then, or a command could pick the wrong one.
-            let is_unique = added.iter().all(|(other, key)| other != name || key == client);
-            let name = is_unique.then(|| name.clone());
+            let name = (owners[name.as_str()] == 1).then(|| name.clone());
             ClientEntry { name, client: *client, revoked: false, grants: Vec::new() }
         });
         Self { clients: clients.collect(), is_complete: false }
