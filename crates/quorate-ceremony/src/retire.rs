@@ -7,9 +7,13 @@ use crate::{
     current::impersonated,
     member::{Done, Me},
     message::{RetireAnswer, RetireRequest},
-    state::{Attempt, Change, EpochHistory, Forgery, VersionState},
+    state::{Attempt, Change, EpochHistory, Forgery, Live, VersionState},
 };
-use quorate_types::{CeremonyStep, Event, KeyRecord, Millis, Subject, VerifiedEpoch, VerifiedKey};
+use quorate_types::{
+    CeremonyStep, CertificateError, Event, KeyRecord, Millis, OrderError, Subject, VerifiedEpoch,
+    VerifiedKey,
+    authority::belief::{has_current_signers, permits_erasure},
+};
 
 pub(crate) fn retire(
     me: &Me<'_>,
@@ -31,6 +35,10 @@ pub(crate) fn retire(
 
     // Make the epoch current. The same commit erases the shares that it supersedes.
     let mut adopted = Adopted::new(state);
+    // The answer states that the old shares are gone, so there is none while they must stay.
+    if let Some(fault) = erasure_fault(me, state, &epoch) {
+        return Err(fault);
+    }
     adopted.take(me, state, &birth, &epoch, now)?;
     let mut events = Vec::new();
     follow_order(me, state, &birth, &epoch, &mut adopted.persist, &mut events)?;
@@ -105,11 +113,30 @@ impl Adopted {
                 self.persist.push(Change::Record(Box::new(birth.record().clone())));
             }
         }
+        let kept: Vec<Live> = match erasure_fault(me, state, epoch) {
+            None => Vec::new(),
+            // A node that was away may still receive a share of this epoch, if enough of its members
+            // are left to deal. It keeps its old one until the epoch that they make has a record.
+            Some(_) if has_current_signers(me.cluster, epoch, threshold(epoch)) => {
+                shares_below(&self.history, epoch).copied().collect()
+            }
+            Some(fault) => return Err(fault),
+        };
         // False for an old record, and for a birth certificate that was just adopted.
         if self.put_in_force(me, epoch, now) {
             self.persist.push(Change::Newest(Box::new(epoch.record().clone())));
+            self.keep(kept);
         }
         Ok(())
+    }
+
+    /// Takes back the erasure of shares below the current epoch, which are not served.
+    fn keep(&mut self, kept: Vec<Live>) {
+        let is_kept = |number: &u64| kept.iter().any(|live| live.number == *number);
+        self.persist.retain(|c| !matches!(c, Change::Erase(n) | Change::Forget(n) if is_kept(n)));
+        self.history.live.retain(|live| !is_kept(&live.number));
+        self.history.live.extend(kept);
+        self.history.live.sort_by_key(|live| live.number);
     }
 
     fn put_in_force(&mut self, me: &Me<'_>, epoch: &VerifiedEpoch, now: Millis) -> bool {
@@ -122,6 +149,37 @@ impl Adopted {
         self.persist.extend(ends.into_iter().flatten().map(Change::from_end));
         is_newer
     }
+}
+
+/// Returns why the record of `epoch` must not erase the active shares that it would end here.
+fn erasure_fault(me: &Me<'_>, state: &VersionState, epoch: &VerifiedEpoch) -> Option<Fault> {
+    let is_newer = state.standing.in_force.is_none_or(|e| e.number < epoch.name().number);
+    let ends_share = is_newer && shares_below(&state.standing, epoch).next().is_some();
+    // Before its first record, a node serves the genesis epoch that it has signed active.
+    let genesis = state.standing.active.as_ref().map(|active| &active.certificate);
+    let held = state.in_force().map(|record| &record.certificate).or(genesis)?;
+    // A birth certificate ends no share that the node has promised to keep.
+    if !ends_share
+        || epoch.terms().is_birth()
+        || permits_erasure(me.cluster, epoch, &held.public.committee)
+    {
+        return None;
+    }
+    let rule = "it rests on operators or nodes that have left the roster, so no share is erased for \
+                it; `quorate share repair` makes a new epoch";
+    Some(CertificateError::Order(OrderError::Rule(rule.into())).into())
+}
+
+fn shares_below<'a>(
+    history: &'a EpochHistory,
+    epoch: &VerifiedEpoch,
+) -> impl Iterator<Item = &'a Live> + use<'a> {
+    let number = epoch.name().number;
+    history.live.iter().filter(move |live| live.active && live.number < number)
+}
+
+fn threshold(epoch: &VerifiedEpoch) -> usize {
+    epoch.public().committee.threshold().as_usize()
 }
 
 fn is_member(me: &Me<'_>, epoch: &VerifiedEpoch) -> bool {

@@ -24,6 +24,7 @@ mod order;
 mod parties;
 mod rotate;
 mod scale;
+pub(crate) mod seal;
 mod share;
 mod sign;
 pub(crate) mod x509;
@@ -63,7 +64,7 @@ pub use x509::{Ca, CaIssue, CaRoot, Csr};
 /// it over
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, max_term_width = 100, after_help = EXIT_CODES)]
-#[command(arg = audit::journal())]
+#[command(arg = audit::journal(), arg = seal::unproven())]
 pub struct Cli {
     /// Options that every command accepts.
     #[command(flatten)]

@@ -102,6 +102,11 @@ pub async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Man { dir } => cmd::manual::man(dir)?,
         Command::Bench(args) => bench::run(global, args).await?,
     };
+    finish(global, report)
+}
+
+/// Prints a command's report, and returns the failure with which it ends, if it has one.
+fn finish(global: &Global, report: Report) -> Result<(), Failure> {
     report.print(global.output).map_err(|e| Failure::io("stdout", &e))?;
     // After printing, so that `--check` shows its findings before it sets the exit code.
     report.ends.map_or(Ok(()), Err)

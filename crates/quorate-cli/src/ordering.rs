@@ -5,6 +5,11 @@
 mod awaited;
 pub(crate) mod chain;
 pub(crate) mod checks;
+pub(crate) mod proof;
+pub(crate) mod revision;
+mod unfinished;
+
+pub(crate) use self::{revision::Revision, unfinished::Unfinished};
 
 use self::awaited::Unreached;
 use crate::{
@@ -19,11 +24,12 @@ use crate::{
 use quorate_client::{CarriedOut, Operator, OwnedKey};
 use quorate_crypto::hash::Label;
 use quorate_types::{
-    Action, Format, Hash, Order, Signed, SignedOrder,
+    Action, Format, Hash, Millis, Order, Signed, SignedOrder, VerifiedOrder,
     armor::{self, Title},
+    order::check_rules,
 };
 use serde_json::json;
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 /// The outcome of a command that creates an order.
 #[derive(Debug)]
@@ -104,9 +110,25 @@ pub(crate) fn signed(
     let cluster = operator.cluster();
     let rng = &mut rand::rng();
     let order = compose::order(&cluster, action, predecessor, now(), days, rng)?;
+    let signed = sign(operator, &order)?;
+    Ok((order, signed))
+}
+
+/// Adds this operator's signature to a drafted order.
+///
+/// # Errors
+/// Fails if the order breaks a rule.
+pub(crate) fn sign(operator: &Operator, order: &Order) -> Result<SignedOrder, Failure> {
+    let cluster = operator.cluster();
+    check_rules(order, cluster.roster()).map_err(Failure::usage)?;
     let mut signed = SignedOrder(Signed::unsigned(order.to_bytes()));
     signed.0.sign(operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
-    Ok((order, signed))
+    Ok(signed)
+}
+
+/// Returns the time for which an order can be submitted.
+pub(crate) fn life(out: &OrderOut) -> Duration {
+    Duration::from_millis(out.order_days.saturating_mul(Millis::DAY))
 }
 
 pub(crate) async fn submit(
@@ -116,7 +138,7 @@ pub(crate) async fn submit(
     submit_with_progress(operator, order, None).await
 }
 
-/// Submits an order and shows its progress. With `owned`, also deals that key as its importer.
+/// Submits an order, shows its progress, and has the nodes prove its effect. With `owned`, also deals that key as its importer.
 ///
 /// # Errors
 /// Fails if the order is refused or not carried out.
@@ -125,6 +147,11 @@ pub(crate) async fn submit_with_progress(
     order: &SignedOrder,
     owned: Option<&OwnedKey>,
 ) -> Result<CarriedOut, Failure> {
+    // The submission reports an order that does not verify.
+    let verified = |order| VerifiedOrder::verify(&operator.cluster(), order).ok();
+    if let Some(order) = verified(order) {
+        proof::admit(operator, &order).await?;
+    }
     let mut line = Progress::new();
     let mut note = String::new();
     let mut blames = Vec::new();
@@ -160,6 +187,9 @@ pub(crate) async fn submit_with_progress(
     if !note.is_empty() {
         // The order succeeded, but the operator must learn which nodes missed it.
         eprintln!("{note}");
+    }
+    if let Some(order) = verified(order).filter(|_| outcome == CarriedOut::Applied) {
+        proof::confirm(operator, &order).await?;
     }
     Ok(outcome)
 }

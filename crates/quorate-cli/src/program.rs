@@ -2,8 +2,9 @@
 
 use crate::{
     args::{CommandLine, Output},
+    cmd,
     failure::{Failure, code},
-    legal,
+    finish, legal,
     output::tell,
     run,
 };
@@ -30,30 +31,35 @@ pub fn main() -> ExitCode {
         }
     };
     // Parsing needs the runtime, because resolving a node's name can fetch a newer roster.
-    let (line, process) =
-        match runtime.block_on(CommandLine::read_with_process(std::env::args_os())) {
-            Ok(line) => line,
-            // Help and version are errors to clap too, but go to stdout and stay text.
-            Err(error) if error.use_stderr() && asks_for_json() => {
-                let text = error.render().to_string();
-                return fail(&Failure::usage(text.trim_end()), Output::Json);
-            }
-            Err(error) => {
-                return match error.print() {
-                    // A closed pipe, as in `quorate --help | head`, is no failure.
-                    Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
-                        fail(&Failure::io("stdout", &e), Output::Text)
-                    }
-                    _ if error.use_stderr() => ExitCode::from(code::USAGE),
-                    _ => ExitCode::SUCCESS,
-                };
-            }
-        };
+    let (line, beyond) = match runtime.block_on(CommandLine::read_whole(std::env::args_os())) {
+        Ok(line) => line,
+        // Help and version are errors to clap too, but go to stdout and stay text.
+        Err(error) if error.use_stderr() && asks_for_json() => {
+            let text = error.render().to_string();
+            return fail(&Failure::usage(text.trim_end()), Output::Json);
+        }
+        Err(error) => {
+            return match error.print() {
+                // A closed pipe, as in `quorate --help | head`, is no failure.
+                Err(e) if !error.use_stderr() && e.kind() != ErrorKind::BrokenPipe => {
+                    fail(&Failure::io("stdout", &e), Output::Text)
+                }
+                _ if error.use_stderr() => ExitCode::from(code::USAGE),
+                _ => ExitCode::SUCCESS,
+            };
+        }
+    };
     let CommandLine { cli, ineffective } = line;
     ineffective.iter().for_each(|line| tell(format_args!("warning: {line}")));
     start_log(cli.global.verbose);
     // The stated legal process is available to the whole command as a task-local value.
-    match runtime.block_on(legal::PROCESS.scope(process, Box::pin(run(&cli)))) {
+    let command = async {
+        match &beyond.seal {
+            Some(args) => finish(&cli.global, cmd::roster::seal(&cli.global, args).await?),
+            None => run(&cli).await,
+        }
+    };
+    match runtime.block_on(legal::PROCESS.scope(beyond.process.clone(), Box::pin(command))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => fail(&failure, cli.global.output),
     }

@@ -10,7 +10,10 @@ use quorate_crypto::IdentityKey;
 use quorate_types::Endpoint;
 use std::{
     path::PathBuf,
-    sync::{Mutex, PoisonError},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use tokio::{runtime::Handle, task::block_in_place};
 use zeroize::Zeroizing;
@@ -20,6 +23,13 @@ static JOURNAL: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 pub(crate) fn set_journal(dir: Option<PathBuf>) {
     *JOURNAL.lock().unwrap_or_else(PoisonError::into_inner) = dir;
+}
+
+/// Whether `--unproven` was given. It applies to the whole process too.
+static UNPROVEN: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn set_unproven(is_unproven: bool) {
+    UNPROVEN.store(is_unproven, Ordering::Relaxed);
 }
 
 /// The home directory of a command.
@@ -99,6 +109,14 @@ pub(crate) fn with_journal(mut builder: ClientBuilder) -> ClientBuilder {
 /// # Errors
 /// As [`client`].
 pub fn operator(global: &Global) -> Result<Operator, Failure> {
+    let operator = open_operator(global)?;
+    if UNPROVEN.load(Ordering::Relaxed) {
+        operator.accept_unproven();
+    }
+    Ok(operator)
+}
+
+fn open_operator(global: &Global) -> Result<Operator, Failure> {
     let home = home(global)?;
     // `--node` already bypasses the coordinators, so none has to be started.
     if global.direct && global.node.is_none() {

@@ -1,6 +1,7 @@
 //! The grants of a key as operators ordered them, verified and protected against rollback.
 
 use crate::{
+    belief::Judged,
     client::{Client, Inner, key_name},
     error::Error,
     pins::StatePin,
@@ -172,6 +173,10 @@ impl Inner {
             Err(fault) if fault.kind == FaultKind::Unimplemented => Vec::new(),
             other => other.map_err(|fault| Error::party(&party, fault))?,
         };
+        // A pin gives way to a lower revision only if the seal proves it void.
+        if let Some(pinned) = self.pinned_access(name)? {
+            self.believes(transport, Judged::Order(&pinned)).await?;
+        }
         // Nodes may be at different revisions. Keep the highest for the key and for each group.
         let mut newest: BTreeMap<Revised, (u64, VerifiedOrder)> = BTreeMap::new();
         for order in self.verify_orders(transport, &party, &shown).await? {

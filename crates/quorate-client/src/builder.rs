@@ -175,6 +175,7 @@ impl ClientBuilder {
             trust: Mutex::default(),
             journal: Journal::configured(self.journal, home.as_ref().map(Home::dir))?,
             identity,
+            seal: Mutex::new(cluster.seal()),
             cluster: RwLock::new(Arc::new(cluster)),
             home,
             routes,

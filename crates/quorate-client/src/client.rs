@@ -16,7 +16,7 @@ use crate::{
     statements::Statements,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
-use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis};
+use quorate_types::{Claims, Cluster, KeyName, KeyVersion, Millis, authority::Seal};
 use std::{
     collections::HashMap,
     path::{Path, PathBuf},
@@ -33,6 +33,8 @@ pub struct Client(pub(crate) Arc<Inner>, pub(crate) Arc<Claims>);
 pub(crate) struct Inner {
     pub(crate) identity: IdentityKey,
     pub(crate) cluster: RwLock<Arc<Cluster>>,
+    /// The parts of the newest seal that were needed so far.
+    pub(crate) seal: Mutex<Seal>,
     pub(crate) home: Option<Home>,
     pub(crate) journal: Option<Journal>,
     pub(crate) routes: Routes,
@@ -149,7 +151,7 @@ impl Client {
         let name = key_name(name)?;
         // Keys are pinned under their own names, so an alias needs its pin too.
         let name = self.0.pinned_alias(&name)?.unwrap_or(name);
-        match self.0.pins.newest(&name)? {
+        match self.0.newest_pin(&name)? {
             Some(version) => self.0.pinned_key(&name, version),
             None => Ok(None),
         }

@@ -5,6 +5,7 @@
 //! newer order that removes the alias from the first key.
 
 use crate::{
+    belief::{Judged, Verdict, void},
     client::{Client, Inner, key_name},
     error::Error,
     failover::Failures,
@@ -135,7 +136,7 @@ impl Inner {
     /// Verifies a pinned order again.
     pub(crate) fn pinned_order(&self, pin: &StatePin) -> Result<Option<VerifiedOrder>, Error> {
         match VerifiedOrder::verify(&self.cluster(), &pin.order) {
-            Ok(order) => Ok(Some(order)),
+            Ok(order) => Ok((self.judge(Judged::Order(&order)) != Verdict::Void).then_some(order)),
             // The order's roster was on the discarded branch of a fork, so the pin is void.
             Err(OrderError::Roster(_)) => Ok(None),
             Err(error) => Err(error.into()),
@@ -166,6 +167,10 @@ impl Inner {
             Err(fault) if fault.kind == FaultKind::Unimplemented => KeyStates::default(),
             other => other.map_err(|fault| Error::party(&party, fault))?,
         };
+        // A pin gives way to a lower revision only if the seal proves it void.
+        if let Some(pinned) = self.pinned_state(name)? {
+            self.believes(transport, Judged::Order(&pinned)).await?;
+        }
         let mut orders: BTreeMap<KeyName, VerifiedOrder> = BTreeMap::new();
         for order in self.verify_orders(transport, &party, &shown).await? {
             let Some(state) = order.key_state() else {
@@ -251,7 +256,11 @@ impl Inner {
             }
             other => other,
         };
-        order.map_err(bad)
+        let order = order.map_err(bad)?;
+        if !self.believes(transport, Judged::Order(&order)).await? {
+            return Err(void(party, format_args!("order {}", order.hash().short())));
+        }
+        Ok(order)
     }
 
     /// Pins an order about a key's state. Fails if a higher revision is pinned.

@@ -28,6 +28,7 @@ mod allowance;
 mod api;
 mod async_stream;
 pub mod audit;
+mod belief;
 mod builder;
 mod ciphertext;
 mod client;

@@ -2,6 +2,7 @@
 //!
 //! This module signs nothing. The program that shows an order to a person also signs it.
 
+mod authority;
 mod branches;
 mod clients;
 mod coordinators;
@@ -13,6 +14,7 @@ mod parties;
 mod proposals;
 mod submit;
 
+pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
 pub use branches::Branch;
 pub use clients::{ClientEntry, NEVER};
 pub use keys::KeyFilter;
@@ -33,7 +35,10 @@ use parties::{Links, Parties, Selection};
 use quorate_crypto::IdentityKey;
 use quorate_rpc::Deadline;
 use quorate_types::{AuditEntry, Cluster, Endpoint, NodeIndex, RosterError, SignedRoster};
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 /// The parties to which an operator connects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,6 +58,7 @@ pub struct Operator {
     identity: IdentityKey,
     client: Client,
     parties: Parties,
+    is_unproven: AtomicBool,
 }
 
 impl Operator {
@@ -78,7 +84,7 @@ impl Operator {
         let client = builder.build()?;
         client.0.pins.share_listings();
         let parties = Parties::new(identity.clone(), selection, &client)?;
-        Ok(Self { client, identity, parties })
+        Ok(Self { client, identity, parties, is_unproven: AtomicBool::new(false) })
     }
 
     /// Opens the operator of a home directory with a coordinator that the operator runs itself, for
@@ -100,7 +106,7 @@ impl Operator {
         client.0.pins.share_listings();
         let selection = Selection::Beside(coordinator);
         let parties = Parties::new(identity.clone(), selection, &client)?;
-        Ok(Self { client, identity, parties })
+        Ok(Self { client, identity, parties, is_unproven: AtomicBool::new(false) })
     }
 
     /// Returns the key with which the operator signs orders.

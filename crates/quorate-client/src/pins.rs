@@ -9,7 +9,7 @@ use crate::{
     state_folder,
 };
 use quorate_types::{
-    Canary, CodecError, Format, KeyName, KeyRecord, KeyVersion, NodeIndex, Part, Reader,
+    Canary, CodecError, Format, Hash, KeyName, KeyRecord, KeyVersion, NodeIndex, Part, Reader,
     SignedOrder, Writer,
     armor::{self, Title},
 };
@@ -93,6 +93,22 @@ impl Part for StatePin {
 
 impl Format for StatePin {
     const KIND: &'static str = "QSPN";
+}
+
+/// A part of a seal. It is verified whenever it is read.
+struct SealPin(Vec<u8>);
+
+impl Part for SealPin {
+    fn write(&self, w: &mut Writer) {
+        w.bytes(&self.0);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self(r.bytes(r.remaining(), "part of a seal")?.to_vec()))
+    }
+}
+
+impl Format for SealPin {
+    const KIND: &'static str = "QSLP";
 }
 
 /// Pins for the life of a process.
@@ -191,6 +207,24 @@ impl Pins {
         Ok(())
     }
 
+    /// Returns a part of the seal with this nonce.
+    pub(crate) fn seal_part(
+        &self,
+        nonce: &[u8; 32],
+        part: u32,
+    ) -> Result<Option<Vec<u8>>, PinError> {
+        Ok(self.read(&seal_file(nonce, part))?.map(|SealPin(bytes)| bytes))
+    }
+
+    pub(crate) fn put_seal_part(
+        &self,
+        nonce: &[u8; 32],
+        part: u32,
+        bytes: Vec<u8>,
+    ) -> Result<(), PinError> {
+        self.write(&seal_file(nonce, part), &SealPin(bytes)).map(drop)
+    }
+
     /// Returns the state of a log after its last verification.
     pub(crate) fn audited(&self, log: &NodeLog) -> Result<AuditedLog, PinError> {
         let file = log_file(log);
@@ -267,6 +301,10 @@ impl Pins {
     fn lock(&self) -> MutexGuard<'_, Memory> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn seal_file(nonce: &[u8; 32], part: u32) -> String {
+    format!("{}-{part}@seal", Hash(*nonce))
 }
 
 fn log_file(log: &NodeLog) -> String {

@@ -4,7 +4,7 @@
 use crate::{ClusterStatus, Error, KeysPage};
 use quorate_crypto::{Signature, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault, FaultKind, v1};
-use quorate_types::{KeyName, KeyVersion, NodeIndex, Roster};
+use quorate_types::{KeyName, KeyVersion, NodeIndex, Roster, authority::Seal};
 use std::sync::Arc;
 
 /// A future that can be kept in a trait object.
@@ -149,6 +149,17 @@ pub trait Transport: Send + Sync {
         _deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Fetches a part of a seal. `known` has what is needed to check it. Not a stable interface.
+    #[doc(hidden)]
+    fn seal_part(
+        &self,
+        _request: v1::SealRequest,
+        _known: Seal,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async { Err(Fault::new(FaultKind::Unimplemented, "this transport has no seals")) })
     }
 
     /// Delivers canaries, and fetches the nodes' reports about theirs.

@@ -2,6 +2,7 @@
 //! an older one never replaces a newer one.
 
 use crate::{
+    belief::{Judged, Verdict, void},
     client::Inner,
     error::{Error, bad_record},
     failover::{Failures, first_success},
@@ -121,6 +122,16 @@ impl Inner {
                 Err(error) => failures.add(error),
             }
         }
+        // A pin that contradicts the answer gives way only if the seal proves it void.
+        if self.cluster().sealing_roster().version > 1 {
+            for version in
+                self.pins.newest(name)?.into_iter().chain(best.as_ref().map(Key::version))
+            {
+                if let Some(pinned) = self.read_pin(name, version)? {
+                    self.believes(transport, Judged::Key(&pinned)).await?;
+                }
+            }
+        }
         match (best, failures.into_option()) {
             // Only a request for the newest version can reveal a rollback of versions.
             (Some(key), _) => self.pin(&party, key, version.is_none()),
@@ -153,7 +164,14 @@ impl Inner {
             }
             other => other,
         };
-        verified.map_err(|e| e.into_error(party, name))
+        let key = verified.map_err(|e| e.into_error(party, name))?;
+        if !self.believes(transport, Judged::Key(&key)).await? {
+            return Err(void(
+                party,
+                format_args!("a record of key {name} version {}", key.version()),
+            ));
+        }
+        Ok(key)
     }
 
     /// Pins a verified key. Blames `party` for another public key than the pinned one, and for a
@@ -164,13 +182,14 @@ impl Inner {
         let name = key.name();
         let version = key.version();
         // Otherwise a coordinator could undo a rotation, and new data would use the old version.
-        if is_newest && let Some(seen) = self.pins.newest(name)?.filter(|seen| *seen > version) {
+        if is_newest && let Some(seen) = self.newest_pin(name)?.filter(|seen| *seen > version) {
             let offence = format!(
                 "says that version {version} of key {name} is the newest, but {seen} is pinned"
             );
             return Err(Error::coordinator(party, offence));
         }
-        if let Some(pin) = self.pins.get(name, version)? {
+        let pin = self.pins.get(name, version)?;
+        if let Some(pin) = pin.filter(|_| !self.is_void(name, version, Judged::birth)) {
             // A version's public key never changes, even if operators and nodes all sign another.
             if pin.public != *key.public_key() {
                 let offence = format!(
@@ -179,7 +198,9 @@ impl Inner {
                 return Err(Error::coordinator(party, offence));
             }
             // The pinned epoch never goes back. An older record is no lie, since caches may lag.
-            if pin.number() >= key.public().epoch.number {
+            if pin.number() >= key.public().epoch.number
+                && !self.is_void(name, version, Judged::key)
+            {
                 return Ok(self.cache(self.pinned_key(name, version)?.unwrap_or(key)));
             }
         }
@@ -190,12 +211,46 @@ impl Inner {
         Ok(self.cache(key))
     }
 
-    /// Returns a pinned key after verifying it again, since the file may have been changed.
+    /// Returns the highest pinned version that no seal has voided.
+    pub(crate) fn newest_pin(&self, name: &KeyName) -> Result<Option<KeyVersion>, Error> {
+        let Some(newest) = self.pins.newest(name)? else { return Ok(None) };
+        if !self.is_void(name, newest, Judged::birth) {
+            return Ok(Some(newest));
+        }
+        for version in (1..newest.get()).rev().filter_map(KeyVersion::new) {
+            if self.pins.get(name, version)?.is_some()
+                && !self.is_void(name, version, Judged::birth)
+            {
+                return Ok(Some(version));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether the newest seal voids a pin. A damaged pin is not void: its readers report it.
+    fn is_void(&self, name: &KeyName, version: KeyVersion, part: fn(&Key) -> Judged<'_>) -> bool {
+        self.cluster().sealing_roster().version > 1
+            && matches!(self.read_pin(name, version), Ok(Some(key)) if self.judge(part(&key)) == Verdict::Void)
+    }
+
+    /// Returns a pinned key, as far as it is believed under the newest seal.
     pub(crate) fn pinned_key(
         &self,
         name: &KeyName,
         version: KeyVersion,
     ) -> Result<Option<Key>, Error> {
+        let Some(key) = self.read_pin(name, version)? else { return Ok(None) };
+        if self.judge(Judged::Key(&key)) == Verdict::Believed {
+            return Ok(Some(self.cache(key)));
+        }
+        // The birth alone serves encryption, and a request learns the epoch from the nodes.
+        let birth =
+            Key::verify(&self.cluster(), key.record(), None, name, None, "the pin file").ok();
+        Ok(birth.filter(|birth| self.judge(Judged::Birth(birth)) == Verdict::Believed))
+    }
+
+    /// Reads a pin and verifies it again, since the file may have been changed.
+    fn read_pin(&self, name: &KeyName, version: KeyVersion) -> Result<Option<Key>, Error> {
         let Some(pin) = self.pins.get(name, version)? else { return Ok(None) };
         let party = "the pin file";
         let newest = pin.newest.as_ref();
@@ -205,7 +260,7 @@ impl Inner {
         if pin.public != *key.public_key() {
             return Err(Error::coordinator(party, format!("of {name} disagrees with itself")));
         }
-        Ok(Some(self.cache(key)))
+        Ok(Some(key))
     }
 
     fn cached(&self, name: &KeyName, version: KeyVersion) -> Option<Key> {
@@ -282,7 +337,14 @@ impl Inner {
             let mut failures = Failures::default();
             for chain in chains {
                 match self.verify_chain(&chain) {
-                    Ok(cluster) => return self.adopt(cluster.chain(), bad),
+                    Ok(cluster) => {
+                        let before = self.cluster().sealing_roster().nonce;
+                        self.adopt(cluster.chain(), bad)?;
+                        if self.cluster().sealing_roster().nonce != before {
+                            self.prefetch_seal(transport).await;
+                        }
+                        return Ok(());
+                    }
                     Err(error) => failures.add(bad(error)),
                 }
             }
@@ -313,8 +375,9 @@ impl Inner {
         }
         let before = self.cluster();
         self.routes.follow(&self.identity, before.roster(), newer.roster());
-        if before.fork(&newer).is_some() {
-            // Cached keys may have been verified under rosters of the discarded branch.
+        let has_new_seal = before.sealing_roster().nonce != newer.sealing_roster().nonce;
+        if before.fork(&newer).is_some() || has_new_seal {
+            // Cached keys may rest on a discarded branch, or on signers whom the seal voids.
             self.keys.lock().unwrap_or_else(PoisonError::into_inner).clear();
         }
         *self.cluster.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(newer);

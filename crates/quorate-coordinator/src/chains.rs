@@ -102,6 +102,8 @@ impl State {
     ) -> Result<Brought, Fault> {
         // Only the newest order of each chain is needed, since it brings its predecessors along.
         let mut left: Vec<_> = newest(orders).into_iter().map(|o| (o, String::new())).collect();
+        let hashes: Vec<Hash> = left.iter().map(|(order, _)| order.hash()).collect();
+        self.vouch(node, &hashes, deadline).await;
         let mut delivery = Brought::default();
         // The two chains of a key depend on each other, so progress in one can unblock the other.
         loop {
@@ -117,6 +119,8 @@ impl State {
                 delivery.refused = refused;
                 return Ok(delivery);
             }
+            // A node takes the ancestors of a value newest first, each named by the one before.
+            refused.reverse();
             left = refused;
         }
     }

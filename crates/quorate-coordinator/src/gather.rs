@@ -11,7 +11,8 @@ use quorate_rpc::{
     v1::{ListOrdersRequest, orders_client::OrdersClient},
 };
 use quorate_types::{
-    Cluster, Format, Hash, NodeIndex, Revised, SignedOrder, VerifiedOrder, order::order_hash,
+    Cluster, Format, Hash, NodeIndex, Revised, SignedOrder, VerifiedOrder,
+    authority::lineage::is_marked, order::order_hash,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -296,6 +297,10 @@ impl<K: FnMut(&VerifiedOrder) -> bool> Gathering<K> {
         else {
             return;
         };
+        // A node needs every order that states its lineage, to tell an ancestor from a fork.
+        if is_marked(order.order()) {
+            return;
+        }
         let places = self.revised.entry(subject).or_default();
         places.insert((revision, place));
         // The set is sorted by revision, so its first element is the oldest.

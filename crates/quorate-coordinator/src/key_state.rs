@@ -81,12 +81,13 @@ impl State {
         Ok(KeyStateResponse { orders, nodes, access })
     }
 
-    /// Returns the valid orders among the first `limit` of these.
+    /// Returns the valid and believed orders among the first `limit` of these.
     pub(crate) fn verified_orders(&self, orders: &[Vec<u8>], limit: usize) -> Vec<VerifiedOrder> {
         let cluster = self.cluster();
         let signed =
             orders.iter().take(limit).filter_map(|bytes| SignedOrder::from_bytes(bytes).ok());
-        signed.filter_map(|order| VerifiedOrder::verify(&cluster, &order).ok()).collect()
+        let verified = signed.filter_map(|order| VerifiedOrder::verify(&cluster, &order).ok());
+        verified.filter(|order| self.believes_order(order)).collect()
     }
 }
 

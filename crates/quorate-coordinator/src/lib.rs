@@ -9,6 +9,7 @@
 //! that visit nodes, compare rosters and run schedules. All of them share one [`state::State`].
 
 pub mod audit;
+mod authority;
 mod behind;
 mod chains;
 mod clocks;

@@ -7,9 +7,10 @@ use quorate_rpc::{
     v1::{SubmitOrderRequest, orders_client::OrdersClient},
 };
 use quorate_types::{
-    Format, Hash, NodeIndex, Order, SignedOrder, VerifiedOrder, order::order_hash,
+    Fingerprint, Format, Hash, NodeIndex, Order, SignedOrder, VerifiedOrder,
+    authority::lineage::is_marked, order::order_hash,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of missed orders above which chains are delivered in pages.
 const PAGING_THRESHOLD: usize = 64;
@@ -32,9 +33,14 @@ impl State {
     /// progress. Returns `None` if the node is away or the time has run out.
     async fn catch_up_round(&self, node: NodeIndex, deadline: Deadline) -> Option<bool> {
         let Gathered { mut orders, cut, is_late } = self.gather_missed(node, deadline).await?;
-        drop_superseded(&mut orders, |bytes| parse_order(bytes)?.action.revises());
         let only = [node];
         let versions = self.learn_rosters(deadline).await;
+        self.bring_seal(&self.pool, node, deadline).await;
+        // A node that still lacks the newest roster would take what former operators have signed.
+        if self.cluster().sealing_roster().version > 1 {
+            orders.retain(|order| !self.verified_orders(std::slice::from_ref(order), 1).is_empty());
+        }
+        drop_unneeded(self.cluster().fingerprint(), &mut orders);
         // A node that is silent, or on the other side of a roster fork, is not in this list.
         let (_, mut version) = versions.into_iter().find(|(n, _)| *n == node)?;
         // A node accepts orders under its newest roster, so the orders of each roster must arrive
@@ -126,6 +132,18 @@ impl State {
         chain.reverse();
         chain
     }
+}
+
+/// Drops the revisions that a node would refuse as superseded. It needs those that state their lineage,
+/// and their predecessors, to see that its own value is no side of a fork.
+fn drop_unneeded(fingerprint: &Fingerprint, orders: &mut Vec<Vec<u8>>) {
+    let marked = orders.iter().filter_map(|bytes| parse_order(bytes)).filter(is_marked);
+    let named: BTreeSet<Hash> = marked.map(|order| order.predecessor).collect();
+    drop_superseded(orders, |bytes| {
+        let order = parse_order(bytes).filter(|order| !is_marked(order))?;
+        let is_named = named.contains(&order_hash(fingerprint, &order.to_bytes()));
+        order.action.revises().filter(|_| !is_named)
+    });
 }
 
 /// Parses a signed order without verifying its signatures.

@@ -190,7 +190,7 @@ impl State {
     pub(crate) fn verify_records(&self, name: &KeyName, answer: &GetKeyResponse) -> Option<Known> {
         let birth = KeyRecord::from_bytes(&answer.record).ok()?.verify(&self.cluster()).ok()?;
         // A node could answer with the valid record of another key.
-        if birth.create().name != *name {
+        if birth.create().name != *name || !self.believes(|belief| belief.birth(&birth)) {
             return None;
         }
         // Only signed orders that export this very version count, so a node cannot invent an
@@ -209,7 +209,8 @@ impl State {
         let newest =
             KeyRecord::from_bytes(&answer.newest).ok()?.verify_epoch(&self.cluster()).ok()?;
         // A valid epoch of another key must not pass as an epoch of this one.
-        birth.has(&newest).then_some(Known { birth, newest: Some(newest), exports })
+        let is_own = birth.has(&newest) && self.believes(|belief| belief.epoch(&birth, &newest));
+        is_own.then_some(Known { birth, newest: Some(newest), exports })
     }
 
     async fn ask_records(

@@ -30,6 +30,12 @@ impl State {
                 self.away().extend(longer.roster().nodes.iter().map(|n| n.index));
                 tracing::warn!(falls = %fork.here, stays = %fork.there, "a fork of rosters has ended");
             }
+            if known.sealing_roster().nonce != longer.sealing_roster().nonce {
+                // The seal may void records and orders that were believed until now.
+                self.records.forget();
+                self.reservations.forget();
+                *lock(&self.listed) = None;
+            }
             tracing::info!(version = longer.roster().version, "adopted a newer roster");
             // Saving under the lock keeps an older chain from overwriting a newer one.
             self.saved_roster.put(&longer);
@@ -82,6 +88,8 @@ impl State {
     /// Asks the nodes for newer rosters, and returns the version of each node that is on the same
     /// chain as this coordinator.
     pub(crate) async fn learn_rosters(&self, deadline: Deadline) -> Vec<(NodeIndex, u32)> {
+        // A node that hangs uses up the time of the question, so the seal gets its own.
+        let seal_due = deadline.within(2 * timing::ROSTER_TIMEOUT);
         let deadline = deadline.within(timing::ROSTER_TIMEOUT);
         loop {
             let known = self.cluster();
@@ -101,6 +109,7 @@ impl State {
             // A long chain comes in several answers; a new roster names new nodes to ask.
             let is_current = self.cluster().roster_hash() == known.roster_hash();
             if is_current || deadline.remaining().is_zero() {
+                self.learn_seal(seal_due).await;
                 return versions;
             }
         }
@@ -171,6 +180,10 @@ impl State {
         deadline: Deadline,
     ) -> u32 {
         let cluster = self.cluster();
+        // A node that has a roster without its seal refuses all uses.
+        if (after + 1..=upto).contains(&cluster.sealing_roster().version) {
+            self.bring_seal(pool, node, deadline).await;
+        }
         let mut reached = after;
         let only = [node];
         while reached < upto {

@@ -2,6 +2,7 @@
 
 use crate::{
     audit::AuditService,
+    authority::AuthorityService,
     config::{Config, ConfigError},
     cosigning::{self, WitnessesService},
     custody::{CustodyService, watch_canaries},
@@ -26,6 +27,7 @@ use quorate_rpc::{
     describe::ServiceHealth,
     v1::{
         audit_server::AuditServer,
+        authority_server::AuthorityServer,
         custody_server::CustodyServer,
         keys_server::{self, KeysServer},
         log_server::LogServer,
@@ -293,6 +295,7 @@ pub(crate) fn serve<'a>(
         let audits =
             Class::new("witnesses", 256, timing::ORDER_QUEUE_WAIT, timing::SWEEP_CALL_TIMEOUT);
         let witnesses = WitnessesServer::new(WitnessesService(Arc::clone(state)));
+        let authority = AuthorityServer::new(AuthorityService(Arc::clone(state)));
         let (builder, reporter) = port.described(&status);
         let custody = CustodyService(Arc::clone(state));
         let canaries =
@@ -315,6 +318,7 @@ pub(crate) fn serve<'a>(
             .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
             .add_service(&requests, canaries)
             .add_service(&proofs, bounded!(SharesServer::new(custody), MAX_REQUEST_BYTES))
+            .add_service(&orders, bounded!(authority, MAX_CEREMONY_BYTES))
             .add_service(&audits, bounded!(witnesses, MAX_REQUEST_BYTES))
             .add_service(
                 &orders,

@@ -9,7 +9,7 @@ use crate::{
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_quorum::{Peer, Pool, PoolError};
 use quorate_rpc::DialOptions;
-use quorate_types::{Cluster, Millis, NodeEntry, NodeIndex, PartyName, Split};
+use quorate_types::{Cluster, Millis, NodeEntry, NodeIndex, PartyName, Split, authority::Seal};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -30,6 +30,8 @@ pub struct State {
     /// This coordinator's public TLS key.
     pub(crate) identity: PublicKey,
     cluster: RwLock<Arc<Cluster>>,
+    /// The newest seal of the roster chain, as far as the nodes have supplied it.
+    pub(crate) seal: Mutex<Arc<Seal>>,
     /// Channels to the nodes of the newest roster.
     pub pool: Arc<Pool>,
     /// Channels to nodes that have left the roster. They still get newer rosters and epochs, so
@@ -102,6 +104,7 @@ impl State {
         let state = Self {
             name,
             identity: identity.public(),
+            seal: Mutex::new(Arc::new(cluster.seal())),
             cluster: RwLock::new(Arc::new(cluster)),
             pool,
             former,

@@ -180,3 +180,6 @@ pub(crate) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The time for `quorate-coordinator healthcheck`, whose call stays on this machine.
 pub const HEALTHCHECK_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause between two comparisons of a node's orders with its peers'. They spread an order that an
+/// operator gave to a single node, while no node was away.
+pub(crate) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10 * 60);

@@ -60,6 +60,8 @@ struct VisitPlan {
     /// Events since the running visit began. The next visit takes them over into `last`.
     moved: bool,
     lacks: bool,
+    /// The time at which the node's orders are next compared with its peers', though nothing happened.
+    compared: Instant,
     last: Findings,
 }
 
@@ -72,6 +74,7 @@ impl Default for VisitPlan {
             busy: false,
             moved: false,
             lacks: false,
+            compared: now + timing::COMPARISON_INTERVAL,
             last: Findings::default(),
         }
     }
@@ -92,6 +95,10 @@ pub(crate) async fn visit_all(state: Arc<State>, stop: CancellationToken) {
                 plan.busy = true;
                 plan.last.owed |= std::mem::take(&mut plan.moved);
                 plan.last.lacks |= std::mem::take(&mut plan.lacks);
+                if plan.compared <= Instant::now() {
+                    plan.last.lacks = true;
+                    plan.compared = Instant::now() + timing::COMPARISON_INTERVAL;
+                }
                 let visit = Visit { state: Arc::clone(&state), node: *node };
                 // The visit works on a copy, so the loop can note new events while it runs.
                 visits.spawn(visit.make(plan.last.clone()));

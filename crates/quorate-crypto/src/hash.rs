@@ -126,6 +126,10 @@ labels! {
     ROSTER_HASH = "roster/hash.";
     /// Hash of an order.
     ORDER_HASH = "order/hash.";
+    /// Hash of the summary or a page of a seal.
+    SEAL_PART = "seal/part.";
+    /// The entry of a seal for a key version in one committee.
+    SEAL_LINEUP = "seal/lineup.";
     /// The digest of the orders in one bucket, by which coordinators compare nodes.
     ORDER_BUCKET = "order/bucket.";
     /// Hash of a canary.

@@ -1,6 +1,7 @@
 //! Stores the grants of keys and the members of groups, and finds the grants that cover a request.
 
 use crate::{
+    authority::values,
     core::Core,
     decide::Denial,
     groups::Vouched,
@@ -19,8 +20,19 @@ use std::collections::BTreeSet;
 /// Returns the grants of a key, if an access order has set them.
 pub(crate) fn held(store: &dyn Store, name: &KeyName) -> Read<Option<SetAccess>> {
     match revisions::newest(store, &access_key(name))? {
-        Some(Newest { action: Action::SetAccess(access), .. }) => Ok(Some(access)),
+        Some(Newest { action: Action::SetAccess(access), .. }) => {
+            values::allowed_access(store, access).map(Some)
+        }
         Some(_) => Err(RecordError::Damaged("access to a key")),
+        None => Ok(None),
+    }
+}
+
+/// Returns a group, if an order has made it.
+pub(crate) fn group(store: &dyn Store, name: &GroupName) -> Read<Option<SetGroup>> {
+    match revisions::newest(store, &group_key(name))?.map(|newest| newest.action) {
+        Some(Action::SetGroup(group)) => values::allowed_group(store, group).map(Some),
+        Some(_) => Err(RecordError::Damaged("group")),
         None => Ok(None),
     }
 }
@@ -30,7 +42,7 @@ pub(crate) fn groups(store: &dyn Store) -> Read<Vec<SetGroup>> {
     let mut groups = Vec::new();
     for record in Scan::new(store, Tree::Orders, tag::GROUP) {
         match revisions::newest(store, &record?.0)?.map(|newest| newest.action) {
-            Some(Action::SetGroup(group)) => groups.push(group),
+            Some(Action::SetGroup(group)) => groups.push(values::allowed_group(store, group)?),
             _ => return Err(RecordError::Damaged("group")),
         }
     }

@@ -3,6 +3,7 @@
 //! A handler only identifies the caller, then moves the work to a blocking thread. Handlers can be
 //! dropped at any await, but that thread finishes even if the caller disconnects.
 
+mod authority;
 mod chains;
 mod cosigning;
 mod custody;
@@ -308,14 +309,9 @@ impl Orders for Api {
         &self,
         request: Request<SubmitOrderRequest>,
     ) -> Result<Response<Self::SubmitStream>, Status> {
-        let peer = self.peer(&request)?;
-        let is_conductor = self.core.conducts(&peer) || peer == self.core.me.identity;
-        // Anybody may deliver, but `check_age` trusts only conductors with former operators'
-        // orders.
-        let by = if is_conductor { orders::By::Conductor } else { orders::By::Anybody };
+        self.peer(&request)?;
         let bytes = request.into_inner().order;
-        let (applied, hash) =
-            self.run("submit", move |core| orders::submit_by(core, &bytes, by)).await?;
+        let (applied, hash) = self.run("submit", move |core| orders::submit(core, &bytes)).await?;
         let message = match applied {
             orders::Applied::Now => format!("order {hash} applied"),
             orders::Applied::Before => format!("order {hash} was applied before"),

@@ -138,7 +138,7 @@ impl Archiver {
         if !is_due && store.audit_excess()? == store.audit_first() {
             return Ok(());
         }
-        // `check_age` dates the store by its first entry, which this round may remove.
+        // The import of orders dates the store by its first entry, which this round may remove.
         log_tree::keep_first_entry(core)?;
         let mut folder = TileFolder::lock(&self.dir)?;
         let mut archived = self.archived(core, &folder)?;

@@ -6,8 +6,8 @@
 //! bytes.
 
 use crate::{
-    core::Core, ecdsa, entropy, exports, forks, grantees, holding::Holding, locks::Subject as Lock,
-    orders, quarantine, records, states, unlogged,
+    authority, core::Core, ecdsa, entropy, exports, forks, grantees, holding::Holding,
+    locks::Subject as Lock, orders, quarantine, records, states, unlogged,
 };
 use quorate_ceremony::{
     Change, Fault as StepFault, Me, Request, Step, StepKind, Subject, VersionState, fault, perform,
@@ -16,10 +16,7 @@ use quorate_crypto::Threshold;
 use quorate_rpc::{Fault, v1};
 use quorate_store::{Batch, StoreError};
 use quorate_types::{Event, Format, Order, Terms};
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::atomic::Ordering,
-};
+use std::collections::{BTreeSet, VecDeque};
 use tonic::Status;
 
 /// The most items in one RPC.
@@ -193,6 +190,7 @@ fn perform_all(core: &Core, items: Vec<Loaded>) -> Result<Vec<Performed>, Fault>
         let _permit = core.permits.take();
         let step = perform(&me, &subject, &state, &request, core.now().wall, &mut rng);
         let step = forks::guard(core, &request, step)?;
+        let step = authority::steps::guard(core, &request, &state, step)?;
         let holdings = [Holding::new(&state, &[]), Holding::new(&state, &step.persist.list)];
         steps.push((at, holdings, step));
     }
@@ -237,9 +235,7 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
 
 fn put_step(core: &Core, batch: Batch, step: &Step) -> Result<Batch, StoreError> {
     let batch = unlogged::mark(core, batch, &step.audit);
-    records::put_changes(batch, &step.persist, || {
-        core.order_sequence.fetch_add(1, Ordering::SeqCst) + 1
-    })
+    records::put_changes(batch, &step.persist, || orders::next_sequence(core))
 }
 
 fn commit(core: &Core, batch: Batch) -> Result<(), StoreError> {

@@ -5,10 +5,10 @@
 //! first, and each names the next. The node remembers one hash for each page, and applies the pages
 //! when they are sent again, oldest first.
 //!
-//! An expired order is accepted once peers report that they hold it ([`crate::inquiry`]). Former
-//! operators can backdate an order, but no honest peer would hold it.
+//! A late order is accepted if the seal has it or peers vouch for it ([`admission`]).
 
 use crate::{
+    authority::admission,
     core::Core,
     forks, orders,
     records::{self, RecordError},
@@ -101,6 +101,10 @@ pub(crate) fn follow_verified(
     page: &[VerifiedOrder],
 ) -> Result<FollowChainResponse, Fault> {
     let newest = page.first().ok_or_else(|| Fault::invalid("a page needs at least one order"))?;
+    if newest.order().chain().is_none() {
+        let applied = u32::from(orders::submit_verified(core, newest)? == orders::Applied::Now);
+        return Ok(FollowChainResponse { applied, ..FollowChainResponse::default() });
+    }
     let _held = core.locks.hold(orders::subjects(newest).collect());
     // The page was verified before the lock was taken, and its roster may have been discarded
     // since.
@@ -112,16 +116,11 @@ pub(crate) fn follow_verified(
         return Ok(FollowChainResponse::default());
     };
     // A valid later order names a promised one, which proves it at any age.
-    if !core.promised.has(&newest.hash())
-        && let Err(fault) = orders::check_age(core, newest, orders::By::Conductor)
-    {
-        // Ask peers about the newest order only: their answer covers its predecessors too.
-        core.inquiries.note_refused(core, newest, &fault);
-        return Err(fault);
+    if !core.promised.has(&newest.hash()) {
+        admission::check(core, newest)?;
     }
     let before = oldest.order().predecessor;
-    let begins = oldest.order().chain().is_none() || before == Hash::default();
-    if !begins && !forks::holds(core, &before)? {
+    if before != Hash::default() && !forks::holds(core, &before)? {
         // A gap remains. Remember the hash, so that the next page needs no proof of its age.
         core.promised.add(before);
         let missing = before.as_bytes().to_vec();

@@ -2,6 +2,7 @@
 
 use crate::{
     archive::ArchiveStatus,
+    authority::Authority,
     canaries::CanaryCache,
     chains::Promised,
     clients::Clients,
@@ -70,6 +71,7 @@ pub(crate) struct Core {
     pub(crate) life: Life,
     pub(crate) quarantine: Quarantine,
     pub(crate) inquiries: Inquiries,
+    pub(crate) authority: Authority,
     pub(crate) cosigner: Cosigner,
     pub(crate) releases: Releases,
     pub(crate) clients: Clients,
@@ -133,6 +135,7 @@ impl Core {
             life,
             quarantine,
             inquiries: Inquiries::default(),
+            authority: Authority::new(&place.cluster),
             cosigner: Cosigner::default(),
             releases: Releases::default(),
             sessions: Sessions::new(fingerprint, place.me.index, identity.clone()),
@@ -299,6 +302,7 @@ impl Core {
         self.nonces.forget(name);
         ecdsa::prune(self, Some(name));
         self.forget_shareless();
+        self.authority.committees.forget();
         *lock(&self.threshold) = None;
         *lock(&self.served) = None;
     }
@@ -309,6 +313,7 @@ impl Core {
         self.nonces.forget_all();
         ecdsa::prune(self, None);
         self.forget_shareless();
+        self.authority.committees.forget();
         *lock(&self.threshold) = None;
         *lock(&self.served) = None;
     }
@@ -322,6 +327,9 @@ impl Core {
     pub(crate) fn have_changed(&self, before: Holding, after: Holding) {
         if before.is_served != after.is_served {
             *lock(&self.served) = None;
+        }
+        if before.committees != after.committees {
+            self.authority.committees.forget();
         }
         if before.lacks_share || after.lacks_share {
             self.forget_shareless();
@@ -364,7 +372,7 @@ impl Core {
             "removed"
         } else if clock::is_impossible(self.now().wall) {
             "wrong clock"
-        } else if quarantine::applies(self) {
+        } else if quarantine::applies(self) || self.authority.seal.is_missing() {
             "quarantined"
         } else {
             "serving"

@@ -53,7 +53,7 @@ pub(crate) fn sweep(core: &Core) -> Result<(), Fault> {
     if core.has_failed() {
         return Ok(());
     }
-    // This runs in quarantine too, since it also advances the inquiry about refused orders.
+    // This runs in quarantine too, since it also compares clocks with the peers.
     let agreed = inquiry::agreed(core)?;
     // A removed node gets no more witnesses and has no use for its shares, so it does not wait.
     if !core.removed() && quarantine::status(core) != QuarantineStatus::Free {
@@ -90,6 +90,9 @@ fn destroy(core: &Core, name: &KeyName, due: Millis) -> Result<(), Fault> {
             // A cancellation that this node could not apply may have arrived since the peers
             // agreed.
             if core.inquiries.objects(name, order.state.rank()) {
+                return Ok(());
+            }
+            if states::is_forked(store, name).map_err(failed)? {
                 return Ok(());
             }
             let at = core.now().wall;

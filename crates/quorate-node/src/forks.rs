@@ -9,8 +9,8 @@ mod kept;
 mod rosters;
 
 pub(crate) use end::{End, end};
-pub(crate) use kept::delete_cut;
-pub(crate) use rosters::{is_under, proven_under_fallen, take_back};
+pub(crate) use kept::{delete_cut, is_cut, put_cut};
+pub(crate) use rosters::{Steps, is_under, proven_under_fallen, take_back};
 
 use crate::{
     core::Core,
@@ -56,7 +56,7 @@ pub(crate) fn holds(core: &Core, order: &Hash) -> Result<bool, Fault> {
     is_held(&*core.store, order).map_err(|e| e.fault(core))
 }
 
-fn is_held(store: &dyn quorate_store::Store, order: &Hash) -> records::Read<bool> {
+pub(crate) fn is_held(store: &dyn quorate_store::Store, order: &Hash) -> records::Read<bool> {
     Ok(records::order(store, order)?.is_some() && !kept::is_cut(store, order)?)
 }
 

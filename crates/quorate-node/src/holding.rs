@@ -3,8 +3,12 @@
 //! Computing those figures reads every key. A comparison of the holding before and after a ceremony
 //! step shows whether that is needed, which it seldom is.
 
+use crate::authority::committees::has_dealt;
 use quorate_ceremony::{Change, VersionState};
 use quorate_crypto::Threshold;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+type Hasher = BuildHasherDefault<DefaultHasher>;
 
 /// A summary of a key version at this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +19,8 @@ pub(crate) struct Holding {
     pub(crate) lacks_share: bool,
     /// Whether the node serves any epoch, current or not.
     pub(crate) is_served: bool,
+    /// A hash that changes with the committees in which the node serves, or to which it has dealt.
+    pub(crate) committees: u64,
 }
 
 impl Holding {
@@ -31,7 +37,9 @@ impl Holding {
             }
         }
         let served = record.filter(|_| epochs.serves().next().is_some());
+        let committee = served.map(|record| &record.certificate.public.committee);
         Self {
+            committees: Hasher::default().hash_one((committee, has_dealt(epochs))),
             threshold: served.map(|record| record.certificate.public.committee.threshold()),
             is_served: epochs.serves().next().is_some(),
             lacks_share: epochs.in_force.is_some_and(|epoch| epochs.serves().all(|e| e != epoch)),

@@ -1,13 +1,9 @@
-//! Asks peers whether due deletions are still valid, and whether they hold orders that this node
-//! refused.
+//! Asks peers whether due deletions are still valid.
 //!
 //! A node may have missed the cancellation of a deletion, or its clock may be wrong. So it
 //! publishes an inquiry with its checkpoint. A coordinator or operator carries the inquiry to the
 //! peers and returns their signed reports. [`agreed`] lists the keys that enough peers agree to
 //! destroy.
-//!
-//! A node refuses an order that has expired or names an older roster, because nothing proves that
-//! any node applied it. Once enough peers report that they hold it, the next delivery succeeds.
 
 mod held;
 
@@ -24,26 +20,19 @@ use crate::{
     sync::lock,
     timing::{
         INQUIRY_RETRY, INQUIRY_TIMEOUT, OBJECTION_LIFETIME, POSTPONED_SEARCH_INTERVAL, QUORUM_DAYS,
-        REDELIVERY_WINDOW, REFUSED_ORDER_RETRY, UNANIMOUS_DAYS,
+        UNANIMOUS_DAYS,
     },
 };
-use quorate_rpc::{Fault, FaultKind};
+use quorate_rpc::Fault;
 use quorate_store::Batch;
 use quorate_types::{
-    DueKey, Format, Hash, Inquiry, KeyName, NodeIndex, PeerReport, SignedPeerReport, StateRank,
-    VerifiedOrder,
-    inquiry::{MAX_DUE, MAX_MISSED},
-    order::ORDER_CLOCK_SLACK,
-    roster,
+    DueKey, Format, Inquiry, KeyName, NodeIndex, PeerReport, SignedPeerReport, StateRank,
+    VerifiedOrder, inquiry::MAX_DUE, order::ORDER_CLOCK_SLACK, roster,
 };
 use rand::Rng;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
-/// The most refused orders that are remembered.
+/// The most keys whose refused states are remembered.
 const REFUSED: usize = 16 * 1024;
 
 /// The open questions of this process, and the peers' answers.
@@ -57,19 +46,6 @@ struct Agenda {
     rest: Duration,
     /// The cursor for the next page of due deletions.
     after: Option<Due>,
-    /// Orders that were refused, and that peers are still to be asked about.
-    refused: BTreeSet<Hash>,
-    /// Refused orders to ask about again, because some peers were silent or too few held them.
-    unsure: BTreeSet<Hash>,
-    /// The time at which `unsure` is due, by the steady clock.
-    again: Duration,
-    /// Refused orders that too few of today's operators have signed.
-    former: BTreeSet<Hash>,
-    /// The peers that hold each refused order.
-    holders: BTreeMap<Hash, BTreeSet<NodeIndex>>,
-    /// Refused orders that enough peers hold, and that a coordinator should deliver again.
-    wanted: BTreeSet<Hash>,
-    wanted_until: Duration,
     /// Signed key states that this node could not apply, and the time until which each blocks a
     /// deletion. Peers that hold such a state send it with every report.
     untaken: BTreeMap<KeyName, (StateRank, Duration)>,
@@ -96,58 +72,18 @@ struct Waiting {
 }
 
 impl Inquiries {
-    /// Remembers an order that was refused though enough operators have signed it.
-    pub(crate) fn note_refused(&self, core: &Core, order: &VerifiedOrder, fault: &Fault) {
+    /// Remembers a key state that was refused. It still shows that operators have decided again.
+    pub(crate) fn note_refused(&self, core: &Core, order: &VerifiedOrder) {
+        // Only current operators can block a deletion in this way.
+        let is_current = || order.is_signed_under(core.cluster().roster());
+        let Some(new) = order.key_state().filter(|_| is_current()) else { return };
         let until = core.now().steady + OBJECTION_LIFETIME;
-        let is_current = order.is_signed_under(core.cluster().roster());
-        let needed = needed(core, is_current);
         let mut agenda = lock(&self.0);
-        let hash = order.hash();
-        // The order was just delivered and refused, so another delivery would not help now.
-        agenda.wanted.remove(&hash);
-        // Even a state that cannot be applied shows that operators have decided again. Only current
-        // operators can block a deletion in this way.
-        if let Some(new) = order.key_state()
-            && is_current
-            && (agenda.untaken.contains_key(&new.name) || agenda.untaken.len() < REFUSED)
-        {
+        if agenda.untaken.contains_key(&new.name) || agenda.untaken.len() < REFUSED {
             let known = agenda.untaken.entry(new.name.clone()).or_insert((new.rank(), until));
             // The highest rank wins, and delivering it again extends its time.
             *known = (new.rank(), until).max(*known);
         }
-        // Peers can vouch only for an order's age and roster. Other refusals are final.
-        if fault.kind != FaultKind::FailedPrecondition {
-            return;
-        }
-        if !is_current && agenda.former.len() < REFUSED {
-            agenda.former.insert(hash);
-        }
-        match agenda.holders.get(&hash).map(BTreeSet::len) {
-            None if agenda.refused.len() < REFUSED => drop(agenda.refused.insert(hash)),
-            // More peers may hold the order later.
-            Some(holders) if holders < needed => {
-                agenda.ask_later([hash], core.now().steady);
-            }
-            // Enough peers hold the order and something else blocks it, or the list is full.
-            _ => {}
-        }
-    }
-
-    /// Drops an order from all lists once it is applied.
-    pub(crate) fn note_applied(&self, order: &Hash) {
-        let mut agenda = lock(&self.0);
-        agenda.refused.remove(order);
-        agenda.unsure.remove(order);
-        agenda.wanted.remove(order);
-        agenda.holders.remove(order);
-        agenda.former.remove(order);
-    }
-
-    /// Returns whether enough peers have reported that they hold an order. `is_current` means that
-    /// enough current operators have signed it.
-    pub(crate) fn vouch(&self, core: &Core, order: &Hash, is_current: bool) -> bool {
-        let needed = needed(core, is_current);
-        lock(&self.0).holders.get(order).is_some_and(|holders| holders.len() >= needed)
     }
 
     /// Returns whether operators have signed a state that outranks the one that ordered a deletion.
@@ -161,27 +97,11 @@ impl Inquiries {
         let open = agenda.open.as_ref()?;
         (open.reports.len() < others(core)).then(|| open.inquiry.to_bytes())
     }
-
-    /// Returns whether orders that peers hold should be brought again.
-    pub(crate) fn lacks(&self) -> bool {
-        !lock(&self.0).wanted.is_empty()
-    }
 }
 
 impl Agenda {
     fn objects(&self, name: &KeyName, held: StateRank) -> bool {
         self.untaken.get(name).is_some_and(|(untaken, _)| *untaken > held)
-    }
-
-    /// Schedules another inquiry about refused orders.
-    fn ask_later(&mut self, orders: impl IntoIterator<Item = Hash>, now: Duration) {
-        let is_first = self.unsure.is_empty();
-        let room = REFUSED.saturating_sub(self.unsure.len());
-        self.unsure.extend(orders.into_iter().take(room));
-        // Only the first order sets the time, so a stream of new ones cannot delay the inquiry.
-        if is_first {
-            self.again = now + REFUSED_ORDER_RETRY;
-        }
     }
 }
 
@@ -189,13 +109,6 @@ impl Agenda {
 fn peers(core: &Core) -> usize {
     // Without any threshold, one peer must still agree.
     core.greatest_threshold().map_or(1, |threshold| threshold.as_usize() - 1)
-}
-
-/// Returns the number of peers that must hold a refused order before this node accepts it.
-fn needed(core: &Core, is_current: bool) -> usize {
-    // Former operators can still sign backdated orders. Their orders need one more peer, so that `t
-    // − 1` dishonest nodes are not enough to help them.
-    (peers(core) + usize::from(!is_current)).min(others(core))
 }
 
 fn others(core: &Core) -> usize {
@@ -226,26 +139,13 @@ fn accept_report(core: &Core, bytes: &[u8]) -> Result<(), &'static str> {
     let from = from.filter(|from| *from != core.me.identity);
     let from = from.ok_or("the newest roster does not name its node")?;
     signed.verify(core.fingerprint(), &from).map_err(|_| "its signature is not its node's")?;
-    let current = needed(core, true);
-    let former = needed(core, false);
     let mut agenda = lock(&core.inquiries.0);
-    let agenda = &mut *agenda;
     // The nonce prevents the replay of a report from before a cancellation.
     let open = agenda
         .open
         .as_mut()
         .filter(|open| open.inquiry.node == report.to && open.inquiry.nonce == report.nonce);
     let open = open.ok_or("it answers another inquiry")?;
-    // Count only orders that were asked about, so that a peer cannot fill this table.
-    for order in report.holds.iter().filter(|h| open.inquiry.missed.binary_search(h).is_ok()) {
-        let holders = agenda.holders.entry(*order).or_default();
-        holders.insert(report.from);
-        let needed = if agenda.former.contains(order) { former } else { current };
-        if holders.len() >= needed {
-            agenda.wanted.insert(*order);
-            agenda.wanted_until = core.now().steady + REDELIVERY_WINDOW;
-        }
-    }
     // One report counts for each peer, however often it is delivered.
     open.reports.insert(report.from, signed.report);
     Ok(())
@@ -280,18 +180,12 @@ pub(crate) fn agreed(core: &Core) -> Result<Vec<Due>, Fault> {
                 open.waiting.push(waiting);
             }
         }
-        // Deletions can finish early. Questions about orders or clocks wait for every peer or the
-        // timeout.
-        let is_settled = open.waiting.is_empty() && open.inquiry.missed.is_empty();
-        if !is_over && (!is_settled || open.compares_clocks) {
+        // Deletions can finish early. A question about clocks waits for every peer or the timeout.
+        if !is_over && (!open.waiting.is_empty() || open.compares_clocks) {
             agenda.open = Some(open);
             return Ok(agreed);
         }
         is_clock_confirmed = open.compares_clocks && open.confirms_clock(core);
-        // A silent peer may hold the refused orders.
-        if open.reports.len() < others(core) && !open.inquiry.missed.is_empty() {
-            agenda.ask_later(open.inquiry.missed, now);
-        }
         let is_unsure = open.compares_clocks && !is_clock_confirmed;
         // An unconfirmed clock is compared again in the next inquiry, without a new search.
         agenda.put_off |= is_unsure;
@@ -405,24 +299,8 @@ fn ask(core: &Core, agenda: &mut Agenda) -> Result<Vec<Due>, RecordError> {
     }
     // An objection lapses unless its order is delivered again, so it cannot block forever.
     agenda.untaken.retain(|_, (_, until)| now.steady < *until);
-    if now.steady >= agenda.again {
-        let unsure = std::mem::take(&mut agenda.unsure);
-        agenda.refused.extend(unsure);
-    }
-    // Ask only once for each delivery, so that an order that no peer holds is not asked about
-    // endlessly.
-    let missed: Vec<Hash> = agenda.refused.iter().take(MAX_MISSED).copied().collect();
-    agenda.refused.retain(|order| missed.binary_search(order).is_err());
-    // Clearing bounds the memory, and only means that peers are asked again.
-    if agenda.holders.len() > REFUSED {
-        agenda.holders.clear();
-        agenda.former.clear();
-    }
-    if now.steady >= agenda.wanted_until {
-        agenda.wanted.clear();
-    }
     let compares_clocks = std::mem::take(&mut agenda.put_off);
-    if waiting.is_empty() && missed.is_empty() && !compares_clocks {
+    if waiting.is_empty() && !compares_clocks {
         return Ok(settled);
     }
     // A fresh nonce makes every report younger than this question.
@@ -433,7 +311,7 @@ fn ask(core: &Core, agenda: &mut Agenda) -> Result<Vec<Due>, RecordError> {
     let mut due: Vec<DueKey> = waiting.iter().map(key).collect();
     // The canonical encoding requires the keys in order.
     due.sort_by(|a, b| a.key.cmp(&b.key));
-    let inquiry = Inquiry { node: core.index(), nonce, due, missed };
+    let inquiry = Inquiry { node: core.index(), nonce, due, missed: Vec::new() };
     let begun = now.steady;
     let reports = BTreeMap::new();
     agenda.open = Some(OpenInquiry { inquiry, begun, compares_clocks, waiting, reports });

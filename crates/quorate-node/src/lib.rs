@@ -18,6 +18,7 @@
 mod access;
 mod api;
 mod archive;
+mod authority;
 mod canaries;
 mod ceremonies;
 mod chains;

@@ -1,17 +1,16 @@
 //! Verifies orders, and applies each once and in sequence.
 
-mod age;
 mod digests;
 mod effects;
 mod list;
 
-pub(crate) use age::check_age;
 pub(crate) use digests::{DigestCache, digests};
-pub(crate) use effects::apply;
+pub(crate) use effects::{apply, next_sequence, reload};
 pub(crate) use list::{PAGE_BYTES, head_orders, heads, list, list_filtered};
 
 use crate::{
     access,
+    authority::{admission, answers, values},
     core::Core,
     exports, forks,
     locks::Subject,
@@ -24,7 +23,9 @@ use quorate_ceremony::{
     fault::OTHER_PUBLIC_KEY,
 };
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{ChainId, Format, Hash, OrderError, Revised, SignedOrder, VerifiedOrder};
+use quorate_types::{
+    ChainId, Format, Hash, OrderError, Revised, SignedOrder, VerifiedOrder, authority::Holds,
+};
 
 /// The result of submitting a valid order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,42 +36,28 @@ pub(crate) enum Applied {
     Before,
 }
 
-/// The kind of caller that delivers an order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum By {
-    /// A coordinator or operator of the newest roster, or the node's administrator. These deliver
-    /// orders that other nodes have applied.
-    Conductor,
-    /// Any other caller, including strangers.
-    Anybody,
-}
-
-/// Applies an order that a conductor brings, as [`submit_by`].
-pub(crate) fn submit(core: &Core, bytes: &[u8]) -> Result<(Applied, Hash), Fault> {
-    submit_by(core, bytes, By::Conductor)
-}
-
 /// Applies an order: durable, and in the audit log, when this returns. Blocks.
 ///
 /// The signatures authenticate an order, so anybody may deliver it.
-pub(crate) fn submit_by(core: &Core, bytes: &[u8], by: By) -> Result<(Applied, Hash), Fault> {
+pub(crate) fn submit(core: &Core, bytes: &[u8]) -> Result<(Applied, Hash), Fault> {
     let order = read(core, bytes)?;
-    Ok((submit_verified(core, &order, by)?, order.hash()))
+    Ok((submit_verified(core, &order)?, order.hash()))
 }
 
 /// Locks the subjects of an order that [`read`] has verified, and applies it.
-pub(crate) fn submit_verified(
-    core: &Core,
-    order: &VerifiedOrder,
-    by: By,
-) -> Result<Applied, Fault> {
+pub(crate) fn submit_verified(core: &Core, order: &VerifiedOrder) -> Result<Applied, Fault> {
     // The lock lasts from check to commit, so two orders cannot both follow one head.
     let _held = core.locks.hold(subjects(order).collect());
-    if is_applied(core, order, by)? {
+    if is_settled(core, order)? {
         return Ok(Applied::Before);
     }
-    apply(core, &[order])?;
-    Ok(Applied::Now)
+    let applied = match order.order().action.revises() {
+        Some((subject, _)) => values::submit(core, &subject, order),
+        None if may_apply(core, order)? => apply(core, &[order]).map(|()| Applied::Now),
+        None => Ok(Applied::Before),
+    };
+    // Even a refused key state can block a deletion.
+    applied.inspect_err(|_| core.inquiries.note_refused(core, order))
 }
 
 /// Applies orders like [`submit`], with as few commits as possible. Returns their results in the
@@ -78,24 +65,33 @@ pub(crate) fn submit_verified(
 pub(crate) fn submit_all(core: &Core, items: &[Vec<u8>]) -> Vec<Result<(), Fault>> {
     // Verify the signatures before taking the locks, so that invalid orders block nothing.
     let orders: Vec<_> = items.iter().map(|bytes| read(core, bytes)).collect();
-    let subjects = orders.iter().flatten().flat_map(subjects).collect();
-    let _held = core.locks.hold(subjects);
+    let chained = orders.iter().flatten().filter(|order| order.order().chain().is_some());
+    let held = core.locks.hold(chained.flat_map(subjects).collect());
     let mut results: Vec<Result<(), Fault>> = Vec::with_capacity(items.len());
     let mut group = CommitGroup::default();
     for (at, order) in orders.iter().enumerate() {
         results.push(order.as_ref().map(drop).map_err(Clone::clone));
-        let Ok(order) = order else { continue };
+        let Some(order) = order.as_ref().ok().filter(|o| o.order().chain().is_some()) else {
+            continue;
+        };
         // Apply the pending group first, so that this order is checked against its result.
         if !group.takes(order) {
             group.apply(core, &mut results);
         }
-        match is_applied(core, order, By::Conductor) {
+        match is_settled(core, order).and_then(|is| Ok(is || !may_apply(core, order)?)) {
             Ok(true) => {}
             Ok(false) => group.push(at, order),
             Err(fault) => results[at] = Err(fault),
         }
     }
     group.apply(core, &mut results);
+    drop(held);
+    // Orders outside the chains come last, since they may be about a key that one above creates.
+    for (order, result) in orders.iter().zip(&mut results) {
+        if let Some(order) = order.as_ref().ok().filter(|o| o.order().chain().is_none()) {
+            *result = submit_verified(core, order).map(drop);
+        }
+    }
     results
 }
 
@@ -132,18 +128,6 @@ pub(crate) fn read(core: &Core, bytes: &[u8]) -> Result<VerifiedOrder, Fault> {
     VerifiedOrder::verify(&core.cluster(), &signed).map_err(|e| order_fault(&e))
 }
 
-/// Returns whether the order is already applied and logged. `Ok(false)` means that it may be
-/// applied now.
-fn is_applied(core: &Core, order: &VerifiedOrder, by: By) -> Result<bool, Fault> {
-    still_counts(core, order)?;
-    let holds = check(core, order, by);
-    if let Err(fault) = &holds {
-        // Peers may hold the order, and even a refused key state can block a deletion.
-        core.inquiries.note_refused(core, order, fault);
-    }
-    holds
-}
-
 /// Refuses an order whose roster was discarded while the order waited for its lock. As the head of
 /// a chain it would no longer verify.
 pub(crate) fn still_counts(core: &Core, order: &VerifiedOrder) -> Result<(), Fault> {
@@ -153,20 +137,25 @@ pub(crate) fn still_counts(core: &Core, order: &VerifiedOrder) -> Result<(), Fau
     Err(order_fault(&OrderError::Roster(order.order().roster_version)))
 }
 
-fn check(core: &Core, order: &VerifiedOrder, by: By) -> Result<bool, Fault> {
-    let hash = order.hash();
+/// Returns whether the order is already applied and logged, whatever its age.
+fn is_settled(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
+    still_counts(core, order)?;
     // A verdict against an order counts even if the order arrives for the first time.
-    if let Some(fault) = forks::fell(core, &hash)? {
+    if let Some(fault) = forks::fell(core, &order.hash())? {
         return Err(fault);
     }
-    if forks::holds(core, &hash)? {
+    let holds = answers::holds(core, &order.hash()).map_err(|e| e.fault(core))?;
+    if holds == Holds::Whole {
         // The earlier call may have failed between commit and audit entry.
         unlogged::settle(core)?;
-        return Ok(true);
     }
-    // Check the age only now, so that repeating an applied order succeeds at any time.
-    check_age(core, order, by)?;
-    fits(core, order)
+    Ok(holds == Holds::Whole)
+}
+
+/// Refuses an order that sets no value and may not be applied. Returns false if it changes nothing.
+fn may_apply(core: &Core, order: &VerifiedOrder) -> Result<bool, Fault> {
+    admission::check(core, order)?;
+    Ok(!fits(core, order)?)
 }
 
 /// Checks an order of acceptable age against the stored state. Returns `true` if it would change
@@ -262,7 +251,7 @@ fn verified_head(core: &Core, chain: &ChainId) -> records::Read<Option<VerifiedO
     head.map(|signed| records::verified(core, &signed)).transpose()
 }
 
-fn order_fault(error: &OrderError) -> Fault {
+pub(crate) fn order_fault(error: &OrderError) -> Fault {
     let kind = match error {
         OrderError::Codec(_) | OrderError::Rule(_) => FaultKind::InvalidArgument,
         OrderError::Signatures { .. } => FaultKind::PermissionDenied,

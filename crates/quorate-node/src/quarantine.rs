@@ -92,6 +92,10 @@ impl Quarantine {
 /// Refuses the use of a key with this threshold while it lacks witnesses. Without a threshold, only
 /// a node that is behind refuses.
 pub(crate) fn check(core: &Core, threshold: Option<Threshold>) -> Result<(), Fault> {
+    if core.authority.seal.is_missing() {
+        let text = format!("in quarantine: {}", crate::authority::seals::MISSING);
+        return Err(Fault::new(FaultKind::Quarantined, text));
+    }
     let findings = lock(&core.quarantine.0);
     // The node counts itself, so a threshold of `t` needs `t − 1` peers.
     let needed = threshold.map_or(0, peers);

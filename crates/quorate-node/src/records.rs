@@ -21,11 +21,11 @@ pub(crate) use orders::{
     put_mark, put_order, verified,
 };
 pub(crate) use ready::load_key;
-pub(crate) use rosters::{delete_roster, follows_from, put_follows_from, put_roster, rosters};
+pub(crate) use rosters::{delete_roster, put_roster, rosters};
 pub(crate) use scan::Scan;
 pub(crate) use versions::{
-    births, count_serving, count_shareless, creations, delete_epochs, delete_serving, epochs,
-    greatest_threshold, newest, newest_order, newest_version, record,
+    births, count_serving, count_shareless, creations, current_committee, delete_epochs,
+    delete_serving, epochs, greatest_threshold, newest, newest_order, newest_version, record,
 };
 
 use crate::core::Core;

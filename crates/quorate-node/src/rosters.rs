@@ -4,6 +4,7 @@
 //! and store. It discards a roster only when operators resolve a fork against it.
 
 use crate::{
+    authority::sweep,
     core::Core,
     forks, orders,
     records::{self, RecordError},
@@ -27,7 +28,7 @@ pub(crate) fn load(core: &Core) -> Result<(), LoadError> {
         }
     }
     // Store the rosters that only the file has, since stored orders may come to name them.
-    keep(core, &core.cluster(), Batch::new()).map_err(|e| LoadError::Store(e.fault(core)))
+    keep(core, &core.cluster()).map_err(|e| LoadError::Store(e.fault(core)))
 }
 
 /// Adopts the file's chain if it has won a fork against the stored one, and no key would be lost.
@@ -83,7 +84,7 @@ fn take(core: &Core, next: Cluster) -> Result<(), Fault> {
     let failed = |e: RecordError| e.fault(core);
     match core.cluster().fork(&next) {
         None => {
-            keep(core, &next, Batch::new()).map_err(failed)?;
+            keep(core, &next).map_err(failed)?;
             // Use the chain only once it is durable, so that no stored order can name a lost
             // roster.
             core.set_cluster(next);
@@ -100,7 +101,7 @@ fn take(core: &Core, next: Cluster) -> Result<(), Fault> {
         }
     }
     core.forget_shareless();
-    Ok(())
+    sweep::settle(core)
 }
 
 /// Switches to the chain that won a fork. Returns the orders that must be applied again.
@@ -110,14 +111,13 @@ fn leave(core: &Core, next: Cluster, fork: &Fork) -> Result<Vec<SignedOrder>, Fa
     let _guard = core.locks.hold_all();
     loses_no_key(core, &next, &fork.here)?;
     // After a crash in here, the winning chain is delivered again and the rest is reverted.
-    let again = forks::take_back(core, &next).map_err(failed)?;
+    let again = forks::take_back(core, &next, |_, order| !forks::is_under(&next, order));
+    let again = again.map_err(failed)?;
     // Reload everything, since an earlier attempt may have failed after reverting some orders.
     let remaining =
         OrderTables::read(&*core.store).and_then(|remaining| remaining.with_grantees(&*core.store));
     let remaining = remaining.map_err(failed)?;
-    // This mark lets `check_age` accept the winning side's orders, which this node has missed.
-    let noted = records::put_follows_from(Batch::new(), next.roster().version);
-    keep(core, &next, noted).map_err(failed)?;
+    keep(core, &next).map_err(failed)?;
     // Memory must now follow the store, so nothing below may fail.
     core.set_cluster(next);
     remaining.install(core);
@@ -145,8 +145,9 @@ fn loses_no_key(core: &Core, next: &Cluster, falls: &Hash) -> Result<(), Fault> 
 /// The most keys that an error names.
 const SHOWN: usize = 5;
 
-/// Commits a batch together with the changes that make the stored chain equal to `cluster`.
-fn keep(core: &Core, cluster: &Cluster, mut batch: Batch) -> Result<(), RecordError> {
+/// Makes the stored chain equal to `cluster`.
+fn keep(core: &Core, cluster: &Cluster) -> Result<(), RecordError> {
+    let mut batch = Batch::new();
     let stored = records::rosters(&*core.store)?;
     for (at, (version, signed)) in (1..).zip(cluster.chain()).enumerate() {
         // Compare the bodies only: the same roster can carry different sets of signatures.

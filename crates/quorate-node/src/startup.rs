@@ -3,9 +3,10 @@
 
 use crate::{
     access,
+    authority::sweep,
     clients::{ClientStatus, Clients},
     core::Core,
-    grantees, home,
+    grantees, home, log_tree,
     orders::{self, Applied},
     records, unlogged, usage,
 };
@@ -28,6 +29,7 @@ pub(crate) fn load(core: &Core) -> Result<(), Fault> {
     // A crash may have come between the commit of an order and its audit entry.
     unlogged::settle(core)?;
     usage::load(core)?;
+    sweep::settle(core)?;
     refill_replay(core)
 }
 
@@ -149,6 +151,7 @@ pub(crate) fn import_bundle(core: &Core, path: &Path) {
 
 /// Applies orders, and logs those that fail without preventing the start.
 fn import(core: &Core, mut left: Vec<(PathBuf, Vec<u8>)>) {
+    vouch_for_founding(core, &left);
     // Files can depend on one another in any sequence, so repeat while a pass makes progress.
     loop {
         let before = left.len();
@@ -165,6 +168,21 @@ fn import(core: &Core, mut left: Vec<(PathBuf, Vec<u8>)>) {
                 tracing::warn!(path = %path.display(), %fault, "an order was not applied");
             }
             return;
+        }
+    }
+}
+
+/// Takes the administrator's word for the orders that expired before this store existed. If all nodes
+/// of a new cluster start late, no peer could vouch for those in its bundle.
+fn vouch_for_founding(core: &Core, files: &[(PathBuf, Vec<u8>)]) {
+    // The first audit entry dates the creation of the store.
+    let first = log_tree::first_entry(core).ok().flatten();
+    let first = first.and_then(|leaf| AuditEntry::from_bytes(&leaf).ok());
+    let Some(begun) = first.filter(|entry| entry.event == Event::Started) else { return };
+    let roster = core.cluster().roster_hash();
+    for order in files.iter().filter_map(|(_, bytes)| orders::read(core, bytes).ok()) {
+        if order.order().expires_at < begun.at && order.order().roster_hash == roster {
+            core.authority.vouched.note(order.hash(), roster, usize::MAX);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::{
     access,
+    authority::values,
     core::Core,
     due::{self, Arrival},
     records::{self, Read, RecordError, get, named, tag},
@@ -14,7 +15,7 @@ use quorate_rpc::{
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
     Action, ChainId, CodecError, Demands, Destroyed, DestroyedReceipt, Format, Hash, KeyName,
-    KeyVersion, Millis, Order, Part, Reader, RefusalReason, SetKeyState, SignedOrder,
+    KeyVersion, Millis, Order, Part, Reader, RefusalReason, Revised, SetKeyState, SignedOrder,
     VerifiedOrder, Writer,
 };
 
@@ -76,7 +77,7 @@ pub(crate) fn refuses(
     if tombstone(store, name)?.is_some() {
         return Ok(Some(RefusalReason::Destroyed));
     }
-    let Some(StateOrder { state, .. }) = held(store, name)? else { return Ok(None) };
+    let state = allowed(store, name)?;
     let disabled = state.disabled.has(version).then_some(RefusalReason::Disabled);
     // A pending deletion covers all versions, and is the more urgent reason to report.
     Ok(state.deletion.map(|_| RefusalReason::PendingDeletion).or(disabled))
@@ -84,7 +85,17 @@ pub(crate) fn refuses(
 
 /// Returns the conditions under which nodes answer for a key.
 pub(crate) fn demands(store: &dyn Store, name: &KeyName) -> Read<Demands> {
-    Ok(held(store, name)?.map(|held| held.state.demands()).unwrap_or_default())
+    Ok(allowed(store, name)?.demands())
+}
+
+fn allowed(store: &dyn Store, name: &KeyName) -> Read<SetKeyState> {
+    let state = held(store, name)?.map(|held| held.state);
+    values::allowed_state(store, state.unwrap_or_else(|| SetKeyState::initial(name.clone())))
+}
+
+/// Returns whether a key's state has two values, in which case nothing of the key is destroyed.
+pub(crate) fn is_forked(store: &dyn Store, name: &KeyName) -> Read<bool> {
+    Ok(!values::narrowing(store, &Revised::KeyState(name.clone()))?.is_empty())
 }
 
 /// Returns the key that an alias refers to.

@@ -69,12 +69,6 @@ pub(crate) const QUORUM_DAYS: u32 = 30;
 /// The time for which a refused key state blocks a deletion. Peers that hold the state renew it
 /// with every report, so only a state that no node applied lapses.
 pub(crate) const OBJECTION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// The pause before peers are asked again about refused orders. It is long, because some of these
-/// orders will never be held by enough peers.
-pub(crate) const REFUSED_ORDER_RETRY: Duration = Duration::from_secs(3600);
-/// The time for which the node asks coordinators to deliver orders that peers hold. It spans many
-/// visits, but ends if no coordinator can deliver them.
-pub(crate) const REDELIVERY_WINDOW: Duration = Duration::from_secs(60);
 /// The pause between searches for deletions that are postponed too far. The first search waits as
 /// long, so that a machine can set its clock after a start.
 pub(crate) const POSTPONED_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);

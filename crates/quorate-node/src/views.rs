@@ -2,6 +2,7 @@
 //! Signed records can be verified; the rest is only a hint for people.
 
 use crate::{
+    authority::seals,
     clock,
     core::Core,
     exports, life, orders, outlook,
@@ -228,6 +229,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
     let held = quarantine::describe(core, &status);
     // Only one piece of advice is shown, so a serving node's problems are ordered by urgency.
     let detail = match state {
+        "quarantined" if !quarantine::applies(core) => seals::MISSING,
         "quarantined" => held.as_str(),
         "serving" if !core.store.space().allows_writes() => {
             "the disk is full: no use without its audit entry; make room"
@@ -257,7 +259,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
         clock: core.now().wall.0,
         quarantine: match (&status, state) {
             (QuarantineStatus::Behind(behind), _) => behind.split().id(),
-            (QuarantineStatus::Waiting { .. }, "quarantined") => "waiting",
+            (_, "quarantined") => "waiting",
             _ => "",
         }
         .to_owned(),
@@ -271,7 +273,7 @@ pub(crate) fn checkpoint(core: &Core) -> CheckpointResponse {
         quarantined: quarantine::applies(core),
         told: core.quarantine.witnesses().iter().map(|n| u32::from(n.get())).collect(),
         inquiry: core.inquiries.question(core).unwrap_or_default(),
-        lacks: core.inquiries.lacks(),
+        lacks: core.authority.seal.is_missing(),
     }
 }
 

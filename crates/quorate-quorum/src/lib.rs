@@ -11,6 +11,9 @@
 //! * [`OutsideWitness`] asks a witness outside the cluster to cosign a log.
 //! * [`Failover`] finds one of several equivalent servers that answers.
 
+/// Not a stable interface: it serves the other crates of Quorate.
+#[doc(hidden)]
+pub mod authority;
 mod budget;
 pub mod carrier;
 mod custody;

@@ -97,8 +97,7 @@
 //!   of the peer.
 //! * [*quarantine*](Checkpoint): the state of a started node that refuses all uses until enough
 //!   witnesses have confirmed its store.
-//! * [*inquiry*](Inquiry): a node's question to its peers before it destroys a key or accepts an
-//!   old order.
+//! * [*inquiry*](Inquiry): a node's question to its peers before it destroys a key.
 
 pub mod access;
 pub mod action;
@@ -106,6 +105,8 @@ pub mod answer;
 pub mod armor;
 pub mod attested;
 pub mod audit_entry;
+#[doc(hidden)]
+pub mod authority;
 pub mod canary;
 pub mod certificate;
 pub mod checkpoint;

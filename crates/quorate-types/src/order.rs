@@ -7,6 +7,7 @@
 mod create;
 
 use crate::{
+    authority::lineage::is_marked,
     coalition::Ownership,
     codec::{CodecError, Format, Part, Reader, Writer},
     export::ExportKey,
@@ -172,7 +173,8 @@ impl Order {
             }
             Action::Reshare(reshare) => Some(ChainId::Key(reshare.name.clone())),
             Action::RotateKey(rotate) => Some(ChainId::Rotation(rotate.name().clone())),
-            Action::AddClient { .. } => Some(ChainId::Policy),
+            // Each client is a subject of its own. Only released commands chain these orders.
+            Action::AddClient { .. } => (!is_marked(self)).then_some(ChainId::Policy),
             // A revision, or the newest order that the signers saw, gives these their sequence.
             Action::RevokeClient { .. }
             | Action::SetKeyState(_)

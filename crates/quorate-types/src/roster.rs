@@ -161,7 +161,7 @@ pub struct Roster {
     /// The hash of the version before; zeros in the genesis roster.
     pub previous: Hash,
     /// Random bytes that make two genesis rosters with the same content two clusters. Later
-    /// versions repeat them, unless they end a fork ([`crate::roster_fork`]).
+    /// versions repeat them, unless they end a fork ([`crate::roster_fork`]) or carry a seal.
     pub nonce: [u8; 32],
     /// The time of writing, by the operators' clock. For people, and to rank the ends of a fork.
     pub written_at: Millis,

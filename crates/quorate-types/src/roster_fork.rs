@@ -3,7 +3,7 @@
 //! Two rosters with the same predecessor split a cluster: each party keeps the roster that arrived
 //! first and refuses the second. Operators end the fork with the next roster on the side that they
 //! keep. Its nonce is the hash of the abandoned roster; every other roster repeats the genesis
-//! roster's nonce.
+//! roster's nonce, or carries a seal.
 //!
 //! A party on the abandoned side changes to the other chain only if a quorum of the newest
 //! operators that *it* knows has signed that roster too. So each side is given up by its own
@@ -29,8 +29,8 @@ impl Cluster {
     /// Returns the roster that `next` abandons, if `next` ends a fork.
     #[must_use]
     pub fn falls_by(&self, next: &Roster) -> Option<Hash> {
-        // An ordinary roster repeats the genesis nonce. Any other value is an abandoned hash.
-        (next.nonce != self.genesis().nonce).then_some(Hash(next.nonce))
+        // Other rosters repeat the genesis nonce or carry a seal.
+        (next.nonce != self.genesis().nonce && !self.seals(next)).then_some(Hash(next.nonce))
     }
 
     /// Returns the first version in which this chain and another one of the cluster differ, or

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
+#[command(subcommands = super::seal::command())]
 pub enum Cluster {
     /// Create a cluster from its parties' cards, or entirely on this machine
     ///

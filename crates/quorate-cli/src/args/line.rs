@@ -1,6 +1,6 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
-use super::{Cli, Global, ecdsa, elsewhere, examples, ineffective::ineffective, scale};
+use super::{Cli, Global, ecdsa, elsewhere, examples, ineffective::ineffective, scale, seal};
 use crate::{legal, session, timing};
 use clap::{
     Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
@@ -31,6 +31,14 @@ pub struct CommandLine {
     pub ineffective: Vec<String>,
 }
 
+/// The parts of a command line that the released types cannot hold.
+#[derive(Debug)]
+pub(crate) struct Beyond {
+    pub(crate) process: Option<LegalProcess>,
+    /// The arguments of `cluster seal`, which runs in place of [`Cli::command`].
+    pub(crate) seal: Option<seal::ClusterSeal>,
+}
+
 impl CommandLine {
     /// Parses a command line, in which nodes may be given by name or index.
     ///
@@ -39,26 +47,31 @@ impl CommandLine {
     pub async fn read<W: Into<OsString>>(
         words: impl IntoIterator<Item = W>,
     ) -> Result<Self, Error> {
-        Self::read_with_process(words).await.map(|(line, _)| line)
+        match Self::read_whole(words).await? {
+            (_, Beyond { seal: Some(_), .. }) => {
+                Err(Error::raw(ErrorKind::InvalidSubcommand, "only the program has `cluster seal`"))
+            }
+            (line, _) => Ok(line),
+        }
     }
 
-    /// Parses a command line, and also returns the legal process that it states.
-    pub(crate) async fn read_with_process<W: Into<OsString>>(
+    /// Parses a command line, and also returns what [`Cli`] has no place for.
+    pub(crate) async fn read_whole<W: Into<OsString>>(
         words: impl IntoIterator<Item = W>,
-    ) -> Result<(Self, Option<LegalProcess>), Error> {
+    ) -> Result<(Self, Beyond), Error> {
         let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
         // Resolving a name needs the roster, and finding the roster needs `--home`. So a first pass
         // accepts any name as index 0, and a second pass runs only if there was a name.
         let has_names = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&has_names);
-        let (line, process) = parse(&words, move |text: &str| {
+        let (line, beyond) = parse(&words, move |text: &str| {
             index(text).unwrap_or_else(|| {
                 seen.store(true, Ordering::Relaxed);
                 Ok(0)
             })
         })?;
         if !has_names.load(Ordering::Relaxed) {
-            return Ok((line, process));
+            return Ok((line, beyond));
         }
         let roster = roster(&line.cli.global).await;
         parse(&words, move |text: &str| {
@@ -71,7 +84,7 @@ impl CommandLine {
 pub(super) fn parse(
     words: &[OsString],
     node: impl Fn(&str) -> Result<u16, String> + Clone + Send + Sync + 'static,
-) -> Result<(CommandLine, Option<LegalProcess>), Error> {
+) -> Result<(CommandLine, Beyond), Error> {
     let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
     let parsed = command.try_get_matches_from_mut(words);
     let matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
@@ -82,12 +95,18 @@ pub(super) fn parse(
     let ineffective = ineffective(&matches);
     // These options have no field in `Cli`, so read them from the raw matches.
     session::set_journal(matches.get_one("journal").cloned());
-    let process = legal::stated(&matches);
+    session::set_unproven(matches.get_flag("unproven"));
+    let beyond = Beyond { process: legal::stated(&matches), seal: seal::stated(&matches)? };
+    if beyond.seal.is_some() {
+        let command = super::Command::Cluster(super::Cluster::Show);
+        let cli = Cli { global: Global::from_arg_matches(&matches)?, command };
+        return Ok((CommandLine { cli, ineffective }, beyond));
+    }
     let scale = scale::value(&matches);
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     // Some options turn a command into another variant, such as `Sign` into `SignWith`.
     cli.command = ecdsa::apply(scale::apply(cli.command, scale), &matches);
-    Ok((CommandLine { cli, ineffective }, process))
+    Ok((CommandLine { cli, ineffective }, beyond))
 }
 
 /// Describes a contradiction between `--suite` and a stated `--purpose`, if there is one.

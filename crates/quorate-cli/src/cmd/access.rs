@@ -3,7 +3,7 @@
 use crate::{
     args::{Global, KeyGrant, KeyUngrant, OrderOut},
     failure::Failure,
-    ordering::{Fate, make},
+    ordering::{Fate, Revision, Unfinished, revision::in_effect},
     output::Report,
     render,
     session::{self, up_to_date},
@@ -11,8 +11,8 @@ use crate::{
 };
 use quorate_client::{Client, Operator, operator::ClientEntry};
 use quorate_types::{
-    Action, Grantee, GroupName, KeyName, Limits, Millis, Operation, PartyName, Required, SetAccess,
-    ids::parse_public_key,
+    Action, Grantee, GroupName, KeyName, Limits, Millis, Operation, PartyName, Required, Revised,
+    SetAccess, ids::parse_public_key,
 };
 use serde_json::json;
 
@@ -51,7 +51,8 @@ pub async fn grant(global: &Global, args: &KeyGrant) -> Result<Report, Failure> 
     // Whether the command names a condition or limit decides if an expired grant is renewed.
     let names_terms = !(operations.is_empty() && required.is_empty() && claims.is_empty())
         || limits.per_minute.or(limits.per_day).is_some();
-    change(&operator, &args.name, &args.order, |access| {
+    let unfinished = Unfinished::new(global, &format!("grant {}", args.name))?;
+    change(&operator, &args.name, &args.order, unfinished, |access| {
         for to in to {
             // Starting from the old grant keeps a renewal from dropping its conditions and limits.
             let known = access.grants.iter().find(|g| g.to.is(&to)).filter(|_| !args.afresh);
@@ -104,7 +105,8 @@ fn kept_expiry(grant: &quorate_types::KeyGrant, names_terms: bool) -> Option<Mil
 /// Fails for a client or group that has no grant, and when the order is refused.
 pub async fn ungrant(global: &Global, args: &KeyUngrant) -> Result<Report, Failure> {
     let operator = up_to_date(global).await?;
-    change(&operator, &args.name, &args.order, |access| {
+    let command = format!("ungrant {} {:?} {:?}", args.name, args.client, args.group);
+    change(&operator, &args.name, &args.order, Unfinished::new(global, &command)?, |access| {
         let found: Vec<String> =
             access.grants.iter().filter_map(|g| argument_for(args, &g.to)).collect();
         // A mistyped name must not look like a successful withdrawal.
@@ -137,13 +139,20 @@ fn argument_for(args: &KeyUngrant, grantee: &Grantee) -> Option<String> {
 /// Fails if the grants do not verify, or nobody answers.
 pub async fn show(global: &Global, name: &str) -> Result<Report, Failure> {
     let client = session::client(global)?;
-    let current = client.access(name).await?;
+    let mut current = client.access(name).await?;
+    // Operators learn from the nodes themselves what is in effect.
+    let subject = Revised::Access(current.access.name.clone());
+    let effect = in_effect(global, &subject).await;
+    if let Some((Action::SetAccess(access), order)) = effect.value.clone() {
+        (current.access, current.order) = (access, order);
+    }
     let source = match &current.order {
         Some(order) => format!("revision {}, order {}", current.access.revision, order.short()),
         None => "by the order that made its newest version".into(),
     };
     let mut lines = vec![format!("{}: who may use it ({source})", current.access.name)];
     lines.extend(render::access::grants(&current.access, now()));
+    lines.extend(effect.lines.iter().map(|line| format!("  UNPROVEN      {line}")));
     lines.extend(revoked(global, &current.access).await);
     for group in &current.groups {
         lines.push(format!("group {}:", group.name));
@@ -152,6 +161,7 @@ pub async fn show(global: &Global, name: &str) -> Result<Report, Failure> {
     let mut json = render::access::json_of(&current.access);
     // Null means that the key has no access order yet.
     json["order"] = json!(current.order.map(|o| o.to_string()));
+    json["proven"] = json!(effect.value.is_some() && effect.lines.is_empty());
     json["groups"] =
         json!(current.groups.iter().map(render::access::group_json).collect::<Vec<_>>());
     Ok(Report::new(lines.join("\n"), json))
@@ -176,9 +186,10 @@ async fn revoked(global: &Global, access: &SetAccess) -> Vec<String> {
 }
 
 /// Compares an unapplied order with the current grants, if the cluster is reachable.
-pub(super) async fn against(client: &Client, access: &SetAccess) -> Vec<String> {
-    match client.access(access.name.as_str()).await {
-        Ok(current) => render::access::changes(&current.access, access, now()),
+pub(super) async fn against(operator: &Operator, access: &SetAccess) -> Vec<String> {
+    match operator.current(&Revised::Access(access.name.clone())).await.map(|c| c.value) {
+        Ok(Action::SetAccess(current)) => render::access::changes(&current, access, now()),
+        Ok(_) => Vec::new(),
         Err(error) => {
             vec![format!("  changes       unknown: the current grants are unavailable ({error})")]
         }
@@ -190,26 +201,35 @@ async fn change(
     operator: &Operator,
     name: &str,
     out: &OrderOut,
+    unfinished: Unfinished,
     edit: impl FnOnce(&mut SetAccess) -> Result<(), Failure>,
 ) -> Result<Report, Failure> {
     let name = KeyName::new(name).map_err(Failure::usage)?;
-    let client = operator.client();
-    let current = client.access(name.as_str()).await?;
-    if current.order.is_none() {
-        warn_of_others(client, &current.access).await?;
+    let next = Revision::read(operator, &Revised::Access(name.clone()), unfinished).await?;
+    let Action::SetAccess(before) = &next.current.value else {
+        return Err(Failure::new("the grants of a key are another kind of value"));
+    };
+    if before.revision == 0 {
+        warn_of_others(operator.client(), before).await?;
     }
     // The order states all grants, so a node that missed earlier revisions needs only this one.
-    let revision = current.access.revision.saturating_add(1);
-    let mut access = SetAccess { revision, ..current.access.clone() };
-    edit(&mut access)?;
-    let changes = render::access::changes(&current.access, &access, now());
-    // Repeating a command succeeds without adding an order.
-    if access.grants == current.access.grants {
-        let json = json!({ "done": true, "revision": current.access.revision });
-        return Ok(Report::new(format!("the grants of {name} are unchanged"), json));
+    let revision = next.current.next_revision();
+    let mut access = SetAccess { revision, ..before.clone() };
+    let unchanged = json!({ "done": true, "revision": before.revision });
+    if let Err(failure) = edit(&mut access) {
+        next.resume(operator, failure).await?;
+        return Ok(Report::new(
+            format!("the change to the grants of {name} is in effect"),
+            unchanged,
+        ));
     }
-    let head = operator.heads(Some(&name)).await?.key;
-    match make(operator, Action::SetAccess(access.clone()), head, out).await? {
+    let changes = render::access::changes(before, &access, now());
+    // Repeating a command succeeds without adding an order.
+    if access.grants == before.grants && !next.current.is_forked() {
+        next.confirm(operator).await?;
+        return Ok(Report::new(format!("the grants of {name} are unchanged"), unchanged));
+    }
+    match next.order(operator, Action::SetAccess(access.clone()), out).await? {
         Fate::Written(text) => {
             // The order shows only the resulting grants, so append what changes.
             let text = format!("{text}\n{}", changes.join("\n"));

@@ -8,7 +8,7 @@ use crate::{
     args::{Global, OrderOut},
     compose::KnownClient,
     failure::Failure,
-    ordering::{make, report_fate},
+    ordering::{Unfinished, carry_out, life, report_fate, sign},
     output::{Report, table},
     prompt::confirmed,
     render, session,
@@ -65,10 +65,8 @@ pub async fn add_pasted(
     if known.iter().any(|k| k.name.as_ref() == Some(&name) && k.client != client && !k.revoked) {
         return Err(Failure::usage(format!("another client is called {name}; revoke it first")));
     }
-    // Without a key's name, this fetches the head of the policy chain, where clients belong.
-    let heads = operator.heads(None).await?;
-    let action = Action::AddClient { name: name.clone(), client };
-    let fate = make(&operator, action, heads.policy, out).await?;
+    let order = operator.draft_client(name.clone(), client, life(out)).await?;
+    let fate = carry_out(&operator, &order, &sign(&operator, &order)?, out, None).await?;
     Ok(report_fate(fate, format!("client {name} is known; keys can be granted to it")))
 }
 
@@ -92,6 +90,8 @@ pub async fn revoke_asking(
 ) -> Result<Report, Failure> {
     let operator = session::operator(global)?;
     let Lookup { clients: known, is_complete } = Lookup::read(&operator).await?;
+    let unfinished = Unfinished::new(global, &format!("revoke {client}"))?;
+    let done = format!("client {client} is revoked");
     // A revoked client's name may have been reused, and then means the active client.
     let named = known
         .iter()
@@ -100,7 +100,9 @@ pub async fn revoke_asking(
     let key = match named {
         Some(key) => key,
         None if known.iter().any(|k| k.name.as_ref().is_some_and(|n| n.as_str() == client)) => {
-            return Err(Failure::usage(format!("client {client} is already revoked")));
+            let failure = Failure::usage(format!("client {client} is already revoked"));
+            unfinished.resume(&operator, failure).await?;
+            return Ok(Report::new(done, json!({ "done": true })));
         }
         // A client that an issuer admitted appears in no order, so only its key identifies it.
         None => parse_public_key(client).map_err(|_| Failure::usage(unknown(client)))?,
@@ -127,8 +129,10 @@ pub async fn revoke_asking(
     }
     let heads = operator.heads(None).await?;
     let action = Action::RevokeClient { client: key };
-    let fate = make(&operator, action, heads.policy, out).await?;
-    Ok(report_fate(fate, format!("client {client} is revoked")))
+    let order = operator.draft(action, heads.policy, life(out));
+    let signed = sign(&operator, &order)?;
+    let fate = unfinished.note(&signed, carry_out(&operator, &order, &signed, out, None).await)?;
+    Ok(report_fate(fate, done))
 }
 
 fn unknown(client: &str) -> String {

@@ -216,6 +216,7 @@ pub(super) fn roster(args: &ClusterInit, founding: &Founding) -> Result<Cluster,
     // The nonce gives every cluster a different fingerprint, even with the same parties.
     let mut nonce = [0; 32];
     rand::rng().fill_bytes(&mut nonce);
+    let nonce = quorate_types::authority::seal::founding_nonce(nonce);
     let k = u16::try_from(founding.operators.len()).map_err(Failure::usage)?;
     let roster = Roster {
         cluster: party(&args.name)?,

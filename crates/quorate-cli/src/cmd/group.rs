@@ -4,7 +4,7 @@ use super::access::client;
 use crate::{
     args::{Global, Group, Issue, OrderOut},
     failure::Failure,
-    ordering::{make, report_fate},
+    ordering::{Revision, Unfinished, report_fate},
     output::Report,
     render,
     session::{self, up_to_date},
@@ -13,7 +13,8 @@ use crate::{
 use quorate_client::{Home, Operator};
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, GroupMember, GroupName, Issuer, Membership, PartyName, SetGroup, SignedMembership,
+    Action, GroupMember, GroupName, Issuer, Membership, PartyName, Revised, SetGroup,
+    SignedMembership,
     armor::{self, Title},
     ids::parse_public_key,
 };
@@ -24,6 +25,7 @@ use serde_json::json;
 /// # Errors
 /// Fails if a client or group is unknown, or an order is refused.
 pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
+    let unfinished = || Unfinished::new(global, &format!("{command:?}"));
     match command {
         Group::List => list(global).await,
         Group::Add { name, client: clients, order } => {
@@ -31,7 +33,7 @@ pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
             let known = operator.clients().await?;
             let new =
                 clients.iter().map(|text| client(&known, text)).collect::<Result<Vec<_>, _>>()?;
-            change(&operator, name, order, |group| {
+            change(&operator, name, order, unfinished()?, |group| {
                 // Adding an existing member replaces its entry instead of duplicating it.
                 group.members.retain(|m| new.iter().all(|(_, key)| *key != m.client));
                 group
@@ -43,7 +45,7 @@ pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
         }
         Group::Remove { name, client: clients, order } => {
             let operator = up_to_date(global).await?;
-            change(&operator, name, order, |group| {
+            change(&operator, name, order, unfinished()?, |group| {
                 for text in clients {
                     let before = group.members.len();
                     // A member can be given by name or by public key.
@@ -65,7 +67,7 @@ pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
         }
         Group::Issuer { name, key, longest, revoke, order } => {
             let operator = up_to_date(global).await?;
-            change(&operator, name, order, |group| {
+            change(&operator, name, order, unfinished()?, |group| {
                 let (issuer, key) = issuer(group, key)?;
                 let before = group.issuers.len();
                 // Also when adding: naming an issuer again replaces its name and its limit.
@@ -89,19 +91,25 @@ async fn change(
     operator: &Operator,
     name: &str,
     out: &OrderOut,
+    unfinished: Unfinished,
     edit: impl FnOnce(&mut SetGroup) -> Result<(), Failure>,
 ) -> Result<Report, Failure> {
     let name = GroupName::new(name).map_err(Failure::usage)?;
-    let known = operator.groups().await?.into_iter().find(|group| group.name == name);
+    let next = Revision::read(operator, &Revised::Group(name.clone()), unfinished).await?;
+    let Action::SetGroup(before) = &next.current.value else {
+        return Err(Failure::new("a group is another kind of value"));
+    };
     // The order states the whole group, so it starts from the current members and issuers.
-    let mut group = known.unwrap_or_else(|| SetGroup::initial(name));
-    group.revision = group.revision.saturating_add(1);
-    edit(&mut group)?;
+    let mut group = SetGroup { revision: next.current.next_revision(), ..before.clone() };
+    if let Err(failure) = edit(&mut group) {
+        next.resume(operator, failure).await?;
+        let text = format!("the change to group {name} is in effect");
+        return Ok(Report::new(text, json!({ "done": true })));
+    }
     // The canonical encoding requires sorted lists.
     group.members.sort_by_key(|m| m.client);
     group.issuers.sort_by_key(|i| i.key);
-    let head = operator.heads(None).await?.policy;
-    let fate = make(operator, Action::SetGroup(group.clone()), head, out).await?;
+    let fate = next.order(operator, Action::SetGroup(group.clone()), out).await?;
     let mut lines = vec![format!("group {}, revision {}", group.name, group.revision)];
     lines.extend(render::access::group_lines(&group));
     Ok(report_fate(fate, lines.join("\n")))

@@ -6,7 +6,7 @@
 use crate::{
     args::{Global, KeyAble, KeyDelete, KeyDescribe, KeyNamed, KeyRequire, OrderOut},
     failure::Failure,
-    ordering::{Fate, make},
+    ordering::{Fate, Revision, Unfinished},
     output::Report,
     prompt::confirmed,
     render::{
@@ -16,9 +16,9 @@ use crate::{
     session::up_to_date,
     time::now,
 };
-use quorate_client::{CarriedOut, KeyState, Operator};
+use quorate_client::{CarriedOut, Operator};
 use quorate_types::{
-    Action, Demands, Disabled, Hash, KeyName, KeyVersion, Millis, SetKeyState, Tag, TagName,
+    Action, Demands, Disabled, KeyName, KeyVersion, Millis, Revised, SetKeyState, Tag, TagName,
     TagValue, VerifiedOrder,
 };
 use serde_json::json;
@@ -52,8 +52,8 @@ pub async fn disable(global: &Global, args: &KeyAble) -> Result<Report, Failure>
 pub async fn enable(global: &Global, args: &KeyAble) -> Result<Report, Failure> {
     let key = KeyEditor::read(global, &args.name).await?;
     // Success would suggest that the key is saved.
-    if let Some(at) = key.current.state.deletion {
-        return Err(awaits_deletion(&key.current.state.name, at));
+    if let Some(at) = key.before.deletion {
+        return Err(awaits_deletion(&key.before.name, at));
     }
     let mut state = key.next();
     state.disabled = match args.version {
@@ -189,9 +189,13 @@ pub async fn schedule_deletion(global: &Global, args: &KeyDelete) -> Result<Repo
 /// # Errors
 /// Fails if the order is refused.
 pub async fn cancel_deletion(global: &Global, args: &KeyNamed) -> Result<Report, Failure> {
-    let key = KeyEditor::read(global, &args.name).await?;
-    if key.current.state.deletion.is_none() {
-        return Err(Failure::usage(format!("{} is not scheduled for deletion", args.name)));
+    let key = KeyEditor::read_for(global, &args.name, "cancel-deletion").await?;
+    // During a fork, some nodes may still hold a deletion that this value does not show.
+    if key.before.deletion.is_none() && !key.revision.current.is_forked() {
+        let failure = Failure::usage(format!("{} is not scheduled for deletion", args.name));
+        key.revision.resume(&key.operator, failure).await?;
+        let text = format!("{}: its deletion is cancelled", args.name);
+        return Ok(Report::new(text, json!({ "done": true, "revision": key.before.revision })));
     }
     let mut state = key.next();
     state.deletion = None;
@@ -201,14 +205,20 @@ pub async fn cancel_deletion(global: &Global, args: &KeyNamed) -> Result<Report,
 /// A key's current state, with the data needed to order the next one.
 struct KeyEditor {
     operator: Operator,
-    current: KeyState,
+    before: SetKeyState,
+    revision: Revision,
     /// The highest version that is ordered, even if it does not exist yet.
     newest: KeyVersion,
-    head: Hash,
 }
 
 impl KeyEditor {
     async fn read(global: &Global, name: &str) -> Result<Self, Failure> {
+        Self::read_for(global, name, "state").await
+    }
+
+    /// Reads the state for a command that can be continued under this name.
+    async fn read_for(global: &Global, name: &str, command: &str) -> Result<Self, Failure> {
+        let unfinished = Unfinished::new(global, &format!("{command} {name}"))?;
         let operator = up_to_date(global).await?;
         let name = KeyName::new(name).map_err(Failure::usage)?;
         let heads = operator.heads(Some(&name)).await?;
@@ -219,27 +229,31 @@ impl KeyEditor {
         let scheduled = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
         let last = scheduled.and_then(|rotate| KeyVersion::new(rotate.last()));
         let newest = last.map_or(newest, |last| last.max(newest));
-        let current = operator.key_state(&name).await?;
-        Ok(Self { operator, current, newest, head: heads.key })
+        let revision = Revision::read(&operator, &Revised::KeyState(name), unfinished).await?;
+        let Action::SetKeyState(before) = revision.current.value.clone() else {
+            return Err(Failure::new("the state of a key is another kind of value"));
+        };
+        Ok(Self { operator, before, revision, newest })
     }
 
     /// A copy of the current state with the next revision.
     fn next(&self) -> SetKeyState {
-        let revision = self.current.state.revision.saturating_add(1);
-        SetKeyState { revision, ..self.current.state.clone() }
+        SetKeyState { revision: self.revision.current.next_revision(), ..self.before.clone() }
     }
 
     fn version(&self, version: u32) -> Result<KeyVersion, Failure> {
         let version = KeyVersion::new(version).filter(|v| *v <= self.newest);
         version.ok_or_else(|| {
-            Failure::usage(format!("{} has versions 1 to {}", self.current.state.name, self.newest))
+            Failure::usage(format!("{} has versions 1 to {}", self.before.name, self.newest))
         })
     }
 
     async fn order(self, state: SetKeyState, out: &OrderOut) -> Result<Report, Failure> {
-        let before = &self.current.state;
+        let before = &self.before;
         // Repeating a command succeeds without adding an order.
-        if (SetKeyState { revision: before.revision, ..state.clone() }) == *before {
+        let is_same = SetKeyState { revision: before.revision, ..state.clone() } == *before;
+        if is_same && !self.revision.current.is_forked() {
+            self.revision.confirm(&self.operator).await?;
             let text = format!("{} is already in this state", state.name);
             return Ok(Report::new(text, json!({ "done": true, "revision": before.revision })));
         }
@@ -250,7 +264,7 @@ impl KeyEditor {
             return Err(awaits_deletion(&state.name, at));
         }
         let action = Action::SetKeyState(state.clone());
-        match make(&self.operator, action, self.head, out).await? {
+        match self.revision.order(&self.operator, action, out).await? {
             Fate::Written(text) => Ok(Report::new(text, json!({ "done": false }))),
             Fate::Done(CarriedOut::Applied) => {
                 let mut lines = vec![format!("{}: revision {}", state.name, state.revision)];

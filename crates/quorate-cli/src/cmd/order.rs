@@ -17,7 +17,7 @@ use crate::{
     failure::Failure,
     ordering::{
         checks::{fault, outdated},
-        read, submit, write,
+        proof, read, submit, write,
     },
     output::{Report, count},
     render::{self, Before},
@@ -44,7 +44,7 @@ pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
     let (mut lines, mut json) = render::order_after(&order, &cluster, before.as_ref());
     // The order states only the resulting grants. Who gains or loses needs the current ones.
     if let Action::SetAccess(access) = &order.action {
-        lines.extend(access::against(&session::client(global)?, access).await);
+        lines.extend(access::against(&session::operator(global)?, access).await);
     }
     // Only valid signatures of current operators count, whatever else the file holds.
     let valid: Vec<_> = signed
@@ -131,11 +131,15 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
     if let Some(fault) = fault(&order, cluster) {
         return Err(Failure::usage(format!("nothing is signed: {fault}")));
     }
+    // Operators can sign without a network. The submission makes this check in any case.
+    if let Ok(Some(objection)) = proof::objection(&operator, &order).await {
+        return Err(Failure::usage(format!("nothing is signed: {objection}")));
+    }
     let hash = order_hash(cluster.fingerprint(), &signed.0.body);
     let before = before::read(&operator, &session::home(global)?, &order, &hash).await;
     let (mut lines, _) = render::order_after(&order, cluster, before.as_ref());
     if let Action::SetAccess(access) = &order.action {
-        lines.extend(access::against(operator.client(), access).await);
+        lines.extend(access::against(&operator, access).await);
     }
     // Printed even with `--yes`, so that a script's log records what it signed.
     eprintln!("{}", lines.join("\n"));

@@ -1,6 +1,8 @@
 //! `quorate cluster add|remove|replace|endpoint|sign|submit`: creates, signs and submits rosters.
 //! Operators and coordinators are changed in [`super::members`].
 
+mod seal;
+
 use super::{
     bundle,
     plan::stranded,
@@ -8,7 +10,7 @@ use super::{
     schedules::Ending,
 };
 use crate::{
-    args::{Global, Losing, NodeFile, RosterOut},
+    args::{Global, Losing, NodeFile, RosterOut, seal::ClusterSeal},
     destination::protect_input,
     failure::Failure,
     findings::{Known, findings},
@@ -99,6 +101,12 @@ pub async fn endpoint(
     .await
 }
 
+/// Seals the roster without changing it.
+pub(crate) async fn seal(global: &Global, args: &ClusterSeal) -> Result<Report, Failure> {
+    let how = Change { out: &args.how.out, asks: !args.how.yes, may_lose_keys: LOSES_NONE };
+    change_sealing(global, how, Some(args), |_, _| Ok(())).await
+}
+
 /// Adds this operator's signature to a roster that others have written.
 ///
 /// # Errors
@@ -117,6 +125,7 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
     if !yes {
         let mut lines = describe_roster(&follows, &roster);
         lines.extend(Ending::for_roster(&operator, &roster).await.warning());
+        lines.extend(seal::review(&operator, &roster).await);
         eprintln!("{}", lines.join("\n"));
         if !confirmed("Sign this roster? [y/N] ")? {
             return Err(Failure::new("not signed"));
@@ -158,9 +167,12 @@ async fn operator_for(global: &Global, chain: &[SignedRoster]) -> Result<Operato
 }
 
 fn ends_fork(chain: &[SignedRoster]) -> bool {
-    // Rosters repeat the first one's nonce, except for one that resolves a fork.
-    let nonce = |signed: &SignedRoster| Roster::from_bytes(&signed.0.body).ok().map(|r| r.nonce);
-    chain.last().map(nonce) != chain.first().map(nonce)
+    let genesis = Cluster::from_genesis(chain.get(..1).unwrap_or_default()).ok();
+    genesis.zip(last_roster(chain)).is_some_and(|(genesis, last)| genesis.falls_by(&last).is_some())
+}
+
+fn last_roster(chain: &[SignedRoster]) -> Option<Roster> {
+    Roster::from_bytes(&chain.last()?.0.body).ok()
 }
 
 /// Like [`up_to_date`], but fails if this home's key is no longer an operator's.
@@ -204,7 +216,16 @@ impl<'a> Change<'a> {
 /// Applies `edit` to the newest roster, shows the changes, signs, and submits or writes the result.
 pub(super) async fn change(
     global: &Global,
+    how: Change<'_>,
+    edit: impl FnOnce(&Cluster, &mut Roster) -> Result<(), Failure>,
+) -> Result<Report, Failure> {
+    change_sealing(global, how, None, edit).await
+}
+
+async fn change_sealing(
+    global: &Global,
     Change { out, asks, may_lose_keys }: Change<'_>,
+    explicit: Option<&ClusterSeal>,
     edit: impl FnOnce(&Cluster, &mut Roster) -> Result<(), Failure>,
 ) -> Result<Report, Failure> {
     let operator = Arc::new(signer(global).await?);
@@ -224,7 +245,7 @@ pub(super) async fn change(
         before.version.checked_add(1).ok_or_else(|| Failure::new("no version left"))?;
     roster.previous = cluster.roster_hash();
     roster.written_at = now();
-    // If the previous roster resolved a fork, its special nonce must not be inherited.
+    // If the previous roster resolved a fork or has a seal, its nonce must not be inherited.
     roster.nonce = cluster.at(1).map_or(roster.nonce, |(genesis, _)| genesis.nonce);
     roster.check().map_err(Failure::usage)?;
     if !may_lose_keys {
@@ -235,6 +256,10 @@ pub(super) async fn change(
     let mut shown = differences(before, &roster);
     shown.extend(ending.warning());
     shown.extend(new_findings(before, &roster));
+    let removes_node = before.nodes.iter().any(|n| roster.node_by_identity(&n.identity).is_none());
+    let loses_keys = may_lose_keys && removes_node;
+    let leeway = seal::Leeway { explicit, loses_keys, is_written: out.roster_out.is_some() };
+    shown.extend(seal::attach(&operator, &mut roster, leeway).await?);
     let shown = shown.join("\n");
     let asks = asks && (may_lock_out(before, &roster) || std::io::stdin().is_terminal());
     if asks {
@@ -320,6 +345,9 @@ pub(super) async fn submit_chain(
     if ends_fork(chain) {
         operator.end_fork(chain).await?;
     }
+    if let Some(next) = last_roster(chain) {
+        seal::require_stored(operator, &next).await?;
+    }
     let missing = operator.put_rosters(chain).await?;
     let cluster = operator.cluster();
     let roster = cluster.roster();
@@ -329,15 +357,21 @@ pub(super) async fn submit_chain(
         lines.push(format!("not yet at {names}; a coordinator brings it when they are there"));
     }
     lines.extend(ending.iter().flat_map(|ending| ending.next(&cluster)));
+    let before = cluster.roster_at(roster.version - 1).map_or(roster, |(before, _)| before);
+    let (held, unproven) = seal::confirm(operator, before).await;
+    if unproven.is_some() {
+        lines[0] = format!("roster version {} is submitted", roster.version);
+    }
+    lines.extend(held);
     lines.extend(next_steps(known.roster(), roster));
     let json = json!({
-        "done": true,
+        "done": unproven.is_none(),
         "version": roster.version,
         "missing": missing.iter().map(|n| n.get()).collect::<Vec<_>>(),
         "schedules_ended": ending.as_ref().map(Ending::json),
         "rotations_ended": ending.as_ref().map(Ending::versions_json),
     });
-    Ok(Report::new(lines.join("\n"), json))
+    Ok(Report::new(lines.join("\n"), json).ending(unproven))
 }
 
 /// The steps that bring a new roster's new parties into service.

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 use quorate_crypto::{IdentityKey, PublicKey, tdh2::Divisor};
-use quorate_quorum::Failover;
+use quorate_quorum::{Failover, authority};
 use quorate_rpc::{
     Channel, Deadline, DialOptions, Dialer, Fault, MAX_CEREMONY_BYTES, Pipeline, bounded,
     v1::{
@@ -22,7 +22,9 @@ use quorate_rpc::{
         log_client::LogClient, shares_client::SharesClient,
     },
 };
-use quorate_types::{AuditEntry, Endpoint, Format, KeyName, KeyVersion, NodeIndex, Roster};
+use quorate_types::{
+    AuditEntry, Endpoint, Format, KeyName, KeyVersion, NodeIndex, Roster, authority::Seal,
+};
 use std::sync::Arc;
 
 /// The keys on a page: enough for few round trips, and few enough for a short read at a node.
@@ -239,6 +241,22 @@ impl Transport for CoordinatorTransport {
         Box::pin(async move {
             let reading = &Reading::new(&self.statements, deadline).await;
             self.failover.call(deadline, |channel| rosters::fetch(keys(channel), reading)).await
+        })
+    }
+
+    fn seal_part(
+        &self,
+        request: v1::SealRequest,
+        _known: Seal,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async move {
+            let reading = &Reading::new(&self.statements, deadline).await;
+            let call = |channel| {
+                let request = reading.request(request.clone());
+                async move { Ok(authority::client(channel).read_seal(request?).await?.into_inner()) }
+            };
+            Ok(self.failover.call(deadline, call).await?.part)
         })
     }
 

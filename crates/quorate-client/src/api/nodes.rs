@@ -20,7 +20,8 @@ use quorate_rpc::{
     v1::{self, node_client::NodeClient, orders_client::OrdersClient},
 };
 use quorate_types::{
-    KeyName, KeyVersion, NodeEntry, NodeIndex, Roster, SignedRoster, roster::MAX_CHAIN,
+    KeyName, KeyVersion, NodeEntry, NodeIndex, Roster, SignedRoster, authority::Seal,
+    roster::MAX_CHAIN,
 };
 use std::sync::Arc;
 
@@ -187,6 +188,20 @@ impl Transport for NodesTransport {
                 return Err(most_informative(outcome.failures));
             }
             Ok(outcome.answers.into_iter().map(|(_, record)| record).collect())
+        })
+    }
+
+    fn seal_part(
+        &self,
+        request: v1::SealRequest,
+        known: Seal,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async move {
+            let statements = self.statements.for_request(deadline).await;
+            let part = request.part;
+            let is_valid = move |bytes: &[u8]| known.clone().add(part, bytes).is_ok();
+            self.pool.read_seal(&request, &statements, is_valid, deadline).await
         })
     }
 

@@ -2,6 +2,7 @@
 
 use super::{node_index, reading::Reading};
 use crate::{export::SealedShares, import::ImportError, statements::Statements};
+use quorate_quorum::authority;
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, array32, bounded,
     v1::{self, orders_client::OrdersClient},
@@ -229,6 +230,33 @@ impl OrdersApi {
                 .collect(),
             failures: answer.failures.into_iter().map(|f| (f.node, f.reason)).collect(),
         })
+    }
+
+    pub(crate) async fn ask_nodes(
+        &self,
+        request: v1::AskNodesRequest,
+        deadline: Deadline,
+    ) -> Result<v1::AskNodesResponse, Fault> {
+        within(deadline, authority::client(self.channel.clone()).ask(deadline.request(request)?))
+            .await
+    }
+
+    pub(crate) async fn read_seal(
+        &self,
+        request: v1::SealRequest,
+        deadline: Deadline,
+    ) -> Result<Vec<u8>, Fault> {
+        let mut client = authority::client(self.channel.clone());
+        Ok(within(deadline, client.read_seal(deadline.request(request)?)).await?.part)
+    }
+
+    pub(crate) async fn put_seal(
+        &self,
+        request: v1::PutSealRequest,
+        deadline: Deadline,
+    ) -> Result<(), Fault> {
+        let mut client = authority::client(self.channel.clone());
+        within(deadline, client.put_seal(deadline.request(request)?)).await.map(drop)
     }
 
     fn client(&self) -> OrdersClient<Channel> {

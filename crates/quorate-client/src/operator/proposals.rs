@@ -102,7 +102,7 @@ impl Client {
             Selection::Coordinators(self.0.routes.endpoints().to_vec())
         };
         let parties = Parties::new(identity.clone(), selection, self)?;
-        Ok(Operator { identity, client: self.clone(), parties })
+        Ok(Operator { identity, client: self.clone(), parties, is_unproven: false.into() })
     }
 
     async fn usual_committee(&self) -> Result<Committee, Error> {

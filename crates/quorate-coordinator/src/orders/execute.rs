@@ -39,6 +39,9 @@ impl State {
         // The order goes to every node of the roster, not only to the key's committee.
         let mut delivery = self.deliver(order, &self.nodes(), deadline).await;
         self.retry_lagging_nodes(order, &mut delivery, deadline).await;
+        // A node that missed only this call would otherwise stay behind until its next absence.
+        let missed = delivery.failed.iter().filter(|(_, fault)| !fault.kind.is_decision());
+        self.away().extend(missed.map(|(node, _)| *node));
         let at = delivery.applied.len();
         tracing::debug!(order = %order.hash().short(), at, "an order was delivered");
         report.step(delivery.progress("deliver"));

@@ -34,8 +34,18 @@ impl State {
                 Ok(node.heads(deadline.request(request)?).await?.into_inner())
             }
         });
-        let (answered, answers): (Vec<NodeIndex>, Vec<HeadsResponse>) =
-            outcome.await.answers.into_iter().unzip();
+        // A node that lacks the newest roster may have taken an order of former operators.
+        let is_void = |order: &Vec<u8>| {
+            let order = SignedOrder::from_bytes(order).ok();
+            let order = order.and_then(|order| VerifiedOrder::verify(&self.cluster(), &order).ok());
+            order.is_some_and(|order| !self.believes_order(&order))
+        };
+        let mut answers = outcome.await.answers;
+        if self.cluster().sealing_roster().version > 1 {
+            answers
+                .retain(|(_, heads)| !is_void(&heads.key_order) && !is_void(&heads.rotation_order));
+        }
+        let (answered, answers): (Vec<NodeIndex>, Vec<HeadsResponse>) = answers.into_iter().unzip();
         if answers.is_empty() {
             return Err(Fault::unavailable("no node could be asked for its order chains"));
         }

@@ -1,5 +1,5 @@
-//! The catch-ups of a visit. A node gets one when it comes back, when a peer comes back, and when
-//! peers report that they hold orders which it has refused.
+//! The catch-ups of a visit. A node gets one when it comes back, when a peer comes back, when it
+//! lacks its seal, and at long intervals.
 
 use super::{Findings, Visit};
 use crate::{lock::lock, state::State, timing};
@@ -69,8 +69,8 @@ impl Visit {
         }
     }
 
-    /// Carries the node's inquiry to its peers. Returns whether they hold orders that the node
-    /// refused earlier and would now accept.
+    /// Carries the node's inquiry to its peers. Returns whether the node lacks its seal or, in an
+    /// earlier release, orders that they hold.
     pub(super) async fn bring_reports(&self, shown: CheckpointResponse) -> bool {
         if shown.inquiry.is_empty() {
             return shown.lacks;

@@ -1,4 +1,5 @@
-//! Reverts the orders that were given under the losing side of a roster fork.
+//! Reverts the orders that a change of rosters voids: those under the losing side of a fork, and
+//! those of former operators.
 
 use super::kept;
 use crate::{
@@ -41,11 +42,15 @@ pub(crate) fn proven_under_fallen(core: &Core, next: &Cluster) -> Read<BTreeSet<
     Ok(keys)
 }
 
-/// Durably reverts the orders under rosters that `next` lacks. Returns older orders that must be
+/// Durably reverts the orders that fall under the chain `next`. Returns older orders that must be
 /// applied again.
-pub(crate) fn take_back(core: &Core, next: &Cluster) -> Read<Vec<SignedOrder>> {
-    let sorted = sort(core, next)?;
-    let mut steps = Steps { core, batch: Batch::new() };
+pub(crate) fn take_back(
+    core: &Core,
+    next: &Cluster,
+    falls: impl Fn(&Hash, &Order) -> bool,
+) -> Read<Vec<SignedOrder>> {
+    let sorted = sort(core, next, falls)?;
+    let mut steps = Steps::new(core);
     let chains = sorted.fallen.values().filter_map(|fallen| fallen.order.chain());
     // Cut each chain once, however many of its orders are discarded.
     for chain in chains.collect::<BTreeSet<ChainId>>() {
@@ -59,23 +64,27 @@ pub(crate) fn take_back(core: &Core, next: &Cluster) -> Read<Vec<SignedOrder>> {
         steps.add(|batch| forget(core, batch, hash, fallen, &sorted.known))?;
     }
     steps.commit()?;
-    tracing::warn!(orders = sorted.fallen.len(), "reverted the orders of discarded rosters");
+    tracing::warn!(orders = sorted.fallen.len(), "reverted orders that the rosters have voided");
     Ok(again)
 }
 
 /// A batch that commits itself when it grows large.
-struct Steps<'a> {
+pub(crate) struct Steps<'a> {
     core: &'a Core,
     batch: Batch,
 }
 
-impl Steps<'_> {
-    fn add(&mut self, change: impl FnOnce(Batch) -> Read<Batch>) -> Read<()> {
+impl<'a> Steps<'a> {
+    pub(crate) fn new(core: &'a Core) -> Self {
+        Self { core, batch: Batch::new() }
+    }
+
+    pub(crate) fn add(&mut self, change: impl FnOnce(Batch) -> Read<Batch>) -> Read<()> {
         self.batch = change(std::mem::take(&mut self.batch))?;
         if self.batch.len() >= COMMIT_AT { self.commit() } else { Ok(()) }
     }
 
-    fn commit(&mut self) -> Read<()> {
+    pub(crate) fn commit(&mut self) -> Read<()> {
         if !self.batch.is_empty() {
             self.core.store.commit(std::mem::take(&mut self.batch))?;
             self.core.order_digests.forget();
@@ -84,9 +93,9 @@ impl Steps<'_> {
     }
 }
 
-/// The batch length that triggers a commit. The store accepts 4,096 changes at once, and the state
-/// of one key adds about 40.
-const COMMIT_AT: usize = 2048;
+/// The batch length that triggers a commit. The store accepts 4,096 changes and 16 MiB at once;
+/// the state of one key adds about 40 changes, and a record up to 15 KiB.
+const COMMIT_AT: usize = 1024;
 
 /// An order under a discarded roster.
 struct Fallen {
@@ -115,7 +124,7 @@ struct ForkOrder {
     signed: SignedOrder,
 }
 
-fn sort(core: &Core, next: &Cluster) -> Read<Sorted> {
+fn sort(core: &Core, next: &Cluster, falls: impl Fn(&Hash, &Order) -> bool) -> Read<Sorted> {
     let newest = next.roster().written_at;
     let mut sorted = Sorted { newest, ..Sorted::default() };
     for listed in records::all_orders(&*core.store) {
@@ -123,8 +132,8 @@ fn sort(core: &Core, next: &Cluster) -> Read<Sorted> {
         let order = records::parse_order(&signed)?;
         let hash = order_hash(core.fingerprint(), &signed.0.body);
         sorted.newest = sorted.newest.max(order.issued_at);
-        // Orders outside the new chain of rosters fall. Those involved in forks are set aside.
-        if !is_under(next, &order) {
+        // Orders that stay and are involved in forks are set aside.
+        if falls(&hash, &order) {
             sorted.fallen.insert(hash, Fallen { sequence, order });
         } else if kept::is_cut(&*core.store, &hash)?
             || matches!(order.action, Action::ResolveFork(_))

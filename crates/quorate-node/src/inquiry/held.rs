@@ -60,6 +60,7 @@ pub(crate) fn report(core: &Core, inquiry: &[u8]) -> Result<(Vec<u8>, Vec<Vec<u8
             deletes,
         });
     }
+    // Only nodes of earlier releases ask about orders in this way.
     let mut holds = Vec::new();
     for order in inquiry.missed {
         // An order that is stored but was cut from its chain does not count as held.

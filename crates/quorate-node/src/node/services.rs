@@ -8,7 +8,8 @@ use crate::{
 use quorate_rpc::{
     Class, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, ServerBuilder, bounded,
     v1::{
-        audit_server::AuditServer, ceremony_server::CeremonyServer, chains_server::ChainsServer,
+        audit_server::AuditServer, authority_server::AuthorityServer,
+        ceremony_server::CeremonyServer, chains_server::ChainsServer,
         cosigning_server::CosigningServer, custody_server::CustodyServer,
         epochs_server::EpochsServer, log_server::LogServer, lookups_server::LookupsServer,
         node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
@@ -72,6 +73,7 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(ceremony, bounded!(AuthorityServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))

@@ -2,6 +2,7 @@
 
 use crate::{
     access,
+    authority::values,
     clients::ClientStatus,
     core::Core,
     due::Arrival,
@@ -13,7 +14,7 @@ use crate::{
 };
 use quorate_rpc::Fault;
 use quorate_store::Batch;
-use quorate_types::{Action, Event, ImportKey, VerifiedOrder};
+use quorate_types::{Action, Event, ImportKey, Revised, SetGroup, VerifiedOrder};
 use std::sync::atomic::Ordering;
 
 /// Applies checked orders. They are durable and logged when this returns.
@@ -56,16 +57,42 @@ fn commit(core: &Core, orders: &[&VerifiedOrder]) -> Result<Vec<Event>, RecordEr
     {
         tracing::warn!(%error, "not all grants can be read");
     }
-    applied.iter().for_each(|order| update_memory(core, order));
-    applied.iter().for_each(|order| core.inquiries.note_applied(&order.hash()));
+    applied.iter().try_for_each(|order| update_memory(core, order))?;
     Ok(events)
+}
+
+/// Returns the number under which the next order is listed.
+pub(crate) fn next_sequence(core: &Core) -> u64 {
+    // A failed commit leaves a gap in the numbers, which is harmless: they only sort orders.
+    core.order_sequence.fetch_add(1, Ordering::SeqCst) + 1
+}
+
+/// Makes memory follow a committed change of a subject's value.
+pub(crate) fn reload(core: &Core, subject: &Revised) -> records::Read<()> {
+    match subject {
+        // Cached keys contain their grants, so the next request must load the key again.
+        Revised::Access(name) => core.keys.forget(name),
+        Revised::KeyState(name) => {
+            core.keys.forget(name);
+            // Nonces that were drawn under the old state must not outlive it.
+            core.nonces.forget(name);
+            ecdsa::prune(core, Some(name));
+        }
+        Revised::Group(name) => {
+            // If the group cannot be read, it must not keep the members that it has lost.
+            let group = access::group(&*core.store, name);
+            let known = group.as_ref().ok().and_then(Clone::clone);
+            core.groups.set(known.unwrap_or_else(|| SetGroup::initial(name.clone())));
+            group?;
+        }
+    }
+    Ok(())
 }
 
 /// Adds an order and its effects to a batch.
 fn put(core: &Core, batch: Batch, order: &VerifiedOrder) -> records::Read<Batch> {
-    // A failed commit leaves a gap in the numbers, which is harmless: they only sort orders.
-    let sequence = core.order_sequence.fetch_add(1, Ordering::SeqCst) + 1;
-    let batch = records::put_order(batch, order, sequence);
+    let batch = records::put_order(batch, order, next_sequence(core));
+    let batch = values::put_base(&*core.store, batch, order)?;
     Ok(match &order.order().action {
         Action::AddClient { client, .. } => match core.clients.status(client) {
             // A revocation is permanent, in any sequence of arrival.
@@ -91,32 +118,27 @@ fn put(core: &Core, batch: Batch, order: &VerifiedOrder) -> records::Read<Batch>
 }
 
 /// Applies a committed order to the tables and caches in memory.
-fn update_memory(core: &Core, order: &VerifiedOrder) {
+fn update_memory(core: &Core, order: &VerifiedOrder) -> records::Read<()> {
     grantees::know(&core.clients, &order.order().action);
     match &order.order().action {
         Action::CreateKey(create) | Action::ImportKey(ImportKey { create, .. }) => {
             core.keys.forget(&create.name);
         }
-        Action::ExportKey(_) => {}
-        // Cached keys contain their grants, so the next request must load the key again.
-        Action::SetAccess(access) => core.keys.forget(&access.name),
-        Action::SetGroup(group) => core.groups.set(group.clone()),
+        Action::ExportKey(_)
+        | Action::SetAccess(_)
+        | Action::SetGroup(_)
+        | Action::SetKeyState(_) => {}
         Action::Reshare(reshare) => core.keys.forget(&reshare.name),
         Action::RotateKey(rotate) => core.keys.forget(rotate.name()),
         Action::AddClient { client, .. } => core.clients.add(*client),
         Action::RevokeClient { client } => core.clients.revoke(*client),
-        Action::SetKeyState(state) => {
-            core.keys.forget(&state.name);
-            // Nonces that were drawn under the old state must not outlive it.
-            core.nonces.forget(&state.name);
-            ecdsa::prune(core, Some(&state.name));
-        }
         Action::ResolveFork(fork) => {
             if let Some(name) = fork.chain.key() {
                 core.keys.forget(name);
             }
         }
     }
+    order.order().action.revises().map_or(Ok(()), |(subject, _)| reload(core, &subject))
 }
 
 const fn action_name(action: &Action) -> &'static str {

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     access,
+    authority::{sweep::is_held, values::allowed_access},
     core::Core,
     forks,
     keys::{MAX_SERVED, ReadyKey, Share},
@@ -36,7 +37,13 @@ fn find_key(core: &Core, name: &KeyName, version: KeyVersion) -> Read<Option<Rea
     let record = record(store, name, version)?;
     let frozen = store.get(Tree::Records, &named(tag::FROZEN, name))?.is_some();
     // Find the creating order: in the record, else in the active epoch, else in a chain.
-    let active = epochs.active.as_ref().map(|a| &a.order).filter(|o| counts(core, o));
+    let mut active = epochs.active.as_ref().filter(|a| record.is_none() && counts(core, &a.order));
+    if let Some(certificate) = active.map(|active| &active.certificate)
+        && (is_held(store, &certificate.hash())? || is_held(store, &certificate.public.order)?)
+    {
+        active = None;
+    }
+    let active = active.map(|active| &active.order);
     let creation = match record.as_ref().map(|r| &r.order).or(active) {
         Some(order) => Some(order.clone()),
         None => pending_creation(store, name, version)?,
@@ -44,9 +51,11 @@ fn find_key(core: &Core, name: &KeyName, version: KeyVersion) -> Read<Option<Rea
     let Some(order) = creation else { return Ok(None) };
     let order = verified(core, &order)?;
     let Some(create) = order.create_key_of(version).map(Cow::into_owned) else { return Ok(None) };
-    let access = access::held(store, name)?;
     // Until the first access order, the grants of the creating order apply.
-    let access = access.unwrap_or_else(|| SetAccess::of_birth(&create, order.order().issued_at));
+    let access = match access::held(store, name)? {
+        Some(access) => access,
+        None => allowed_access(store, SetAccess::initial(&create, order.order().issued_at))?,
+    };
     let refuses = states::refuses(store, name, version)?;
     let mut shares = Vec::new();
     // Shares that must never be used are not even loaded into memory.

@@ -22,16 +22,3 @@ pub(crate) fn put_roster(batch: Batch, version: u32, roster: &SignedRoster) -> B
 pub(crate) fn delete_roster(batch: Batch, version: u32) -> Batch {
     batch.delete(Tree::Orders, tagged(tag::ROSTER, &version.to_be_bytes()))
 }
-
-/// Returns the roster version at which this node left a discarded chain. It could apply no order of
-/// the winning chain before that.
-pub(crate) fn follows_from(store: &dyn Store) -> Read<Option<u32>> {
-    let Some(bytes) = store.get(Tree::Orders, &[tag::FOLLOWS_FROM])? else { return Ok(None) };
-    let version = <[u8; 4]>::try_from(&bytes[..]).map(u32::from_be_bytes);
-    version.map(Some).map_err(|_| RecordError::Damaged("version after a fork"))
-}
-
-/// Stores the version that [`follows_from`] returns.
-pub(crate) fn put_follows_from(batch: Batch, version: u32) -> Batch {
-    batch.put(Tree::Orders, vec![tag::FOLLOWS_FROM], version.to_be_bytes().to_vec())
-}

@@ -37,8 +37,18 @@ tags! {
     FIRST_ENTRY = 20,
     /// `version u32` → the `SignedRoster`.
     ROSTER = b'r',
-    /// The tag alone → the roster version u32 at which this node left a discarded chain.
-    FOLLOWS_FROM = b'F',
+
+    // Seals. Earlier releases also wrote the tag `F`, which nothing reads.
+    /// `nonce ‖ part u32` → that part of the seal which a roster's nonce names.
+    SEAL = 48,
+    /// The tag alone → the nonces of the stored seals, oldest first.
+    SEALS = 49,
+    /// The tag alone → the nonce of the seal by which the store was swept last.
+    SWEPT = 50,
+    /// `hash of an order or a certificate` → the nonce of the seal that put it aside.
+    HELD = 51,
+    /// `subject` → the `Narrowing` orders of its value, while there are any.
+    NARROWING = 52,
 
     // Forks
     /// `order hash` → a `SignedOrder` whose place another order has, as evidence.
@@ -47,7 +57,7 @@ tags! {
     OPEN_FORK = b'y',
     /// `order hash` → 1 (stays) or 2 (falls) ‖ the hash of the resolving order.
     VERDICT = b'w',
-    /// `order hash` → 1, if the order was applied and later cut from its chain.
+    /// `order hash` → 1, if the order is stored and does not hold: it was cut, or only narrows.
     CUT_ORDER = b'z',
 
     // Access
@@ -109,6 +119,10 @@ tags! {
     BIRTH = b'r',
     /// `key name ‖ 0 ‖ version u32` → the `KeyRecord` of the newest epoch after a reshare.
     NEWEST = b'n',
+    /// As [`BIRTH`], for a version that a seal has put aside.
+    HELD_BIRTH = 48,
+    /// As [`NEWEST`], for a version that a seal has put aside.
+    HELD_NEWEST = 49,
     /// `key name` → `Frozen`, the evidence that another process uses this identity.
     FROZEN = b'f',
     /// `key name ‖ 0 ‖ version u32 ‖ number u64` → the `Attempt`.

@@ -154,7 +154,7 @@ pub(crate) fn greatest_threshold(store: &dyn Store) -> Read<Option<Threshold>> {
 }
 
 /// Returns the current committee of the key version that a [`version_key`] with any tag names.
-fn current_committee(store: &dyn Store, key: &[u8]) -> Read<Option<Committee>> {
+pub(crate) fn current_committee(store: &dyn Store, key: &[u8]) -> Read<Option<Committee>> {
     // The newest record takes precedence, since a reshare can change the committee.
     for tag in [tag::NEWEST, tag::BIRTH] {
         if let Some(record) =

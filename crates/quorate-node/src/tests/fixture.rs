@@ -1,6 +1,7 @@
 //! A cluster in memory: three nodes, two needed, three operators of whom two sign.
 
 use crate::{
+    authority::{admission, answers},
     ceremonies,
     clock::{Clock, Now},
     core::{Core, CoreLimits},
@@ -220,6 +221,21 @@ pub(crate) struct World {
     pub(crate) record: Option<KeyRecord>,
 }
 
+/// Carries acknowledgements from peers to a node, as a coordinator does.
+pub(crate) fn vouch<'a>(
+    node: &Core,
+    peers: impl Iterator<Item = &'a Core> + Clone,
+    orders: &[Hash],
+) {
+    for orders in orders.chunks(authority::query::MAX_ORDERS) {
+        let about = authority::About::Orders(orders.to_vec(), authority::query::Committees::None);
+        let query = authority::Query { nonce: [9; 32], about }.to_bytes();
+        let answers = peers.clone().flat_map(|peer| answers::answer(peer, &query).unwrap().answers);
+        let answers = answers.collect();
+        admission::vouch(node, &quorate_rpc::v1::VouchRequest { query, answers }).unwrap();
+    }
+}
+
 pub(crate) fn roster() -> Roster {
     let places = [("Alpenhost", "CH"), ("Nordic", "IS"), ("Hanse", "DE")];
     let node = |i: u16| NodeEntry {
@@ -319,6 +335,11 @@ impl World {
             }
             inquiry::accept_reports(core, &[report]).unwrap();
         }
+    }
+
+    /// Shows node `i` what these peers acknowledge about some orders.
+    pub(crate) fn vouch(&self, i: usize, peers: &[usize], orders: &[Hash]) {
+        vouch(&self.nodes[i].core, peers.iter().map(|peer| &*self.nodes[*peer].core), orders);
     }
 
     /// Creates a key for client 50 in a ceremony, and adds clients 50 and 51.

@@ -331,69 +331,41 @@ fn expired_orders_that_peers_hold_are_accepted() {
         assert!(dead.message.contains("it has expired"), "{dead}");
     }
     let core = &world.nodes[0].core;
-    destroy::sweep(core).unwrap();
-    world.report_to(0);
-    assert!(core.inquiries.lacks());
+    world.vouch(0, &[1, 2], &[first.hash(), next.hash(), unheard.hash()]);
     for order in [&first, &next] {
         assert_eq!(submit(&world, 0, order.signed()), Ok(Applied::Now));
         assert_eq!(core.clients.status(&public(53)).is_some(), order.hash() == next.hash());
     }
     assert_eq!(core.clients.status(&public(52)), Some(ClientStatus::Known));
-    assert!(!core.inquiries.lacks());
     // An order that expired before any node applied it remains refused.
     assert!(submit(&world, 0, unheard.signed()).is_err());
 }
 
-/// A key that all three nodes use together: two peers must hold what a node takes from them.
 #[test]
-fn missed_orders_are_asked_about_hourly() {
+fn expired_order_needs_a_threshold_of_peers() {
     let world = World::with_key();
-    world.give_birth(&world.create_for(3, "vault", 1, Hash::default()));
-    let core = &world.nodes[0].core;
-    let missed = world.add(52);
-    for i in [1, 2] {
-        assert_eq!(submit(&world, i, missed.signed()), Ok(Applied::Now));
-    }
-    let at = world.clock.now().wall.plus(8 * DAY);
-    assert_eq!(submit(&world, 0, &state(&world, 1, Some(at))), Ok(Applied::Now));
-    world.clock.pass(40 * DAY);
-    assert!(submit(&world, 0, missed.signed()).is_err());
-    // Node 3 is away for the first hours, and the deletion keeps node 1 asking.
-    let mut asked = 0;
-    for _ in 0..(2 * 3600 / 41) {
-        destroy::sweep(core).unwrap();
-        let question = core.inquiries.question(core).unwrap();
-        asked += Inquiry::from_bytes(&question).unwrap().missed.len();
-        let report = inquiry::report(&world.nodes[1].core, &question).unwrap().0;
-        inquiry::accept_reports(core, &[report]).unwrap();
-        world.clock.pass(11_000);
-        destroy::sweep(core).unwrap();
-        world.clock.pass(30_000);
-    }
-    assert_eq!(asked, 2, "at once, and after an hour");
-    assert!(submit(&world, 0, missed.signed()).is_err());
-    world.clock.pass(3_600_000);
-    world.destroy(0).unwrap();
-    assert!(core.inquiries.lacks());
-    assert_eq!(submit(&world, 0, missed.signed()), Ok(Applied::Now));
-}
-
-#[test]
-fn order_with_few_holders_is_queried_again() {
-    let world = World::with_key();
-    world.give_birth(&world.create_for(3, "vault", 1, Hash::default()));
     let missed = world.add(52);
     assert_eq!(submit(&world, 1, missed.signed()), Ok(Applied::Now));
     let late = world.clock.now().wall.plus(2 * DAY);
     world.clock.jump_to(late.0);
+    // One peer counts once, however often its answer is delivered.
+    world.vouch(0, &[1, 1, 2], &[missed.hash()]);
     assert!(submit(&world, 0, missed.signed()).is_err());
-    world.destroy(0).unwrap();
     // Node 3 had a clock that was behind, and took it meanwhile.
     world.clock.jump_to(START);
     assert_eq!(submit(&world, 2, missed.signed()), Ok(Applied::Now));
     world.clock.jump_to(late.0);
-    assert!(submit(&world, 0, missed.signed()).is_err());
-    world.clock.pass(3_601_000);
-    world.destroy(0).unwrap();
+    world.vouch(0, &[1, 2], &[missed.hash()]);
     assert_eq!(submit(&world, 0, missed.signed()), Ok(Applied::Now));
+}
+
+#[test]
+fn earlier_releases_learn_which_orders_are_held() {
+    let world = World::with_key();
+    let mut missed = vec![world.add(51).hash(), world.add(52).hash()];
+    missed.sort();
+    let inquiry =
+        Inquiry { node: world.nodes[0].core.index(), nonce: [1; 32], due: vec![], missed };
+    let (report, _) = inquiry::report(&world.nodes[1].core, &inquiry.to_bytes()).unwrap();
+    assert_eq!(SignedPeerReport::from_bytes(&report).unwrap().report.holds, [world.add(51).hash()]);
 }

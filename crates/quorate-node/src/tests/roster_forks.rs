@@ -5,7 +5,7 @@ use crate::{
     chains,
     clients::ClientStatus,
     due,
-    orders::{self, Applied, By},
+    orders::{self, Applied},
     records, rosters, states,
 };
 use quorate_crypto::hash::Label;
@@ -112,7 +112,12 @@ fn orders_under_fallen_roster_count_no_more() {
     let stays = longer(&world.cluster, &ended.chain()[1]);
     let missed = world.signed(under(&stays, world.add_order(53, head)), &[101, 102]);
     let missed_hash = VerifiedOrder::verify(&ended, &missed).unwrap().hash();
-    assert!(orders::submit_by(&core(&world), &given[0], By::Conductor).is_err());
+    assert!(orders::submit(&core(&world), &given[0]).is_err());
+    for peer in &world.nodes[1..] {
+        rosters::put(&peer.core, &bytes(&stays)).unwrap();
+        orders::submit(&peer.core, &missed.to_bytes()).unwrap();
+    }
+    world.vouch(0, &[1, 2], &[missed_hash]);
     assert_eq!(orders::submit(&core(&world), &missed.to_bytes()).unwrap().0, Applied::Now);
     for _ in 0..2 {
         let core = core(&world);
@@ -168,11 +173,13 @@ fn former_operators_revoke_nobody() {
         roster.operators = (1..=3).map(operator).collect();
     });
     rosters::put(core, &[others.to_bytes()]).unwrap();
-    let refused = orders::submit_by(core, &revoke, By::Anybody).unwrap_err();
+    let refused = orders::submit(core, &revoke).unwrap_err();
     assert!(refused.message.contains("make a new order"), "{refused}");
     assert_eq!(core.clients.status(&public(50)), None);
-    // A coordinator brings what other nodes have applied: a node may have missed it.
-    assert_eq!(orders::submit_by(core, &revoke, By::Conductor).unwrap().0, Applied::Now);
+    // Unless peers sign that they have applied it: a node may have missed it.
+    let hashes = [1, 2].map(|peer| orders::submit(&world.nodes[peer].core, &revoke).unwrap().1);
+    world.vouch(0, &[1, 2], &hashes);
+    assert_eq!(orders::submit(core, &revoke).unwrap().0, Applied::Now);
 }
 
 #[test]
@@ -186,7 +193,7 @@ fn waiting_order_of_a_discarded_roster_is_refused() {
     let verified = orders::read(core, &fallen.to_bytes()).unwrap();
     let page = chains::linked(core, &[fallen.to_bytes()]).unwrap();
     rosters::put(core, &bytes(&ended)).unwrap();
-    assert!(orders::submit_verified(core, &verified, By::Conductor).is_err());
+    assert!(orders::submit_verified(core, &verified).is_err());
     assert!(chains::follow_verified(core, &page).is_err());
     // The chain goes on.
     let next = signed_under(&world, &ended, world.add_order(53, head));

@@ -5,12 +5,12 @@ use crate::{
     args::Global,
     cmd::pipeline,
     failure::Failure,
-    ordering::warn_of_culprits,
+    ordering::{proof, warn_of_culprits},
     output::{Report, count},
     session,
 };
 use quorate_client::{CarriedOut, Operator};
-use quorate_types::{Action, Hash, ImportKey, KeyName, KeyVersion};
+use quorate_types::{Action, Hash, ImportKey, KeyName, KeyVersion, VerifiedOrder};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
@@ -80,19 +80,28 @@ async fn submit_lane(operator: &Operator, batch: &[OrderFile]) -> Result<Lane, F
             lane.before += 1;
             continue;
         }
+        let named = |failure: Failure| Failure {
+            message: format!("{}: {}", entry.name(), failure.message),
+            ..failure
+        };
+        // The submission reports an order that does not verify.
+        let verified = VerifiedOrder::verify(&operator.cluster(), &entry.signed).ok();
+        if let Some(order) = &verified {
+            proof::admit(operator, order).await.map_err(named)?;
+        }
         let mut blames = Vec::new();
         let outcome = operator.submit(&entry.signed, |p| blames.clone_from(&p.blames)).await;
         // Culprits are named whether or not the order has succeeded.
         warn_of_culprits(operator, &blames);
         // Later orders of the key follow this one, so a failure ends the lane.
-        let outcome = outcome.map_err(|e| {
-            let failure = Failure::from(e);
-            Failure { message: format!("{}: {}", entry.name(), failure.message), ..failure }
-        })?;
+        let outcome = outcome.map_err(|e| named(e.into()))?;
         // A node accepts such an order without a ceremony if nobody conducts one.
         if epoch_of(&entry.order.action).is_some() && outcome == CarriedOut::Applied {
             let text = format!("{}: it was applied, and no share has moved", entry.name());
             return Err(Failure::new(text));
+        }
+        if let Some(order) = verified.filter(|_| outcome == CarriedOut::Applied) {
+            proof::confirm(operator, &order).await.map_err(named)?;
         }
         lane.done += 1;
     }

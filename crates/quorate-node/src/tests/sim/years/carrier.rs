@@ -4,7 +4,7 @@ use super::Years;
 use crate::{
     chains, destroy, inquiry, life, orders,
     quarantine::{self, QuarantineStatus},
-    tests::fixture::TestNode,
+    tests::fixture::{TestNode, vouch},
     witness,
 };
 use quorate_rpc::v1::{FollowChainRequest, ReadChainRequest};
@@ -53,6 +53,10 @@ impl Years {
                 after = next;
             }
         }
+        let verified = all.iter().filter_map(|(_, order)| orders::read(&node.core, order).ok());
+        let hashes: Vec<Hash> = verified.map(|order| order.hash()).collect();
+        let peers: Vec<_> = self.running(at).map(|peer| &*peer.core).collect();
+        vouch(&node.core, peers.into_iter(), &hashes);
         for (_, order) in all {
             let _ = orders::submit(&node.core, &order);
         }
@@ -90,7 +94,5 @@ impl Years {
             }
             inquiry::accept_reports(&node.core, &reports).unwrap();
         }
-        let lacks = node.core.inquiries.lacks();
-        self.nodes[at].lacks |= lacks;
     }
 }

@@ -1,0 +1,267 @@
+//! Reads the value of a subject from the nodes' signed reports, and drafts the orders that build on it.
+
+use super::{Answers, Operator};
+use crate::{error::Error, timing::now};
+use quorate_crypto::PublicKey;
+use quorate_types::{
+    Action, Hash, KeyName, NodeIndex, Order, PartyName, Revised, SetAccess, SetGroup, SetKeyState,
+    VerifiedOrder,
+    authority::{
+        About, Acknowledgement, Effect, Lineage,
+        belief::is_by_newest_operators,
+        lineage::{MAX_MERGED, prefix},
+        meet::{effect, meet},
+        query::{Committees, ValueReport},
+    },
+};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+/// The value of a key's access, a key's state or a group, on which the next order builds.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Current {
+    /// What the subject allows, as the action that would set it. Its revision is the highest in use.
+    pub value: Action,
+    /// The order on which the next one builds; `None` before the first, or without proof.
+    pub base: Option<VerifiedOrder>,
+    /// Orders that fork from the base, or that too few nodes hold. `value` has only what they allow too.
+    pub forks: Vec<VerifiedOrder>,
+    /// Orders that nodes report and that are not believed. The next order dismisses them.
+    pub dismissed: Vec<Hash>,
+    /// The nodes that have signed a report.
+    pub reported_by: Vec<NodeIndex>,
+    /// The number of reports among which one is honest.
+    pub threshold: usize,
+    /// The predecessor of an order as released programs write it, if the value is a party's word.
+    unproven: Option<Hash>,
+}
+
+impl Current {
+    /// Returns the revision of the next order.
+    #[must_use]
+    pub fn next_revision(&self) -> u64 {
+        self.value.revises().map_or(0, |(_, revision)| revision).saturating_add(1)
+    }
+
+    /// Returns whether an order is needed to end a fork, even if it changes nothing.
+    #[must_use]
+    pub fn is_forked(&self) -> bool {
+        !self.forks.is_empty() || !self.dismissed.is_empty()
+    }
+
+    /// Returns why an order that no node holds yet does not fit this value, if it does not.
+    #[must_use]
+    pub fn objection(&self, order: &Order) -> Option<String> {
+        let lineage = Lineage::from_order(order).filter(|_| self.unproven.is_none())?;
+        let base = self.base.as_ref().map(VerifiedOrder::hash).unwrap_or_default();
+        if order.predecessor != base {
+            return Some(format!(
+                "it is stale: order {} has changed the same subject since it was made; make it again",
+                base.short()
+            ));
+        }
+        // Nodes rely on the stated effect, so a drafter must not be able to understate it.
+        let (stated, actual) = (lineage.effect, self.effect(&order.action));
+        let understates = actual.gives && !stated.gives
+            || actual.withdraws && !stated.withdraws
+            || actual.cancels && !stated.cancels;
+        understates
+            .then(|| "it does more than it states against today's value; make it again".into())
+    }
+
+    /// Returns the effect of an action on any node, whichever side of a fork that holds.
+    fn effect(&self, action: &Action) -> Effect {
+        let sides = self.base.iter().chain(&self.forks).map(|order| &order.order().action);
+        sides.map(|side| effect(side, action)).fold(effect(&self.value, action), |a, b| Effect {
+            gives: a.gives || b.gives,
+            withdraws: a.withdraws || b.withdraws,
+            cancels: a.cancels || b.cancels,
+        })
+    }
+}
+
+impl Operator {
+    /// Reads the value of a subject. It rests on orders that are believed, and that `t` nodes report
+    /// unless they could still be submitted.
+    ///
+    /// # Errors
+    /// [`Error::Party`]; [`Error::NoQuorum`] if no node signs a report; [`Error::UnknownKey`].
+    pub async fn current(&self, subject: &Revised) -> Result<Current, Error> {
+        if !self.may_ask_nodes().await? {
+            return self.unproven_value(subject).await;
+        }
+        let answers: Answers<ValueReport> =
+            self.ask_nodes(About::Value(subject.clone()), None).await?;
+        if answers.by.is_empty() {
+            return Err(self.too_few(&answers, 1));
+        }
+        let threshold = answers.by.values().map(|report| usize::from(report.threshold)).max();
+        let threshold = threshold.unwrap_or_default();
+        let cluster = self.cluster();
+        let mut believed = BTreeMap::new();
+        for (hash, order) in self.attached_orders(&answers) {
+            let is_about = order.order().action.revises().is_some_and(|(of, _)| of == *subject);
+            if is_about && self.client.0.believes_order(&order).await? {
+                believed.insert(hash, order);
+            }
+        }
+        let reports = |hash: &Hash| answers.by.values().filter(|r| r.base == *hash).count();
+        let is_vouched = |order: &VerifiedOrder| {
+            let is_fresh = order.order().roster_hash == cluster.roster_hash()
+                && order.check_fresh(now()).is_ok();
+            reports(&order.hash()) >= if is_fresh { 1 } else { threshold }
+        };
+        let bases = || believed.values().filter(|order| reports(&order.hash()) > 0);
+        let vouched = bases().filter(|order| is_vouched(order));
+        // Without `t` equal reports, the value that most nodes hold is the safest to narrow.
+        let commonest = bases().max_by_key(|o| (reports(&o.hash()), Reverse(revision(o))));
+        let commonest =
+            commonest.filter(|order| reports(&order.hash()) > reports(&Hash::default()));
+        let base = vouched.max_by_key(|o| (rank(o), reports(&o.hash()))).or(commonest).cloned();
+
+        let mut value = match &base {
+            Some(base) => base.order().action.clone(),
+            None => self.initial_value(subject).await?,
+        };
+        let floor = base.as_ref().map_or(0, revision);
+        let (mut forks, mut dismissed, mut highest) = (Vec::new(), Vec::new(), floor);
+        let named = answers.by.values().flat_map(|r| r.narrowing.iter().chain([&r.base]));
+        let mut named: BTreeSet<Hash> = named.copied().collect();
+        named.retain(|hash| {
+            *hash != Hash::default() && base.as_ref().is_none_or(|b| b.hash() != *hash)
+        });
+        for hash in named {
+            let narrowed = answers.by.values().filter(|r| r.narrowing.contains(&hash)).count();
+            let Some(order) = believed.get(&hash) else {
+                // A node that lacks the newest roster may still report such an order as its base.
+                dismissed.push(hash);
+                continue;
+            };
+            // A lower revision is an ancestor at a node that lags, unless `t` nodes see a fork.
+            if revision(order) < floor && narrowed < threshold {
+                continue;
+            }
+            // Former operators must not be able to use up all revisions.
+            highest = highest.max(revision(order).min(floor.saturating_add(MAX_LEAP)));
+            if is_by_newest_operators(&cluster, order) || narrowed + reports(&hash) >= threshold {
+                value = meet(&value, &order.order().action);
+                forks.push(order.clone());
+            } else {
+                dismissed.push(hash);
+            }
+        }
+        let reported_by = answers.by.keys().copied().collect();
+        let value = with_revision(value, highest);
+        Ok(Current { value, base, forks, dismissed, reported_by, threshold, unproven: None })
+    }
+
+    /// Creates the unsigned order that replaces a value by `action`, which has the next revision.
+    #[must_use]
+    pub fn draft_change(&self, current: &Current, action: Action, life: Duration) -> Order {
+        if let Some(predecessor) = current.unproven {
+            return self.draft(action, predecessor, life);
+        }
+        let sides = current.forks.iter().map(VerifiedOrder::hash);
+        let sides = sides.chain(current.dismissed.iter().copied()).take(MAX_MERGED);
+        let merges = sides.map(|order| prefix(&order)).collect();
+        let lineage = Lineage { effect: current.effect(&action), merges };
+        let predecessor = current.base.as_ref().map(VerifiedOrder::hash).unwrap_or_default();
+        Order { nonce: lineage.to_nonce(rand::random()), ..self.draft(action, predecessor, life) }
+    }
+
+    /// Creates the unsigned order that registers a client. It collides with no order about another.
+    ///
+    /// # Errors
+    /// [`Error::Party`].
+    pub async fn draft_client(
+        &self,
+        name: PartyName,
+        client: PublicKey,
+        life: Duration,
+    ) -> Result<Order, Error> {
+        let action = Action::AddClient { name, client };
+        let order = self.draft(action, self.heads(None).await?.policy, life);
+        // Nodes of an earlier release keep these orders in one chain, which a marked one would fork.
+        let probe =
+            self.ask_nodes::<Acknowledgement>(About::Orders(Vec::new(), Committees::None), None);
+        if !self.may_ask_nodes().await? || probe.await?.has_older_release() {
+            return Ok(order);
+        }
+        let effect = Effect { gives: true, ..Effect::default() };
+        let nonce = Lineage { effect, merges: Vec::new() }.to_nonce(rand::random());
+        Ok(Order { nonce, ..order })
+    }
+
+    /// Returns whether proof is wanted and to be had. A home that is no operator's may still write an
+    /// order for operators to sign.
+    pub(super) async fn may_ask_nodes(&self) -> Result<bool, Error> {
+        self.client.0.ask_roster_once().await?;
+        let is_operator = self.cluster().roster().is_operator(&self.identity.public());
+        Ok(is_operator && !self.accepts_unproven())
+    }
+
+    async fn initial_value(&self, subject: &Revised) -> Result<Action, Error> {
+        Ok(match subject {
+            Revised::KeyState(name) => Action::SetKeyState(SetKeyState::initial(name.clone())),
+            Revised::Group(name) => Action::SetGroup(SetGroup::initial(name.clone())),
+            Revised::Access(name) => {
+                let key = self.client.0.newest_key(name, false).await?;
+                let issued_at = key.verified().order().order().issued_at;
+                Action::SetAccess(SetAccess::initial(key.ordered(), issued_at))
+            }
+        })
+    }
+
+    async fn unproven_value(&self, subject: &Revised) -> Result<Current, Error> {
+        let key: Option<&KeyName> = match subject {
+            Revised::KeyState(name) | Revised::Access(name) => Some(name),
+            Revised::Group(_) => None,
+        };
+        let heads = self.heads(key).await?;
+        let value = match subject {
+            Revised::KeyState(name) => Action::SetKeyState(self.key_state(name).await?.state),
+            Revised::Access(name) => {
+                Action::SetAccess(self.client.access(name.as_str()).await?.access)
+            }
+            Revised::Group(name) => {
+                let known = self.groups().await?.into_iter().find(|group| group.name == *name);
+                Action::SetGroup(known.unwrap_or_else(|| SetGroup::initial(name.clone())))
+            }
+        };
+        Ok(Current {
+            value,
+            base: None,
+            forks: Vec::new(),
+            dismissed: Vec::new(),
+            reported_by: Vec::new(),
+            threshold: 0,
+            unproven: Some(if key.is_some() { heads.key } else { heads.policy }),
+        })
+    }
+}
+
+/// The most revisions by which an order that is not the base can raise the next one.
+const MAX_LEAP: u64 = 1 << 20;
+
+fn revision(order: &VerifiedOrder) -> u64 {
+    order.order().action.revises().map_or(0, |(_, revision)| revision)
+}
+
+/// Ranks orders as nodes do: of two states of one revision, the one that keeps the key is higher.
+fn rank(order: &VerifiedOrder) -> (u64, bool) {
+    (revision(order), order.key_state().is_none_or(|state| state.deletion.is_none()))
+}
+
+fn with_revision(mut value: Action, revision: u64) -> Action {
+    match &mut value {
+        Action::SetAccess(access) => access.revision = revision,
+        Action::SetGroup(group) => group.revision = revision,
+        Action::SetKeyState(state) => state.revision = revision,
+        _ => {}
+    }
+    value
+}

@@ -1,0 +1,377 @@
+//! Drafts the seal of a new roster from the nodes' signed inventories, and stores it at the nodes.
+
+use super::{Answers, Operator, explain};
+use crate::{error::Error, timing::CALL_TIMEOUT};
+use quorate_rpc::{
+    Deadline, FaultKind,
+    v1::{AskNodesRequest, PutSealRequest, SealRequest},
+};
+use quorate_types::{
+    Format, Hash, KeyName, KeyRecord, KeyVersion, NodeIndex, Roster, VerifiedEpoch, VerifiedOrder,
+    authority::{
+        About, Acknowledgement, Query, Seal,
+        belief::{Belief, lineup},
+        proof::stated_effect,
+        query::{Committees, Entry, EpochEntry, Inventory},
+    },
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most pages of one node's inventory: ten years of a monthly refresh of 100,000 keys.
+const MAX_PAGES: usize = 8192;
+/// The most entries that few nodes report and that are examined. A lying node can invent any number.
+const MAX_EXAMINED: usize = 4096;
+
+/// The seal for a new roster, with all that its signers should see.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SealDraft {
+    /// Orders and epochs that too few nodes report, and whose fate the seal decides.
+    pub differences: Vec<Difference>,
+    /// The nodes that signed no inventory.
+    pub silent: Vec<NodeIndex>,
+    /// Keys of which fewer than `t` members signed one.
+    pub short_keys: BTreeSet<KeyName>,
+    seal: Seal,
+}
+
+/// An order or an epoch that the new roster would void unless its seal has it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Difference {
+    /// The hash by which operators name it.
+    pub hash: Hash,
+    /// The order or the epoch.
+    pub what: Disputed,
+    /// The nodes that report it.
+    pub reported_by: Vec<NodeIndex>,
+    /// Whether the seal has it.
+    pub enters: bool,
+}
+
+/// The subject of a [`Difference`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Disputed {
+    /// An order.
+    Order(Box<VerifiedOrder>),
+    /// An epoch of a key version.
+    Epoch(Box<VerifiedEpoch>),
+}
+
+impl SealDraft {
+    /// Returns the nonce of the roster that carries this seal.
+    #[must_use]
+    pub fn nonce(&self) -> [u8; 32] {
+        self.seal.nonce()
+    }
+
+    /// Iterates over the hashes that the seal has.
+    pub fn entries(&self) -> impl Iterator<Item = &Hash> {
+        self.seal.entries()
+    }
+}
+
+/// The nodes that report each entry.
+type Reports = BTreeMap<Entry, Vec<NodeIndex>>;
+
+/// A seal that is being drafted.
+struct Sealing<'a> {
+    next: &'a Roster,
+    previous: &'a Seal,
+    adopts: &'a (dyn Fn(&Hash) -> bool + Sync),
+    threshold: usize,
+    entries: BTreeSet<Hash>,
+    differences: Vec<Difference>,
+}
+
+impl Operator {
+    /// Drafts the seal of the roster `next`. What that roster would not believe enters only if `t`
+    /// nodes report it, if it was sealed before, if it only withdraws, or if `adopts` names it.
+    ///
+    /// # Errors
+    /// [`Error::NoQuorum`] if fewer than `t` nodes answer; [`Error::Invalid`] while a party runs an
+    /// earlier release; [`Error::Party`].
+    pub async fn draft_seal(
+        &self,
+        next: &Roster,
+        adopts: &(dyn Fn(&Hash) -> bool + Sync),
+    ) -> Result<SealDraft, Error> {
+        let (reports, answered) = self.inventories().await?;
+        // Liars can state any threshold, but they are fewer than the true one.
+        let proven = reports.iter().filter_map(|(entry, nodes)| {
+            let threshold = usize::from(entry.epoch.as_ref()?.threshold);
+            (!entry.is_held && nodes.len() >= threshold).then_some(threshold)
+        });
+        let threshold = proven.max().unwrap_or(0).max(2);
+        if answered.by.len() < threshold {
+            return Err(self.too_few(&answered, threshold));
+        }
+        let cluster = self.cluster();
+        let nodes = cluster.roster().nodes.iter().map(|node| node.index);
+        let silent: Vec<NodeIndex> = nodes.filter(|node| !answered.by.contains_key(node)).collect();
+        // If the previous seal is lost, the nodes' reports alone make the new one.
+        let previous = self.whole_seal(cluster.seal()).await.unwrap_or_else(|_| cluster.seal());
+        // Two silent nodes may be all that is left of a committee, whose keys must stay sealed.
+        let kept = previous.entries().filter(|_| silent.len() >= 2).copied().collect();
+        let mut sealing = Sealing {
+            next,
+            previous: &previous,
+            adopts,
+            threshold,
+            entries: kept,
+            differences: Vec::new(),
+        };
+        let mut doubtful = Vec::new();
+        for (entry, nodes) in &reports {
+            if !entry.is_held && (nodes.len() >= threshold || previous.contains(&entry.hash)) {
+                // A lone node may lie about an epoch's lineup, which the previous seal would have.
+                let lineup = entry.epoch.as_ref().map(|epoch| epoch.lineup);
+                sealing.entries.insert(entry.hash);
+                sealing
+                    .entries
+                    .extend(lineup.filter(|l| nodes.len() >= threshold || previous.contains(l)));
+            }
+            if entry.is_held || nodes.len() < threshold {
+                doubtful.push((entry, nodes));
+            }
+        }
+        // Entries that more nodes report go first, so that a liar's inventions are the ones left out.
+        doubtful.sort_by_key(|(_, nodes)| std::cmp::Reverse(nodes.len()));
+        let (epochs, orders): (Vec<_>, Vec<_>) =
+            doubtful.into_iter().partition(|d| d.0.epoch.is_some());
+        self.examine_orders(&mut sealing, &orders).await?;
+        let short_keys = self.examine_epochs(&mut sealing, &epochs, &reports).await?;
+        let seal = Seal::new(&sealing.entries).map_err(|e| Error::Invalid(e.to_string()))?;
+        Ok(SealDraft { differences: sealing.differences, silent, short_keys, seal })
+    }
+
+    /// Stores a seal at the nodes, which must have it before they get its roster.
+    ///
+    /// # Errors
+    /// [`Error::Party`]; [`Error::Invalid`] if no node has it afterwards.
+    pub async fn store_seal(&self, draft: &SealDraft) -> Result<(), Error> {
+        for part in 0..draft.seal.parts() {
+            let content = draft.seal.part(part).unwrap_or_default();
+            let request = &PutSealRequest { nonce: draft.nonce().to_vec(), part, content };
+            let deadline = || Deadline::after(CALL_TIMEOUT);
+            if self.is_single_node() {
+                let pool = self.own_pool()?;
+                pool.put_seal(&pool.indices(), request, deadline()).await;
+                continue;
+            }
+            let put = self.ask_parties(|api| async move {
+                let put = api.put_seal(request.clone(), deadline()).await;
+                put.map_err(|fault| Error::party(&api.party, explain(fault)))
+            });
+            put.await?;
+        }
+        self.sealed_entries(draft.nonce()).await.map(drop)
+    }
+
+    /// Fetches the hashes in the seal that a roster's nonce names.
+    ///
+    /// # Errors
+    /// [`Error::Party`] if no node that answers has it.
+    pub async fn sealed_entries(&self, nonce: [u8; 32]) -> Result<BTreeSet<Hash>, Error> {
+        Ok(self.whole_seal(Seal::named(nonce)).await?.entries().copied().collect())
+    }
+
+    /// Fetches an order that any node has stored, whether it is believed or not.
+    ///
+    /// # Errors
+    /// [`Error::Party`].
+    pub async fn shown_order(&self, hash: &Hash) -> Result<Option<VerifiedOrder>, Error> {
+        let shown = self.ask_nodes::<Acknowledgement>(About::Show(*hash), None).await?;
+        Ok(self.attached_orders(&shown).remove(hash))
+    }
+
+    async fn whole_seal(&self, mut seal: Seal) -> Result<Seal, Error> {
+        while let Some(part) = seal.missing() {
+            let known = &seal.without_pages();
+            let read = self.ask_parties(|api| async move {
+                let request = SealRequest { nonce: known.nonce().to_vec(), part };
+                let bytes = api.read_seal(request, Deadline::after(CALL_TIMEOUT)).await;
+                let bytes = bytes.map_err(|fault| Error::party(&api.party, explain(fault)))?;
+                let checked = known.clone().add(part, &bytes);
+                checked.map_err(|error| Error::coordinator(&api.party, format!("sent {error}")))?;
+                Ok(bytes)
+            });
+            seal.add(part, &read.await?).map_err(|e| Error::Invalid(e.to_string()))?;
+        }
+        Ok(seal)
+    }
+
+    /// Reads all inventories. Also returns the nodes that have signed theirs to the end.
+    async fn inventories(&self) -> Result<(Reports, Answers<Acknowledgement>), Error> {
+        let probe = About::Orders(Vec::new(), Committees::None);
+        let mut answered: Answers<Acknowledgement> = self.ask_nodes(probe.clone(), None).await?;
+        if !self.cluster().has_seal()
+            && (answered.has_older_release() || self.has_older_coordinator(probe).await)
+        {
+            let text = "a node or a coordinator runs an earlier release, which knows no seals";
+            return Err(Error::Invalid(text.into()));
+        }
+        let mut reports = Reports::new();
+        for node in answered.by.keys().copied().collect::<Vec<_>>() {
+            let Some(entries) = self.inventory(node).await? else {
+                answered.by.remove(&node);
+                continue;
+            };
+            entries.into_iter().for_each(|entry| reports.entry(entry).or_default().push(node));
+        }
+        Ok((reports, answered))
+    }
+
+    async fn has_older_coordinator(&self, probe: About) -> bool {
+        let query = Query { nonce: rand::random(), about: probe }.to_bytes();
+        for api in &self.links().orders {
+            // No node has this index, so the coordinator answers at once.
+            let request = AskNodesRequest { query: query.clone(), node: u32::MAX };
+            let asked = api.ask_nodes(request, Deadline::after(crate::timing::PROBE_TIMEOUT)).await;
+            if asked.is_err_and(|fault| fault.kind == FaultKind::Unimplemented) {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn inventory(&self, node: NodeIndex) -> Result<Option<BTreeSet<Entry>>, Error> {
+        let mut entries = BTreeSet::new();
+        let mut cursor = Vec::new();
+        for _ in 0..MAX_PAGES {
+            let mut answers =
+                self.ask_nodes::<Inventory>(About::Inventory(cursor), Some(node)).await?;
+            let Some(page) = answers.by.remove(&node) else { break };
+            entries.extend(page.entries);
+            if page.next.is_empty() {
+                return Ok(Some(entries));
+            }
+            cursor = page.next;
+        }
+        Ok(None)
+    }
+
+    async fn examine_orders(
+        &self,
+        sealing: &mut Sealing<'_>,
+        orders: &[(&Entry, &Vec<NodeIndex>)],
+    ) -> Result<(), Error> {
+        let cluster = self.cluster();
+        // A node that lags reports an old head of a chain, which the others hold and do not list.
+        let hashes: Vec<Hash> = orders.iter().take(MAX_EXAMINED).map(|(e, _)| e.hash).collect();
+        let acknowledged = self.acknowledgements(&hashes).await?;
+        let mut seen = BTreeSet::new();
+        for (entry, nodes) in orders.iter().take(MAX_EXAMINED) {
+            let hash = entry.hash;
+            if acknowledged[&hash].len() >= sealing.threshold && !entry.is_held {
+                sealing.entries.insert(hash);
+            }
+            if sealing.entries.contains(&hash) || !seen.insert(hash) {
+                continue;
+            }
+            let Some(order) = self.shown_order(&hash).await? else { continue };
+            let is_adopted = (sealing.adopts)(&hash);
+            // The new roster believes it anyway, and the seal would only keep it from expiring.
+            if order.is_signed_under(sealing.next) && !is_adopted {
+                continue;
+            }
+            let only_withdraws =
+                !stated_effect(order.order()).gives && order.order().chain().is_none();
+            let is_believed = Belief::new(&cluster, sealing.previous).order(&order);
+            let enters = is_adopted || only_withdraws && is_believed;
+            sealing.entries.extend(enters.then_some(hash));
+            let what = Disputed::Order(Box::new(order));
+            sealing.differences.push(Difference {
+                hash,
+                what,
+                reported_by: nodes.to_vec(),
+                enters,
+            });
+        }
+        Ok(())
+    }
+
+    /// Examines the epochs that few nodes report, and returns the keys with fewer than `t` reports.
+    async fn examine_epochs(
+        &self,
+        sealing: &mut Sealing<'_>,
+        epochs: &[(&Entry, &Vec<NodeIndex>)],
+        reports: &Reports,
+    ) -> Result<BTreeSet<KeyName>, Error> {
+        let cluster = self.cluster();
+        let belief = Belief::new(&cluster, sealing.previous);
+        let mut reporters: BTreeMap<Hash, BTreeSet<NodeIndex>> = BTreeMap::new();
+        for (entry, nodes) in reports.iter().filter(|(entry, _)| entry.epoch.is_some()) {
+            reporters.entry(entry.hash).or_default().extend(nodes);
+        }
+        let mut versions = BTreeSet::<(&KeyName, KeyVersion)>::new();
+        let mut short_keys = BTreeSet::new();
+        let mut lone = 0;
+        for (entry, nodes) in epochs {
+            let Some(EpochEntry { key, version, .. }) = &entry.epoch else { continue };
+            lone += usize::from(nodes.len() == 1);
+            if lone > MAX_EXAMINED || !versions.insert((key, *version)) {
+                continue;
+            }
+            let records = self.shown_epochs(key, *version).await?;
+            let births: Vec<_> =
+                records.iter().filter_map(|e| e.clone().into_birth().ok()).collect();
+            // Births come first, so that each later epoch finds the fate of its own.
+            let later = records.iter().filter(|epoch| !epoch.terms().is_birth());
+            for epoch in births.iter().map(|birth| birth.epoch()).chain(later) {
+                let hash = epoch.record().certificate.hash();
+                let Some(birth) = births.iter().find(|birth| birth.includes(epoch)) else {
+                    continue;
+                };
+                let Some(nodes) = reporters.get(&hash) else { continue };
+                let order = epoch.order();
+                let is_ordered =
+                    sealing.entries.contains(&order.hash()) || order.is_signed_under(sealing.next);
+                let born = birth.record().certificate.hash();
+                let threshold = birth.public().committee.threshold().as_usize();
+                // The threshold of a birth that enters is the key's own, and not this order's.
+                let is_vouched = sealing.entries.contains(&born) && nodes.len() >= threshold;
+                let is_believed = belief.birth(birth) && belief.epoch(birth, epoch);
+                let is_plain = sealing.entries.contains(&hash)
+                    || is_believed
+                        && (is_ordered
+                            || is_vouched
+                            || sealing.entries.contains(&lineup(epoch.public())));
+                let enters = is_plain || (sealing.adopts)(&hash) || (sealing.adopts)(&order.hash());
+                if enters {
+                    sealing.entries.extend([hash, lineup(epoch.public())]);
+                }
+                let holders = reporters.get(&born).map_or(0, BTreeSet::len);
+                let newest = records.iter().filter(|e| birth.includes(e)).max_by_key(|e| e.name());
+                let needed = epoch.public().committee.threshold().as_usize();
+                if is_plain && newest == Some(epoch) && holders < needed {
+                    short_keys.insert(key.clone());
+                }
+                if !is_plain {
+                    let what = Disputed::Epoch(Box::new(epoch.clone()));
+                    let reported_by = nodes.iter().copied().collect();
+                    sealing.differences.push(Difference { hash, what, reported_by, enters });
+                }
+            }
+        }
+        Ok(short_keys)
+    }
+
+    /// Fetches the distinct valid records that nodes have of a key version, held ones too.
+    async fn shown_epochs(
+        &self,
+        key: &KeyName,
+        version: KeyVersion,
+    ) -> Result<Vec<VerifiedEpoch>, Error> {
+        let about = About::ShowRecords(key.clone(), version);
+        let shown = self.ask_nodes::<Acknowledgement>(about, None).await?;
+        let cluster = self.cluster();
+        let records = shown.attached.iter().filter_map(|bytes| KeyRecord::from_bytes(bytes).ok());
+        let epochs = records.filter_map(|record| record.verify_epoch(&cluster).ok());
+        let epochs = epochs.filter(|e| (&e.public().key, e.public().version) == (key, version));
+        let distinct: BTreeMap<Hash, _> =
+            epochs.map(|e| (e.record().certificate.hash(), e)).collect();
+        Ok(distinct.into_values().collect())
+    }
+}

@@ -1,0 +1,88 @@
+//! The `Authority` service, which relays operators' questions and seals to the nodes.
+
+use crate::{readers::Caller, state::State, timing};
+use quorate_rpc::{
+    Deadline, Fault, Peer, array32,
+    v1::{
+        AskNodesRequest, AskNodesResponse, PutSealRequest, PutSealResponse, SealRequest,
+        SealResponse, VouchRequest, VouchResponse, authority_server::Authority,
+    },
+};
+use quorate_types::{
+    Format,
+    authority::{Query, Seal, seal::SUMMARY},
+};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+/// The coordinator's `Authority` service.
+#[derive(Debug, Clone)]
+pub(crate) struct AuthorityService(pub(crate) Arc<State>);
+
+#[tonic::async_trait]
+impl Authority for AuthorityService {
+    async fn ask(
+        &self,
+        request: Request<AskNodesRequest>,
+    ) -> Result<Response<AskNodesResponse>, Status> {
+        let AskNodesRequest { query, node } = request.get_ref();
+        let parsed = Query::from_bytes(query).map_err(|e| Fault::invalid(e.to_string()))?;
+        // The nodes see only the coordinator, so the caller must be checked here.
+        let peer = Peer::from_request(&request);
+        if !peer.is_some_and(|peer| parsed.about.is_open_to(&self.0.cluster(), &peer.key)) {
+            return Err(Fault::denied("nodes answer operators about orders").into());
+        }
+        let deadline = deadline(&request);
+        // A node that hangs must not delay every command. Only readings of all keys get more time.
+        let is_long = parsed.about.reads_all_keys();
+        let deadline = if is_long { deadline } else { deadline.within(timing::HEADS_TIMEOUT) };
+        let mut nodes = self.0.nodes();
+        nodes.retain(|index| *node == 0 || u32::from(index.get()) == *node);
+        Ok(Response::new(self.0.pool.ask_authority(&nodes, query, deadline).await))
+    }
+
+    async fn vouch(&self, _: Request<VouchRequest>) -> Result<Response<VouchResponse>, Status> {
+        Err(Fault::invalid("acknowledgements go to the node that lacks the orders").into())
+    }
+
+    async fn read_seal(
+        &self,
+        request: Request<SealRequest>,
+    ) -> Result<Response<SealResponse>, Status> {
+        let deadline = deadline(&request);
+        self.0.reader(Caller::new(&request), deadline).await?;
+        let SealRequest { nonce, part } = request.into_inner();
+        let nonce = array32("nonce", &nonce).map_err(Fault::from)?;
+        let known = self.0.whole_seal().filter(|seal| seal.nonce() == nonce);
+        if let Some(part) = known.and_then(|seal| seal.part(part)) {
+            return Ok(Response::new(SealResponse { part }));
+        }
+        // The seal of a roster that awaits signatures is at the nodes only.
+        let mut seal = Seal::named(nonce);
+        let mut bytes = self.0.read_part(&seal, SUMMARY, deadline).await?;
+        if part != SUMMARY {
+            seal.add(SUMMARY, &bytes).map_err(|e| Fault::invalid(e.to_string()))?;
+            bytes = self.0.read_part(&seal, part, deadline).await?;
+        }
+        Ok(Response::new(SealResponse { part: bytes }))
+    }
+
+    async fn put_seal(
+        &self,
+        request: Request<PutSealRequest>,
+    ) -> Result<Response<PutSealResponse>, Status> {
+        let peer = Peer::from_request(&request);
+        if !peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key)) {
+            return Err(Fault::denied("operators make seals").into());
+        }
+        let deadline = deadline(&request).within(timing::ROSTER_TIMEOUT);
+        let answers = self.0.pool.put_seal(&self.0.nodes(), request.get_ref(), deadline).await;
+        let whole = answers.iter().filter(|(_, missing)| missing.is_none());
+        let whole = whole.map(|(node, _)| node.get().into()).collect();
+        Ok(Response::new(PutSealResponse { whole, missing: 0 }))
+    }
+}
+
+fn deadline<T>(request: &Request<T>) -> Deadline {
+    Deadline::from_metadata(request.metadata(), timing::ORDER_TIMEOUT).for_collecting()
+}

@@ -1,0 +1,133 @@
+//! Decides how much of an order the node takes, and counts the peers that vouch for late ones.
+
+use crate::{
+    core::Core,
+    orders::order_fault,
+    records::{self, Read},
+    sync::lock,
+};
+use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
+use quorate_types::{
+    Attested, Format, Hash, KeyName, VerifiedOrder,
+    authority::{
+        About, Acknowledgement, Holds, Query,
+        belief::{Belief, is_by_newest_operators},
+        proof::{Admission, admission},
+    },
+    roster::MAX_NODES,
+};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Mutex,
+};
+
+/// The most orders whose acknowledgements are remembered. A coordinator sends them just before the
+/// orders, so forgetting costs one more round.
+const MAX_VOUCHED: usize = 64 * 1024;
+
+/// The number of peers that have acknowledged each order, and the roster in which they were counted.
+#[derive(Default)]
+pub(crate) struct Vouched(Mutex<HashMap<Hash, (Hash, usize)>>);
+
+impl Vouched {
+    pub(crate) fn note(&self, order: Hash, roster: Hash, peers: usize) {
+        let mut counts = lock(&self.0);
+        if counts.len() >= MAX_VOUCHED {
+            counts.clear();
+        }
+        let known = counts.get(&order).filter(|(counted_in, _)| *counted_in == roster);
+        let peers = known.map_or(peers, |(_, known)| peers.max(*known));
+        counts.insert(order, (roster, peers));
+    }
+
+    fn peers(&self, order: &Hash, roster: &Hash) -> usize {
+        let counts = lock(&self.0);
+        counts.get(order).filter(|(counted_in, _)| counted_in == roster).map_or(0, |(_, n)| *n)
+    }
+}
+
+/// Counts the peers that have signed that they applied the orders of a query.
+pub(crate) fn vouch(core: &Core, request: &VouchRequest) -> Result<(), Fault> {
+    let query = Query::from_bytes(&request.query).map_err(|e| Fault::invalid(e.to_string()))?;
+    let About::Orders(orders, _) = query.about else {
+        return Err(Fault::invalid("only a query about orders vouches for them"));
+    };
+    let cluster = core.cluster();
+    let mut signers = BTreeSet::new();
+    let mut counts = vec![0; orders.len()];
+    for bytes in request.answers.iter().take(MAX_NODES) {
+        let Ok(answer) = Attested::<Acknowledgement>::from_bytes(bytes) else { continue };
+        if answer.answers(&request.query, core.fingerprint(), cluster.roster())
+            && signers.insert(answer.node)
+        {
+            for (count, holds) in counts.iter_mut().zip(&answer.body.holds) {
+                *count += usize::from(*holds == Holds::Whole);
+            }
+        }
+    }
+    for (order, peers) in orders.into_iter().zip(counts).filter(|(_, peers)| *peers > 0) {
+        core.authority.vouched.note(order, cluster.roster_hash(), peers);
+    }
+    Ok(())
+}
+
+/// Decides about an order that the node does not hold.
+pub(crate) fn decide(core: &Core, order: &VerifiedOrder) -> Result<Admission, Fault> {
+    let cluster = core.cluster();
+    let peers = core.authority.vouched.peers(&order.hash(), &cluster.roster_hash());
+    // Finding the threshold can read all keys, so it waits for an order that needs it.
+    let is_acknowledged = peers > 0
+        && peers >= threshold(core, order.order().action.key()).map_err(|e| e.fault(core))?;
+    // Earlier releases acknowledge nothing, and a node that joins among them needs their orders.
+    let precedes_node = !cluster.has_seal()
+        && cluster.joined_at(&core.me.identity).is_some_and(|v| order.order().roster_version < v)
+        && is_by_newest_operators(&cluster, order);
+    let seal = core.authority.seal.get();
+    let belief = Belief::new(&cluster, &seal);
+    Ok(admission(&cluster, belief, order, core.now().wall, is_acknowledged || precedes_node))
+}
+
+/// Refuses an order unless the node may take all of it.
+pub(crate) fn check(core: &Core, order: &VerifiedOrder) -> Result<(), Fault> {
+    match decide(core, order)? {
+        Admission::Whole => Ok(()),
+        other => Err(refusal(core, order, other)),
+    }
+}
+
+/// Explains why the node does not take the whole order.
+pub(crate) fn refusal(core: &Core, order: &VerifiedOrder, admission: Admission) -> Fault {
+    let named = order.order().roster_version;
+    let newest = core.cluster().roster().version;
+    let text = match (admission, order.check_fresh(core.now().wall)) {
+        (Admission::Unbelieved, _) => format!(
+            "the order names roster version {named}, its signers are no operators any more, and \
+             the seal of the rosters does not have it; make a new order"
+        ),
+        (_, Err(error)) => return order_fault(&error),
+        (_, Ok(())) => format!(
+            "the order names roster version {named}, the newest known here is {newest}; make a \
+             new order"
+        ),
+    };
+    Fault::new(FaultKind::FailedPrecondition, text)
+}
+
+/// Returns the number of peers among which one is honest: the threshold of the key's newest version,
+/// or else the highest in use. An order never supplies it, since its signers could state any.
+pub(crate) fn threshold(core: &Core, key: Option<&KeyName>) -> Read<usize> {
+    let store = &*core.store;
+    let mut own = None;
+    if let Some(name) = key
+        && let Some(version) = records::newest_version(store, name)?
+    {
+        let record = records::newest(store, name, version)?;
+        let record =
+            record.map_or_else(|| records::record(store, name, version), |r| Ok(Some(r)))?;
+        own = record.map(|record| record.certificate.public.committee.threshold());
+    }
+    let nodes = core.cluster().roster().nodes.len();
+    // A node without shares knows no threshold.
+    let threshold = own.or_else(|| core.greatest_threshold());
+    Ok(threshold.map_or(nodes / 2 + 1, |t| t.as_usize()).min(nodes - 1))
+}

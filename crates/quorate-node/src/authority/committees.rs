@@ -1,0 +1,95 @@
+//! Finds the committees in which a node serves, or to which it has dealt.
+
+use crate::{
+    records::{self, Read, RecordError, Scan, tag},
+    sync::lock,
+};
+use quorate_ceremony::Standing;
+use quorate_store::{Store, Tree};
+use quorate_types::{
+    ChainId, Committee, Format, KeyName, Terms,
+    authority::query::{Committees, MAX_COMMITTEES},
+};
+use std::{
+    collections::HashSet,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+/// The committees of all keys, which take a reading of every record.
+#[derive(Default)]
+pub(crate) struct CommitteeCache {
+    /// Counts changes. It is outside the lock, so that no ceremony waits for a reading.
+    changes: AtomicU64,
+    /// The committees, with the count from before their reading began.
+    latest: Mutex<Option<(u64, Option<Vec<Committee>>)>>,
+}
+
+impl CommitteeCache {
+    /// Must follow each commit that changes the committees of a key.
+    pub(crate) fn forget(&self) {
+        self.changes.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Returns the distinct committees that are asked for; `None` if they are too many.
+    pub(super) fn get(
+        &self,
+        store: &dyn Store,
+        asked: &Committees,
+    ) -> Read<Option<Vec<Committee>>> {
+        match asked {
+            Committees::None => Ok(Some(Vec::new())),
+            Committees::Key(name) => read(store, records::versions_prefix(tag::EPOCHS, name)),
+            Committees::All => {
+                let mut latest = lock(&self.latest);
+                let changes = self.changes.load(Ordering::SeqCst);
+                if let Some((_, known)) = latest.as_ref().filter(|(at, _)| *at == changes) {
+                    return Ok(known.clone());
+                }
+                let committees = read(store, vec![tag::EPOCHS])?;
+                Ok(latest.insert((changes, committees)).1.clone())
+            }
+        }
+    }
+}
+
+/// Reads the committees of the key versions whose record keys begin with `prefix`.
+fn read(store: &dyn Store, prefix: Vec<u8>) -> Read<Option<Vec<Committee>>> {
+    let mut committees = HashSet::new();
+    for record in Scan::new(store, Tree::Records, tag::EPOCHS).after(prefix.clone()) {
+        let (key, bytes) = record?;
+        if !key.starts_with(&prefix) {
+            break;
+        }
+        let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
+        if epochs.serves().next().is_some() {
+            committees.extend(records::current_committee(store, &key)?);
+        }
+        if has_dealt(&epochs) {
+            committees.extend(ordered_committee(store, &key)?);
+        }
+        if committees.len() > MAX_COMMITTEES {
+            return Ok(None);
+        }
+    }
+    Ok(Some(committees.into_iter().collect()))
+}
+
+/// Returns whether the node takes part in an epoch that may still come into force.
+pub(crate) fn has_dealt(epochs: &Standing) -> bool {
+    let in_force = epochs.in_force.map_or(0, |epoch| epoch.number);
+    epochs.live.iter().any(|live| live.dealt && live.number > in_force)
+}
+
+/// Returns the committee in the newest order about the key that a record's key names.
+fn ordered_committee(store: &dyn Store, key: &[u8]) -> Read<Option<Committee>> {
+    // tag ‖ key name ‖ 0 ‖ version
+    let name = key[1..].split(|byte| *byte == 0).next().and_then(|name| str::from_utf8(name).ok());
+    let name = name.and_then(|name| KeyName::new(name).ok());
+    let chain = ChainId::Key(name.ok_or(RecordError::Damaged("key name"))?);
+    let order =
+        records::head_order(store, &chain)?.as_ref().map(records::parse_order).transpose()?;
+    Ok(order.and_then(|order| Some(Terms::stated(&order.action)?.committee.clone())))
+}

@@ -1,0 +1,77 @@
+//! Lists, page by page, the orders and epochs that a seal must have for this node to keep them.
+
+use super::sweep::is_held;
+use crate::{
+    core::Core,
+    forks,
+    records::{self, Read, RecordError, tag},
+};
+use quorate_store::{Record, Tree};
+use quorate_types::{
+    Action, Format, Hash, KeyRecord,
+    authority::{
+        belief::lineup,
+        query::{Entry, EpochEntry, Inventory, MAX_ENTRIES},
+    },
+};
+
+/// The records that an inventory reads, in its sequence.
+const SOURCES: [(Tree, u8); 6] = [
+    (Tree::Orders, tag::SEQUENCE),
+    (Tree::Orders, tag::HELD),
+    (Tree::Records, tag::BIRTH),
+    (Tree::Records, tag::NEWEST),
+    (Tree::Records, tag::HELD_BIRTH),
+    (Tree::Records, tag::HELD_NEWEST),
+];
+
+/// Returns the page after a cursor, which is a position in [`SOURCES`] and a record's key.
+pub(super) fn page(core: &Core, cursor: &[u8]) -> Read<Inventory> {
+    let (first, mut after) = cursor.split_first().map_or((0, None), |(at, key)| (*at, Some(key)));
+    let mut entries = Vec::new();
+    let mut room = MAX_ENTRIES;
+    for (at, (tree, tag)) in (0..).zip(SOURCES).skip(first.into()) {
+        let records = core.store.scan(tree, &[tag], after.take(), room)?;
+        for record in &records {
+            entries.extend(match tree {
+                Tree::Orders => order_entry(core, record)?,
+                _ => Some(epoch_entry(core, &record.1)?),
+            });
+        }
+        room -= records.len();
+        if let Some((key, _)) = records.last().filter(|_| room == 0) {
+            return Ok(Inventory { entries, next: records::tagged(at, key) });
+        }
+    }
+    Ok(Inventory { entries, next: Vec::new() })
+}
+
+fn order_entry(core: &Core, (key, value): &Record) -> Read<Option<Entry>> {
+    let store = &*core.store;
+    let is_aside = key[0] == tag::HELD;
+    let hash = if is_aside { &key[1..] } else { &value[..] };
+    let hash = Hash(hash.try_into().map_err(|_| RecordError::Damaged("order sequence"))?);
+    // A held entry without an order is an epoch, which comes with its record.
+    let Some(signed) = records::order(store, &hash)? else { return Ok(None) };
+    let order = records::parse_order(&signed)?;
+    let is_needed = match (&order.action, order.chain()) {
+        _ if is_aside => is_held(store, &hash)?,
+        // The head of a chain proves the earlier refreshes, which are most of all orders.
+        (Action::Reshare(reshare), Some(chain)) => {
+            reshare.repeat.is_some_and(|repeat| repeat.until >= core.now().wall)
+                || records::head(store, &chain)? == Some(hash)
+        }
+        _ => true,
+    };
+    let is_listed = is_aside || !forks::is_cut(store, &hash)?;
+    Ok((is_needed && is_listed).then_some(Entry { hash, is_held: is_aside, epoch: None }))
+}
+
+fn epoch_entry(core: &Core, record: &[u8]) -> Read<Entry> {
+    let record = KeyRecord::from_bytes(record).map_err(|_| RecordError::Damaged("key record"))?;
+    let hash = record.certificate.hash();
+    let public = record.certificate.public;
+    let (lineup, threshold) = (lineup(&public), public.committee.threshold().get());
+    let epoch = EpochEntry { key: public.key, version: public.version, lineup, threshold };
+    Ok(Entry { hash, is_held: is_held(&*core.store, &hash)?, epoch: Some(epoch) })
+}

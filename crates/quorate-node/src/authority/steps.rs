@@ -1,0 +1,59 @@
+//! Keeps ceremony steps from storing orders and records that the node does not believe.
+//!
+//! A step verifies signatures under the roster that an order names, and knows no seal.
+
+use super::{admission, sweep::believed};
+use crate::core::Core;
+use quorate_ceremony::{Change, Request, Step, VersionState};
+use quorate_rpc::Fault;
+use quorate_types::{
+    CertificateError, Event, OrderError,
+    authority::{belief::Belief, proof::Admission},
+};
+
+/// Returns the step, or else a refusal without any change.
+pub(crate) fn guard(
+    core: &Core,
+    request: &Request,
+    state: &VersionState,
+    mut step: Step,
+) -> Result<Step, Fault> {
+    let cluster = core.cluster();
+    // Under the first roster nobody has left.
+    if cluster.roster().version == 1 {
+        return Ok(step);
+    }
+    let seal = core.authority.seal.get();
+    let belief = Belief::new(&cluster, &seal);
+    let (mut head, mut birth, mut newest) = (None, None, None);
+    for change in &step.persist.list {
+        match change {
+            // Earlier orders of the chain come first, and the last one names them by hash.
+            Change::Head(order) => head = Some(&**order),
+            Change::Record(record) => birth = Some(&**record),
+            Change::Newest(record) => newest = Some(&**record),
+            _ => {}
+        }
+    }
+    let has_record = birth.or(newest).is_some();
+    let is_proven = match birth.or(state.record.as_ref()) {
+        Some(birth) if has_record => believed(&cluster, belief, birth, newest) == [true, true],
+        _ => true,
+    };
+    let is_ordered = match (head, request) {
+        (None, _) => true,
+        (Some(order), Request::Retire(_)) => belief.order(order),
+        (Some(order), _) => admission::decide(core, order)? == Admission::Whole,
+    };
+    if is_proven && !is_ordered && matches!(request, Request::Retire(_)) {
+        // A refresh that ran during the sealing stays in service, without its order.
+        step.persist.list.retain(|change| !matches!(change, Change::Head(_)));
+        step.audit.retain(|event| !matches!(event, Event::Order { .. }));
+    } else if !is_proven || !is_ordered {
+        let rule = "it rests on operators or nodes that have left the roster, and no seal has it";
+        step.persist.list.clear();
+        step.audit.clear();
+        step.send = Err(CertificateError::Order(OrderError::Rule(rule.into())).into());
+    }
+    Ok(step)
+}

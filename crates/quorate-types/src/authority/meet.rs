@@ -1,0 +1,114 @@
+//! What two values of one subject both allow, and by that what an order gives and withdraws.
+
+use super::Effect;
+use crate::{
+    access::{KeyGrant, Limits, MAX_REQUIRED, SetAccess},
+    action::Action,
+    claims::MAX_CLAIMS,
+    demands::Demands,
+    group::{Issuer, SetGroup},
+    key_state::{Disabled, SetKeyState},
+    suite::Operation,
+};
+
+/// Narrows `value` to what `other` allows too. Its revision, names and tags stay. An action about
+/// another kind of subject changes nothing.
+#[must_use]
+pub fn meet(value: &Action, other: &Action) -> Action {
+    match (value, other) {
+        (Action::SetAccess(a), Action::SetAccess(b)) => Action::SetAccess(access(a, b)),
+        (Action::SetGroup(a), Action::SetGroup(b)) => Action::SetGroup(group(a, b)),
+        (Action::SetKeyState(a), Action::SetKeyState(b)) => Action::SetKeyState(state(a, b)),
+        _ => value.clone(),
+    }
+}
+
+/// Returns the effect of replacing the value `before` by `after`.
+#[must_use]
+pub fn effect(before: &Action, after: &Action) -> Effect {
+    let mut effect = Effect {
+        gives: meet(after, before) != *after,
+        withdraws: meet(before, after) != *before,
+        cancels: false,
+    };
+    if let (Action::SetKeyState(before), Action::SetKeyState(after)) = (before, after) {
+        // A deletion stops all uses at once. But it must expire like a grant, since it destroys.
+        let deletes = after.deletion.is_some() && after.deletion != before.deletion;
+        effect.withdraws |= deletes;
+        effect.gives |= deletes || after.aliases.iter().any(|a| !before.aliases.contains(a));
+        effect.cancels = before.deletion.is_some() && after.deletion.is_none();
+    }
+    effect
+}
+
+fn access(a: &SetAccess, b: &SetAccess) -> SetAccess {
+    let narrowed = |own: &KeyGrant| grant(own, b.grants.iter().find(|g| g.to.matches(&own.to))?);
+    SetAccess { grants: a.grants.iter().filter_map(narrowed).collect(), ..a.clone() }
+}
+
+/// Returns `None` if no single grant states what both allow.
+fn grant(a: &KeyGrant, b: &KeyGrant) -> Option<KeyGrant> {
+    // An empty list stands for every operation but the signing of digests.
+    let allows = |list: &[Operation], operation: &Operation| {
+        list.contains(operation) || list.is_empty() && *operation != Operation::SignDigest
+    };
+    let (listed, other) = if a.operations.is_empty() { (b, a) } else { (a, b) };
+    let mut operations = listed.operations.clone();
+    operations.retain(|operation| allows(&other.operations, operation));
+    let mut required = [&a.required[..], &b.required].concat();
+    required.sort();
+    required.dedup();
+    let mut claims = [&a.claims[..], &b.claims].concat();
+    claims.sort_by(|x, y| x.name().cmp(y.name()));
+    claims.dedup();
+    let is_stated = (!operations.is_empty() || listed.operations.is_empty())
+        && required.len() <= MAX_REQUIRED
+        && claims.len() <= MAX_CLAIMS
+        && claims.windows(2).all(|pair| pair[0].name() != pair[1].name());
+    let limits = Limits {
+        per_minute: least(a.limits.per_minute, b.limits.per_minute),
+        per_day: least(a.limits.per_day, b.limits.per_day),
+    };
+    let until = least(a.until, b.until);
+    is_stated.then(|| KeyGrant { to: a.to.clone(), until, operations, required, limits, claims })
+}
+
+/// Returns the lower of two bounds, where `None` is no bound.
+fn least<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
+    a.into_iter().chain(b).min()
+}
+
+fn group(a: &SetGroup, b: &SetGroup) -> SetGroup {
+    let issuer = |own: &Issuer| {
+        let other = b.issuers.iter().find(|issuer| issuer.key == own.key)?;
+        Some(Issuer { longest: own.longest.min(other.longest), ..own.clone() })
+    };
+    SetGroup {
+        members: a.members.iter().filter(|member| b.contains(&member.client)).cloned().collect(),
+        issuers: a.issuers.iter().filter_map(issuer).collect(),
+        ..a.clone()
+    }
+}
+
+/// The deletion stays as it is: a node destroys nothing while a state has two values.
+fn state(a: &SetKeyState, b: &SetKeyState) -> SetKeyState {
+    let disabled = match (&a.disabled, &b.disabled) {
+        (Disabled::Versions(a), Disabled::Versions(b)) => {
+            let mut versions = [&a[..], b].concat();
+            versions.sort();
+            versions.dedup();
+            Disabled::Versions(versions)
+        }
+        _ => Disabled::All,
+    };
+    let mut both = SetKeyState { disabled, ..a.clone() };
+    let (own, other) = (a.demands(), b.demands());
+    let demands = Demands {
+        cosignatures: own.cosignatures.max(other.cosignatures),
+        canaries: own.canaries || other.canaries,
+    };
+    if demands != own {
+        both.set_demands(demands);
+    }
+    both
+}
