@@ -9,12 +9,12 @@ use quorate_node::KekSource;
 use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, bounded, present_pass,
     v1::{
-        self, audit_client::AuditClient, ceremony_client::CeremonyClient,
-        chains_client::ChainsClient, cosigning_client::CosigningClient,
-        custody_client::CustodyClient, keys_client::KeysClient, log_client::LogClient,
-        node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
-        rounds_client::RoundsClient, shares_client::SharesClient, tls_client::TlsClient,
-        witnesses_client::WitnessesClient,
+        self, audit_client::AuditClient, authority_client::AuthorityClient,
+        ceremony_client::CeremonyClient, chains_client::ChainsClient,
+        cosigning_client::CosigningClient, custody_client::CustodyClient, keys_client::KeysClient,
+        log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
+        readers_client::ReadersClient, rounds_client::RoundsClient, shares_client::SharesClient,
+        tls_client::TlsClient, witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};
@@ -225,6 +225,7 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut custody = CustodyClient::new(channel.clone());
     let mut shares = SharesClient::new(channel.clone());
     let mut log = bounded!(LogClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut authority = AuthorityClient::new(channel.clone());
     let mut audit = bounded!(AuditClient::new(channel), MAX_CEREMONY_BYTES);
     Ok(match call {
         "Orders.Submit" => orders.submit(v1::SubmitOrderRequest::default()).await.map(|_| true)?,
@@ -276,6 +277,14 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
             let mut request = v1::LogSearchRequest { node: 1, size: 1, ..Default::default() };
             (request.to, request.until) = (u64::MAX, u64::MAX);
             log.search(request).await?.into_inner().entries.len() == 1
+        }
+        "Authority.Ask" => authority.ask(v1::AskNodesRequest::default()).await.map(|_| true)?,
+        "Authority.Vouch" => authority.vouch(v1::VouchRequest::default()).await.map(|_| true)?,
+        "Authority.ReadSeal" => {
+            authority.read_seal(v1::SealRequest::default()).await.map(|_| true)?
+        }
+        "Authority.PutSeal" => {
+            authority.put_seal(v1::PutSealRequest::default()).await.map(|_| true)?
         }
         "Audit.Tail" => audit.tail(v1::TailRequest { node: 1, count: 1 }).await.map(|_| true)?,
         other => panic!("the table has a call that the test does not make: {other}"),
@@ -349,7 +358,7 @@ async fn each_caller_sees_what_the_tables_say() {
     let (coordinator, node) = (&roster.coordinators[0], &roster.nodes[0]);
     let at_coordinator = (
         table(&page, "## At a coordinator"),
-        &["Keys", "Tls", "Witnesses", "Orders", "Audit", "Log", "Custody", "Shares"][..],
+        &["Keys", "Tls", "Witnesses", "Orders", "Audit", "Log", "Custody", "Shares", "Authority"][..],
     );
     let at_node = (
         table(&page, "## At a node"),
@@ -365,6 +374,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Log",
             "Custody",
             "Shares",
+            "Authority",
         ][..],
     );
     for (rows, services) in [&at_coordinator, &at_node] {

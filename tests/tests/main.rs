@@ -8,6 +8,7 @@ mod arrows;
 mod assurance;
 mod attestations;
 mod audit;
+mod authority;
 mod callers;
 mod cluster;
 mod compat;

@@ -170,6 +170,8 @@ impl Advice {
 
 /// A driver's code for a failed store or a timeout. The request may be repeated.
 pub const UNAVAILABLE: u16 = 96;
+/// The code of a member that must be shown its dealers' policy before it takes a share.
+pub const AWAITS_POLICY: u16 = 98;
 /// A driver's code in quarantine. The conductor treats the node as temporarily unreachable.
 pub const QUARANTINED: u16 = 97;
 /// A driver's code for a deleted key, whose shares the node has destroyed.

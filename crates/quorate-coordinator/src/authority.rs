@@ -3,10 +3,12 @@
 //! Nodes and clients check all of it themselves. A coordinator applies the same rules, so that an
 //! order of former operators at one node does not hide the valid one that the others hold.
 
+mod inheritance;
 mod seals;
 mod service;
 mod vouch;
 
+pub(crate) use inheritance::hand_over;
 pub(crate) use service::AuthorityService;
 
 use crate::{lock::lock, state::State};

@@ -2,7 +2,9 @@
 //! supplies only network and clock; quorate-ceremony makes all decisions.
 
 use crate::{
+    authority::hand_over,
     imports,
+    lock::lock,
     orders::progress::{Reporter, count},
     postman::StepAnswer,
     records::Known,
@@ -11,8 +13,9 @@ use crate::{
     timing,
 };
 use quorate_ceremony::{
-    Conductor, Culprit, Descent, FailReason, Failure, Outcome, Pace, Progress, Send, Ticket,
-    fault::{CHAIN, ROSTER},
+    Conductor, Culprit, Descent, FailReason, Failure, Outcome, Pace, Progress, Send, StepKind,
+    Ticket,
+    fault::{AWAITS_POLICY, CHAIN, ROSTER},
 };
 use quorate_rpc::{
     Deadline, Fault, FaultKind,
@@ -21,7 +24,11 @@ use quorate_rpc::{
 use quorate_types::{
     Format, Hash, ImportKey, KeyRecord, KeyVersion, NodeIndex, Reshare, SignedOrder, VerifiedOrder,
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, timeout},
@@ -37,6 +44,23 @@ impl State {
         deadline: Deadline,
         report: &Reporter,
     ) -> Result<OrderProgress, Fault> {
+        let mut refusals = Refusals::default();
+        let mut outcome = self.run(order, earlier.clone(), deadline, report, &mut refusals).await?;
+        // A dealer whose policy a member cannot get counts as silent, so that it blocks no move.
+        if matches!(outcome, Outcome::Failed { .. }) && !lock(&refusals.unmatched).is_empty() {
+            outcome = self.run(order, earlier, deadline, report, &mut refusals).await?;
+        }
+        self.ended(order, &outcome, &refusals)
+    }
+
+    async fn run(
+        &self,
+        order: &VerifiedOrder,
+        earlier: Vec<SignedOrder>,
+        deadline: Deadline,
+        report: &Reporter,
+        refusals: &mut Refusals,
+    ) -> Result<Outcome, Fault> {
         let cluster = self.cluster();
         let pace = self.pace(deadline);
         // A genesis or an import starts from nothing. A reshare needs the epoch that it continues.
@@ -51,9 +75,7 @@ impl State {
             }
         };
         let mut conductor = conductor.map_err(|e| Fault::invalid(e.to_string()))?;
-        let mut refusals = Refusals::default();
-        let outcome = self.drive(&mut conductor, order, deadline, report, &mut refusals).await?;
-        self.ended(order, &outcome, &refusals)
+        self.drive(&mut conductor, order, deadline, report, refusals).await
     }
 
     /// Conducts the next reshare of a schedule.
@@ -164,7 +186,7 @@ impl State {
                         let answer = self.ask_owner(&send, order.hash(), import, deadline, report);
                         under_way.spawn(answer.await);
                     }
-                    None => drop(under_way.spawn(self.carry(send, deadline))),
+                    None => drop(under_way.spawn(self.carry(send, deadline, &refusals.unmatched))),
                 }
             }
             if let Some(outcome) = conductor.outcome() {
@@ -229,13 +251,31 @@ impl State {
         &self,
         send: Send,
         deadline: Deadline,
+        unmatched: &Arc<Mutex<BTreeSet<NodeIndex>>>,
     ) -> impl Future<Output = (Ticket, StepAnswer)> + use<> {
         // The future owns all it needs (`use<>`), so it can outlive this borrow.
         let postman = self.postman.clone();
+        let pool = Arc::clone(&self.pool);
+        let unmatched = Arc::clone(unmatched);
         async move {
             let Send { ticket, request } = send;
+            if ticket.step == StepKind::Deal && lock(&unmatched).contains(&ticket.node) {
+                let fault = Fault::unavailable("members cannot get the policy that it states");
+                return (ticket, StepAnswer::Unreachable(fault));
+            }
             let deadline = deadline.within(timing::STEP_CALL_TIMEOUT);
-            let answer = postman.send(ticket.node, ticket.step, request.to_vec(), deadline).await;
+            let send = || postman.send(ticket.node, ticket.step, request.to_vec(), deadline);
+            let answer = send().await;
+            if !matches!(answer, StepAnswer::Fault { code: AWAITS_POLICY, .. }) {
+                return (ticket, answer);
+            }
+            let dealers = hand_over(&pool, ticket.node, &request, deadline).await;
+            let Some((_, fault)) = dealers.first() else { return (ticket, send().await) };
+            // The member has missed orders, or the dealer holds some that do not spread.
+            let answer = StepAnswer::Fault { code: CHAIN, message: fault.message.clone() };
+            if let [(dealer, _)] = dealers[..] {
+                lock(&unmatched).insert(dealer);
+            }
             (ticket, answer)
         }
     }

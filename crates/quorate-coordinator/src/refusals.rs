@@ -4,7 +4,10 @@
 use crate::postman::StepAnswer;
 use quorate_ceremony::FailReason;
 use quorate_types::{Committee, KeyVersion, NodeIndex, Roster, VerifiedOrder};
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
 
 /// The messages of the nodes that did not perform a step.
 #[derive(Debug, Default)]
@@ -14,6 +17,8 @@ pub(crate) struct Refusals {
     silent: BTreeMap<NodeIndex, String>,
     /// Nodes that refused a step, each with its latest message.
     refused: BTreeMap<NodeIndex, String>,
+    /// Dealers whose policy a member could not get, though it holds that of the others.
+    pub(crate) unmatched: Arc<Mutex<BTreeSet<NodeIndex>>>,
 }
 
 impl Refusals {

@@ -183,3 +183,5 @@ pub const HEALTHCHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between two comparisons of a node's orders with its peers'. They spread an order that an
 /// operator gave to a single node, while no node was away.
 pub(crate) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// The pause before a member is shown a dealer's policy again. An order reaches all nodes within it.
+pub(crate) const POLICY_RETRY: Duration = Duration::from_millis(300);

@@ -130,6 +130,10 @@ labels! {
     SEAL_PART = "seal/part.";
     /// The entry of a seal for a key version in one committee.
     SEAL_LINEUP = "seal/lineup.";
+    /// The nonce under which a dealer states its policy.
+    POLICY_NONCE = "policy/nonce.";
+    /// The name of a revoked client in a dealer's policy.
+    POLICY_CLIENT = "policy/client.";
     /// The digest of the orders in one bucket, by which coordinators compare nodes.
     ORDER_BUCKET = "order/bucket.";
     /// Hash of a canary.

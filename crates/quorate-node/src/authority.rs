@@ -4,6 +4,8 @@
 pub(crate) mod admission;
 pub(crate) mod answers;
 pub(crate) mod committees;
+pub(crate) mod consent;
+pub(crate) mod inheritance;
 mod inventory;
 pub(crate) mod seals;
 pub(crate) mod steps;
@@ -12,6 +14,7 @@ pub(crate) mod values;
 
 use admission::Vouched;
 use committees::CommitteeCache;
+use inheritance::Inherited;
 use quorate_types::Cluster;
 use seals::NewestSeal;
 
@@ -19,6 +22,7 @@ use seals::NewestSeal;
 pub(crate) struct Authority {
     pub(crate) seal: NewestSeal,
     pub(crate) vouched: Vouched,
+    pub(crate) inherited: Inherited,
     pub(crate) committees: CommitteeCache,
 }
 
@@ -27,6 +31,7 @@ impl Authority {
         Self {
             seal: NewestSeal::new(cluster.seal()),
             vouched: Vouched::default(),
+            inherited: Inherited::default(),
             committees: CommitteeCache::default(),
         }
     }

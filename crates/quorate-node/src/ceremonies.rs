@@ -22,6 +22,9 @@ use tonic::Status;
 /// The most items in one RPC.
 pub(crate) const MAX_ITEMS: usize = 64;
 
+const AWAITS_POLICY: &str =
+    "it has not been shown that it holds its dealers' grants and revocations";
+
 /// An item of an RPC, with its position.
 struct Item {
     at: usize,
@@ -153,6 +156,11 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
                     // meanwhile.
                     exports::admits(core, &item.subject).map_err(|open| (fault::EXPORTING, open))
                 }),
+        };
+        let awaits = authority::inheritance::is_awaited(core, &item.request, &state);
+        let admission = match awaits.map_err(|e| e.fault(core))? {
+            true => admission.and(Err((fault::AWAITS_POLICY, Fault::unavailable(AWAITS_POLICY)))),
+            false => admission,
         };
         match admission {
             Ok(()) => admitted.push((item, state)),

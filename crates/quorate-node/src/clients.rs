@@ -43,6 +43,12 @@ impl Clients {
         sync::read(&self.status).get(client).copied()
     }
 
+    pub(crate) fn revoked(&self) -> Vec<PublicKey> {
+        let statuses = sync::read(&self.status);
+        let revoked = statuses.iter().filter(|(_, status)| **status == ClientStatus::Revoked);
+        revoked.map(|(client, _)| *client).collect()
+    }
+
     pub(crate) fn add(&self, client: PublicKey) {
         let mut statuses = sync::write(&self.status);
         // Never overwrite: a revocation is permanent.

@@ -10,6 +10,7 @@ mod held;
 pub(crate) use held::report;
 
 use crate::{
+    authority::consent,
     clock,
     core::Core,
     due::{self, Due},
@@ -26,11 +27,15 @@ use crate::{
 use quorate_rpc::Fault;
 use quorate_store::Batch;
 use quorate_types::{
-    DueKey, Format, Inquiry, KeyName, NodeIndex, PeerReport, SignedPeerReport, StateRank,
-    VerifiedOrder, inquiry::MAX_DUE, order::ORDER_CLOCK_SLACK, roster,
+    DueKey, Format, Inquiry, KeyName, KeyReport, NodeIndex, PeerReport, SignedPeerReport,
+    StateRank, VerifiedOrder, inquiry::MAX_DUE, order::ORDER_CLOCK_SLACK, roster,
 };
 use rand::Rng;
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Mutex,
+    time::Duration,
+};
 
 /// The most keys whose refused states are remembered.
 const REFUSED: usize = 16 * 1024;
@@ -173,6 +178,8 @@ pub(crate) fn agreed(core: &Core) -> Result<Vec<Due>, Fault> {
         let is_over = open.reports.len() >= others(core) || now >= open.begun + INQUIRY_TIMEOUT;
         for waiting in std::mem::take(&mut open.waiting) {
             let is_agreed = !agenda.objects(&waiting.due.1, waiting.rank)
+                && consent::suffices(core, &waiting.due.1, &open.consents(&waiting))
+                    .map_err(failed)?
                 && enough(core, &waiting.due, open.agreeing(&waiting), is_over).map_err(failed)?;
             if is_agreed {
                 agreed.push(waiting.due);
@@ -220,6 +227,14 @@ impl OpenInquiry {
         let is_confirmed = confirming >= peers(core) && confirming >= later;
         // A removed node gets no reports, and has to trust its own clock.
         !clock::is_impossible(now) && (is_confirmed || core.removed())
+    }
+
+    /// Returns the peers that hold the same deletion, and whose own wait is over.
+    fn consents(&self, waiting: &Waiting) -> BTreeSet<NodeIndex> {
+        let is_same =
+            |entry: &KeyReport| entry.key == waiting.due.1 && entry.rank() == waiting.rank;
+        let consenting = self.reports.iter().filter(|(_, report)| report.keys.iter().any(is_same));
+        consenting.map(|(peer, _)| *peer).collect()
     }
 
     /// Counts the peers by whose clocks the deletion is due, and that hold no newer state.

@@ -9,6 +9,7 @@
 pub mod belief;
 pub mod lineage;
 pub mod meet;
+pub mod policy;
 pub mod proof;
 pub mod query;
 pub mod seal;

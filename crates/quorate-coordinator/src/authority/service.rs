@@ -26,12 +26,17 @@ impl Authority for AuthorityService {
         request: Request<AskNodesRequest>,
     ) -> Result<Response<AskNodesResponse>, Status> {
         let AskNodesRequest { query, node } = request.get_ref();
-        let parsed = Query::from_bytes(query).map_err(|e| Fault::invalid(e.to_string()))?;
+        let parsed = Query::from_bytes(query);
         // The nodes see only the coordinator, so the caller must be checked here.
-        let peer = Peer::from_request(&request);
-        if !peer.is_some_and(|peer| parsed.about.is_open_to(&self.0.cluster(), &peer.key)) {
+        let cluster = self.0.cluster();
+        let is_open = |peer: &Peer| match &parsed {
+            Ok(query) => query.about.is_open_to(&cluster, &peer.key),
+            Err(_) => cluster.roster().is_operator(&peer.key),
+        };
+        if !Peer::from_request(&request).is_some_and(|peer| is_open(&peer)) {
             return Err(Fault::denied("nodes answer operators about orders").into());
         }
+        let parsed = parsed.map_err(|e| Fault::invalid(e.to_string()))?;
         let deadline = deadline(&request);
         // A node that hangs must not delay every command. Only readings of all keys get more time.
         let is_long = parsed.about.reads_all_keys();
@@ -42,7 +47,7 @@ impl Authority for AuthorityService {
     }
 
     async fn vouch(&self, _: Request<VouchRequest>) -> Result<Response<VouchResponse>, Status> {
-        Err(Fault::invalid("acknowledgements go to the node that lacks the orders").into())
+        Err(Fault::denied("acknowledgements go to the node that lacks the orders").into())
     }
 
     async fn read_seal(

@@ -46,11 +46,12 @@ impl Vouched {
     }
 }
 
-/// Counts the peers that have signed that they applied the orders of a query.
+/// Counts the peers that have signed that they applied the orders of a query, or compares a dealer's
+/// policy.
 pub(crate) fn vouch(core: &Core, request: &VouchRequest) -> Result<(), Fault> {
     let query = Query::from_bytes(&request.query).map_err(|e| Fault::invalid(e.to_string()))?;
     let About::Orders(orders, _) = query.about else {
-        return Err(Fault::invalid("only a query about orders vouches for them"));
+        return super::inheritance::inherit(core, &query, request);
     };
     let cluster = core.cluster();
     let mut signers = BTreeSet::new();

@@ -1,6 +1,6 @@
 //! Signs the node's answers to questions about orders. They state only what is durable here.
 
-use super::{admission, inventory, sweep, values};
+use super::{admission, consent, inheritance, inventory, sweep, values};
 use crate::{
     core::Core,
     forks,
@@ -19,16 +19,20 @@ use quorate_types::{
 /// Answers a canonical query. Blocks.
 pub(crate) fn answer(core: &Core, question: &[u8]) -> Result<AskNodesResponse, Fault> {
     let query = Query::from_bytes(question).map_err(|e| Fault::invalid(e.to_string()))?;
-    let (answer, attached) = sign(core, question, &query.about).map_err(|e| e.fault(core))?;
+    let (answer, attached) = sign(core, question, &query).map_err(|e| e.fault(core))?;
     Ok(AskNodesResponse { answers: vec![answer], attached, failures: Vec::new() })
 }
 
-fn sign(core: &Core, question: &[u8], about: &About) -> Read<(Vec<u8>, Vec<Vec<u8>>)> {
+fn sign(core: &Core, question: &[u8], query: &Query) -> Read<(Vec<u8>, Vec<Vec<u8>>)> {
     let acknowledge = |orders: &[Hash], committees: &Committees| {
         let acknowledgement = acknowledgement(core, orders, committees)?;
         Ok::<_, RecordError>(core.attest(question, acknowledgement).to_bytes())
     };
-    Ok(match about {
+    Ok(match &query.about {
+        About::Policy(key) => {
+            let policy = inheritance::policy(core, key, &query.nonce)?;
+            (core.attest(question, policy).to_bytes(), Vec::new())
+        }
         About::Orders(orders, committees) => (acknowledge(orders, committees)?, Vec::new()),
         About::Value(subject) => {
             let report = value_report(core, subject)?;
@@ -57,7 +61,7 @@ fn acknowledgement(core: &Core, orders: &[Hash], asked: &Committees) -> Read<Ack
     let seal = &core.authority.seal;
     // The committees are read last, so that none is missing to which the node dealt before it held
     // the orders.
-    let holds = orders.iter().map(|order| holds(core, order)).collect::<Read<_>>()?;
+    let holds = orders.iter().map(|order| acknowledged(core, order)).collect::<Read<_>>()?;
     Ok(Acknowledgement {
         roster: cluster.roster_hash(),
         has_seal: !seal.is_missing() && seal.get().nonce() == cluster.sealing_roster().nonce,
@@ -65,6 +69,13 @@ fn acknowledgement(core: &Core, orders: &[Hash], asked: &Committees) -> Read<Ack
         holds,
         committees: core.authority.committees.get(&*core.store, asked)?,
     })
+}
+
+fn acknowledged(core: &Core, order: &Hash) -> Read<Holds> {
+    let holds = holds(core, order)?;
+    let Some(signed) = records::order(&*core.store, order)? else { return Ok(holds) };
+    let is_too_late = consent::contradicts(&*core.store, &records::parse_order(&signed)?)?;
+    Ok(if is_too_late { Holds::No } else { holds })
 }
 
 /// Returns how this node holds an order.

@@ -1,8 +1,10 @@
 //! Answers a peer's inquiry from this node's own records only.
 
 use crate::{
+    authority::consent,
     core::Core,
     due, forks,
+    locks::Subject,
     quarantine::{self, QuarantineStatus},
     states,
 };
@@ -33,6 +35,8 @@ pub(crate) fn report(core: &Core, inquiry: &[u8]) -> Result<(Vec<u8>, Vec<Vec<u8
     let mut orders = Vec::new();
     let mut bytes = 0;
     for DueKey { key, revision } in inquiry.due {
+        // No cancellation may come between reading the state and storing the consent.
+        let _key = core.locks.hold([Subject::Key(key.clone())].into());
         let held = states::held(&*core.store, &key).map_err(|e| e.fault(core))?;
         // The peer holds a deletion, so a state of the same revision that keeps the key outranks
         // it.
@@ -52,6 +56,13 @@ pub(crate) fn report(core: &Core, inquiry: &[u8]) -> Result<(Vec<u8>, Vec<Vec<u8
         let waiting = due::waiting(&*core.store, &key).map_err(|e| e.fault(core))?;
         if deletes && waiting.is_some_and(|at| at > now.plus(ORDER_CLOCK_SLACK)) {
             continue;
+        }
+        // In a fork the other side may keep the key.
+        if deletes && states::is_forked(&*core.store, &key).map_err(|e| e.fault(core))? {
+            continue;
+        }
+        if let Some(deletion) = held.as_ref().filter(|_| deletes) {
+            consent::give(&*core.store, &key, &deletion.hash).map_err(|e| e.fault(core))?;
         }
         keys.push(KeyReport {
             key,

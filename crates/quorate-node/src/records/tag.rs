@@ -89,6 +89,8 @@ tags! {
     DELETION_BY_KEY = b'l',
     /// `key name` → days u32 on which peers did not agree ‖ the time u64 of the last.
     DELETION_ASKED = b'n',
+    /// `key name` → the hash of the deletion to which this node has consented.
+    CONSENT = 53,
     /// `key name ‖ 0 ‖ version u32 ‖ order hash` → 1, for each ordered export.
     EXPORT = b'e',
     /// `order hash` → 1, if that export is closed.

@@ -42,6 +42,8 @@ pub enum About {
     Show(Hash),
     /// Sends the records of a key version along. The answer is an [`Acknowledgement`].
     ShowRecords(KeyName, KeyVersion),
+    /// What does the node hold about the use of a key? The answer is a [`Policy`](super::policy::Policy).
+    Policy(KeyName),
 }
 
 impl About {
@@ -169,6 +171,10 @@ impl Part for Query {
                 key.write(w);
                 version.write(w);
             }
+            About::Policy(key) => {
+                w.u8(6);
+                key.write(w);
+            }
         }
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
@@ -179,6 +185,7 @@ impl Part for Query {
             3 => About::Inventory(r.bytes(MAX_CURSOR, "cursor")?.to_vec()),
             4 => About::Show(Part::read(r)?),
             5 => About::ShowRecords(Part::read(r)?, Part::read(r)?),
+            6 => About::Policy(Part::read(r)?),
             other => return Err(unknown("query", other)),
         };
         Ok(Self { nonce, about })

@@ -1,0 +1,72 @@
+//! A member's consent to the destruction of a key.
+//!
+//! A node destroys with `⌈(n + t)/2⌉` consents, and as many acknowledgements prove a cancellation. A
+//! member signs one or the other, so no deletion has both.
+
+use super::values;
+use crate::{
+    core::Core,
+    records::{self, Read, named, tag},
+};
+use quorate_store::{Batch, Store, Tree};
+use quorate_types::{
+    Action, Hash, KeyName, NodeIndex, Order, Revised,
+    authority::{Lineage, lineage::is_marked, proof::Claim},
+};
+use std::collections::BTreeSet;
+
+/// Stores that this node consents to a deletion, before its report says so. The caller holds the key.
+pub(crate) fn give(store: &dyn Store, name: &KeyName, deletion: &Hash) -> Read<()> {
+    let key = named(tag::CONSENT, name);
+    if store.get(Tree::Orders, &key)?.is_none_or(|known| known[..] != deletion.0) {
+        store.commit(Batch::new().put(Tree::Orders, key, &deletion.0[..]))?;
+    }
+    Ok(())
+}
+
+/// Returns whether an order cancels a deletion to which this node has consented. The node obeys it, but
+/// must not help to prove it: a peer may be destroying the key.
+pub(super) fn contradicts(store: &dyn Store, order: &Order) -> Read<bool> {
+    let (Action::SetKeyState(state), Some(lineage)) = (&order.action, Lineage::from_order(order))
+    else {
+        return Ok(false);
+    };
+    let consent = store.get(Tree::Orders, &named(tag::CONSENT, &state.name))?;
+    let names = |deletion: &[u8]| {
+        deletion == order.predecessor.0 || lineage.merges.iter().any(|m| deletion.starts_with(m))
+    };
+    Ok(state.deletion.is_none() && consent.is_some_and(|deletion| names(&deletion)))
+}
+
+/// Returns whether a key's deletion has the consents that it needs, given those of these peers.
+pub(crate) fn suffices(core: &Core, name: &KeyName, peers: &BTreeSet<NodeIndex>) -> Read<bool> {
+    let store = &*core.store;
+    let Some(deletion) = values::read(store, &Revised::KeyState(name.clone()))?.base else {
+        return Ok(false);
+    };
+    // A second order after the date of the first is how operators confirm that members are gone.
+    let before = records::order(store, &deletion.order.predecessor)?;
+    let before = before.as_ref().map(records::parse_order).transpose()?;
+    let is_confirmed = before.is_some_and(|before| match before.action {
+        Action::SetKeyState(state) => {
+            state.deletion.is_some_and(|at| at <= deletion.order.issued_at)
+        }
+        _ => false,
+    });
+    // Released commands order a deletion that outlasts missing members, and a removed node gets no
+    // reports.
+    if is_confirmed || !is_marked(&deletion.order) || core.removed() {
+        return Ok(true);
+    }
+    let cluster = core.cluster();
+    let consents = peers.iter().copied().chain([core.index()]).collect();
+    for birth in records::births(store, name)? {
+        let version = birth.certificate.public.version;
+        let committee =
+            records::newest(store, name, version)?.unwrap_or(birth).certificate.public.committee;
+        if Claim::Cancels.shortfall(&committee, cluster.roster(), &consents).is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,147 @@
+//! Makes policy travel with shares: a node that joins a key's committee signs no receipt until it holds
+//! what each dealer holds about the key's use.
+//!
+//! Otherwise a coordinator could keep withdrawals from the new members, and they would serve the
+//! clients of the key's first day.
+
+use super::{answers::holds, sweep::is_held, values};
+use crate::{
+    core::Core,
+    records::{self, Read, RecordError, Scan, tag},
+    sync::lock,
+};
+use quorate_ceremony::{Request, VersionState};
+use quorate_crypto::PublicKey;
+use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
+use quorate_store::Tree;
+use quorate_types::{
+    Action, Attested, Format, Grantee, Hash, KeyName, NodeIndex, Revised, Terms,
+    authority::{
+        About, Holds, Query,
+        lineage::is_marked,
+        policy::{MAX_REVOKED, Policy, Stated, Tag, dealing_nonce, tag as client_tag},
+    },
+};
+use std::{collections::HashSet, sync::Mutex};
+
+/// The most dealers' statements that are remembered. Each is used within a second.
+const MAX_INHERITED: usize = 16 * 1024;
+
+/// The dealings whose dealers' policy this node has been shown, and holds.
+#[derive(Default)]
+pub(crate) struct Inherited(Mutex<HashSet<([u8; 32], NodeIndex, KeyName)>>);
+
+/// States what this node holds about the use of a key, without what a seal has put aside.
+pub(super) fn policy(core: &Core, name: &KeyName, nonce: &[u8; 32]) -> Read<Policy> {
+    let store = &*core.store;
+    let mut subjects = vec![Revised::Access(name.clone()), Revised::KeyState(name.clone())];
+    let grants = crate::access::held(store, name)?.map(|access| access.grants).unwrap_or_default();
+    subjects.extend(grants.into_iter().filter_map(|grant| match grant.to {
+        Grantee::Group(group) => Some(Revised::Group(group)),
+        Grantee::Client { .. } => None,
+    }));
+    let mut orders = Vec::new();
+    for subject in subjects {
+        let value = values::read(store, &subject)?;
+        for link in value.base.into_iter().chain(value.narrowing) {
+            if !is_held(store, &link.hash)? {
+                let revision = link.rank().revision;
+                orders.push(Stated { subject: subject.clone(), revision, order: link.hash });
+            }
+        }
+    }
+    let unbelieved = held_revocations(core)?;
+    let revoked = core.clients.revoked().into_iter().filter(|client| !unbelieved.contains(client));
+    let revoked: Vec<Tag> = revoked.map(|client| client_tag(nonce, &client)).collect();
+    if revoked.len() > MAX_REVOKED {
+        return Err(RecordError::Damaged("list of revoked clients: it is too long"));
+    }
+    Ok(Policy { orders, revoked })
+}
+
+fn held_revocations(core: &Core) -> Read<Vec<PublicKey>> {
+    let store = &*core.store;
+    let mut clients = Vec::new();
+    for record in Scan::new(store, Tree::Orders, tag::HELD) {
+        let hash = Hash(record?.0[1..].try_into().map_err(|_| RecordError::Damaged("held order"))?);
+        if let Some(signed) = records::order(store, &hash)?
+            && let Action::RevokeClient { client } = records::parse_order(&signed)?.action
+            && is_held(store, &hash)?
+        {
+            clients.push(client);
+        }
+    }
+    Ok(clients)
+}
+
+/// Compares a dealer's statement with what this node holds, and remembers it if nothing is missing.
+pub(super) fn inherit(core: &Core, query: &Query, request: &VouchRequest) -> Result<(), Fault> {
+    let cluster = core.cluster();
+    let answer = request.answers.first().and_then(|b| Attested::<Policy>::from_bytes(b).ok());
+    let answer = answer.filter(|a| a.answers(&request.query, core.fingerprint(), cluster.roster()));
+    let (Some(answer), About::Policy(key)) = (answer, &query.about) else {
+        return Err(Fault::invalid("no node of the newest roster has signed this policy"));
+    };
+    let lacks = |what: String| {
+        let text = format!("this node lacks {what} that dealer {} holds", answer.node);
+        Err(Fault::new(FaultKind::FailedPrecondition, text))
+    };
+    for stated in &answer.body.orders {
+        if !obeys(core, stated).map_err(|e| e.fault(core))? {
+            return lacks(format!("order {}", stated.order.short()));
+        }
+    }
+    let own: HashSet<Tag> =
+        core.clients.revoked().iter().map(|c| client_tag(&query.nonce, c)).collect();
+    if !answer.body.revoked.iter().all(|client| own.contains(client)) {
+        return lacks("a revocation".into());
+    }
+    let mut inherited = lock(&core.authority.inherited.0);
+    if inherited.len() >= MAX_INHERITED {
+        inherited.clear();
+    }
+    inherited.insert((query.nonce, answer.node, key.clone()));
+    Ok(())
+}
+
+/// Returns whether this node allows no more than an order does, or holds a successor of it.
+fn obeys(core: &Core, stated: &Stated) -> Read<bool> {
+    let value = values::read(&*core.store, &stated.subject)?;
+    Ok(match holds(core, &stated.order)? {
+        Holds::Whole => true,
+        // An order that only narrows does not bring its pending deletion along.
+        Holds::Withdrawals => {
+            value.narrowing.iter().any(|link| link.hash == stated.order && link.rank().keeps)
+        }
+        // An unmarked order follows all lower revisions.
+        Holds::No => value
+            .base
+            .is_some_and(|base| !is_marked(&base.order) && base.rank().revision > stated.revision),
+    })
+}
+
+/// Returns whether a request would give this node a share before it has its dealers' policy.
+pub(crate) fn is_awaited(core: &Core, request: &Request, state: &VersionState) -> Read<bool> {
+    let Request::Receive(receive) = request else { return Ok(false) };
+    // Before the first seal, dealers and coordinators may run a release that states no policy.
+    let Some(parent) = receive.parent.as_ref().filter(|_| core.cluster().has_seal()) else {
+        return Ok(false);
+    };
+    let parent = &parent.certificate.public;
+    let order = state.order.as_ref().map(records::parse_order).transpose()?;
+    let terms = order.as_ref().and_then(|order| Terms::stated(&order.action));
+    // A refresh leaves every acknowledgement in the committee in which it was counted.
+    let is_refresh = state.standing.holds_active(parent.epoch)
+        && terms.is_some_and(|terms| *terms.committee == parent.committee);
+    let has_received =
+        state.standing.live(receive.subject.number).is_some_and(|l| l.epoch.is_some());
+    if is_refresh || has_received {
+        return Ok(false);
+    }
+    let inherited = lock(&core.authority.inherited.0);
+    let key = &receive.subject.key;
+    let is_known = |dealing: &quorate_types::SignedDealing| {
+        inherited.contains(&(dealing_nonce(dealing), dealing.dealer, key.clone()))
+    };
+    Ok(!receive.bundle.iter().filter(|dealing| dealing.dealer != core.index()).all(is_known))
+}

@@ -1,0 +1,255 @@
+//! Orders that take effect provably, withdrawals that spread, and former operators whose keys are
+//! worthless.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_types::{CiphertextHeader, Format, Reader};
+use std::{
+    process::{Command, Output},
+    time::{Duration, Instant},
+};
+
+const PLAINTEXT: &[u8] = b"salaries";
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// Runs a command line without quoted words in a home.
+fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+    cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"")
+}
+
+fn path(cluster: &Cluster, name: &str) -> String {
+    cluster.home(name).to_str().unwrap().to_owned()
+}
+
+/// Makes the home of a client or an operator. Returns `NAME=KEY`.
+fn keygen(cluster: &Cluster, role: &str, name: &str) -> String {
+    let (dir, roster) = (path(cluster, name), path(cluster, "client/roster.json"));
+    let made = ok(&run(
+        cluster,
+        "client",
+        &format!("{role} keygen --dir {dir} --name {name} --roster {roster}"),
+    ));
+    made.lines().find(|line| line.starts_with(&format!("{name}="))).unwrap_or_default().to_owned()
+}
+
+fn decrypts(cluster: &Cluster, client: &str, sealed: &[u8]) -> bool {
+    cluster.quorate(client, &["decrypt"], sealed).stdout == PLAINTEXT
+}
+
+#[track_caller]
+fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let begun = Instant::now();
+    while !holds() {
+        assert!(begun.elapsed() < Duration::from_secs(90), "never: {what}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+}
+
+/// Waits until the operator of this home sees so many nodes serve.
+#[track_caller]
+fn serving(cluster: &Cluster, home: &str, nodes: usize) {
+    eventually("the nodes serve", || {
+        let status = run(cluster, home, "cluster status").stdout;
+        String::from_utf8_lossy(&status).matches("  serving ").count() >= nodes
+    });
+}
+
+/// Replaces the only operator by `new` while these nodes are down, and then starts them without a
+/// coordinator. The home `former` has the old key and the old roster.
+fn remove_operator_behind(cluster: &mut Cluster, away: &[u16]) {
+    keygen(cluster, "operator", "new");
+    let copied = Command::new("cp")
+        .arg("-a")
+        .args(["operator-1", "former"].map(|h| cluster.home(h)))
+        .status();
+    assert!(copied.unwrap().success());
+    away.iter().for_each(|node| cluster.kill(*node));
+    let card = path(cluster, "new/operator.card");
+    ok(&run(cluster, "operator-1", &format!("cluster operator replace operator-1 {card} --yes")));
+    cluster.give_roster("new");
+    cluster.give_roster("client");
+    cluster.stop_coordinator_hard();
+    for node in away {
+        cluster.start_node(*node);
+        eventually("the node listens", || cluster.is_healthy(*node));
+    }
+}
+
+#[test]
+fn removed_operators_grant_is_never_built_on() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    let sealed = cluster.encrypt("k", PLAINTEXT);
+    let [planted, crm] = ["planted", "crm"].map(|name| keygen(&cluster, "client", name));
+    remove_operator_behind(&mut cluster, &[4, 5]);
+    for line in [format!("client add {planted}"), "key grant k --client planted".into()] {
+        let file = path(&cluster, "planted.order");
+        ok(&run(&cluster, "former", &format!("--node 5 {line} --order-out {file}")));
+        for node in [4, 5] {
+            ok(&run(&cluster, "former", &format!("--node {node} order submit {file}")));
+        }
+    }
+    cluster.start_coordinator();
+    serving(&cluster, "new", 5);
+
+    // A new node must not become the third that holds the grant.
+    let card = cluster.new_node(3, "node-3b");
+    cluster.kill(3);
+    ok(&run(&cluster, "new", &format!("cluster replace 3 --node-file {}", card.display())));
+    cluster.give_roster_of("new", "node-3b");
+    cluster.start_node_in(3, "node-3b");
+    serving(&cluster, "new", 5);
+    ok(&run(&cluster, "new", "share repair 3"));
+    assert!(!decrypts(&cluster, "planted", &sealed));
+
+    ok(&run(&cluster, "new", &format!("client add {crm}")));
+    let granted = run(&cluster, "new", "key grant k --client crm");
+    ok(&granted);
+    assert!(!decrypts(&cluster, "planted", &sealed));
+    assert!(stderr(&granted).contains("the next order dismisses it"), "{}", stderr(&granted));
+    assert!(!ok(&run(&cluster, "new", "client list")).contains("planted"));
+    // The nodes that held the planted grant serve the honest one.
+    cluster.kill(1);
+    cluster.kill(2);
+    assert!(decrypts(&cluster, "crm", &sealed) && decrypts(&cluster, "client", &sealed));
+}
+
+#[test]
+fn nobody_encrypts_to_a_removed_operators_version() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    let version = |sealed: &[u8]| {
+        CiphertextHeader::read_from(&mut Reader::new(sealed)).unwrap().version.get()
+    };
+    assert_eq!(version(&cluster.encrypt("k", PLAINTEXT)), 1);
+    remove_operator_behind(&mut cluster, &[4, 5]);
+    (1..=3).for_each(|node| cluster.kill(node));
+    let rotate = "--direct key rotate k --committee 4,5 --threshold 2 --acknowledge-fragile --yes";
+    ok(&run(&cluster, "former", rotate));
+    // These two nodes show the version to anybody who asks.
+    let direct = cluster.client(&["--direct", "encrypt", "--key", "k"], PLAINTEXT);
+    assert!(!direct.status.success() || version(&direct.stdout) == 1, "encrypted to version 2");
+
+    (1..=3).for_each(|node| cluster.start_node(node));
+    cluster.start_coordinator();
+    serving(&cluster, "new", 5);
+    let sealed = cluster.encrypt("k", PLAINTEXT);
+    assert_eq!(version(&sealed), 1);
+    ok(&run(&cluster, "new", "share refresh k"));
+    assert!(decrypts(&cluster, "client", &sealed));
+}
+
+#[test]
+fn withdrawal_at_one_node_fails_and_still_spreads() {
+    let mut cluster = Cluster::of(5).threshold(3).clocks().start();
+    for name in ["eve", "mallory", "crm"] {
+        let client = keygen(&cluster, "client", name);
+        ok(&run(&cluster, "operator-1", &format!("client add {client}")));
+    }
+    ok(&run(&cluster, "operator-1", "key create k --client client --client eve --client mallory"));
+    let sealed = cluster.encrypt("k", PLAINTEXT);
+    assert!(decrypts(&cluster, "eve", &sealed));
+    let withdrawals = ["key ungrant k --client eve", "client revoke mallory"];
+    (2..=5).for_each(|node| cluster.kill(node));
+    for line in withdrawals {
+        let out = run(&cluster, "operator-1", line);
+        assert_eq!(out.status.code(), Some(4), "{line}: {}", stderr(&out));
+        assert!(stderr(&out).contains("1 of the 3") && stderr(&out).contains("node-5"));
+    }
+    assert!(ok(&run(&cluster, "operator-1", "key access k")).contains("UNPROVEN"));
+
+    // While that node is away, the others take two later revisions that know nothing of it.
+    cluster.kill(1);
+    (2..=5).for_each(|node| cluster.start_node(node));
+    serving(&cluster, "operator-1", 4);
+    ok(&run(&cluster, "operator-1", "key grant k --client crm"));
+    ok(&run(&cluster, "operator-1", "key grant k --client crm --days 90"));
+    assert!(decrypts(&cluster, "eve", &sealed));
+    cluster.pass(8 * DAY);
+    cluster.start_node(1);
+    eventually("the withdrawals spread", || {
+        !decrypts(&cluster, "eve", &sealed) && !decrypts(&cluster, "mallory", &sealed)
+    });
+    for line in withdrawals {
+        eventually("the same command continues", || {
+            run(&cluster, "operator-1", line).status.success()
+        });
+        assert_eq!(run(&cluster, "operator-1", line).status.code(), Some(2), "{line}");
+    }
+    // The next order ends the fork, and gives nothing back.
+    serving(&cluster, "operator-1", 5);
+    ok(&run(&cluster, "operator-1", "key grant k --client crm"));
+    assert!(decrypts(&cluster, "crm", &sealed) && !decrypts(&cluster, "eve", &sealed));
+    assert_eq!(json(&run(&cluster, "operator-1", "--output json key access k"))["proven"], true);
+}
+
+#[test]
+fn cancellation_needs_four_of_five_nodes() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    ok(&run(&cluster, "operator-1", "key schedule-deletion k --yes"));
+    cluster.kill(4);
+    cluster.kill(5);
+    let cancelled = run(&cluster, "operator-1", "key cancel-deletion k");
+    assert_eq!(cancelled.status.code(), Some(4), "{}", stderr(&cancelled));
+    assert!(stderr(&cancelled).contains("3 of the 4"), "{}", stderr(&cancelled));
+    cluster.start_node(4);
+    serving(&cluster, "operator-1", 4);
+    assert!(ok(&run(&cluster, "operator-1", "key cancel-deletion k")).contains("is cancelled"));
+}
+
+#[test]
+fn three_operators_approve_side_by_side_and_seal() {
+    let cluster = Cluster::of(3).threshold(2).operators(3).start();
+    let propose = |by: &str, line: &str, file: &str| {
+        ok(&run(&cluster, by, &format!("{line} --order-out {}", path(&cluster, file))));
+    };
+    let approve = |file: &str| {
+        let file = path(&cluster, file);
+        let signed = run(&cluster, "operator-2", &format!("order sign {file} --yes"));
+        if signed.status.success() {
+            run(&cluster, "operator-2", &format!("order submit {file}"))
+        } else {
+            signed
+        }
+    };
+    let [alpha, beta] = ["alpha", "beta"].map(|name| keygen(&cluster, "client", name));
+    propose("operator-1", &format!("client add {alpha}"), "a.order");
+    propose("operator-3", &format!("client add {beta}"), "b.order");
+    ok(&approve("a.order"));
+    ok(&approve("b.order"));
+    propose("operator-1", "key create k --client client", "k.order");
+    ok(&approve("k.order"));
+    let sealed = cluster.encrypt("k", PLAINTEXT);
+
+    // Two grants of one key both build on the same value, so the second is stale.
+    propose("operator-1", "key grant k --client alpha", "a.order");
+    propose("operator-3", "key grant k --client beta", "b.order");
+    ok(&approve("a.order"));
+    assert!(stderr(&approve("b.order")).contains("stale"));
+
+    // Operator 1 leaves, and signs one more key while the roster awaits its second signature.
+    let roster = path(&cluster, "next.roster");
+    let remove = format!("cluster operator remove operator-1 --yes --roster-out {roster}");
+    assert!(ok(&run(&cluster, "operator-3", &remove)).contains("SEALS"));
+    propose("operator-1", "key create late --client client", "late.order");
+    ok(&approve("late.order"));
+    let late = cluster.encrypt("late", PLAINTEXT);
+    ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
+    let submitted = ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
+    assert!(submitted.contains("put orders or epochs aside"), "{submitted}");
+    assert!(decrypts(&cluster, "alpha", &sealed) && !decrypts(&cluster, "client", &late));
+
+    let seal = format!("cluster seal --yes --roster-out {roster}");
+    let shown = ok(&run(&cluster, "operator-3", &seal));
+    let left_out = shown.lines().find(|line| line.contains("LEAVES OUT") && line.contains("late"));
+    let hash = left_out.expect(&shown).split_whitespace().nth(2).unwrap();
+    ok(&run(&cluster, "operator-3", &format!("{seal} --adopt {hash}")));
+    ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
+    ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
+    assert!(decrypts(&cluster, "client", &late));
+    propose("operator-3", "share refresh late", "refresh.order");
+    ok(&approve("refresh.order"));
+    assert!(decrypts(&cluster, "client", &late));
+}
