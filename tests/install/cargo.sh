@@ -18,7 +18,7 @@ git)
     cargo install --locked --root "$work" --git "file://$source" "$@" quorate-cli
     ;;
 crate)
-    cargo package --locked --no-verify --workspace --exclude quorate-tests \
+    cargo package --locked --no-verify --workspace --exclude quorate-tests --exclude quorate-api-guard \
         --manifest-path "$source/Cargo.toml" --target-dir "$work/target"
     # Each archive takes the place of its published crate.
     echo "[patch.crates-io]" >patch.toml

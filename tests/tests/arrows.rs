@@ -126,6 +126,8 @@ const TABLE: &[Row] = &[
         never: &["quorate-tests"],
     },
     Row { crate_name: "quorate-tests", may: &["quorate-*"], never: &[] },
+    // Reads the other crates as text, so it waits for none of their builds.
+    Row { crate_name: "quorate-api-guard", may: &[], never: &["quorate-*"] },
 ];
 
 /// Outside crates that one crate of ours fences in: nothing else, ours or not, may name them.

@@ -1,0 +1,111 @@
+//! Holds the libraries, protocols and commands to the listings in `released/`.
+//!
+//! See "Released interfaces" in CONTRIBUTING.md.
+
+mod commands;
+mod listing;
+mod macros;
+mod names;
+mod protocols;
+mod render;
+mod rules;
+mod samples;
+mod source;
+
+use std::{
+    collections::BTreeSet,
+    env, fs,
+    path::{Path, PathBuf},
+};
+
+/// The lines of a listing.
+type Lines = BTreeSet<String>;
+
+#[test]
+fn libraries_keep_their_released_api() {
+    let mut source = source::Source::default();
+    for folder in entries(&root().join("crates")) {
+        let library = folder.join("src/lib.rs");
+        if library.exists() {
+            let name = folder.file_name().expect("a folder has a name").to_string_lossy();
+            source.add_crate(&name.replace('-', "_"), &library, &read);
+        }
+    }
+    let released = released("libraries");
+    let today = listing::list(&source, &released);
+    let mut findings = rules::breaks(&released, &today.lines);
+    if !is_release() {
+        findings.extend(rules::new_closed_types(&released, &today));
+    }
+    assert_none("programs would break, now or when a type grows", &findings);
+    extend("libraries", &today.lines);
+}
+
+#[test]
+fn protocols_keep_their_released_fields_and_calls() {
+    let (mut today, mut paths) = (Lines::new(), vec![root().join("proto")]);
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(entries(&path));
+        } else if path.extension().is_some_and(|extension| extension == "proto") {
+            today.extend(protocols::list(&read(&path)));
+        }
+    }
+    assert_none("released peers would break", &rules::breaks(&released("protocols"), &today));
+    extend("protocols", &today);
+}
+
+#[test]
+fn programs_keep_their_released_commands_and_options() {
+    let folder = env::var_os("QUORATE_BIN").map(PathBuf::from).unwrap_or_else(|| {
+        // target/PROFILE/deps/api-hash
+        let test = env::current_exe().expect("a test has an executable");
+        test.ancestors().nth(2).expect("tests run below the target folder").to_owned()
+    });
+    let run = |words: &[&str]| commands::run(&folder, words);
+    let today: Lines = commands::PROGRAMS.iter().flat_map(|p| commands::list(p, &run)).collect();
+    let released = released("commands");
+    assert_none("released scripts would break", &commands::breaks(&released, &today, &run));
+    extend("commands", &today);
+}
+
+fn assert_none(rule: &str, findings: &[String]) {
+    let findings = findings.join("\n");
+    assert!(
+        findings.is_empty(),
+        "{rule} (\"Released interfaces\" in CONTRIBUTING.md):\n{findings}"
+    );
+}
+
+fn released(listing: &str) -> Lines {
+    read(&file(listing)).lines().map(str::to_owned).collect()
+}
+
+fn is_release() -> bool {
+    env::var_os("QUORATE_RELEASE").is_some()
+}
+
+/// At a release, adds today's lines to a listing.
+fn extend(listing: &str, today: &Lines) {
+    if is_release() {
+        let text: String = released(listing).union(today).flat_map(|line| [line, "\n"]).collect();
+        fs::write(file(listing), text).expect("the listing is writable");
+    }
+}
+
+fn file(listing: &str) -> PathBuf {
+    root().join(format!("tests/api/released/{listing}.txt"))
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn entries(folder: &Path) -> BTreeSet<PathBuf> {
+    let entries = fs::read_dir(folder).expect("the folder is in the repository");
+    entries.map(|entry| entry.expect("the folder is readable").path()).collect()
+}
