@@ -4,7 +4,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PROTO = HERE.parent.parent / "proto"
-FILES = ("quorate/v1/types.proto", "quorate/v1/client.proto")
+FILES = ("quorate/v1/types.proto", "quorate/v1/client.proto", "quorate/v1/authority.proto")
 
 
 def generate() -> None:

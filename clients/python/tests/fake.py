@@ -121,15 +121,18 @@ class FakeCluster:
         self.operators = [Identity(secrets.token_bytes(32)) for _ in range(k)]
         self.nodes = {i: Node(i, Identity(secrets.token_bytes(32))) for i in range(1, n + 1)}
         self.coordinator, self.client = Identity(secrets.token_bytes(32)), Identity(secrets.token_bytes(32))
-        genesis = self.roster(1, bytes(32))
-        self.fingerprint = hashlib.sha256(genesis).digest()
-        self.chain = [sign(genesis, "sig/roster.", self.fingerprint, self.operators)]
         self.committee = Committee(tuple((i, node.identity.public) for i, node in self.nodes.items()), t)
         self.records: dict[str, KeyRecord] = {}
         self.newest: dict[str, KeyRecord] = {}
         self.shares: dict[tuple[str, int], dict[int, int]] = {}
         self.secrets: dict[str, int] = {}
         self.home = path
+        self.found(self.roster(1, bytes(32)))
+
+    def found(self, genesis: bytes) -> None:
+        """Begins the chain with this roster, and pins it in the home."""
+        self.fingerprint = hashlib.sha256(genesis).digest()
+        self.chain = [sign(genesis, "sig/roster.", self.fingerprint, self.operators)]
         self.write_home()
 
     def destroyed(
@@ -141,7 +144,13 @@ class FakeCluster:
         signature = by.sign("sig/destroyed.", fingerprint or self.fingerprint, body)
         return b"QDST" + u16(1) + body + signature
 
-    def roster(self, version: int, previous: bytes, operators: list[Identity] | None = None) -> bytes:
+    def roster(
+        self,
+        version: int,
+        previous: bytes,
+        operators: list[Identity] | None = None,
+        nonce: bytes | None = None,
+    ) -> bytes:
         countries = ["DE", "CH", "NO", "CA", "SG", "FR", "IS"]
         nodes = [
             u16(i)
@@ -161,7 +170,7 @@ class FakeCluster:
             + text("fake")
             + u32(version)
             + previous
-            + secrets.token_bytes(32)
+            + (nonce or secrets.token_bytes(32))
             + u64(NOW)
             + listed(nodes)
             + listed(coordinators)

@@ -39,9 +39,11 @@ from quorate import (
     WrongPurposeError,
 )
 from quorate.answers import Answer, AnswerBook
+from quorate.belief import certificate_hash, lineup
 from quorate.group import B, Point, encode_scalar, random_scalar
 from quorate.hashing import Identity
 from quorate.home import Home, Pin
+from quorate.seal import Seal
 from quorate.transport import Coordinator
 from quorate.v1 import client_pb2
 
@@ -57,7 +59,7 @@ class RealCluster:
     """Three of five, on loopback, with a key to decrypt, one to derive, one to sign and one to wrap."""
 
     def __init__(self, path: Path):
-        self.path, self.running = path, {}
+        self.path, self.running, self.operator_home = path, {}, path / "operator-1"
         self.run("cluster", "init", "--local", "5", "--threshold", "3", "--dir", str(path))
         self.start("quorate-coordinator", "coordinator")
         for i in range(1, 6):
@@ -90,7 +92,7 @@ class RealCluster:
         return out.stdout
 
     def operator(self, *arguments: str) -> bytes:
-        return self.run("--home", str(self.path / "operator-1"), *arguments)
+        return self.run("--home", str(self.operator_home), *arguments)
 
     def rust(self, *arguments: str, stdin: bytes = b"") -> bytes:
         return self.run("--home", str(self.home), *arguments, stdin=stdin)
@@ -627,3 +629,42 @@ def test_with_the_coordinator_gone(cluster: RealCluster, client: Client) -> None
         fresh.verify("release", b"m", signature)
     cluster.start("quorate-coordinator", "coordinator")
     assert cluster.until(lambda: client.decrypt(sealed)) == b"hello"
+
+
+def test_keys_outlast_the_operator_who_made_them(cluster: RealCluster, tmp_path: Path) -> None:
+    cluster.until(lambda: cluster.operator("key", "create", "legacy"))
+    cluster.operator("key", "describe", "legacy", "--alias", "archive")
+    cluster.operator("share", "refresh", "legacy")
+    with Client.open(cluster.home) as client:
+        before = client.encrypt("archive", b"before")
+    successor, roster = cluster.path / "operator-2", str(cluster.home / "roster.json")
+    cluster.run("operator", "keygen", "--name", "operator-2", "--dir", str(successor), "--roster", roster)
+    cluster.operator(
+        "cluster", "operator", "replace", "operator-1", str(successor / "operator.card"), "--yes"
+    )
+    cluster.operator_home = successor
+    theirs = shutil.copytree(cluster.home, tmp_path / "home")
+
+    with Client.open(cluster.home) as client:
+        after = client.encrypt("archive", b"after")
+        assert [operator.name for operator in client.cluster.roster.operators] == ["operator-2"]
+        assert (client.decrypt(before), client.decrypt(after)) == (b"before", b"after")
+        key, seal = client.key("legacy"), Seal(client.cluster.roster.nonce)
+    for part in (0, 1):
+        seal.add(part, Home(cluster.home).seal_pin(seal.nonce, part) or b"")
+    assert key.newest is not None
+    assert certificate_hash(key.public) in seal and lineup(key.public) in seal
+
+    # Both clients pin the seal in the same files, so each works offline from the other's pins.
+    cluster.run("--home", str(theirs), "encrypt", "--key", "archive", stdin=b"x")
+    pinned = [{p.name: p.read_text() for p in home.glob("pins/*@seal")} for home in (cluster.home, theirs)]
+    assert pinned[0] == pinned[1] and len(pinned[0]) == 2
+    cluster.stop("coordinator")
+    try:
+        with Client.open(theirs) as client:
+            offline = [client.encrypt("archive", b"offline")]
+        offline.append(cluster.rust("encrypt", "--key", "archive", stdin=b"offline"))
+    finally:
+        cluster.start("quorate-coordinator", "coordinator")
+    with Client.open(cluster.home) as client:
+        assert cluster.until(lambda: client.decrypt_batch(offline))[0] == [b"offline"] * 2

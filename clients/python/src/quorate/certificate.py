@@ -201,7 +201,8 @@ class Key:
                 raise CertificateError("the newer epoch is of another key")
             if n.epoch == b.epoch:
                 self.newest = None
-        self.public = (newest or birth).public
+        # A record that only repeats the birth's epoch name is dropped whole: nothing judges or pins it.
+        self.public = (self.newest or birth).public
         # Only the list for the suite's group is filled.
         self.commitments: list[Point] = []
         self.edwards: list[EdwardsPoint] = []

@@ -27,6 +27,7 @@ from .errors import (
     CertificateError,
     CiphertextError,
     CodecError,
+    HomeError,
     InvalidError,
     PartyError,
     QuorateError,
@@ -47,6 +48,7 @@ from .signing import check_lengths, draw_ahead, in_requests, sign
 from .states import KeyState, Shown, States
 from .transport import Coordinator
 from .v1 import client_pb2
+from .verdicts import Verdict, Verdicts
 from .voprf import Batch, private_input
 from .wire import check_key_name
 from .wrap import MAX_WRAP, OneTimeKey, draw_nonce, split_wrapped
@@ -86,6 +88,7 @@ class Client:
         self._links: list[Link] = list(links) if links is not None else self._coordinators()
         self._keys: dict[tuple[str, int], Key] = {}
         self._states = States(home, lambda: self._cluster, self._refresh_roster_from)
+        self._verdicts = Verdicts(home, lambda: self._cluster, self._refresh_roster_from)
         self._roster_asked = False
 
     @classmethod
@@ -170,11 +173,18 @@ class Client:
                 raise VerificationError(
                     link.party, f"sent a roster chain that does not verify: {error}"
                 ) from None
-            if newer is None:
-                return
-            self._home.write_roster(newer)
-            self._cluster = newer
-        if not self._given:
+            if newer is not None:
+                self._home.write_roster(newer)
+                self._cluster = newer
+                # Cached keys may rest on signers whom a seal voids.
+                self._keys = {
+                    named: key
+                    for named, key in self._keys.items()
+                    if self._verdicts.judge(key) is Verdict.BELIEVED
+                }
+        # Also for a known chain: the home may have got it without the seal.
+        self._verdicts.prefetch(link, self._timeout)
+        if newer is not None and not self._given:
             self.close()
             self._links = self._coordinators()
 
@@ -188,7 +198,7 @@ class Client:
         try:
             return self._fetch(name, None) if version is None else self._version(name, version)
         except UnknownKeyError:
-            meant = None if self._home.newest_pin(name) is not None else self._resolve(name)
+            meant = None if self._newest_pin(name) is not None else self._resolve(name)
             if meant is None:
                 raise
             return self._fetch(meant, None) if version is None else self._version(meant, version)
@@ -196,7 +206,7 @@ class Client:
             if version is not None:
                 raise
             name = self._states.pinned_alias(name) or name
-            newest = self._home.newest_pin(name)
+            newest = self._newest_pin(name)
             key = None if newest is None else self._pinned(name, newest)
             if key is None:
                 raise
@@ -262,46 +272,82 @@ class Client:
                 link.party,
                 f"was asked for key {name} and sent the record of {key.name} version {key.version}",
             )
-        return self._pin(link.party, key, is_newest=version is None)
+        self._verdicts.require(link, key, f"a record of key {name} version {key.version}", self._timeout)
+        return self._pin(link, key, is_newest=version is None)
 
-    def _pin(self, party: str, key: Key, *, is_newest: bool) -> Key:
-        """Pins a key. Its public key never changes, and its newest version and epoch never go back."""
+    def _pin(self, link: Link, key: Key, *, is_newest: bool) -> Key:
+        """Pins a key. Its public key never changes, and its newest version and epoch never go back.
+
+        A pin that contradicts the key gives way only if the seal proves it void.
+        """
+        name, version = key.name, key.version
         with self._home.lock:
-            seen = self._home.newest_pin(key.name)
-            if is_newest and seen is not None and seen > key.version:
-                raise VerificationError(
-                    party,
-                    f"says that version {key.version} of key {key.name} is the newest, but {seen} is pinned",
-                )
-            pin = self._home.pin(key.name, key.version)
-            if pin is not None:
-                if pin.public != key.public_key:
+            for seen in self._home.pinned_versions(name) if is_newest else []:
+                if seen > version and not self._is_void(name, seen, link):
                     raise VerificationError(
-                        party,
-                        f"sent another public key for {key.name} version {key.version} than the pinned one",
+                        link.party,
+                        f"says that version {version} of key {name} is the newest, but {seen} is pinned",
                     )
-                if pin.number >= key.epoch.number:
-                    return self._pinned(key.name, key.version) or self._keep(key)
+            pin = self._home.pin(name, version)
+            if pin is not None and pin.public != key.public_key:
+                if not self._is_void(name, version, link):
+                    raise VerificationError(
+                        link.party,
+                        f"sent another public key for {name} version {version} than the pinned one",
+                    )
+            elif pin is not None and pin.number >= key.epoch.number:
+                pinned = self._verify_pin(name, version, pin)
+                if self._verdicts.believes(link, pinned, self._timeout):
+                    return self._keep(pinned)
             self._home.put_pin(Pin(key.public_key, key.birth, key.newest))
             return self._keep(key)
 
+    def _newest_pin(self, name: str) -> int | None:
+        """Returns the highest pinned version that is not known to be void."""
+        return next((v for v in self._home.pinned_versions(name) if not self._is_void(name, v)), None)
+
+    def _is_void(self, name: str, version: int, link: Link | None = None) -> bool:
+        """Returns whether the seal proves a pinned version void. `link` supplies its missing parts."""
+        try:
+            pin = self._home.pin(name, version)
+            if pin is None:
+                return False
+            birth = self._verify_pin(name, version, pin).birth
+        except (HomeError, VerificationError):
+            return False  # a damaged pin proves nothing, and its readers report it
+        if link is None:
+            return self._verdicts.judge(birth) is Verdict.VOID
+        return not self._verdicts.believes(link, birth, self._timeout)
+
     def _pinned(self, name: str, version: int) -> Key | None:
-        """Returns a pinned key, verified again because the file may have been changed."""
+        """Returns a pinned key, as far as it is believed under the newest seal."""
         pin = self._home.pin(name, version)
         if pin is None:
             return None
+        key = self._verify_pin(name, version, pin)
+        if self._verdicts.judge(key) is Verdict.BELIEVED:
+            return self._keep(key)
+        # The birth alone serves encryption, and a request learns the epoch from the nodes.
+        is_born = self._verdicts.judge(key.birth) is Verdict.BELIEVED
+        return Key(self._cluster, key.birth, None) if is_born else None
+
+    def _verify_pin(self, name: str, version: int, pin: Pin) -> Key:
+        """Verifies a pin again, because the file may have been changed."""
         try:
             key = Key(self._cluster, pin.birth, pin.newest)
         except (CertificateError, UnknownRosterError) as error:
             raise VerificationError("the pin file", f"of key {name} does not verify: {error}") from None
         if (key.name, key.version, key.public_key) != (name, version, pin.public):
             raise VerificationError("the pin file", f"of {name} disagrees with itself")
-        return self._keep(key)
+        return key
 
     def _keep(self, key: Key) -> Key:
-        if len(self._keys) >= MAX_KEYS:
-            self._keys.clear()
-        self._keys[key.name, key.version] = key
+        with self._home.lock:
+            if len(self._keys) >= MAX_KEYS:
+                self._keys.clear()
+            # Another thread may have taken a new seal since this key was judged.
+            if self._verdicts.judge(key) is Verdict.BELIEVED:
+                self._keys[key.name, key.version] = key
         return key
 
     # --- encryption ----------------------------------------------------------------------------

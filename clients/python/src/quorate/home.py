@@ -25,7 +25,7 @@ from .files import STATE_VARIABLE, keep
 from .hashing import H, Identity
 from .memberships import Memberships
 from .roster import Cluster, parse_chain
-from .wire import Reader, Signed, armor, check_endpoint, u8, u16, unarmor
+from .wire import Reader, Signed, armor, check_endpoint, prefixed, u8, u16, unarmor
 
 T = TypeVar("T")
 
@@ -71,6 +71,14 @@ def parse_state_pin(text: str) -> Signed:
     order = Signed.read(r)
     r.finish()
     return order
+
+
+def _parse_seal_pin(text: str) -> bytes:
+    r = Reader(unarmor("QUORATE PIN", text))
+    r.kind("QSLP")
+    part = r.blob(MAX_PIN, "part of a seal")
+    r.finish()
+    return part
 
 
 class Home:
@@ -238,14 +246,25 @@ class Home:
     def put_alias_pin(self, alias: str, order: Signed) -> None:
         self._put(alias, "alias", state_pin_text(order))
 
+    def seal_pin(self, nonce: bytes, part: int) -> bytes | None:
+        """Returns a part of the seal with this nonce, unverified."""
+        return self._pinned(f"{nonce.hex()}-{part}", "seal", _parse_seal_pin)
+
+    def put_seal_pin(self, nonce: bytes, part: int, data: bytes) -> None:
+        self._put(f"{nonce.hex()}-{part}", "seal", armor("QUORATE PIN", b"QSLP" + u16(1) + prefixed(data)))
+
     def newest_pin(self, name: str) -> int | None:
         """The highest version of a key that is pinned."""
+        return max(self.pinned_versions(name), default=None)
+
+    def pinned_versions(self, name: str) -> list[int]:
+        """The pinned versions of a key, highest first."""
         prefix, names = _pin_file(name, ""), list(self._memory)
         for folder in self._folders:
             with contextlib.suppress(FileNotFoundError):
                 names += os.listdir(folder / PINS)
         rests = [n.removeprefix(prefix) for n in names if n.startswith(prefix)]
-        return max((int(v) for v in rests if re.fullmatch(r"[1-9][0-9]{0,9}", v)), default=None)
+        return sorted({int(v) for v in rests if re.fullmatch(r"[1-9][0-9]{0,9}", v)}, reverse=True)
 
     def _keep(self, name: str, text: str) -> bool:
         """Writes a file, and returns whether that was possible."""

@@ -70,13 +70,15 @@ class Roster:
     coordinators: tuple[Coordinator, ...]
     operators: tuple[Operator, ...]
     quorum: int
+    #: Random in the first roster. A later one repeats that, ends a fork, or names a seal.
+    nonce: bytes = ZEROS
 
     @classmethod
     def parse(cls, data: bytes) -> Roster:
         r = Reader(data)
         r.kind("QROS")
         cluster, version, previous = r.name(), r.u32("roster version"), r.hash32("previous roster")
-        r.take(32, "roster nonce")
+        nonce = r.take(32, "roster nonce")
         r.u64("written at")
         roster = cls(
             cluster,
@@ -86,6 +88,7 @@ class Roster:
             tuple(r.many(16, "coordinators", Coordinator.read)),
             tuple(r.many(32, "operators", Operator.read)),
             r.u16("operators' quorum"),
+            nonce,
         )
         r.finish()
         roster._check()
@@ -174,6 +177,11 @@ class Cluster:
     def roster(self) -> Roster:
         """The newest roster."""
         return self._rosters[-1][0]
+
+    @property
+    def rosters(self) -> list[Roster]:
+        """All rosters, genesis first."""
+        return [roster for roster, _ in self._rosters]
 
     def at(self, version: int) -> tuple[Roster, bytes] | None:
         """A version and its hash."""

@@ -19,6 +19,7 @@ from .home import Home
 from .orders import DAY, MAX_VERSIONS, Front
 from .roster import Cluster
 from .v1 import client_pb2
+from .verdicts import Verdict, Verdicts
 from .wire import Reader, Signed, ascending
 
 MAX_DESCRIPTION = 1024
@@ -183,11 +184,15 @@ class States:
 
     def __init__(self, home: Home, cluster: Callable[[], Cluster], refresh_roster: Callable[[Link], None]):
         self._home, self._cluster, self._refresh_roster = home, cluster, refresh_roster
+        self._verdicts = Verdicts(home, cluster, refresh_roster)
 
     def resolve(self, alias: str, shown: Callable[[str], Shown], now: int) -> str | None:
         """Returns the key that has this alias, if any. `shown` fetches the states for a name."""
         orders = shown(alias).orders
-        before, destroyed = self.pinned_alias(alias), 0
+        before, destroyed = None, 0
+        # A pin that cannot be judged still guards the alias, or withholding the seal would release it.
+        if (pin := self._alias_pin(alias)) and self._verdicts.judge(pin.signed) is not Verdict.VOID:
+            before = pin.state.name
         if before is not None and (before not in orders or not orders[before].state.waits(now)):
             # Fetch the previous key's state, or a coordinator could redirect the alias with an old order.
             more = shown(before)
@@ -212,9 +217,12 @@ class States:
         return found[0].state.name
 
     def pinned_alias(self, alias: str) -> str | None:
-        """The key that an alias meant when it was last used."""
-        order = self._again(self._home.alias_pin(alias), f"{alias} as an alias")
-        return None if order is None else order.state.name
+        """The key that an alias meant when it was last used, if that order is still believed."""
+        pin = self._alias_pin(alias)
+        return pin.state.name if pin and self._verdicts.judge(pin.signed) is Verdict.BELIEVED else None
+
+    def _alias_pin(self, alias: str) -> StateOrder | None:
+        return self._again(self._home.alias_pin(alias), f"{alias} as an alias")
 
     def shown_by(self, link: Link, name: str, timeout: float) -> Shown:
         """Fetches and verifies the newest order of each key with this name or alias, and the receipts.
@@ -231,12 +239,13 @@ class States:
         shown = list(answer.orders)
         orders: dict[str, StateOrder] = {}
         for data in shown[:MAX_STATES]:
-            order = self._believe(link, data)
+            order = self._verify(link, data)
+            self._verdicts.require(link, order.signed, f"a state of key {order.state.name}", timeout)
             known = orders.get(order.state.name)
             if known is None or known.state.rank < order.state.rank:
                 orders[order.state.name] = order
-        orders = {key: self._never_back(link.party, order) for key, order in orders.items()}
-        seen = None if name in orders else self._pinned(name)
+        orders = {key: self._never_back(link, order, timeout) for key, order in orders.items()}
+        seen = None if name in orders else self._pinned(link, name, timeout)
         if seen is not None:
             raise VerificationError(
                 link.party,
@@ -256,7 +265,7 @@ class States:
                 receipts[receipt.node] = receipt
         return tuple(receipts.values())
 
-    def _believe(self, link: Link, data: bytes) -> StateOrder:
+    def _verify(self, link: Link, data: bytes) -> StateOrder:
         """Verifies that `m` operators signed an order under a roster of the pinned cluster."""
         try:
             signed = parse_signed_order(data)
@@ -268,14 +277,14 @@ class States:
         except (CodecError, OrderError) as error:
             raise VerificationError(link.party, f"sent a key's state that does not verify: {error}") from None
 
-    def _never_back(self, party: str, order: StateOrder) -> StateOrder:
+    def _never_back(self, link: Link, order: StateOrder, timeout: float) -> StateOrder:
         """Pins an order and returns the one that counts. Fails if a higher revision is pinned."""
         state = order.state
         with self._home.lock:
-            seen = self._pinned(state.name)
+            seen = self._pinned(link, state.name, timeout)
             if seen is not None and state.revision < seen.state.revision:
                 raise VerificationError(
-                    party,
+                    link.party,
                     f"shows revision {state.revision} of the state of key {state.name}, of which "
                     f"{seen.state.revision} was seen",
                 )
@@ -284,10 +293,12 @@ class States:
             self._home.put_state_pin(state.name, order.signed)
             return order
 
-    def _pinned(self, name: str) -> StateOrder | None:
-        """Returns the pinned order about a key's state."""
+    def _pinned(self, link: Link, name: str, timeout: float) -> StateOrder | None:
+        """Returns the pinned order about a key's state, unless the seal proves it void."""
         order = self._again(self._home.state_pin(name), f"the state of key {name}")
-        return order if order is not None and order.state.name == name else None
+        if order is None or order.state.name != name:
+            return None
+        return order if self._verdicts.believes(link, order.signed, timeout) else None
 
     def _again(self, pin: Signed | None, what: str) -> StateOrder | None:
         """Verifies a pinned order again, because the file may have been changed."""

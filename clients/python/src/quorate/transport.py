@@ -341,9 +341,10 @@ class Coordinator:
             self._connection = None
 
     def call(self, method: str, request: Message, answer: type[M], timeout: float) -> M:
-        """A unary call of the service `quorate.v1.Keys`."""
+        """A unary call of the service `quorate.v1.Keys`, or `Authority.ReadSeal`."""
         deadline = time.monotonic() + timeout
-        data, path = request.SerializeToString(), f"/quorate.v1.Keys/{method}"
+        service = "Authority" if method == "ReadSeal" else "Keys"
+        data, path = request.SerializeToString(), f"/quorate.v1.{service}/{method}"
         # `Evaluate` carries the statements in its message instead.
         stated = [] if method == "Evaluate" else self._statements()
         more = [("quorate-statement-bin", b64encode(statement).decode()) for statement in stated]
