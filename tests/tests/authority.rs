@@ -194,9 +194,11 @@ fn cancellation_needs_four_of_five_nodes() {
     let cancelled = run(&cluster, "operator-1", "key cancel-deletion k");
     assert_eq!(cancelled.status.code(), Some(4), "{}", stderr(&cancelled));
     assert!(stderr(&cancelled).contains("3 of the 4"), "{}", stderr(&cancelled));
+    assert!(ok(&run(&cluster, "operator-1", "key show k")).contains("UNPROVEN"));
     cluster.start_node(4);
     serving(&cluster, "operator-1", 4);
     assert!(ok(&run(&cluster, "operator-1", "key cancel-deletion k")).contains("is cancelled"));
+    assert!(!ok(&run(&cluster, "operator-1", "key show k")).contains("UNPROVEN"));
 }
 
 #[test]
@@ -240,6 +242,7 @@ fn three_operators_approve_side_by_side_and_seal() {
     let submitted = ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
     assert!(submitted.contains("put orders or epochs aside"), "{submitted}");
     assert!(decrypts(&cluster, "alpha", &sealed) && !decrypts(&cluster, "client", &late));
+    assert!(ok(&run(&cluster, "operator-2", "cluster status")).contains("are put aside at node-1"));
 
     let seal = format!("cluster seal --yes --roster-out {roster}");
     let shown = ok(&run(&cluster, "operator-3", &seal));

@@ -256,6 +256,27 @@ fn stored_logs_journals_and_demands_hold() {
     all_is_there(&cluster);
 }
 
+#[test]
+fn stored_things_outlive_the_first_seal() {
+    for release in [RELEASE, WITH_EVIDENCE] {
+        let cluster = Cluster::of(4).open_pack(release, 20 * DAY);
+        // The fifth node has left the roster.
+        let before = cluster.operator(&["cluster", "status"]);
+        assert!(text(before).contains("nodes can still sign for the past"), "{release}");
+        ok(cluster.operator(&["cluster", "seal", "--yes"]));
+        let after = text(cluster.operator(&["cluster", "status"]));
+        assert!(!after.contains("seal"), "{release}: {after}");
+        ciphertexts_open(&cluster);
+        secrets_are_the_same(&cluster);
+        signatures_hold(&cluster);
+        clients_are_who_they_were(&cluster);
+        is_refused(&cluster, "closed", "disabled");
+        is_refused(&cluster, "leaving", "waits for its deletion");
+        close_export(&cluster, "spare");
+        keys_live_on(&cluster);
+    }
+}
+
 /// Needs the earlier release's programs, in the folder that `QUORATE_OLD_BINARIES` names.
 #[test]
 fn clients_of_both_releases_outlive_an_upgrade() {

@@ -2,6 +2,7 @@
 //! The functions here are pure.
 
 mod keys;
+pub(crate) mod seal;
 
 use crate::{
     failure::{Failure, code},

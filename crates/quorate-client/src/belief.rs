@@ -91,6 +91,19 @@ impl Inner {
         Ok(self.judge(judged) == Verdict::Believed)
     }
 
+    /// Judges what a party has shown. A newer seal may have adopted what the known one lacks.
+    pub(crate) async fn believes_shown(
+        &self,
+        transport: &dyn Transport,
+        judged: Judged<'_>,
+    ) -> Result<bool, Error> {
+        if self.believes(transport, judged).await? {
+            return Ok(true);
+        }
+        self.refresh_roster_from(transport).await?;
+        self.believes(transport, judged).await
+    }
+
     /// Returns whether an order is believed. Any route may supply the seal.
     pub(crate) async fn believes_order(&self, order: &VerifiedOrder) -> Result<bool, Error> {
         match self.judge(Judged::Order(order)) {

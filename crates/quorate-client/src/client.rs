@@ -128,7 +128,7 @@ impl Client {
         let name = key_name(name)?;
         match self.0.newest_key(&name, false).await {
             // The name may be an alias, unless it is pinned as the name of a key.
-            Err(error @ Error::UnknownKey { .. }) if self.0.pins.newest(&name)?.is_none() => {
+            Err(error @ Error::UnknownKey { .. }) if self.0.newest_pin(&name)?.is_none() => {
                 match self.0.resolve(&name).await? {
                     Some(key) => self.0.newest_key(&key, false).await,
                     None => Err(error),
@@ -150,7 +150,7 @@ impl Client {
     pub fn pinned_key(&self, name: &str) -> Result<Option<Key>, Error> {
         let name = key_name(name)?;
         // Keys are pinned under their own names, so an alias needs its pin too.
-        let name = self.0.pinned_alias(&name)?.unwrap_or(name);
+        let name = self.0.believed_alias(&name)?.unwrap_or(name);
         match self.0.newest_pin(&name)? {
             Some(version) => self.0.pinned_key(&name, version),
             None => Ok(None),
@@ -165,7 +165,7 @@ impl Client {
         let name = key_name(name)?;
         match self.0.key_version(&name, version).await {
             // A pinned name is never tried as an alias, or a false "not found" could redirect it.
-            Err(error @ Error::UnknownKey { .. }) if self.0.pins.newest(&name)?.is_none() => {
+            Err(error @ Error::UnknownKey { .. }) if self.0.newest_pin(&name)?.is_none() => {
                 match self.0.resolve(&name).await? {
                     Some(key) => self.0.key_version(&key, version).await,
                     None => Err(error),

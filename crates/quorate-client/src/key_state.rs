@@ -133,7 +133,16 @@ impl Inner {
         Ok(order.as_ref().and_then(|o| o.key_state()).map(|state| state.name.clone()))
     }
 
-    /// Verifies a pinned order again.
+    /// Like [`Self::pinned_alias`], for use without the cluster: a part of the seal that a party has
+    /// withheld must not keep a former operator's alias alive.
+    pub(crate) fn believed_alias(&self, alias: &KeyName) -> Result<Option<KeyName>, Error> {
+        let Some(pin) = self.pins.alias(alias)? else { return Ok(None) };
+        let order = self.pinned_order(&pin)?;
+        let order = order.filter(|order| self.judge(Judged::Order(order)) == Verdict::Believed);
+        Ok(order.as_ref().and_then(|o| o.key_state()).map(|state| state.name.clone()))
+    }
+
+    /// Verifies a pinned order again. It counts until the seal proves it void.
     pub(crate) fn pinned_order(&self, pin: &StatePin) -> Result<Option<VerifiedOrder>, Error> {
         match VerifiedOrder::verify(&self.cluster(), &pin.order) {
             Ok(order) => Ok((self.judge(Judged::Order(&order)) != Verdict::Void).then_some(order)),
@@ -167,10 +176,6 @@ impl Inner {
             Err(fault) if fault.kind == FaultKind::Unimplemented => KeyStates::default(),
             other => other.map_err(|fault| Error::party(&party, fault))?,
         };
-        // A pin gives way to a lower revision only if the seal proves it void.
-        if let Some(pinned) = self.pinned_state(name)? {
-            self.believes(transport, Judged::Order(&pinned)).await?;
-        }
         let mut orders: BTreeMap<KeyName, VerifiedOrder> = BTreeMap::new();
         for order in self.verify_orders(transport, &party, &shown).await? {
             let Some(state) = order.key_state() else {
@@ -185,6 +190,12 @@ impl Inner {
             let known = orders.get(&state.name).and_then(|o| o.key_state());
             if known.is_none_or(|k| k.rank() < state.rank()) {
                 orders.insert(state.name.clone(), order);
+            }
+        }
+        // A pin gives way to a lower revision only if the seal proves it void.
+        for name in orders.keys().chain([name]) {
+            if let Some(pinned) = self.pinned_state(name)? {
+                self.believes(transport, Judged::Order(&pinned)).await?;
             }
         }
         // From here on the pinned order counts, which differs if both have the same revision.
@@ -257,7 +268,7 @@ impl Inner {
             other => other,
         };
         let order = order.map_err(bad)?;
-        if !self.believes(transport, Judged::Order(&order)).await? {
+        if !self.believes_shown(transport, Judged::Order(&order)).await? {
             return Err(void(party, format_args!("order {}", order.hash().short())));
         }
         Ok(order)

@@ -165,7 +165,7 @@ impl Inner {
             other => other,
         };
         let key = verified.map_err(|e| e.into_error(party, name))?;
-        if !self.believes(transport, Judged::Key(&key)).await? {
+        if !self.believes_shown(transport, Judged::Key(&key)).await? {
             return Err(void(
                 party,
                 format_args!("a record of key {name} version {}", key.version()),

@@ -94,7 +94,7 @@ fn take(core: &Core, next: Cluster) -> Result<(), Fault> {
             tracing::warn!(falls = %fork.here, stays = %fork.there, "a fork of rosters has ended");
             for order in again {
                 // If this fails, or the process ends here, a coordinator delivers the order again.
-                if let Err(fault) = orders::submit(core, &order.to_bytes()) {
+                if let Err(fault) = submit_again(core, &order) {
                     tracing::info!(%fault, "an order whose fork is open again was not applied");
                 }
             }
@@ -102,6 +102,13 @@ fn take(core: &Core, next: Cluster) -> Result<(), Fault> {
     }
     core.forget_shareless();
     sweep::settle(core)
+}
+
+/// Applies an order that this node had accepted in its time, and so needs no peers to vouch for.
+fn submit_again(core: &Core, order: &SignedOrder) -> Result<orders::Applied, Fault> {
+    let order = orders::read(core, &order.to_bytes())?;
+    core.authority.vouched.note_own(order.hash(), core.cluster().roster_hash());
+    orders::submit_verified(core, &order)
 }
 
 /// Switches to the chain that won a fork. Returns the orders that must be applied again.

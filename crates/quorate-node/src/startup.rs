@@ -182,7 +182,7 @@ fn vouch_for_founding(core: &Core, files: &[(PathBuf, Vec<u8>)]) {
     let roster = core.cluster().roster_hash();
     for order in files.iter().filter_map(|(_, bytes)| orders::read(core, bytes).ok()) {
         if order.order().expires_at < begun.at && order.order().roster_hash == roster {
-            core.authority.vouched.note(order.hash(), roster, usize::MAX);
+            core.authority.vouched.note_own(order.hash(), roster);
         }
     }
 }

@@ -44,6 +44,10 @@
 //!   names its predecessor.
 //! * [*fork*](ResolveFork): two orders, or two rosters, with the same predecessor; operators decide
 //!   which one is kept.
+//! * [*acknowledgement*](authority::Acknowledgement): a node's signed statement of the orders and
+//!   the roster that it holds; enough of them prove that an order is in effect.
+//! * [*seal*](authority::Seal): the list of earlier orders and epochs that a roster keeps valid; the
+//!   signatures of former operators and nodes count for nothing else.
 //! * [*schedule*](Repeat): an order under which coordinators move the shares of a key, or create
 //!   new versions of it, at intervals.
 //! * [*grant*](KeyGrant): permission for a client or a group to use a key, possibly with

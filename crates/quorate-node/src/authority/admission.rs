@@ -30,7 +30,7 @@ const MAX_VOUCHED: usize = 64 * 1024;
 pub(crate) struct Vouched(Mutex<HashMap<Hash, (Hash, usize)>>);
 
 impl Vouched {
-    pub(crate) fn note(&self, order: Hash, roster: Hash, peers: usize) {
+    fn note(&self, order: Hash, roster: Hash, peers: usize) {
         let mut counts = lock(&self.0);
         if counts.len() >= MAX_VOUCHED {
             counts.clear();
@@ -38,6 +38,11 @@ impl Vouched {
         let known = counts.get(&order).filter(|(counted_in, _)| *counted_in == roster);
         let peers = known.map_or(peers, |(_, known)| peers.max(*known));
         counts.insert(order, (roster, peers));
+    }
+
+    /// Notes an order for which the node needs no peers.
+    pub(crate) fn note_own(&self, order: Hash, roster: Hash) {
+        self.note(order, roster, usize::MAX);
     }
 
     fn peers(&self, order: &Hash, roster: &Hash) -> usize {

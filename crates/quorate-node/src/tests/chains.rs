@@ -1,7 +1,7 @@
 //! Chains of orders that a node has missed: brought page by page, of any age, and nothing else.
 
 use super::fixture::*;
-use crate::{chains, destroy, orders};
+use crate::{chains, orders};
 use quorate_ceremony::{Conductor, Descent, FailReason, Outcome, Pace};
 use quorate_rpc::{
     Fault, FaultKind,
@@ -40,12 +40,6 @@ fn bring(world: &World, newest: Hash) -> (u32, usize) {
     (applied, carried)
 }
 
-/// Lets node 3 ask its peers about refused orders, and delivers their reports.
-fn ask_peers(world: &World) {
-    destroy::sweep(&world.nodes[2].core).unwrap();
-    world.report_to(2);
-}
-
 /// Clients added one after another, at nodes 1 and 2 only; gives the orders.
 fn add_clients(world: &World, count: u8) -> Vec<SignedOrder> {
     let mut before = Hash::default();
@@ -73,7 +67,7 @@ fn forty_missed_orders_come_after_their_lives() {
     let fault = follow(&world, page(&world, newest)).unwrap_err();
     assert!(fault.message.contains("it has expired"), "{fault}");
     // Peers are asked about the newest only.
-    ask_peers(&world);
+    world.vouch(2, &[0, 1], &[newest]);
     // Three pages towards the beginning, and two on the way back.
     assert_eq!(bring(&world, newest), (40, 5));
     let node = &world.nodes[2];
@@ -93,7 +87,7 @@ fn nobody_slips_an_old_order_in() {
     let slipped = world.signed(world.add_order(51, hash(&world, &added)), &[101, 102]);
     let orders = vec![slipped.to_bytes(), added.to_bytes()];
     assert!(follow(&world, orders.clone()).is_err());
-    ask_peers(&world);
+    world.vouch(2, &[0, 1], &[hash(&world, &slipped), hash(&world, &added)]);
     assert!(follow(&world, orders.clone()).is_err());
     // Nor as part of a page whose newest order does not name it.
     let next = world.signed(world.add_order(52, Hash([7; 32])), &[101, 102]);

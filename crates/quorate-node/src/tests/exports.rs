@@ -361,7 +361,7 @@ fn former_operators_export_nothing_from_a_new_node() {
     let glass = Glass::new();
     let world = &glass.world;
     let joined = newcomer(world);
-    orders::submit(&joined.core, &glass.birth.order.to_bytes()).unwrap();
+    world.bring_to(&joined, &glass.birth.order);
     world.clock.pass(90 * Millis::DAY);
     let now = world.clock.now().wall;
     let mut draft = glass.draft(glass.open());
@@ -383,7 +383,7 @@ fn former_operators_cut_no_chain_at_new_nodes() {
     let world = World::with_key();
     let joined = newcomer(&world);
     let real = world.add(50);
-    orders::submit(&joined.core, &real.signed().to_bytes()).unwrap();
+    world.bring_to(&joined, real.signed());
     let fork = ResolveFork { chain: ChainId::Policy, stays: Hash([8; 32]), falls: real.hash() };
     let now = world.clock.now().wall;
     let mut cut = world.order(Action::ResolveFork(fork), Hash([8; 32]));

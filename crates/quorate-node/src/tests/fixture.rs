@@ -342,6 +342,17 @@ impl World {
         vouch(&self.nodes[i].core, peers.iter().map(|peer| &*self.nodes[*peer].core), orders);
     }
 
+    pub(crate) fn vouch_for(&self, i: usize, peers: &[usize], order: &SignedOrder) {
+        self.vouch(i, peers, &[VerifiedOrder::verify(&self.cluster, order).unwrap().hash()]);
+    }
+
+    /// Shows a node that joined later what nodes 2 and 3 acknowledge about an order, and submits it.
+    pub(crate) fn bring_to(&self, joined: &TestNode, order: &SignedOrder) {
+        let hash = VerifiedOrder::verify(&self.cluster, order).unwrap().hash();
+        vouch(&joined.core, self.nodes[1..].iter().map(|peer| &*peer.core), &[hash]);
+        orders::submit(&joined.core, &order.to_bytes()).unwrap();
+    }
+
     /// Creates a key for client 50 in a ceremony, and adds clients 50 and 51.
     pub(crate) fn with_key() -> Self {
         let mut world = Self::empty();

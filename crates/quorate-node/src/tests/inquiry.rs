@@ -201,7 +201,7 @@ fn put_off_for_a_year() -> (World, Millis, Arc<TestClock>) {
     }
     let right = start_with_clock(&mut world, Millis(START + 400 * DAY));
     assert!(submit(&world, 0, &order).is_err());
-    world.destroy(0).unwrap();
+    world.vouch_for(0, &[1, 2], &order);
     assert_eq!(submit(&world, 0, &order), Ok(Applied::Now));
     let ahead = std::mem::replace(&mut world.clock, right);
     world.restart(0, LIMITS);
@@ -255,7 +255,7 @@ fn deletion_waits_a_week_after_clock_correction() {
         let others = start_with_clock(&mut world, Millis(wrong));
         // Too late or too early by its clock: it takes what its peers hold.
         assert!(submit(&world, 0, &order).is_err());
-        world.destroy(0).unwrap();
+        world.vouch_for(0, &[1, 2], &order);
         assert_eq!(submit(&world, 0, &order), Ok(Applied::Now));
         assert!(waits_until(&world, 0) > Some(Millis(START + 400 * DAY)));
         an_hour(&world);

@@ -102,8 +102,8 @@ fn order_files_are_applied_in_any_sequence() {
     assert!(known(50) && known(51));
 }
 
-/// A new node accepts orders from before its time, in sequence. It still refuses an expired order
-/// that it could have received in time.
+/// A new node accepts the orders of its bundle from before its time, in sequence. It still refuses an
+/// expired order that it could have received in time.
 #[test]
 fn orders_predating_the_node_are_accepted_in_sequence() {
     let world = World::empty();
@@ -115,15 +115,26 @@ fn orders_predating_the_node_are_accepted_in_sequence() {
     later.expires_at = Millis(START + 2 * Millis::DAY);
     let later = world.signed(later, &[101, 102]);
     world.clock.pass(Millis::DAY + 1);
+    let dir = tempfile::tempdir().unwrap();
+    let import = |name: &str, order: &SignedOrder| {
+        std::fs::write(dir.path().join(name), armor::write(armor::Title::ORDER, order)).unwrap();
+        crate::startup::import_orders(&world.nodes[0].core, dir.path());
+    };
+    let known = |c| world.nodes[0].core.clients.status(&public(c)).is_some();
     // Without a first audit entry the node cannot date its store.
-    assert_eq!(submit(&world, &first).unwrap_err().kind, FaultKind::FailedPrecondition);
+    import("a", &first);
+    assert!(!known(50));
+    std::fs::remove_file(dir.path().join("a")).unwrap();
     world.nodes[0].core.log(Event::Started).unwrap();
-    let gap = submit(&world, &second).unwrap_err();
-    assert!(gap.message.contains("bring its first one first"), "{gap}");
-    assert_eq!(submit(&world, &first).unwrap().0, Applied::Now);
-    assert_eq!(submit(&world, &second).unwrap().0, Applied::Now);
+    // Only the node's administrator vouches for such orders.
+    assert_eq!(submit(&world, &first).unwrap_err().kind, FaultKind::FailedPrecondition);
+    import("b", &second);
+    assert!(!known(51));
+    import("a", &first);
+    assert!(known(50) && known(51));
     // The third order was valid when the node first started, and has expired since.
     world.clock.pass(Millis::DAY);
+    import("c", &later);
     let dead = submit(&world, &later).unwrap_err();
     assert!(dead.message.contains("it has expired"), "{dead}");
     assert_eq!(world.nodes[0].core.clients.status(&public(52)), None);

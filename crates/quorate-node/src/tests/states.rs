@@ -235,7 +235,7 @@ fn former_operators_cannot_set_a_key_state() {
     let longer = world.cluster.extended(&[SignedRoster(signed)]).unwrap().unwrap();
     let joined = world.join(&longer, 9);
     let submit = |order: &SignedOrder| orders::submit(&joined.core, &order.to_bytes());
-    submit(&world.record().order).unwrap();
+    world.bring_to(&joined, &world.record().order);
     let refused = submit(&left).unwrap_err();
     assert!(refused.message.contains("newest known here is 2"), "{refused}");
     assert_eq!(submit(&stayed).unwrap().0, Applied::Now);

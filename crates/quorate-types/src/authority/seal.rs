@@ -189,6 +189,17 @@ impl Cluster {
         self.has_seal() && self.since_seal().all(|roster| !changes_signers(sealing, roster))
     }
 
+    /// Returns whether an operator or a node has left since the newest seal, and so still counts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn trusts_former_signers(&self) -> bool {
+        let newest = self.roster();
+        self.since_seal().any(|roster| {
+            roster.operators.iter().any(|operator| !newest.is_operator(&operator.key))
+                || roster.nodes.iter().any(|n| newest.node_by_identity(&n.identity).is_none())
+        })
+    }
+
     /// Iterates over the sealing roster and all later ones.
     pub(crate) fn since_seal(&self) -> impl Iterator<Item = &Roster> {
         let first = self.sealing_roster().version;

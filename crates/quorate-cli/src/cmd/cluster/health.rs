@@ -3,7 +3,7 @@
 use crate::{
     cmd::{schedules, witnesses},
     failure::{Failure, code},
-    findings::{Finding, Known, Severity, attention, findings},
+    findings::{Finding, Known, Severity, attention, findings, seal},
     render,
     time::now,
 };
@@ -19,6 +19,7 @@ pub(super) struct Health {
     pub(super) canaries: Canaries,
     silent: Vec<PartyName>,
     ended: Vec<String>,
+    standings: seal::Standings,
     /// The findings of witnesses about logs.
     logs: Vec<Finding>,
     /// The look-ups that failed, any of which may hide a finding.
@@ -35,12 +36,13 @@ impl Health {
     ) -> Self {
         let no_filter = KeyFilter::default();
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (alarms, canaries, silent, listed, ended) = tokio::join!(
+        let (alarms, canaries, silent, listed, ended, standings) = tokio::join!(
             operator.log_alarms(),
             operator.client().canaries(),
             operator.silent_coordinators(),
             operator.listed_keys_where(&no_filter, "", MAX_KEYS),
             schedules::ended(operator),
+            seal::fetch(operator),
         );
         let mut gaps = Vec::new();
         let mut unchecked = Vec::new();
@@ -52,6 +54,7 @@ impl Health {
         let silent = silent.map_err(|e| note("the coordinators", e)).unwrap_or_default();
         let canaries = canaries.map_err(|e| note("the canaries", e)).unwrap_or_default();
         let (keys, next_page) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
+        let standings = standings.map_err(|e| note("the seal", e)).unwrap_or_default();
         if next_page.is_some() {
             gaps.push(format!("{MAX_KEYS} keys were examined; for all, run quorate share status"));
         }
@@ -67,7 +70,7 @@ impl Health {
         // Only operators may ask the witnesses.
         let logs =
             alarms.map(|all| witnesses::findings(cluster.roster(), &all)).unwrap_or_default();
-        Self { cluster, logs, nodes, keys, canaries, silent, ended, unchecked, gaps }
+        Self { cluster, logs, nodes, keys, canaries, silent, ended, standings, unchecked, gaps }
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
@@ -80,6 +83,7 @@ impl Health {
             now: now(),
         });
         found.extend(render::canaries::findings(&self.canaries, self.cluster.roster(), now()));
+        found.extend(seal::findings(&self.cluster, &self.standings));
         found.extend(self.logs.iter().cloned());
         // The most severe first. The sort is stable, so equal ones keep their sequence.
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));

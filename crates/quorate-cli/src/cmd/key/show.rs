@@ -7,6 +7,7 @@ use crate::{
     cmd::{export, schedules::rotation::describe_rotation, sign::minisign_id},
     destination::is_terminal,
     failure::Failure,
+    ordering::revision::in_effect,
     output::{Report, count},
     render::{self, key_state::describe_state},
     session,
@@ -15,10 +16,12 @@ use crate::{
 };
 use quorate_client::{Client, Error, Key, VerifyingKey, operator::NEVER};
 use quorate_types::{
-    Cluster, Grantee, KeyGrant, KeyVersion, SetAccess, VerifiedEpoch, VerifiedKey,
+    Cluster, Grantee, KeyGrant, KeyVersion, Revised, SetAccess, VerifiedEpoch, VerifiedKey,
 };
 use serde_json::{Value, json};
 use std::io::Write;
+
+const OTHER_STATE: &str = "the nodes sign another state than the one that is shown here";
 
 /// Runs `quorate key show`. Returns `None` if it has already printed the public key alone.
 ///
@@ -119,6 +122,13 @@ async fn details(
         let (state_lines, state_json) = describe_state(state, client.cluster().roster());
         lines.extend(state_lines);
         json["state"] = state_json;
+        // Operators learn from the nodes themselves whether that state is in effect.
+        let effect = in_effect(global, &Revised::KeyState(key.name().clone())).await;
+        let other = effect.value.filter(|(_, order)| *order != state.order);
+        let doubts: Vec<_> =
+            other.map(|_| OTHER_STATE.into()).into_iter().chain(effect.lines).collect();
+        lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
+        json["state"]["unproven"] = json!(doubts);
     }
     let versions = match (client.versions(key).await, args.version) {
         // A pinned version can be shown offline, even if its predecessors are unavailable.

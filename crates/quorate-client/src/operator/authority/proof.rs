@@ -67,11 +67,7 @@ impl Operator {
     pub async fn prove_roster(&self) -> Result<(Proof, BTreeMap<NodeIndex, NodeStanding>), Error> {
         let answers = self.ask_until_enough(Vec::new(), None).await?;
         let cluster = self.cluster();
-        let standing = |answer: &Acknowledgement| NodeStanding {
-            is_current: answer.roster == cluster.roster_hash() && answer.has_seal,
-            held: answer.held,
-        };
-        let nodes: BTreeMap<_, _> = answers.by.iter().map(|(n, a)| (*n, standing(a))).collect();
+        let nodes = self.standings_in(&answers);
         let acknowledged = nodes.iter().filter(|(_, s)| s.is_current).map(|(n, _)| *n).collect();
         let roster = cluster.roster();
         let before = cluster.roster_at(roster.version - 1).map(|(before, _)| &before.operators[..]);
@@ -81,6 +77,27 @@ impl Operator {
             false => acknowledged.is_empty().then(|| self.lacking(&answers, &acknowledged, 1)),
         };
         Ok((Proof { acknowledged, shortfall }, nodes))
+    }
+
+    /// Returns what the nodes that answer have signed about their roster and seal.
+    ///
+    /// # Errors
+    /// [`Error::Party`] if no party relays the question.
+    pub async fn standings(&self) -> Result<BTreeMap<NodeIndex, NodeStanding>, Error> {
+        let about = About::Orders(Vec::new(), Committees::None);
+        Ok(self.standings_in(&self.ask_nodes(about, None).await?))
+    }
+
+    fn standings_in(
+        &self,
+        answers: &Answers<Acknowledgement>,
+    ) -> BTreeMap<NodeIndex, NodeStanding> {
+        let newest = self.cluster().roster_hash();
+        let standing = |answer: &Acknowledgement| NodeStanding {
+            is_current: answer.roster == newest && answer.has_seal,
+            held: answer.held,
+        };
+        answers.by.iter().map(|(node, answer)| (*node, standing(answer))).collect()
     }
 
     /// Returns the nodes that have signed that they applied each of these orders.
