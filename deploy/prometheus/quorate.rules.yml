@@ -24,6 +24,20 @@ groups:
         annotations:
           summary: A scheduled refresh or rotation is overdue
           description: "{{ $value }} schedules are overdue. `quorate cluster status` names the nodes that they wait for, the coordinator's log the keys and reasons."
+      - alert: QuorateKeysOutOfReach
+        expr: min(quorate_coordinator_keys_out_of_reach) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Too few nodes serve some keys
+          description: "{{ $value }} key versions cannot be used. `quorate share status` names them and their nodes."
+      - alert: QuorateSharesOld
+        expr: max(quorate_node_oldest_share_age_seconds) > 400 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A share is older than 400 days
+          description: "`quorate cluster status` names its key, and `quorate share refresh --all` replaces it."
       - alert: QuorateShareLost
         expr: max by (node) (quorate_coordinator_shares_lost) > 0
         labels: { severity: critical }

@@ -167,15 +167,11 @@ fn key_below_its_threshold_is_reported_lost() {
         let card = card.to_str().expect("a path");
         let node_text = node.to_string();
         let replace = ["cluster", "replace", &node_text, "--node-file", card];
-        if node == 3 {
-            // The last one that may not be missed: not by mistake.
-            let out = cluster.operator(&replace);
-            assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
-            assert!(stderr(&out).contains("would lose 1 key for good (demo)"), "{}", stderr(&out));
-            ok(&cluster.operator(&[&replace[..], &["--accept-lost-keys"]].concat()));
-        } else {
-            ok(&cluster.operator(&replace));
-        }
+        // Any of the three may be the one that returns with the third share.
+        let out = cluster.operator(&replace);
+        assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
+        assert!(stderr(&out).contains("would lose 1 key for good (demo)"), "{}", stderr(&out));
+        ok(&cluster.operator(&[&replace[..], &["--accept-lost-keys"]].concat()));
         cluster.give_roster(&name);
         cluster.start_node_in(node, &name);
     }

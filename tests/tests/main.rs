@@ -23,6 +23,7 @@ mod ecdsa;
 mod faults;
 mod files;
 mod forks;
+mod holders;
 mod image;
 mod install;
 mod kills;

@@ -31,6 +31,7 @@ pub mod paper;
 mod pipeline;
 pub mod plan;
 pub mod roster;
+pub(crate) mod roster_guard;
 mod roster_nodes;
 pub mod roster_resolve;
 pub mod rotate;

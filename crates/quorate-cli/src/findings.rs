@@ -1,15 +1,18 @@
 //! Finds a cluster's problems and single points of failure, each with the command that fixes it.
-//! The functions here are pure.
+//! Only `age` and `seal` ask the cluster itself.
 
+pub(crate) mod age;
 mod keys;
 pub(crate) mod seal;
 
 use crate::{
     failure::{Failure, code},
+    hint,
     output::count,
 };
 use quorate_client::{ListedKey, NodeStatus};
 use quorate_coordinator::OVERDUE_DETAIL;
+use quorate_quorum::holders::{Obstacle, Obstacles};
 use quorate_types::{Millis, PartyName, Roster};
 use serde_json::{Value, json};
 
@@ -105,9 +108,7 @@ pub fn findings(known: Known<'_>) -> Vec<Finding> {
         operators(known.roster).into_iter().chain(coordinators(known.roster)).collect();
     found.extend(silent(known));
     found.extend(known.nodes.iter().filter_map(node));
-    // An unreachable node has one finding above, and should not add one for its keys.
-    let down = known.nodes.iter().filter(|n| !n.reachable).map(|n| n.node).collect();
-    found.extend(keys::shares(known.keys, &down));
+    found.extend(keys::shares(known.keys, &hint::obstacles(known.nodes), has_own_finding));
     found.extend(keys::uses(known.keys, known.now));
     found.extend(schedules(known.ended));
     found.extend(known.nodes.iter().filter_map(overdue));
@@ -115,10 +116,16 @@ pub fn findings(known: Known<'_>) -> Vec<Finding> {
     found
 }
 
-/// Computes only the findings about keys, the most severe first.
+/// Computes only the findings about keys, the most severe first. The list alone does not show
+/// that a node is in quarantine; [`findings`] takes the nodes' status too.
 #[must_use]
 pub fn of_keys(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
-    let mut found = keys::shares(keys, &std::collections::BTreeSet::new());
+    of_keys_with(keys, &Obstacles::NONE, now)
+}
+
+/// Like [`of_keys`], without counting the nodes that have an obstacle.
+pub(crate) fn of_keys_with(keys: &[ListedKey], obstacles: &Obstacles, now: Millis) -> Vec<Finding> {
+    let mut found = keys::shares(keys, obstacles, |_| false);
     found.extend(keys::uses(keys, now));
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
@@ -233,19 +240,20 @@ fn short_list(names: &[&str]) -> String {
     format!("{}{ellipsis}", names[..names.len().min(SHOWN)].join(", "))
 }
 
+/// Returns whether [`node`] reports this obstacle, which then adds no finding for the node's keys.
+fn has_own_finding(obstacle: Obstacle) -> bool {
+    matches!(obstacle, Obstacle::Silent | Obstacle::Barred)
+}
+
 fn node(node: &NodeStatus) -> Option<Finding> {
-    let (text, mend) = match (node.reachable, &node.quarantine[..]) {
-        (false, _) => (
-            format!("{} does not answer", node.name),
-            format!("start it; if it is permanently lost, quorate cluster replace {}", node.node),
-        ),
-        // Only these two kinds of quarantine are permanent.
-        (true, "rolled_back" | "cloned") => (
-            format!("{} is in quarantine for good", node.name),
-            format!("quorate cluster replace {} --node-file FILE", node.node),
-        ),
-        _ => return None,
+    let obstacle = hint::obstacle(node).filter(|obstacle| has_own_finding(*obstacle))?;
+    let mend = match obstacle {
+        Obstacle::Silent => {
+            format!("start it; if it is permanently lost, quorate cluster replace {}", node.node)
+        }
+        _ => format!("quorate cluster replace {} --node-file FILE", node.node),
     };
+    let text = format!("{} {}", node.name, obstacle.as_str());
     Some(Finding { severity: Severity::Warning, about: "nodes", text, mend })
 }
 

@@ -1,27 +1,45 @@
-//! Interprets a coordinator's list of keys. The list is unverified, so the results are only hints.
+//! Interprets a coordinator's list of keys and its status of the nodes. Both are unverified, so the
+//! results are only hints.
 
-use quorate_client::KeySummary;
+use quorate_client::{Error, KeySummary, NodeStatus, Operator};
+use quorate_quorum::holders::{Holders, Obstacle, Obstacles};
+
+/// Finds the reason for which a node serves nothing now.
+pub(crate) fn obstacle(node: &NodeStatus) -> Option<Obstacle> {
+    Obstacle::from_status(node.reachable, &node.state, &node.quarantine, &node.detail)
+}
+
+pub(crate) fn obstacles(nodes: &[NodeStatus]) -> Obstacles {
+    nodes.iter().filter_map(|node| Some((node.node, obstacle(node)?))).collect()
+}
+
+pub(crate) async fn fetch_obstacles(operator: &Operator) -> Result<Obstacles, Error> {
+    Ok(obstacles(&operator.status().await?.nodes))
+}
 
 /// The health of a key, according to its entry in the list.
 pub(crate) trait Hint {
     /// The versions that nodes report, ascending. Older ones count because their ciphertexts depend
     /// on them.
-    fn versions(&self) -> Vec<VersionHint<'_>>;
+    fn versions(&self, obstacles: &Obstacles) -> Vec<VersionHint<'_>>;
+    /// Returns whether the key should be served: it is not destroyed, and was created or may have
+    /// been.
+    fn is_expected(&self, obstacles: &Obstacles) -> bool;
     /// The number of nodes that may fail before some version is out of reach.
-    fn spare(&self) -> i64;
+    fn spare(&self, obstacles: &Obstacles) -> i64;
     /// Returns whether an operator should act.
-    fn needs_attention(&self) -> bool;
+    fn needs_attention(&self, obstacles: &Obstacles) -> bool;
 }
 
 impl Hint for KeySummary {
-    fn versions(&self) -> Vec<VersionHint<'_>> {
+    fn versions(&self, obstacles: &Obstacles) -> Vec<VersionHint<'_>> {
         // Older nodes report no committee for older versions, which must not look like a loss.
         let older = self.older.iter().filter(|v| !v.committee.is_empty()).map(|v| VersionHint {
             version: v.version,
             epoch: v.epoch,
             threshold: v.threshold,
             committee: &v.committee,
-            serving: &v.serving,
+            holders: Holders::from_list(v.threshold, &v.committee, &v.serving, obstacles),
             unsettled: &v.unsettled,
         });
         let newest = VersionHint {
@@ -29,18 +47,23 @@ impl Hint for KeySummary {
             epoch: self.epoch,
             threshold: self.threshold,
             committee: &self.committee,
-            serving: &self.serving,
+            holders: Holders::from_list(self.threshold, &self.committee, &self.serving, obstacles),
             unsettled: &self.unsettled,
         };
         older.chain([newest]).collect()
     }
 
-    fn spare(&self) -> i64 {
-        self.versions().iter().map(VersionHint::spare).min().unwrap_or(0)
+    fn is_expected(&self, obstacles: &Obstacles) -> bool {
+        let is_unheard = || self.versions(obstacles).iter().any(|v| v.holders.is_unheard());
+        !self.is_destroyed() && (self.state == "active" || is_unheard())
     }
 
-    fn needs_attention(&self) -> bool {
-        self.state != "active" || self.versions().iter().any(VersionHint::needs_attention)
+    fn spare(&self, obstacles: &Obstacles) -> i64 {
+        self.versions(obstacles).iter().map(|v| v.holders.spare()).min().unwrap_or(0)
+    }
+
+    fn needs_attention(&self, obstacles: &Obstacles) -> bool {
+        self.state != "active" || self.versions(obstacles).iter().any(VersionHint::needs_attention)
     }
 }
 
@@ -50,27 +73,12 @@ pub(crate) struct VersionHint<'a> {
     pub(crate) epoch: u64,
     pub(crate) threshold: u32,
     pub(crate) committee: &'a [u32],
-    serving: &'a [u32],
+    pub(crate) holders: Holders,
     pub(crate) unsettled: &'a [u32],
 }
 
 impl VersionHint<'_> {
-    /// Counts the members that report serving this version.
-    pub(crate) fn serving(&self) -> usize {
-        // Only members hold shares of this epoch, whatever another node reports.
-        self.serving.iter().filter(|n| self.committee.contains(n)).count()
-    }
-
-    pub(crate) fn spare(&self) -> i64 {
-        i64::try_from(self.serving()).unwrap_or(i64::MAX) - i64::from(self.threshold)
-    }
-
-    /// The members that do not serve this version.
-    pub(crate) fn missing(&self) -> impl Iterator<Item = u32> + '_ {
-        self.committee.iter().copied().filter(|n| !self.serving.contains(n))
-    }
-
     pub(crate) fn needs_attention(&self) -> bool {
-        self.missing().next().is_some() || !self.unsettled.is_empty()
+        self.holders.missing().next().is_some() || !self.unsettled.is_empty()
     }
 }

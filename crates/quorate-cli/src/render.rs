@@ -33,3 +33,11 @@ pub(crate) fn public_key(public: &quorate_types::EpochPublic) -> String {
         |point| hex::encode(point.to_compressed()),
     )
 }
+
+/// The name of a key version in a list.
+pub(crate) fn version_title(key: &str, version: u32) -> String {
+    match version {
+        1 => key.to_owned(),
+        version => format!("{key} version {version}"),
+    }
+}

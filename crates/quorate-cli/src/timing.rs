@@ -20,6 +20,12 @@ pub(crate) const NODE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// renewal, and some may be on holiday.
 pub(crate) const GRANT_EXPIRY_NOTICE: Duration = Duration::from_secs(30 * 86_400);
 
+/// The age in days beyond which a share is worth a notice: it has missed a quarterly refresh.
+pub(crate) const SHARE_NOTICE_DAYS: u64 = 100;
+
+/// The age in days beyond which a share causes a warning: it has missed even a yearly refresh.
+pub(crate) const SHARE_WARNING_DAYS: u64 = 400;
+
 /// The time in which a watch's program or webhook must accept a delivery, such as sending a mail.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 

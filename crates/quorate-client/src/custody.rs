@@ -1,5 +1,6 @@
 //! Evidence of who holds a key: canaries, legal processes, custody statements, proofs of shares.
 
+mod age;
 mod canaries;
 mod demand;
 

@@ -1,6 +1,7 @@
 //! Pins: the verified records and orders by which the client detects a later substitution or
 //! rollback.
 
+mod ahead;
 mod listing;
 
 use self::listing::Listing;
@@ -148,6 +149,12 @@ impl Pins {
             return Ok(known);
         }
         self.read(&format!("{}@{version}", file_name(name)))
+    }
+
+    /// Returns the file that has the pin of a key version, if it is in one.
+    fn path(&self, name: &KeyName, version: KeyVersion) -> Option<PathBuf> {
+        let file = format!("{}@{version}", file_name(name));
+        self.dirs.iter().map(|dir| dir.join(&file)).find(|path| path.exists())
     }
 
     pub(crate) fn put(&self, pin: &Pin) -> Result<(), PinError> {

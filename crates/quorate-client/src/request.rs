@@ -160,7 +160,7 @@ impl Client {
             };
             // The hint was false or the record is withheld. Repeating the work would not help.
             if newer.public().epoch == key.public().epoch {
-                return Err(Failed::Moved(error));
+                return Err(Failed::Moved(self.explain_pin(transport, &key, error).await));
             }
             tracing::debug!(epoch = newer.public().epoch.number, "the shares have moved");
             key = newer;

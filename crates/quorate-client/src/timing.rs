@@ -123,3 +123,6 @@ pub(crate) fn now() -> Millis {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
+
+/// The time in which nodes must find their oldest share. They read one small record for each key.
+pub(crate) const SHARE_AGE_TIMEOUT: Duration = Duration::from_secs(10);

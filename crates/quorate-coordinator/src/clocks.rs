@@ -2,6 +2,7 @@
 //! clock, so a wrong one causes refusals that are hard to explain.
 
 use crate::timing;
+use quorate_quorum::holders::WRONG_CLOCK_DETAIL;
 use quorate_rpc::v1::NodeHealth;
 use quorate_types::Millis;
 
@@ -35,8 +36,7 @@ fn fault(clock: u64, low: u64, high: u64) -> Option<String> {
     };
     (offset > timing::CLOCK_SLACK_MILLIS).then(|| {
         format!(
-            "its clock is {} {direction} the others': it refuses requests and schedules until that \
-             is set right",
+            "its clock is {} {direction} the others': {WRONG_CLOCK_DETAIL} until that is set right",
             span(offset / 1000)
         )
     })

@@ -1,6 +1,7 @@
 //! The `Keys` service for clients. It only relays: it cannot read results, and clients detect any
 //! change to them.
 
+pub(crate) mod census;
 mod health;
 mod list;
 mod pages;

@@ -1,7 +1,7 @@
 //! Metrics for Prometheus. Labels are outcomes and node indices, so no caller can create new
 //! series.
 
-use crate::{evaluate::has_partials, share_proofs::Count};
+use crate::{evaluate::has_partials, keys::census::Census, share_proofs::Count};
 use prometheus_client::{
     encoding::{EncodeLabelSet, EncodeLabelValue, text::encode},
     metrics::{
@@ -47,6 +47,8 @@ pub struct Metrics {
     alarms: Family<ByNode, Gauge>,
     shares: [Family<ByNode, Gauge>; 3],
     shares_proven_at: Gauge,
+    out_of_reach: Gauge,
+    without_spare: Gauge,
     canaries: [Family<ByNode, Gauge>; 3],
     outside_failures: Gauge,
     ceremonies: Family<ByOutcome, Counter>,
@@ -70,6 +72,8 @@ impl Default for Metrics {
                 table.add("shares_unproven", "Shares for which the node gave no answer"),
             ],
             shares_proven_at: table.add("share_audit_seconds", "Unix time of the last audit"),
+            out_of_reach: table.add("keys_out_of_reach", "Key versions that too few nodes serve"),
+            without_spare: table.add("keys_without_spare", "Key versions with no node to spare"),
             canaries: [
                 table.add("canary_valid", "1 while the node's canary holds"),
                 table.add("canary_expiring", "1 in the last quarter of the canary's life"),
@@ -140,6 +144,12 @@ impl Metrics {
     pub(crate) fn shares(&self, counts: &[Count], at: Option<Millis>) {
         set_by_node(&self.shares, counts.iter().map(|count| (count.node.get(), count.shares)));
         self.shares_proven_at.set(at.and_then(|at| i64::try_from(at.0 / 1000).ok()).unwrap_or(0));
+    }
+
+    /// Replaces the result of the last census of keys.
+    pub(crate) fn census(&self, census: Census) {
+        self.out_of_reach.set(census.out_of_reach);
+        self.without_spare.set(census.without_spare);
     }
 
     /// Replaces the gauges of the nodes that have an administrator.

@@ -7,7 +7,7 @@ use crate::{
     cosigning::{self, WitnessesService},
     custody::{CustodyService, watch_canaries},
     founding,
-    keys::KeysService,
+    keys::{KeysService, census},
     log::LogService,
     observe::observe,
     orders::OrdersService,
@@ -260,6 +260,7 @@ fn spawn_duties(
 ) {
     if let Some(listener) = metrics {
         tokio::spawn(observe(listener, Arc::clone(state), stop.clone()));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(census::run(Arc::clone(state))));
     }
     let proofs =
         share_proofs::run(Arc::clone(state), config.tls_key.with_file_name(share_proofs::FILE));

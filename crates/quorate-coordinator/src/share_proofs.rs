@@ -72,6 +72,7 @@ async fn audit(state: &Arc<State>, progress: &mut Progress, path: &Path) -> Resu
     let resumed = progress.running.clone();
     loop {
         progress.cursor = auditor.page(progress.cursor.clone()).await?;
+        auditor.forget_whole();
         progress.running = sum(resumed.clone(), auditor.audit());
         if progress.cursor.is_none() {
             break;

@@ -67,6 +67,15 @@ pub(crate) const SHARE_PROOF_TIMEOUT: Duration = Duration::from_secs(50);
 /// The wait for the first audit of shares, and for the next one after a share had no proof.
 pub(crate) const SHARE_RECHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
+/// The shortest pause between two counts of the keys that are out of reach: a usual scrape interval.
+pub(crate) const CENSUS_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The pause is this many times as long as a count took, so that many keys cost the nodes little.
+pub(crate) const CENSUS_REST_FACTOR: u32 = 50;
+
+/// The limit of that pause, so that an alert comes within minutes in any cluster.
+pub(crate) const CENSUS_LONGEST_PAUSE: Duration = Duration::from_secs(10 * 60);
+
 /// The interval between two looks at whether an audit of shares is due.
 pub(crate) const SHARE_PROOF_TICK: Duration = Duration::from_secs(1);
 

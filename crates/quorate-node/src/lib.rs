@@ -74,6 +74,7 @@ mod revisions;
 mod rosters;
 mod served;
 mod sessions;
+mod share_age;
 mod share_proofs;
 mod signing;
 mod startup;

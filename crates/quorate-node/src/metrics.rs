@@ -86,6 +86,13 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
         ),
         ("keys_with_ending_grants", "Keys with a grant that ends within 30 days", outlook.ending),
         ("keys_without_access", "Keys with a version that has no valid grant left", outlook.closed),
+        (
+            "oldest_share_age_seconds",
+            "Age of the oldest share, over all versions of all keys",
+            outlook
+                .oldest_share
+                .map_or(0, |since| core.now().wall.0.saturating_sub(since.0) / 1000),
+        ),
     ] {
         let gauge: Gauge = Gauge::default();
         gauge.set(i64::try_from(value).unwrap_or(i64::MAX));

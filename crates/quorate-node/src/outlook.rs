@@ -1,10 +1,11 @@
-//! Finds keys whose grants have expired or expire soon, for lists and metrics.
+//! Finds keys whose grants have expired or expire soon, for lists and metrics. The same pass
+//! dates the oldest share.
 
 use crate::{
     access,
     core::Core,
     records::{self, Read},
-    states,
+    share_age, states,
     sync::lock,
     timing::{GRANT_WARNING_MS, OUTLOOK_INTERVAL},
 };
@@ -66,6 +67,8 @@ pub(crate) struct Counted {
     pub(crate) ending: u64,
     /// Keys with a version that nobody may use.
     pub(crate) closed: u64,
+    /// The time from which the age of the oldest share counts.
+    pub(crate) oldest_share: Option<Millis>,
 }
 
 /// The latest count, cached because counting reads every key.
@@ -106,6 +109,7 @@ pub(crate) fn count(core: &Weak<Core>) -> Read<bool> {
         after = count_page(&core, &from, &mut counted)?;
     }
     let Some(core) = core.upgrade() else { return Ok(false) };
+    counted.oldest_share = share_age::oldest(&*core.store)?.map(|dated| dated.since);
     // Publish only complete counts, so that alerts do not flap during a pass.
     *lock(&core.outlooks.0) = counted;
     Ok(true)

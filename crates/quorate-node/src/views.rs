@@ -231,6 +231,7 @@ pub(crate) fn health(core: &Core) -> NodeHealth {
     let detail = match state {
         "quarantined" if !quarantine::applies(core) => seals::MISSING,
         "quarantined" => held.as_str(),
+        // Reports recognise a node that cannot serve by the first four words.
         "serving" if !core.store.space().allows_writes() => {
             "the disk is full: no use without its audit entry; make room"
         }

@@ -19,6 +19,8 @@ pub mod carrier;
 mod custody;
 mod failover;
 mod health;
+#[doc(hidden)]
+pub mod holders;
 mod inquiry;
 mod outside;
 mod pool;

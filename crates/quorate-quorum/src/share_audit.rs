@@ -65,6 +65,14 @@ impl ShareAuditor {
         &self.audit
     }
 
+    /// Drops the results without a failure, for a caller that needs only their number.
+    ///
+    /// Not a stable interface.
+    #[doc(hidden)]
+    pub fn forget_whole(&mut self) {
+        self.audit.whole.clear();
+    }
+
     /// Audits the key versions that follow `after`. Returns the next cursor, or `None` at the end.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Arguments of `quorate cluster`.
 
 use super::{Changing, ClusterCoordinator, ClusterOperator, Many, ShareHow};
-use crate::findings::Severity;
+use crate::{cmd::roster_guard, findings::Severity};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -92,6 +92,7 @@ pub enum Cluster {
         how: Changing,
     },
     /// Add this operator's signature to a roster, or to the bundle of a new cluster
+    #[command(arg = roster_guard::option())]
     Sign {
         /// The roster's file; changed in place
         file: PathBuf,
@@ -100,6 +101,7 @@ pub enum Cluster {
         yes: bool,
     },
     /// Submit a signed roster to the cluster
+    #[command(arg = roster_guard::option())]
     Submit {
         /// The roster's file
         file: PathBuf,

@@ -1,7 +1,7 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
 use super::{Cli, Global, ecdsa, elsewhere, examples, ineffective::ineffective, scale, seal};
-use crate::{legal, session, timing};
+use crate::{cmd::roster_guard, legal, session, timing};
 use clap::{
     Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
     builder::{PathBufValueParser, TypedValueParser, ValueParser},
@@ -96,6 +96,7 @@ pub(super) fn parse(
     // These options have no field in `Cli`, so read them from the raw matches.
     session::set_journal(matches.get_one("journal").cloned());
     session::set_unproven(matches.get_flag("unproven"));
+    roster_guard::read_option(&matches);
     let beyond = Beyond { process: legal::stated(&matches), seal: seal::stated(&matches)? };
     if beyond.seal.is_some() {
         let command = super::Command::Cluster(super::Cluster::Show);

@@ -8,8 +8,8 @@ use crate::{
     args::Global,
     compose,
     failure::Failure,
-    findings::{Finding, Known, Severity, findings},
-    hint::Hint,
+    findings::{Finding, Known, Severity, age, findings},
+    hint::{self, Hint},
     output::{Report, count, table},
     render, session,
     time::now,
@@ -183,6 +183,7 @@ pub async fn status_checking(global: &Global, check: Option<Severity>) -> Result
         "serving": serving,
         "canaries": render::canaries::all_json(&health.canaries, health.cluster.roster(), now()),
         "threshold": threshold,
+        "oldest_share": health.oldest_share.as_ref().map(|oldest| age::json(oldest, now())),
         "unchecked": health.unchecked,
         "findings": found.iter().map(Finding::json).collect::<Vec<_>>(),
         "nodes": nodes.iter().map(|n| json!({
@@ -206,9 +207,10 @@ fn summary(nodes: &[NodeStatus], keys: &[ListedKey], threshold: Option<u16>) -> 
         0 => String::new(),
         faulty => format!(", {faulty} of them with a fault (below)"),
     };
-    let active = keys.iter().filter(|k| k.state == "active" && !k.is_destroyed());
+    let obstacles = hint::obstacles(nodes);
+    let active = keys.iter().filter(|k| k.is_expected(&obstacles));
     // Committees differ between keys, so the number of serving nodes alone would mislead.
-    let least = active.map(|key| (key.spare(), &key.name)).min();
+    let least = active.map(|key| (key.spare(&obstacles), &key.name)).min();
     let (spare, subject) = match (least, threshold) {
         (Some((spare, name)), _) => (spare, format!("key {name}: ")),
         (None, Some(threshold)) => {

@@ -1,23 +1,21 @@
 //! `quorate cluster plan|apply`: the keys whose committees the newest roster touches.
 
 use super::{
-    share::{
-        change::{Change, members_left},
-        many::move_keys,
-    },
-    unborn::{all_answer, existing_keys},
+    share::{change::Change, many::move_keys},
+    unborn::existing_keys,
 };
 use crate::{
     args::{ClusterApply, Global},
     failure::Failure,
     output::{Progress, Report, count},
+    render::version_title,
     session,
 };
 use quorate_client::Operator;
 use quorate_types::{Committee, KeyName, KeyVersion, NodeIndex, Roster};
 use serde_json::{Value, json};
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     sync::Arc,
 };
 use tokio::task::JoinSet;
@@ -79,15 +77,6 @@ struct HeldVersion {
     roster: Arc<quorate_types::Cluster>,
 }
 
-impl HeldVersion {
-    fn title(&self) -> String {
-        match self.version.get() {
-            1 => self.name.clone(),
-            version => format!("{} version {version}", self.name),
-        }
-    }
-}
-
 /// Describes how the version must move, or returns `None` if the roster does not affect it.
 fn touched(key: &HeldVersion) -> Option<(String, Value)> {
     let roster = key.roster.roster();
@@ -102,7 +91,7 @@ fn touched(key: &HeldVersion) -> Option<(String, Value)> {
             // Show the committee twice, as `now   3 of 5: …` and `then  3 of 5: …`.
             let line = format!(
                 "{}\n  now   {t} of {}: {old}\n  then  {t} of {}: {}",
-                key.title(),
+                version_title(&key.name, key.version.get()),
                 before.size(),
                 nodes.len(),
                 named.join(", ")
@@ -117,7 +106,7 @@ fn touched(key: &HeldVersion) -> Option<(String, Value)> {
         Err(failure) => {
             let line = format!(
                 "{}\n  now   {t} of {}: {old}\n  CANNOT FOLLOW: {failure}",
-                key.title(),
+                version_title(&key.name, key.version.get()),
                 before.size()
             );
             let error = failure.to_string();
@@ -143,76 +132,6 @@ fn member(roster: &Roster, committee: &Committee, index: NodeIndex) -> String {
 fn name(roster: &Roster, index: u16) -> String {
     let node = roster.nodes.iter().find(|n| n.index.get() == index);
     node.map_or_else(|| index.to_string(), |n| n.name.to_string())
-}
-
-/// The keys that would keep fewer than `t` members under the roster `next`.
-///
-/// # Errors
-/// Fails if the keys cannot be listed.
-pub(super) async fn stranded(
-    operator: &Arc<Operator>,
-    next: &Roster,
-) -> Result<Vec<String>, Failure> {
-    let cluster = operator.cluster();
-    let stays = |index: u32| {
-        let now = identity_at(cluster.roster(), index);
-        // Compare identities: a replacement has the old node's index but none of its shares.
-        now.is_some() && now == identity_at(next, index)
-    };
-    // The list is unverified. It only serves to skip keys that the change does not affect.
-    let touched = operator.keys().await?.into_iter();
-    let loses = |committee: &[u32]| committee.iter().any(|index| !stays(*index));
-    let touched = touched.filter(|k| {
-        // Older nodes do not report the committees of older versions, so assume the worst.
-        let older = k.older.iter().any(|v| v.committee.is_empty() || loses(&v.committee));
-        older || loses(&k.committee)
-    });
-    let touched: BTreeMap<String, Vec<u32>> = touched.map(|k| (k.name, k.committee)).collect();
-    let names = touched.keys().cloned().collect();
-    let mut lost = Vec::new();
-    // For the remaining keys, the verified committees decide.
-    for (name, key) in committees(operator, names).await? {
-        match key {
-            Ok(versions) => {
-                let short: Vec<String> = versions
-                    .iter()
-                    .filter(|key| {
-                        members_left(next, &key.committee) < key.committee.threshold().as_usize()
-                    })
-                    .map(HeldVersion::title)
-                    .collect();
-                // A key that operators have destroyed cannot be lost again.
-                if !short.is_empty() && !is_destroyed(operator, &name).await? {
-                    lost.extend(short);
-                }
-            }
-            Err(failure) => {
-                eprintln!("{name} could not be looked at: {failure}");
-                // If all members answer and none has the key, it was never created. Otherwise the
-                // absent members may hold its shares.
-                let members = touched.get(&name).map(Vec::as_slice).unwrap_or_default();
-                if !all_answer(operator, members).await
-                    && !is_destroyed(operator, &name).await.unwrap_or(false)
-                {
-                    lost.push(format!(
-                        "{name} (its current holders are unknown: start its nodes first)"
-                    ));
-                }
-            }
-        }
-    }
-    lost.sort();
-    Ok(lost)
-}
-
-fn identity_at(roster: &Roster, index: u32) -> Option<quorate_crypto::PublicKey> {
-    let node = roster.nodes.iter().find(|n| u32::from(n.index.get()) == index);
-    node.map(|n| n.identity)
-}
-
-async fn is_destroyed(operator: &Operator, name: &str) -> Result<bool, Failure> {
-    let name = KeyName::new(name).map_err(Failure::usage)?;
-    Ok(operator.key_state(&name).await?.is_destroyed())
 }
 
 /// Fetches the verified current committee of each version of these keys.

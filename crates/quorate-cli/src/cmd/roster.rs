@@ -5,7 +5,7 @@ mod seal;
 
 use super::{
     bundle,
-    plan::stranded,
+    roster_guard::{self, refuse_lost_keys},
     roster_nodes::{free_index, member, newcomer},
     schedules::Ending,
 };
@@ -14,7 +14,7 @@ use crate::{
     destination::protect_input,
     failure::Failure,
     findings::{Known, findings},
-    output::{Report, count},
+    output::Report,
     prompt::confirmed,
     render::{self, differences, roster::describe_roster},
     session::{self, require_operator, up_to_date},
@@ -121,6 +121,7 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
     let cluster = operator.cluster();
     let (follows, roster) = next_of(&cluster, &chain)?;
     require_operator(&operator)?;
+    guard(&operator, &chain).await?;
     // Show what changes, including the schedules that a new roster ends.
     if !yes {
         let mut lines = describe_roster(&follows, &roster);
@@ -152,12 +153,19 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
 pub async fn submit(global: &Global, file: &Path) -> Result<Report, Failure> {
     let chain = read(file)?;
     let operator = operator_for(global, &chain).await?;
+    guard(&operator, &chain).await?;
     // A roster that is already current ends no further schedules.
     let ending = match next_of(&operator.cluster(), &chain) {
         Ok((_, roster)) => Some(Ending::for_roster(&operator, &roster).await),
         Err(_) => None,
     };
     submit_chain(&operator, &chain, ending).await
+}
+
+/// Refuses a roster file that could lose a key. One that ends a fork only repeats the nodes of a
+/// roster that is already in force on its side.
+async fn guard(operator: &Operator, chain: &[SignedRoster]) -> Result<(), Failure> {
+    if ends_fork(chain) { Ok(()) } else { roster_guard::check_file(operator, chain).await }
 }
 
 /// Opens the operator who signs or submits this chain.
@@ -203,7 +211,7 @@ pub(super) struct Change<'a> {
     /// Whether to ask for confirmation. Without a terminal, only changes that risk a lockout fail
     /// for lack of it.
     pub(super) asks: bool,
-    /// Whether to skip the check that every key keeps `t` members.
+    /// Whether to skip the check that every key keeps `t` holders.
     pub(super) may_lose_keys: bool,
 }
 
@@ -307,30 +315,6 @@ fn new_findings(before: &Roster, after: &Roster) -> Vec<String> {
     let known = found(before);
     let new = found(after).into_iter().filter(|finding| !known.contains(finding));
     new.map(|finding| format!("  NO SPARE     {}", finding.line())).collect()
-}
-
-/// Refuses a roster that leaves a key fewer than `t` members. Removed nodes cannot deal, so the key
-/// would be lost.
-async fn refuse_lost_keys(operator: &Arc<Operator>, then: &Roster) -> Result<(), Failure> {
-    let lost = stranded(operator, then).await?;
-    if lost.is_empty() {
-        return Ok(());
-    }
-    const SHOWN: usize = 5;
-    // Name only the first few keys. The message has the full count.
-    let mut names: Vec<&str> = lost.iter().take(SHOWN).map(String::as_str).collect();
-    if lost.len() > SHOWN {
-        names.push("…");
-    }
-    let text = format!(
-        "this would lose {} for good ({}): fewer of the nodes that hold a share would be left \
-         than its threshold, and removed nodes cannot help. Move them first (`quorate cluster plan`, \
-         `quorate cluster apply`, `quorate share drain`). If these nodes are lost anyway, say \
-         --accept-lost-keys",
-        count(lost.len(), "key", "keys"),
-        names.join(", ")
-    );
-    Err(Failure::usage(text))
 }
 
 /// Submits a chain of rosters, and reports the next steps.

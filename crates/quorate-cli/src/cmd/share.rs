@@ -4,6 +4,7 @@ pub(super) mod change;
 pub(super) mod many;
 pub mod overview;
 pub(crate) mod prove;
+mod reach;
 pub(super) mod single;
 pub mod status;
 

@@ -33,7 +33,7 @@ async fn has_record(operator: &Operator, name: &str) -> bool {
 
 /// Returns whether all these nodes are reachable. Only then does a missing record show that a key
 /// was never created.
-pub(super) async fn all_answer(operator: &Operator, members: &[u32]) -> bool {
+async fn all_answer(operator: &Operator, members: &[u32]) -> bool {
     let Ok(status) = operator.status().await else { return false };
     members.iter().all(|index| status.nodes.iter().any(|n| n.node == *index && n.reachable))
 }

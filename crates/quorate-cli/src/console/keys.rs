@@ -2,11 +2,12 @@
 
 use crate::hint::Hint;
 use quorate_client::ListedKey;
+use quorate_quorum::holders::Obstacles;
 use quorate_types::KeyName;
 use serde_json::{Value, json};
 
 /// Returns a page of the keys that contain every word of the query, in any case.
-pub(super) fn search(keys: &[ListedKey], query: &str, page: usize) -> Value {
+pub(super) fn search(keys: &[ListedKey], obstacles: &Obstacles, query: &str, page: usize) -> Value {
     let query = query.to_lowercase();
     let matches = |key: &&ListedKey| {
         let text = searched_text(key);
@@ -16,7 +17,8 @@ pub(super) fn search(keys: &[ListedKey], query: &str, page: usize) -> Value {
     let pages = found.len().div_ceil(PAGE).max(1);
     // The list may have shrunk under an open page.
     let page = page.min(pages - 1);
-    let rows: Vec<_> = found.iter().skip(page * PAGE).take(PAGE).map(|key| row(key)).collect();
+    let rows: Vec<_> =
+        found.iter().skip(page * PAGE).take(PAGE).map(|key| row(key, obstacles)).collect();
     json!({ "total": keys.len(), "found": found.len(), "page": page, "pages": pages, "rows": rows })
 }
 
@@ -34,10 +36,10 @@ fn searched_text(key: &ListedKey) -> String {
     text.to_lowercase()
 }
 
-fn row(key: &ListedKey) -> Value {
+fn row(key: &ListedKey, obstacles: &Obstacles) -> Value {
     json!({
         "name": key.name, "purpose": key.purpose, "state": key.state_name(), "version": key.version,
-        "threshold": key.threshold, "nodes": key.committee.len(), "spare": key.spare(),
+        "threshold": key.threshold, "nodes": key.committee.len(), "spare": key.spare(obstacles),
         "tags": key.tags, "aliases": key.aliases, "closed": key.closed,
         "imported": key.imported, "exported": key.exported,
     })
@@ -59,12 +61,12 @@ mod tests {
             ..KeySummary::default()
         };
         let keys: Vec<ListedKey> = (0..10_000).map(|number| key(number).into()).collect();
-        let last = search(&keys, "", usize::MAX);
+        let last = search(&keys, &Obstacles::NONE, "", usize::MAX);
         assert_eq!(last["page"], 199);
         assert_eq!(last["rows"][PAGE - 1]["name"], "key-09999");
-        let found = search(&keys, " owner=äRZ  key-07", 1);
+        let found = search(&keys, &Obstacles::NONE, " owner=äRZ  key-07", 1);
         assert_eq!(found["found"], 500);
         assert_eq!(found["rows"][0]["name"], "key-07100");
-        assert_eq!(search(&keys, "none", 3)["rows"], json!([]));
+        assert_eq!(search(&keys, &Obstacles::NONE, "none", 3)["rows"], json!([]));
     }
 }

@@ -5,6 +5,7 @@ use crate::{hint::Hint, time::now};
 use futures_util::future::join_all;
 use quorate_ceremony::SurveyAnswer;
 use quorate_client::{Error, ListedKey, Operator};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::{Action, Format, Millis, NodeIndex, Order, Reshare};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -37,7 +38,7 @@ struct Move<'a> {
 impl<'a> Move<'a> {
     fn new(order: &'a Order, keys: &'a [ListedKey]) -> Option<Self> {
         let Action::Reshare(reshare) = &order.action else { return None };
-        let versions = keys::find(keys, &reshare.name)?.versions();
+        let versions = keys::find(keys, &reshare.name)?.versions(&Obstacles::NONE);
         let hint = versions.iter().find(|hint| hint.version == reshare.version.get())?;
         Some(Self { order, reshare, epoch: hint.epoch, unsettled: hint.unsettled })
     }

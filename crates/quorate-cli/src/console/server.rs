@@ -72,7 +72,11 @@ impl Server {
                 let page = parameter(uri, "page").map_or(Ok(0), |page| page.parse());
                 let page = page.map_err(|_| (StatusCode::BAD_REQUEST, "page must be a number"))?;
                 let query = parameter(uri, "q").unwrap_or_default();
-                Ok(document(&self.sources.keys.json(|all| keys::search(all, &query, page))))
+                let obstacles =
+                    crate::hint::obstacles(&self.sources.nodes.value().unwrap_or_default());
+                Ok(document(
+                    &self.sources.keys.json(|all| keys::search(all, &obstacles, &query, page)),
+                ))
             }
             "/api/key" => {
                 let name = parameter(uri, "name").and_then(|name| KeyName::new(name).ok());

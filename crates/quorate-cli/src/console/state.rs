@@ -3,6 +3,7 @@
 use super::{evidence, keys, orders::Schedule, sources::Sources};
 use crate::{
     findings::{Finding, Known, findings},
+    hint,
     time::now,
     timing::notice_horizon,
 };
@@ -66,7 +67,7 @@ fn health(node: &NodeStatus) -> Value {
     json!({
         "node": node.node, "state": if node.reachable { &node.state } else { "unreachable" },
         "keys": node.keys, "latency_micros": node.latency_micros, "version": node.version,
-        "detail": node.detail,
+        "detail": node.detail, "serves": hint::obstacle(node).is_none(),
     })
 }
 

@@ -4,13 +4,14 @@ use super::{demands, short_table, subset::Subset, trial::Trial};
 use crate::{
     args::{DrillLose, DrillScope, Global},
     failure::Failure,
-    hint::{Hint, VersionHint},
+    hint::{self, Hint, VersionHint},
     output::{Progress, Report, count},
     render, session,
 };
 use quorate_client::{
     Client, CoordinatorTransport, Error, GrantStatus, KeySummary, NodesTransport, Operator,
 };
+use quorate_quorum::holders::Holders;
 use quorate_types::{
     EncryptionContext, Jurisdiction, KeyVersion, NodeEntry, NodeIndex, ProviderName, Purpose,
     Roster,
@@ -28,28 +29,30 @@ pub(super) async fn run(global: &Global, args: &DrillLose) -> Result<Report, Fai
     for text in &args.lost {
         lost.extend(select(roster, text)?);
     }
-    // Nodes that are down today count as lost too.
-    let status = operator.status().await?.nodes;
-    let is_up =
-        |node: &NodeIndex| status.iter().any(|n| n.node == u32::from(node.get()) && n.reachable);
+    // Nodes that cannot serve today count as lost too.
+    let obstacles = hint::fetch_obstacles(&operator).await?;
+    let is_up = |node: &NodeIndex| obstacles.get(node.get().into()).is_none();
     let left = roster.nodes.iter().map(|node| node.index).filter(|node| !lost.contains(node));
     let left: Vec<_> = left.filter(is_up).collect();
     let mut keys = operator.keys().await?;
-    keys.retain(|key| scope.includes(&key.name) && key.state == "active" && !key.is_destroyed());
+    keys.retain(|key| scope.includes(&key.name) && key.is_expected(&obstacles));
     if let Some(name) = scope.missing(|name| keys.iter().any(|key| key.name == name)) {
         return Err(Failure::new(format!("this identity sees no key {name:?}")));
     }
     // First judge every version by the nodes' reports, which costs no use of a key.
     let mut outlooks = Vec::new();
     for key in &keys {
-        outlooks.extend(key.versions().iter().map(|version| Outlook::new(key, version, &left)));
+        outlooks.extend(
+            key.versions(&obstacles).into_iter().map(|version| Outlook::new(key, version, &left)),
+        );
     }
     for outlook in &mut outlooks {
         let Outlook { key, threshold, holders, .. } = &*outlook;
         let obstacle = if outlook.spare() < 0 {
             Some("too few nodes to ask")
         } else {
-            demands::unmet(operator.client(), key, *threshold, holders, &left).await?
+            let holders: Vec<u32> = holders.serving().collect();
+            demands::unmet(operator.client(), key, *threshold, &holders, &left).await?
         };
         outlook.trial = obstacle.map_or(Trial::OVER_LIMIT, Trial::Hopeless);
     }
@@ -118,23 +121,20 @@ struct Outlook<'a> {
     key: &'a KeySummary,
     version: u32,
     threshold: u32,
-    /// The remaining members that report serving the version.
-    holders: Vec<u32>,
+    holders: Holders,
     /// Whether the remaining nodes can form a committee with a node to spare.
     has_room: bool,
     trial: Trial,
 }
 
 impl<'a> Outlook<'a> {
-    fn new(key: &'a KeySummary, hint: &VersionHint<'_>, left: &[NodeIndex]) -> Self {
-        // A member that is down or lacks its share today would not help after the loss either.
-        let serves =
-            |node: &u32| hint.committee.contains(node) && hint.missing().all(|n| n != *node);
+    fn new(key: &'a KeySummary, hint: VersionHint<'_>, left: &[NodeIndex]) -> Self {
+        let is_lost = |node| left.iter().all(|index| u32::from(index.get()) != node);
         Self {
             key,
             version: hint.version,
             threshold: hint.threshold,
-            holders: left.iter().map(|node| node.get().into()).filter(serves).collect(),
+            holders: hint.holders.without(is_lost),
             has_room: left.len() > hint.threshold as usize,
             trial: Trial::OVER_LIMIT,
         }
@@ -146,7 +146,7 @@ impl<'a> Outlook<'a> {
     }
 
     fn spare(&self) -> i64 {
-        i64::try_from(self.holders.len()).unwrap_or(i64::MAX) - i64::from(self.threshold)
+        self.holders.spare()
     }
 
     async fn try_out(
@@ -196,7 +196,7 @@ impl<'a> Outlook<'a> {
             (true, false) => "yes, add nodes",
             (true, true) => "yes",
         };
-        let left = format!("{}, needs {}", self.holders.len(), self.threshold);
+        let left = format!("{}, needs {}", self.holders.serving().count(), self.threshold);
         // The columns are KEY, VERSION, NODES LEFT, WORKS, CAN MOVE and REQUEST.
         vec![self.name(), self.version.to_string(), left, works, movable.into(), self.trial.text()]
     }
@@ -204,7 +204,8 @@ impl<'a> Outlook<'a> {
     fn json(&self) -> Value {
         json!({
             "key": self.key.name, "version": self.version, "threshold": self.threshold,
-            "left": self.holders, "spare": self.spare(), "works": self.works(),
+            "left": self.holders.serving().collect::<Value>(),
+            "spare": self.spare(), "works": self.works(),
             "movable": self.is_movable(), "needs_new_nodes": !self.has_room,
             "request": self.trial.json(),
         })

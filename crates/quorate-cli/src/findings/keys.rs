@@ -3,19 +3,24 @@
 use super::{Finding, SHOWN, Severity, short_list};
 use crate::{hint::Hint, render, timing};
 use quorate_client::ListedKey;
+use quorate_quorum::holders::{Obstacle, Obstacles};
 use quorate_types::Millis;
-use std::collections::BTreeSet;
 
-/// Finds keys that are out of reach, have no spare node, or are missing on a node that is not
-/// `down`.
-pub(super) fn shares(keys: &[ListedKey], down: &BTreeSet<u32>) -> Vec<Finding> {
+/// Finds keys that are out of reach, have no spare node, or are missing on a node. The last
+/// leaves out the nodes whose obstacle `is_reported` elsewhere.
+pub(super) fn shares(
+    keys: &[ListedKey],
+    obstacles: &Obstacles,
+    is_reported: fn(Obstacle) -> bool,
+) -> Vec<Finding> {
     let mut out_of_reach = Vec::new();
     let mut no_spare = Vec::new();
     let mut behind = Vec::new();
-    for key in keys.iter().filter(|k| k.state == "active" && !k.is_destroyed()) {
-        let lacks = || key.versions().iter().any(|v| v.missing().any(|n| !down.contains(&n)));
+    let is_news = |node| !obstacles.get(node).is_some_and(is_reported);
+    for key in keys.iter().filter(|k| k.is_expected(obstacles)) {
+        let lacks = || key.versions(obstacles).iter().any(|v| v.holders.missing().any(is_news));
         // `spare` counts serving nodes beyond the threshold, and is negative below it.
-        match key.spare() {
+        match key.spare(obstacles) {
             ..0 => out_of_reach.push(&key.name[..]),
             0 => no_spare.push(&key.name[..]),
             _ if lacks() => behind.push(&key.name[..]),
@@ -151,8 +156,9 @@ mod tests {
     #[test]
     fn unreachable_node_is_reported_once() {
         let keys = [key("a", |k| k.summary.serving = vec![1, 2, 3])];
-        assert_eq!(shares(&keys, &BTreeSet::from([4])), []);
-        let found = shares(&keys, &BTreeSet::new());
+        let silent = Obstacles::from_iter([(4, Obstacle::Silent)]);
+        assert_eq!(shares(&keys, &silent, |_| true), []);
+        let found = shares(&keys, &Obstacles::NONE, |_| true);
         assert!(found[0].text.starts_with("key a: not served by all"), "{found:?}");
     }
 }

@@ -1,11 +1,12 @@
 //! The services that give evidence of custody: canaries, views of keys, and proofs of shares.
 
 use super::Api;
-use crate::{canaries, key_view, share_proofs};
+use crate::{canaries, key_view, share_age, share_proofs};
 use quorate_rpc::v1::{
     AttestRequest, AttestResponse, CanariesRequest, CanariesResponse, SharesRequest,
     SharesResponse, custody_server::Custody, shares_server::Shares,
 };
+use quorate_types::{Format, share_age::AgeQuery};
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
@@ -44,8 +45,12 @@ impl Shares for Api {
     ) -> Result<Response<SharesResponse>, Status> {
         self.conductor("prove_shares", &request)?;
         let query = request.into_inner().query;
-        let report =
-            self.run("prove_shares", move |core| share_proofs::answer(core, &query)).await?;
+        // Coordinators relay the query unread, so those of earlier releases carry both kinds.
+        let answer = match AgeQuery::from_bytes(&query) {
+            Ok(_) => share_age::answer,
+            Err(_) => share_proofs::answer,
+        };
+        let report = self.run("prove_shares", move |core| answer(core, &query)).await?;
         Ok(Response::new(SharesResponse { report }))
     }
 }

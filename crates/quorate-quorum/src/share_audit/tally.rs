@@ -16,6 +16,8 @@ pub struct ShareAudit {
     pub shortfalls: Vec<Shortfall>,
     /// The nodes that stopped answering, with the reason.
     pub silent: BTreeMap<NodeIndex, Fault>,
+    /// The key versions of which every member has proven its share.
+    pub(super) whole: Vec<Shortfall>,
 }
 
 /// The shares of one node, by result.
@@ -87,6 +89,14 @@ impl Loss {
 }
 
 impl ShareAudit {
+    /// Returns the result of every key version, also those without a failure.
+    ///
+    /// Not a stable interface.
+    #[doc(hidden)]
+    pub fn results(&self) -> impl Iterator<Item = &Shortfall> {
+        self.shortfalls.iter().chain(&self.whole)
+    }
+
     pub(super) fn add(&mut self, result: Shortfall) {
         // A node that missed a deletion still lists the key. It takes a majority to drop the key
         // from the audit, so that one node cannot pass a loss off as a deletion.
@@ -103,7 +113,9 @@ impl ShareAudit {
             tally.lost += u64::from(loss.is_certain());
             tally.unproven += u64::from(!loss.is_certain());
         }
-        if !result.failed.is_empty() {
+        if result.failed.is_empty() {
+            self.whole.push(result);
+        } else {
             self.shortfalls.push(result);
         }
     }

@@ -5,6 +5,7 @@ use quorate_crypto::schnorr::KnowledgeProof;
 use quorate_types::{
     canary::{CanaryReport, TimeStamp},
     custody::{KeyView, challenge, digest},
+    share_age::{AgeQuery, AgeReport, DatedShare},
     share_proof::{Presence, ShareId, ShareQuery, ShareReport},
     *,
 };
@@ -80,6 +81,10 @@ fn custody_formats_are_pinned() {
     pinned_format("custody-statement", &statement);
 
     let share = ShareId::from(custody.epoch().public());
+    pinned_format("share-age-query", &AgeQuery { nonce: NONCE });
+    let dated =
+        DatedShare { share: share.clone(), since: quorate_types::Millis(1_800_000_000_000) };
+    pinned_format("share-age-report", &attest(1, b"?", AgeReport(Some(dated))));
     pinned_format(
         "share-query-prove",
         &ShareQuery::Prove { nonce: NONCE, shares: vec![share.clone()] },

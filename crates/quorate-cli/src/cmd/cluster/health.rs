@@ -3,12 +3,12 @@
 use crate::{
     cmd::{schedules, witnesses},
     failure::{Failure, code},
-    findings::{Finding, Known, Severity, attention, findings, seal},
-    render,
+    findings::{Finding, Known, Severity, age, attention, findings, seal},
+    hint, render,
     time::now,
 };
 use quorate_client::{Error, KeyFilter, ListedKey, NodeStatus, Operator};
-use quorate_types::{Canaries, Cluster, PartyName};
+use quorate_types::{Canaries, Cluster, PartyName, share_age::DatedShare};
 use std::sync::Arc;
 
 /// The available facts about a cluster, with notes on those that could not be fetched.
@@ -17,6 +17,7 @@ pub(super) struct Health {
     pub(super) nodes: Vec<NodeStatus>,
     pub(super) keys: Vec<ListedKey>,
     pub(super) canaries: Canaries,
+    pub(super) oldest_share: Option<DatedShare>,
     silent: Vec<PartyName>,
     ended: Vec<String>,
     standings: seal::Standings,
@@ -35,14 +36,16 @@ impl Health {
         nodes: Result<Vec<NodeStatus>, Error>,
     ) -> Self {
         let no_filter = KeyFilter::default();
+        let obstacles = hint::obstacles(nodes.as_deref().unwrap_or_default());
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (alarms, canaries, silent, listed, ended, standings) = tokio::join!(
+        let (alarms, canaries, silent, listed, ended, standings, oldest) = tokio::join!(
             operator.log_alarms(),
             operator.client().canaries(),
             operator.silent_coordinators(),
             operator.listed_keys_where(&no_filter, "", MAX_KEYS),
             schedules::ended(operator),
             seal::fetch(operator),
+            age::fetch(operator, &obstacles),
         );
         let mut gaps = Vec::new();
         let mut unchecked = Vec::new();
@@ -55,6 +58,7 @@ impl Health {
         let canaries = canaries.map_err(|e| note("the canaries", e)).unwrap_or_default();
         let (keys, next_page) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
         let standings = standings.map_err(|e| note("the seal", e)).unwrap_or_default();
+        let oldest_share = oldest.map_err(|e| note("the age of shares", e)).unwrap_or_default();
         if next_page.is_some() {
             gaps.push(format!("{MAX_KEYS} keys were examined; for all, run quorate share status"));
         }
@@ -70,7 +74,19 @@ impl Health {
         // Only operators may ask the witnesses.
         let logs =
             alarms.map(|all| witnesses::findings(cluster.roster(), &all)).unwrap_or_default();
-        Self { cluster, logs, nodes, keys, canaries, silent, ended, standings, unchecked, gaps }
+        Self {
+            cluster,
+            logs,
+            nodes,
+            keys,
+            canaries,
+            oldest_share,
+            silent,
+            ended,
+            standings,
+            unchecked,
+            gaps,
+        }
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
@@ -84,6 +100,7 @@ impl Health {
         });
         found.extend(render::canaries::findings(&self.canaries, self.cluster.roster(), now()));
         found.extend(seal::findings(&self.cluster, &self.standings));
+        found.extend(self.oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now())));
         found.extend(self.logs.iter().cloned());
         // The most severe first. The sort is stable, so equal ones keep their sequence.
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));

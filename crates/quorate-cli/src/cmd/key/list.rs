@@ -4,12 +4,14 @@ use crate::{
     args::{Global, KeyList},
     failure::Failure,
     findings,
+    hint::{self, Hint},
     output::{Report, table},
     render, session,
     time::now,
     timing,
 };
 use quorate_client::{KeyFilter, ListedKey};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::Millis;
 use serde_json::{Value, json};
 
@@ -26,7 +28,10 @@ pub async fn list(global: &Global, args: &KeyList) -> Result<Report, Failure> {
     };
     let limit = args.limit.map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX));
     let operator = session::operator(global)?;
-    let (keys, next_page) = operator.listed_keys_where(&wanted, &args.after, limit).await?;
+    let ((keys, next_page), obstacles) = tokio::try_join!(
+        operator.listed_keys_where(&wanted, &args.after, limit),
+        hint::fetch_obstacles(&operator),
+    )?;
     if let Some(after) = &next_page {
         // On stderr, so that stdout stays a plain table or one JSON document.
         eprintln!("there may be more: --after {after}");
@@ -42,12 +47,12 @@ pub async fn list(global: &Global, args: &KeyList) -> Result<Report, Failure> {
             format!("{} of {}", k.threshold, k.committee.len()),
             k.epoch.to_string(),
             state(k),
-            note(k),
+            note(k, &obstacles),
         ]
     }));
-    let json = keys.iter().map(key_json).collect();
+    let json = keys.iter().map(|key| key_json(key, &obstacles)).collect();
     let mut text = if keys.is_empty() { "no keys".into() } else { table(&rows) };
-    let found = findings::of_keys(&keys, now());
+    let found = findings::of_keys_with(&keys, &obstacles, now());
     // Findings appear below the table only with `--check`.
     if args.check.is_some() {
         found.iter().for_each(|finding| text = format!("{text}\n{}", finding.line()));
@@ -60,7 +65,7 @@ fn parse_tag(text: &str) -> Result<(String, String), Failure> {
     pair.ok_or_else(|| Failure::usage(format!("--tag is NAME=VALUE, got {text}")))
 }
 
-fn key_json(key: &ListedKey) -> Value {
+fn key_json(key: &ListedKey, obstacles: &Obstacles) -> Value {
     let tags: serde_json::Map<String, Value> =
         key.tags.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
     let older: Vec<_> = key.older.iter().map(|v| v.version).collect();
@@ -71,19 +76,23 @@ fn key_json(key: &ListedKey) -> Value {
         "deletion": key.deletion,
         "imported": key.imported, "exported": key.exported,
         "grants_end": key.grants_end, "closed": key.closed,
+        "spare": key.is_expected(obstacles).then(|| key.spare(obstacles)),
     })
 }
 
 /// The most urgent threat to the key's users, with the command that removes it.
-fn note(key: &ListedKey) -> String {
+fn note(key: &ListedKey, obstacles: &Obstacles) -> String {
     let soon = timing::notice_horizon(now());
     let ends = key.grants_end.map(Millis).filter(|at| *at < soon);
     let name = &key.name;
     let exists = !key.is_destroyed();
-    // By urgency: a pending deletion, no valid grant, a grant that ends soon.
+    // By urgency: a pending deletion, too few nodes, no valid grant, a grant that ends soon.
     match (key.deletion.map(Millis), ends) {
         (Some(at), _) if exists => {
             format!("deleted for good {}: quorate key cancel-deletion {name}", render::time(at))
+        }
+        _ if key.is_expected(obstacles) && key.spare(obstacles) < 0 => {
+            format!("OUT OF REACH: quorate share status {name}")
         }
         _ if key.closed && exists => {
             format!("nobody may use it: quorate key grant {name} --client NAME")

@@ -4,6 +4,7 @@ use crate::{
     args::ShareHow, cmd::schedules::Schedule, compose, failure::Failure, ordering::chain::Chain,
 };
 use quorate_client::{Heads, Key, Operator};
+use quorate_quorum::holders::{Evidence, Holders, Obstacles};
 use quorate_types::{Action, Cluster, Committee, KeyName, NodeIndex, Repeat, Reshare, Roster};
 
 /// The change that a command makes to a key's committee.
@@ -73,7 +74,8 @@ impl Change {
 
 /// A committee with the roster's present identities.
 fn follow(roster: &Roster, before: &Committee) -> Result<Option<(Vec<u16>, u16)>, Failure> {
-    let remaining = members_left(roster, before);
+    let holders = members_left(roster, before);
+    let remaining = holders.possible();
     if remaining == before.size() {
         return Ok(None);
     }
@@ -82,7 +84,7 @@ fn follow(roster: &Roster, before: &Committee) -> Result<Option<(Vec<u16>, u16)>
     let nodes: Vec<u16> = indices.map(NodeIndex::get).collect();
     let t = before.threshold().get();
     // A replacement has its predecessor's index but no share, so it cannot deal.
-    if remaining < usize::from(t) {
+    if holders.is_lost() {
         let text = format!(
             "KEY LOST: only {remaining} of its {} members {} left in the roster as before, and {t} shares \
              are needed to move it. No share can be made from fewer",
@@ -94,13 +96,13 @@ fn follow(roster: &Roster, before: &Committee) -> Result<Option<(Vec<u16>, u16)>
     Ok(Some((nodes, t)))
 }
 
-/// Counts the members whose identities are still in the roster.
-pub(crate) fn members_left(roster: &Roster, committee: &Committee) -> usize {
-    committee
-        .members()
-        .iter()
-        .filter(|m| roster.node(m.index).is_some_and(|n| n.identity == m.identity))
-        .count()
+/// Judges a committee by the roster alone: each member that is still in it may hold its share.
+fn members_left(roster: &Roster, committee: &Committee) -> Holders {
+    let members = committee.members().iter().map(|m| {
+        let stays = roster.node(m.index).is_some_and(|n| n.identity == m.identity);
+        (m.index.get().into(), if stays { Evidence::Unknown } else { Evidence::Departed })
+    });
+    Holders::new(committee.threshold().as_usize(), members, &Obstacles::NONE)
 }
 
 /// The schedule at the head of a key's chain.

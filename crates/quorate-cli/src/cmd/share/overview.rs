@@ -4,17 +4,19 @@
 //! unverified. It selects the keys with problems, which are then surveyed one by one. In a small
 //! cluster every key is surveyed.
 
-use super::status::{Status, spare_cell, title};
+use super::status::{Status, spare_cell};
 use crate::{
     args::{Global, ShareStatus},
     cmd::schedules,
     failure::Failure,
-    findings::{self, Finding, Severity, attention},
-    hint::{Hint, VersionHint},
+    findings::{self, Finding, Severity, age, attention},
+    hint::{self, Hint, VersionHint},
     output::{Progress, Report, count, table},
     render, session,
+    time::now,
 };
 use quorate_client::{KeySummary, Operator};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::{NodeIndex, Roster};
 use serde_json::{Value, json};
 use std::{
@@ -34,39 +36,46 @@ const AT_ONCE: usize = 16;
 /// Fails if nobody answers.
 pub async fn run(global: &Global, args: &ShareStatus) -> Result<Report, Failure> {
     let operator = Arc::new(session::operator(global)?);
-    let mut keys = operator.keys().await?;
+    let (mut keys, obstacles) =
+        tokio::try_join!(operator.keys(), hint::fetch_obstacles(&operator))?;
     keys.retain(|key| !key.is_destroyed());
     if keys.is_empty() {
         return Ok(Report::new("no keys", overview_json(&Counts::default(), Vec::new())));
     }
     let limit = usize::try_from(args.limit).unwrap_or(usize::MAX);
-    let plan = Plan::new(&keys, limit, args.all);
-    let surveyed = survey(&operator, &plan.survey).await?;
-    let counts = Counts::new(&keys, &plan, &surveyed);
+    let plan = Plan::new(&keys, &obstacles, limit, args.all);
+    let surveyed = survey(&operator, &plan.survey, &obstacles).await?;
+    let counts = Counts::new(&keys, &obstacles, &plan, &surveyed);
     let mut lines: Vec<Line> = surveyed.into_iter().flat_map(Line::surveyed).collect();
     if plan.many && !args.all {
         // Drop keys that have recovered since the coordinator listed them.
         lines.retain(|line| line.attention);
     }
-    lines.extend(plan.list.iter().flat_map(|key| Line::hints(key)));
+    lines.extend(plan.list.iter().flat_map(|key| Line::hints(key, &obstacles)));
     // A list of problems alone keeps its order, with the worst first.
     if !plan.many || args.all {
         lines.sort_by(|a, b| a.row[0].cmp(&b.row[0]));
     }
-    let mut text = text(&counts, &lines, &behind(&keys), operator.cluster().roster());
+    let mut text = text(&counts, &lines, &behind(&keys, &obstacles), operator.cluster().roster());
     let ended = schedules::ended(&operator).await;
     if let Err(error) = &ended {
         text.push_str(&format!("\ncould not check for ended schedules: {error}"));
     }
     let over = ended.as_deref().ok().and_then(findings::schedules);
-    over.iter().for_each(|finding| text = format!("{text}\n{}", finding.line()));
+    let oldest = age::fetch(&operator, &obstacles).await.unwrap_or_else(|error| {
+        text.push_str(&format!("\ncould not check the age of shares: {error}"));
+        None
+    });
+    let aged = oldest.as_ref().and_then(|oldest| age::finding(oldest, now()));
+    over.iter().chain(&aged).for_each(|finding| text = format!("{text}\n{}", finding.line()));
     let values = lines.into_iter().map(|line| line.json).collect();
     let mut json = overview_json(&counts, values);
     // After a failed lookup the field is absent, since zero would claim that none has ended.
     if let Ok(ended) = ended {
         json["summary"]["schedules_ended"] = json!(ended.len());
     }
-    let found: Vec<_> = counts.findings().into_iter().chain(over).collect();
+    json["oldest_share"] = json!(oldest.map(|oldest| age::json(&oldest, now())));
+    let found: Vec<_> = counts.findings().into_iter().chain(over).chain(aged).collect();
     Ok(Report::new(text, json).ending(attention(&found, args.check)))
 }
 
@@ -80,14 +89,14 @@ struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    fn new(keys: &'a [KeySummary], limit: usize, all: bool) -> Self {
+    fn new(keys: &'a [KeySummary], obstacles: &Obstacles, limit: usize, all: bool) -> Self {
         if keys.len() <= FEW {
             return Self { many: false, survey: keys.iter().collect(), list: Vec::new(), cut: 0 };
         }
         let (mut troubled, mut rest): (Vec<_>, Vec<_>) =
-            keys.iter().partition(|k| k.needs_attention());
+            keys.iter().partition(|k| k.needs_attention(obstacles));
         // Worst first, so that the limit cuts off the least urgent keys.
-        troubled.sort_by_key(|k| k.spare());
+        troubled.sort_by_cached_key(|k| k.spare(obstacles));
         let over = troubled.split_off(troubled.len().min(limit));
         let cut = if all { 0 } else { over.len() };
         if all {
@@ -100,7 +109,11 @@ impl<'a> Plan<'a> {
 }
 
 /// Surveys keys concurrently, and returns the results in the keys' order.
-async fn survey(operator: &Arc<Operator>, keys: &[&KeySummary]) -> Result<Vec<Surveyed>, Failure> {
+async fn survey(
+    operator: &Arc<Operator>,
+    keys: &[&KeySummary],
+    obstacles: &Obstacles,
+) -> Result<Vec<Surveyed>, Failure> {
     let mut waiting = keys.iter().map(|k| k.name.clone()).enumerate();
     // Answers arrive in any order. Keying them by position restores that of `keys`.
     let mut answers = BTreeMap::new();
@@ -111,8 +124,9 @@ async fn survey(operator: &Arc<Operator>, keys: &[&KeySummary]) -> Result<Vec<Su
             && let Some((at, name)) = waiting.next()
         {
             let operator = Arc::clone(operator);
+            let obstacles = obstacles.clone();
             under_way.spawn(async move {
-                let status = Status::survey(&operator, &name).await;
+                let status = Status::survey(&operator, &name, &obstacles).await;
                 (at, Surveyed { name, status })
             });
         }
@@ -176,8 +190,8 @@ impl Line {
     }
 
     /// A line for each version, from the coordinator's unverified list.
-    fn hints(key: &KeySummary) -> Vec<Self> {
-        key.versions().into_iter().map(|hint| hint_line(key, hint)).collect()
+    fn hints(key: &KeySummary, obstacles: &Obstacles) -> Vec<Self> {
+        key.versions(obstacles).into_iter().map(|hint| hint_line(key, hint)).collect()
     }
 }
 
@@ -187,17 +201,17 @@ fn hint_line(key: &KeySummary, hint: VersionHint<'_>) -> Line {
     let attention = hint.needs_attention() || (newest && key.state != "active");
     let note = if attention { "needs attention: ask about it by name" } else { "" };
     let row = vec![
-        title(&key.name, hint.version),
+        render::version_title(&key.name, hint.version),
         hint.epoch.to_string(),
-        format!("{} of {}", hint.serving(), hint.committee.len()),
-        spare_cell(hint.spare()),
+        format!("{} of {}", hint.holders.serving().count(), hint.committee.len()),
+        spare_cell(hint.holders.spare()),
         note.to_owned(),
     ];
     // `hint` shows programs that these figures come from the listing, not from a survey.
     let json = json!({
         "key": key.name, "version": hint.version, "epoch": hint.epoch,
         "threshold": hint.threshold, "committee": hint.committee,
-        "serving": hint.serving(), "spare": hint.spare(), "hint": true,
+        "serving": hint.holders.serving().count(), "spare": hint.holders.spare(), "hint": true,
     });
     Line { row, json, attention }
 }
@@ -217,9 +231,20 @@ struct Counts {
 }
 
 impl Counts {
-    fn new(keys: &[KeySummary], plan: &Plan<'_>, surveyed: &[Surveyed]) -> Self {
+    fn new(
+        keys: &[KeySummary],
+        obstacles: &Obstacles,
+        plan: &Plan<'_>,
+        surveyed: &[Surveyed],
+    ) -> Self {
         let mut counts = Self { keys: keys.len(), cut: plan.cut, ..Self::default() };
-        for key in surveyed {
+        // A key of which no member answers cannot be surveyed, and the list shows it out of reach.
+        let unserved =
+            plan.survey.iter().filter(|k| k.is_expected(obstacles) && k.spare(obstacles) < 0);
+        let unserved: BTreeSet<&str> = unserved.map(|key| key.name.as_str()).collect();
+        let surveyed: Vec<_> =
+            surveyed.iter().filter(|s| s.status.is_ok() || !unserved.contains(&*s.name)).collect();
+        for key in &surveyed {
             counts.failed += usize::from(key.status.is_err());
             counts.attention += usize::from(key.attention());
             counts.out_of_reach += usize::from(key.out_of_reach());
@@ -229,11 +254,12 @@ impl Counts {
         let known: BTreeSet<&str> = surveyed.iter().map(|a| a.name.as_str()).collect();
         let unlisted = keys.iter().filter(|k| !known.contains(k.name.as_str()));
         for key in unlisted {
-            let lacks = key.versions().iter().any(|v| v.missing().next().is_some());
+            let lacks =
+                key.versions(obstacles).iter().any(|v| v.holders.missing().next().is_some());
             counts.whole += usize::from(key.state == "active" && !lacks);
-            if key.needs_attention() {
+            if key.needs_attention(obstacles) {
                 counts.attention += 1;
-                counts.out_of_reach += usize::from(key.spare() < 0);
+                counts.out_of_reach += usize::from(key.spare(obstacles) < 0);
             }
         }
         counts
@@ -278,12 +304,12 @@ impl Counts {
 }
 
 /// Counts for each node the keys that it should serve but does not, according to the list.
-fn behind(keys: &[KeySummary]) -> BTreeMap<u32, usize> {
+fn behind(keys: &[KeySummary], obstacles: &Obstacles) -> BTreeMap<u32, usize> {
     let mut nodes = BTreeMap::new();
     for key in keys.iter().filter(|k| k.state == "active") {
-        let versions = key.versions();
+        let versions = key.versions(obstacles);
         // A set, so that several versions of one key count once.
-        for node in versions.iter().flat_map(VersionHint::missing).collect::<BTreeSet<u32>>() {
+        for node in versions.iter().flat_map(|v| v.holders.missing()).collect::<BTreeSet<u32>>() {
             *nodes.entry(node).or_default() += 1;
         }
     }
@@ -330,6 +356,8 @@ mod tests {
     use super::*;
     use quorate_client::VersionSummary;
 
+    const NONE: &Obstacles = &Obstacles::NONE;
+
     fn key(at: usize, serving: &[u32]) -> KeySummary {
         KeySummary {
             name: format!("key-{at:05}"),
@@ -356,33 +384,33 @@ mod tests {
     #[test]
     fn worst_keys_are_surveyed_up_to_limit() {
         let keys = many();
-        let plan = Plan::new(&keys, 12, false);
+        let plan = Plan::new(&keys, NONE, 12, false);
         assert_eq!((plan.survey.len(), plan.list.len(), plan.cut), (12, 0, 8));
-        assert!(plan.survey[..10].iter().all(|k| k.spare() == -1));
-        assert!(plan.survey[10..].iter().all(|k| k.spare() == 1));
-        let counts = Counts::new(&keys, &plan, &[]);
+        assert!(plan.survey[..10].iter().all(|k| k.spare(NONE) == -1));
+        assert!(plan.survey[10..].iter().all(|k| k.spare(NONE) == 1));
+        let counts = Counts::new(&keys, NONE, &plan, &[]);
         assert_eq!((counts.attention, counts.out_of_reach), (20, 10));
         let expected =
             "5000 keys: 10 OUT OF REACH, 20 need attention, 4980 served by all of their nodes";
         assert_eq!(counts.line(), expected);
-        assert_eq!(behind(&keys), BTreeMap::from([(3, 10), (4, 10), (5, 20)]));
+        assert_eq!(behind(&keys, NONE), BTreeMap::from([(3, 10), (4, 10), (5, 20)]));
     }
 
     #[test]
     fn small_or_full_lists_show_every_key() {
         let keys = many();
-        let plan = Plan::new(&keys, 12, true);
+        let plan = Plan::new(&keys, NONE, 12, true);
         assert_eq!((plan.survey.len(), plan.list.len(), plan.cut), (12, 4988, 0));
-        let plan = Plan::new(&keys[..FEW], 1, false);
+        let plan = Plan::new(&keys[..FEW], NONE, 1, false);
         assert_eq!((plan.survey.len(), plan.list.len(), plan.cut), (FEW, 0, 0));
     }
 
     #[test]
     fn pending_or_unsettled_key_needs_attention() {
         let fine = key(1, &[1, 2, 3, 4, 5]);
-        assert!(!fine.needs_attention());
-        assert!(KeySummary { state: "pending".into(), ..fine.clone() }.needs_attention());
-        assert!(KeySummary { unsettled: vec![6], ..fine }.needs_attention());
+        assert!(!fine.needs_attention(NONE));
+        assert!(KeySummary { state: "pending".into(), ..fine.clone() }.needs_attention(NONE));
+        assert!(KeySummary { unsettled: vec![6], ..fine }.needs_attention(NONE));
     }
 
     #[test]
@@ -399,21 +427,22 @@ mod tests {
             KeySummary { version: 2, older: vec![older], ..key(7, &[1, 2, 3, 4, 5]) }
         };
         let fine = with_older(&[1, 2, 3], &[1, 2, 3], &[]);
-        assert_eq!((fine.needs_attention(), fine.spare()), (false, 1));
+        assert_eq!((fine.needs_attention(NONE), fine.spare(NONE)), (false, 1));
         let lags = with_older(&[1, 2, 6], &[1, 2], &[]);
-        assert_eq!((lags.needs_attention(), lags.spare()), (true, 0));
-        assert_eq!(behind(&[lags.clone(), fine.clone()]), BTreeMap::from([(6, 1)]));
-        assert!(with_older(&[1, 2, 3], &[1, 2, 3], &[3]).needs_attention());
+        assert_eq!((lags.needs_attention(NONE), lags.spare(NONE)), (true, 0));
+        assert_eq!(behind(&[lags.clone(), fine.clone()], NONE), BTreeMap::from([(6, 1)]));
+        assert!(with_older(&[1, 2, 3], &[1, 2, 3], &[3]).needs_attention(NONE));
         let lost = with_older(&[1, 2, 3], &[1], &[]);
         let mut keys = many();
         keys.extend([fine, lost, lags]);
         // A key whose older version is out of reach ranks among the worst.
-        let plan = Plan::new(&keys, 11, false);
+        let plan = Plan::new(&keys, NONE, 11, false);
         assert_eq!(plan.survey.iter().filter(|k| k.name == "key-00007").count(), 1);
-        let counts = Counts::new(&keys, &plan, &[]);
+        let counts = Counts::new(&keys, NONE, &plan, &[]);
         assert_eq!((counts.attention, counts.out_of_reach), (22, 11));
         // Each version has a line.
-        let lines: Vec<_> = Line::hints(&keys[5001]).iter().map(|l| l.row.join(" ")).collect();
+        let lines: Vec<_> =
+            Line::hints(&keys[5001], NONE).iter().map(|l| l.row.join(" ")).collect();
         let note = "needs attention: ask about it by name";
         let expected = [
             format!("key-00007 4 1 of 3 lacks 1 {note}"),
@@ -422,6 +451,6 @@ mod tests {
         assert_eq!(lines, expected);
         // Older nodes report no committee for the version, which raises no alarm.
         let untold = with_older(&[], &[], &[]);
-        assert_eq!((untold.needs_attention(), untold.spare()), (false, 2));
+        assert_eq!((untold.needs_attention(NONE), untold.spare(NONE)), (false, 2));
     }
 }

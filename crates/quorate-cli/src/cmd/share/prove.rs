@@ -3,7 +3,8 @@
 use crate::{
     args::{Global, ShareStatus},
     failure::Failure,
-    findings::{Finding, Severity, attention},
+    findings::{Finding, Severity, about_keys, attention},
+    hint,
     output::{Report, count, table},
     render, session,
 };
@@ -11,6 +12,7 @@ use quorate_client::{
     FaultKind,
     custody::{Loss, ShareAudit, Shortfall},
 };
+use quorate_quorum::holders::{Holders, Obstacles};
 use quorate_types::{NodeIndex, Roster};
 use serde_json::{Value, json};
 
@@ -21,9 +23,14 @@ pub(crate) async fn run(global: &Global, args: &ShareStatus) -> Result<Report, F
         Some(name) => Some(operator.client().key(name).await?.name().clone()),
         None => None,
     };
-    let mut audit = operator.prove_shares(key.as_ref()).await?;
+    let audit = operator.prove_shares(key.as_ref()).await?;
+    // A node in quarantine still proves its shares, which then serve nobody.
+    let obstacles = hint::fetch_obstacles(&operator).await?;
+    let results = audit.results().map(|key| (key, Holders::from_proofs(key, &obstacles)));
+    let mut short: Vec<_> =
+        results.filter(|(_, holders)| holders.missing().next().is_some()).collect();
     // The keys that are closest to their loss come first.
-    audit.shortfalls.sort_by_key(|key| (key.proven.len() + 1).saturating_sub(key.threshold));
+    short.sort_by_key(|(_, holders)| holders.spare());
     let cluster = operator.cluster();
     let roster = cluster.roster();
 
@@ -35,35 +42,56 @@ pub(crate) async fn run(global: &Global, args: &ShareStatus) -> Result<Report, F
     }));
     let mut lines = vec![table(&rows)];
     let limit = if args.all { usize::MAX } else { args.limit as usize };
-    lines.extend(audit.shortfalls.iter().take(limit).map(|key| line(roster, key)));
-    if audit.shortfalls.len() > limit {
-        lines.push(format!("and {} more: use --all", audit.shortfalls.len() - limit));
+    lines.extend(
+        short.iter().take(limit).map(|(key, holders)| line(roster, key, holders, &obstacles)),
+    );
+    if short.len() > limit {
+        lines.push(format!("and {} more: use --all", short.len() - limit));
     }
-    let found = findings(roster, &audit);
+    let mut found = findings(roster, &audit, &obstacles);
+    let unserved = short.iter().filter(|(_, holders)| holders.spare() < 0).count();
+    if unserved > 0 {
+        let versions = count(unserved, "key version", "key versions");
+        let text = format!("{versions}: fewer nodes prove a share and serve than the threshold");
+        found.insert(0, about_keys(Severity::Critical, text));
+    }
     lines.extend(found.iter().map(Finding::line));
     let whole = audit.versions - audit.shortfalls.len() as u64;
     let versions = count(audit.versions, "key version", "key versions");
-    lines.push(format!("{versions}: {whole} proven by all of their nodes"));
-    Ok(Report::new(lines.join("\n"), json(&audit, &found)).ending(attention(&found, args.check)))
+    let hindered = match short.len() - audit.shortfalls.len() {
+        0 => String::new(),
+        hindered => format!(", but {hindered} of these not served by all"),
+    };
+    lines.push(format!("{versions}: {whole} proven by all of their nodes{hindered}"));
+    let json = json(&audit, &short, &found);
+    Ok(Report::new(lines.join("\n"), json).ending(attention(&found, args.check)))
 }
 
-fn line(roster: &Roster, key: &Shortfall) -> String {
+fn line(roster: &Roster, key: &Shortfall, holders: &Holders, obstacles: &Obstacles) -> String {
+    let hindered = key.proven.iter().filter_map(|node| {
+        let obstacle = obstacles.get(node.get().into())?;
+        Some(format!("{} {}", render::nodes(roster, [node]), obstacle.as_str()))
+    });
+    let serving = match holders.serving().count() {
+        all if all == key.proven.len() => String::new(),
+        fewer => format!(", {fewer} of them serving"),
+    };
     let failed = key
         .failed
         .iter()
         .map(|(node, loss)| format!("{} {}", render::nodes(roster, [node]), loss.as_str()));
     // For example: `payroll version 1: 4 proven, 3 needed; `, and then the failed nodes.
     format!(
-        "{} version {}: {} proven, {} needed; {}",
+        "{} version {}: {} proven{serving}, {} needed; {}",
         key.share.key,
         key.share.version,
         key.proven.len(),
         key.threshold,
-        failed.collect::<Vec<_>>().join(", ")
+        failed.chain(hindered).collect::<Vec<_>>().join(", ")
     )
 }
 
-fn findings(roster: &Roster, audit: &ShareAudit) -> Vec<Finding> {
+fn findings(roster: &Roster, audit: &ShareAudit, obstacles: &Obstacles) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut add =
         |severity, text, mend| found.push(Finding { severity, about: "shares", text, mend });
@@ -75,6 +103,10 @@ fn findings(roster: &Roster, audit: &ShareAudit) -> Vec<Finding> {
         } else if tally.unproven > 0 && !audit.silent.contains_key(node) {
             let text = format!("shares of {name} moved during the proof");
             add(Severity::Notice, text, "quorate share status --prove".into());
+        }
+        if let Some(obstacle) = obstacles.get(node.get().into()).filter(|_| tally.proven > 0) {
+            let text = format!("{name} proves shares, but {}", obstacle.as_str());
+            add(Severity::Warning, text, "quorate cluster status".into());
         }
     }
     // A silent node counts even without known shares, since only it may know some keys.
@@ -104,17 +136,18 @@ fn remedy(audit: &ShareAudit, node: NodeIndex, name: &str) -> String {
     }
 }
 
-fn json(audit: &ShareAudit, found: &[Finding]) -> Value {
+fn json(audit: &ShareAudit, short: &[(&Shortfall, Holders)], found: &[Finding]) -> Value {
     json!({
         "versions": audit.versions,
         "nodes": audit.nodes.iter().map(|(node, tally)| json!({
             "node": node.get(), "proven": tally.proven, "lost": tally.lost,
             "unproven": tally.unproven,
         })).collect::<Value>(),
-        "keys": audit.shortfalls.iter().map(|key| json!({
+        "keys": short.iter().map(|(key, holders)| json!({
             "key": key.share.key.as_str(), "version": key.share.version.get(),
             "epoch": key.share.epoch.number, "threshold": key.threshold,
             "proven": key.proven.iter().map(|node| node.get()).collect::<Value>(),
+            "serving": holders.serving().collect::<Value>(), "spare": holders.spare(),
             "failed": key.failed.iter().map(|(node, loss)| json!({
                 "node": node.get(), "reason": loss.as_str(), "lost": loss.is_certain(),
             })).collect::<Value>(),

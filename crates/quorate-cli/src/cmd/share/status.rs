@@ -1,16 +1,19 @@
 //! `quorate share status KEY`: the shares that each node holds, and what to do about gaps.
 
+use super::reach::Reach;
 use crate::{
     args::Global,
     cmd::schedules::{Ended, Schedule, rotation::RotationStatus},
     failure::Failure,
     findings::{self, Finding, Severity, attention},
-    output::{Report, count, table},
-    render::{self, key_state::describe_state},
+    hint,
+    output::{Report, table},
+    render::{self, key_state::describe_state, version_title},
     session,
 };
 use quorate_ceremony::SurveyAnswer;
 use quorate_client::{Key, Operator};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::{
     Cluster, EpochName, Format, KeyName, Member, NodeIndex, Roster, VerifiedOrder,
 };
@@ -35,7 +38,8 @@ pub async fn run_checking(
     check: Option<Severity>,
 ) -> Result<Report, Failure> {
     let operator = session::operator(global)?;
-    let versions = Status::survey(&operator, key).await?;
+    let obstacles = hint::fetch_obstacles(&operator).await?;
+    let versions = Status::survey(&operator, key, &obstacles).await?;
     let newest = versions.last().map(|status| status.key.version());
     let mut lines: Vec<String> = versions.iter().rev().flat_map(Status::lines).collect();
     let mut entries: Vec<Value> = versions.iter().map(Status::json).collect();
@@ -63,19 +67,13 @@ pub async fn run_checking(
     Ok(Report::new(lines.join("\n"), json).ending(attention(&found, check)))
 }
 
-/// The name of a key version in a list.
-pub(super) fn title(key: &str, version: u32) -> String {
-    match version {
-        1 => key.to_owned(),
-        version => format!("{key} version {version}"),
-    }
-}
-
 /// A key version's verified epoch, with each node's unverified report of its shares.
 pub(super) struct Status {
     key: Key,
     cluster: Arc<Cluster>,
     nodes: Vec<(NodeIndex, Reply)>,
+    obstacles: Obstacles,
+    reach: Reach,
     schedule: Option<Schedule>,
 }
 
@@ -86,7 +84,11 @@ enum Reply {
 
 impl Status {
     /// Surveys every existing version, in ascending order.
-    pub(super) async fn survey(operator: &Operator, name: &str) -> Result<Vec<Self>, Failure> {
+    pub(super) async fn survey(
+        operator: &Operator,
+        name: &str,
+        obstacles: &Obstacles,
+    ) -> Result<Vec<Self>, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
         let versions = operator.versions_in_force(&name).await?;
         // The epoch's order has the schedule, but only the chain's head shows if it still runs.
@@ -94,7 +96,7 @@ impl Status {
         let head = if scheduled { operator.heads(Some(&name)).await?.key_order } else { None };
         let mut statuses = Vec::new();
         for key in versions {
-            statuses.push(Self::survey_version(operator, key, head.as_ref()).await?);
+            statuses.push(Self::survey_version(operator, key, head.as_ref(), obstacles).await?);
         }
         // An older version's ended schedule is worth showing only if the newest version has none.
         if let Some((Self { schedule: Some(_), .. }, older)) = statuses.split_last_mut() {
@@ -107,12 +109,19 @@ impl Status {
         operator: &Operator,
         key: Key,
         head: Option<&VerifiedOrder>,
+        obstacles: &Obstacles,
     ) -> Result<Self, Failure> {
         let cluster = operator.cluster();
         let nodes = operator.survey(key.name(), key.version()).await?;
-        let nodes = nodes.into_iter().map(|(node, answer)| (node, parse_reply(answer))).collect();
+        let nodes: Vec<_> =
+            nodes.into_iter().map(|(node, answer)| (node, parse_reply(answer))).collect();
+        let answers = nodes.iter().filter_map(|(node, reply)| match reply {
+            Reply::Answer(answer) => Some((*node, &**answer)),
+            Reply::Nothing(_) => None,
+        });
+        let reach = Reach::new(operator.client(), &key, &answers.collect(), obstacles);
         let schedule = Schedule::from_order(key.epoch().order(), head, cluster.roster());
-        Ok(Self { key, cluster, nodes, schedule })
+        Ok(Self { key, cluster, nodes, obstacles: obstacles.clone(), reach, schedule })
     }
 
     fn roster(&self) -> &Roster {
@@ -135,65 +144,24 @@ impl Status {
         self.key.public().committee.indices().filter(|i| roster.node(*i).is_none())
     }
 
-    /// Counts the members that report serving the current epoch.
     fn serving(&self) -> usize {
-        self.nodes
-            .iter()
-            .filter(|(node, reply)| match reply {
-                Reply::Answer(a) => {
-                    self.member(*node).is_some()
-                        // Shares of two epochs do not combine, so a lagging node adds nothing.
-                        && a.in_force().map(|r| r.certificate.public.epoch) == Some(self.epoch())
-                        && a.serves()
-                }
-                Reply::Nothing(_) => false,
-            })
-            .count()
-    }
-
-    /// Counts the members that do not serve but may hold a share: they are silent, or await the
-    /// certificate.
-    fn may_come_back(&self) -> usize {
-        self.nodes
-            .iter()
-            .filter(|(node, reply)| match reply {
-                Reply::Answer(a) => {
-                    let serves = a.in_force().map(|r| r.certificate.public.epoch)
-                        == Some(self.epoch())
-                        && a.serves();
-                    let holds = a.live.iter().any(|l| l.epoch == Some(self.epoch()));
-                    self.member(*node).is_some() && holds && !serves
-                }
-                // Silence proves no loss, and an outage must not be reported as a lost key.
-                Reply::Nothing(_) => self.member(*node).is_some(),
-            })
-            .count()
-    }
-
-    fn threshold(&self) -> usize {
-        self.key.public().committee.threshold().as_usize()
+        self.reach.holders.serving().count()
     }
 
     /// The number of nodes that may still fail; negative if the key is out of reach.
     pub(super) fn spare(&self) -> i64 {
-        let count = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
-        count(self.serving()) - count(self.threshold())
-    }
-
-    /// Returns whether fewer than `t` shares can exist, judging by the answers and the roster.
-    pub(super) fn is_lost(&self) -> bool {
-        self.serving() + self.may_come_back() < self.threshold()
+        self.reach.holders.spare()
     }
 
     /// Returns whether every member serves it.
     pub(super) fn is_whole(&self) -> bool {
-        self.serving() >= self.key.public().committee.size()
+        self.reach.holders.missing().next().is_none()
     }
 
     /// The finding for this version, if it needs attention.
     fn finding(&self) -> Option<Finding> {
         let severity = if self.spare() < 0 { Severity::Critical } else { Severity::Warning };
-        let title = title(self.key.name().as_str(), self.key.version().get());
+        let title = version_title(self.key.name().as_str(), self.key.version().get());
         self.needs_attention().then(|| findings::about_keys(severity, title))
     }
 
@@ -240,8 +208,13 @@ impl Status {
             .map(|l| l.number)
             .collect();
         let mut notes = Vec::new();
-        if member && epoch != Some(self.epoch()) {
-            let behind = epoch.map_or("none".into(), |e| e.number.to_string());
+        let behind = epoch.map_or("none".into(), |e| e.number.to_string());
+        // No repair helps in the first two cases.
+        if member && let Some(obstacle) = self.obstacles.get(node.get().into()) {
+            notes.push(format!("{}: `quorate cluster status`", obstacle.as_str()));
+        } else if self.reach.pin_advice().is_some() {
+            return member.then(|| format!("is at epoch {behind}, not the pinned one"));
+        } else if member && epoch != Some(self.epoch()) {
             notes.push(format!("is at epoch {behind}: `quorate share repair {node}`"));
         } else if member && !answer.serves() {
             notes.push(format!("holds no share: `quorate share repair {node}`"));
@@ -259,7 +232,6 @@ impl Status {
 
     fn lines(&self) -> Vec<String> {
         let public = self.key.public();
-        let serve = count(self.serving(), "serves", "serve");
         let mut lines = vec![
             format!(
                 "{} version {} is in epoch {}: {} of {} nodes use it",
@@ -269,15 +241,7 @@ impl Status {
                 public.committee.threshold(),
                 public.committee.size()
             ),
-            match self.spare() {
-                // A lost key cannot come back. One that is out of reach only waits for nodes.
-                _ if self.is_lost() => self.lost(),
-                spare if spare < 0 => format!(
-                    "{serve} it: OUT OF REACH until {} back",
-                    count(-spare, "more is", "more are")
-                ),
-                spare => format!("{serve} it: {spare} more may be lost"),
-            },
+            self.reach.line(),
         ];
         lines.extend(self.schedule.as_ref().map(Schedule::line));
         // The indent belongs to the table's first column.
@@ -300,21 +264,6 @@ impl Status {
         lines
     }
 
-    /// Explains why the cluster cannot recover the key.
-    fn lost(&self) -> String {
-        let t = self.threshold();
-        // The best case, in which every node that might still have a share returns.
-        let left = self.serving() + self.may_come_back();
-        format!(
-            "{} it: KEY LOST: {t} shares of this epoch are needed, and {} left: every \
-             other member has been replaced, has left, or says that it holds none. No share can be \
-             made from fewer; only a lost node's disk helps, with its identity and the key that \
-             seals both",
-            count(self.serving(), "serves", "serve"),
-            count(left, "is", "are")
-        )
-    }
-
     pub(super) fn row(&self) -> Vec<String> {
         let public = self.key.public();
         let noted: Vec<String> = self
@@ -326,14 +275,17 @@ impl Status {
             .collect();
         // A row has room for one note, so the others are only counted.
         let note = match &noted[..] {
-            _ if self.is_lost() => "KEY LOST: see `quorate share status KEY`".into(),
+            _ if self.reach.is_lost() => "KEY LOST: see `quorate share status KEY`".into(),
+            _ if self.reach.pin_advice().is_some() => {
+                "this home's pin is ahead of the nodes: see `quorate share status KEY`".into()
+            }
             [] => String::new(),
             [one] => one.clone(),
             [first, rest @ ..] => format!("{first}; and {} more", rest.len()),
         };
         // The columns are KEY, EPOCH, SERVE, SPARE and NOTE.
         vec![
-            title(public.key.as_str(), public.version.get()),
+            version_title(public.key.as_str(), public.version.get()),
             public.epoch.number.to_string(),
             format!("{} of {}", self.serving(), public.committee.size()),
             spare_cell(self.spare()),
@@ -351,14 +303,15 @@ impl Status {
             "committee": public.committee.indices().map(NodeIndex::get).collect::<Vec<_>>(),
             "serving": self.serving(),
             "spare": self.spare(),
-            "lost": self.is_lost(),
+            "lost": self.reach.is_lost(),
+            "pin": self.reach.pin_advice(),
             "schedule": self.schedule.as_ref().map(Schedule::json),
             "left": self.left().map(NodeIndex::get).collect::<Vec<_>>(),
             "nodes": self.nodes.iter().map(|(node, reply)| match reply {
                 Reply::Answer(a) => json!({
                     "node": node.get(),
                     "epoch": a.in_force().map(|r| r.certificate.public.epoch.number),
-                    "serves": a.serves(),
+                    "serves": a.serves() && self.obstacles.get(node.get().into()).is_none(),
                     "held": a.live.iter().filter(|l| l.epoch.is_some()).map(|l| l.number)
                         .collect::<Vec<_>>(),
                     "note": self.note(*node, reply),

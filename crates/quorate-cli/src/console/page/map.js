@@ -50,7 +50,7 @@ function position(code) {
 function pin(code, nodes) {
   const reached = nodes.filter((node) => node.location === code || node.home === code);
   const tone = TONES.find((tone) => reached.some((node) => node.tone === tone));
-  const serving = tone === "plain" ? "?" : reached.filter((node) => node.state === "serving").length;
+  const serving = tone === "plain" ? "?" : reached.filter((node) => node.serves).length;
   const title = `${country(code)}: ${reached.map((node) => `${node.name} ${node.state}`).join(", ")}`;
   return { ...position(code), tone, title, label: `${code} ${serving}/${reached.length}` };
 }

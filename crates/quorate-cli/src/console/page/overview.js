@@ -57,7 +57,7 @@ function verdict(state, nodes, findings) {
   }
   if (feed.state === "loading") return "Asking the cluster …";
   if (!isCurrent(feed)) return "The cluster's present state is unknown";
-  const serving = nodes.filter((node) => node.state === "serving").length;
+  const serving = nodes.filter((node) => node.serves).length;
   return serving === nodes.length ? "All nodes serve" : `Nodes serving: ${serving} of ${nodes.length}`;
 }
 

@@ -1,0 +1,59 @@
+//! The finding about the oldest share. The longer an epoch lasts, the more time a thief has to
+//! collect `t` of its shares.
+
+use super::{Finding, Severity};
+use crate::{render, timing};
+use quorate_client::{Error, FaultKind, Operator};
+use quorate_quorum::holders::Obstacles;
+use quorate_types::{Millis, share_age::DatedShare};
+use serde_json::{Value, json};
+
+/// Asks the nodes that serve for the oldest share. Clients may not ask, and nodes of earlier
+/// releases cannot answer; neither is a fault of the cluster.
+pub(crate) async fn fetch(
+    operator: &Operator,
+    obstacles: &Obstacles,
+) -> Result<Option<DatedShare>, Error> {
+    let cluster = operator.cluster();
+    let nodes = cluster.roster().nodes.iter().map(|node| node.index);
+    let nodes: Vec<_> = nodes.filter(|node| obstacles.get(node.get().into()).is_none()).collect();
+    match operator.oldest_share(&nodes).await {
+        Err(Error::Party { fault, .. })
+            if matches!(
+                fault.kind,
+                FaultKind::PermissionDenied | FaultKind::InvalidArgument | FaultKind::Unimplemented
+            ) =>
+        {
+            Ok(None)
+        }
+        result => result,
+    }
+}
+
+/// Reports the oldest share if it is beyond a limit.
+pub(crate) fn finding(oldest: &DatedShare, now: Millis) -> Option<Finding> {
+    let days = days(oldest, now);
+    let limits = [
+        (timing::SHARE_WARNING_DAYS, Severity::Warning),
+        (timing::SHARE_NOTICE_DAYS, Severity::Notice),
+    ];
+    let (limit, severity) = limits.into_iter().find(|(limit, _)| days > *limit)?;
+    let key = render::version_title(oldest.share.key.as_str(), oldest.share.version.get());
+    Some(Finding {
+        severity,
+        about: "shares",
+        text: format!("the oldest share, of key {key}, is {days} days old (limit: {limit})"),
+        mend: "quorate share refresh --all, then quorate share schedule --all --every 30d".into(),
+    })
+}
+
+pub(crate) fn json(oldest: &DatedShare, now: Millis) -> Value {
+    json!({
+        "key": oldest.share.key.as_str(), "version": oldest.share.version.get(),
+        "since": oldest.since.0, "days": days(oldest, now),
+    })
+}
+
+fn days(oldest: &DatedShare, now: Millis) -> u64 {
+    now.0.saturating_sub(oldest.since.0) / Millis::DAY
+}

@@ -1,0 +1,76 @@
+//! Counts the key versions that too few nodes serve, for the metrics.
+
+use super::list::is_created;
+use crate::{state::State, timing};
+use quorate_quorum::holders::{Holders, Obstacle, Obstacles};
+use quorate_rpc::{
+    Deadline, Fault,
+    v1::{KeySummary, ListKeysRequest},
+};
+use std::{sync::Arc, time::Instant};
+
+/// The numbers of key versions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Census {
+    pub(crate) versions: i64,
+    pub(crate) out_of_reach: i64,
+    pub(crate) without_spare: i64,
+}
+
+/// Repeats the census for as long as the coordinator serves metrics.
+pub(crate) async fn run(state: Arc<State>) {
+    let mut last = Census::default();
+    loop {
+        let begun = Instant::now();
+        let mut pause = timing::CENSUS_INTERVAL;
+        match take(&state).await {
+            Ok(census) => {
+                last = census;
+                pause = pause.max(begun.elapsed() * timing::CENSUS_REST_FACTOR);
+            }
+            // No node answers, so no key is in reach.
+            Err(_) => last = Census { out_of_reach: last.versions, without_spare: 0, ..last },
+        }
+        state.metrics.census(last);
+        tokio::time::sleep(pause.min(timing::CENSUS_LONGEST_PAUSE)).await;
+    }
+}
+
+async fn take(state: &State) -> Result<Census, Fault> {
+    let nodes = state.node_health(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
+    let obstacles = nodes.iter().filter_map(|n| {
+        Some((n.node, Obstacle::from_status(n.reachable, &n.state, &n.quarantine, &n.detail)?))
+    });
+    let obstacles: Obstacles = obstacles.collect();
+    let mut census = Census::default();
+    let mut after = String::new();
+    loop {
+        let request = ListKeysRequest { after, page_size: PAGE };
+        let page = state.list_keys(request, Deadline::after(timing::REQUEST_TIMEOUT)).await?;
+        page.keys.iter().for_each(|key| census.add(key, &obstacles));
+        if page.next.is_empty() {
+            return Ok(census);
+        }
+        after = page.next;
+    }
+}
+
+impl Census {
+    fn add(&mut self, key: &KeySummary, obstacles: &Obstacles) {
+        let newest = Holders::from_list(key.threshold, &key.committee, &key.serving, obstacles);
+        if key.lifecycle == "destroyed" || !(is_created(key) || newest.is_unheard()) {
+            return;
+        }
+        // Nodes of release 0.1.0 report no committee for older versions.
+        let older = (key.older.iter().filter(|v| !v.committee.is_empty()))
+            .map(|v| Holders::from_list(v.threshold, &v.committee, &v.serving, obstacles));
+        for holders in older.chain([newest]) {
+            self.versions += 1;
+            self.out_of_reach += i64::from(holders.spare() < 0);
+            self.without_spare += i64::from(holders.spare() == 0);
+        }
+    }
+}
+
+/// The keys on a page, which is as many as a node sends.
+const PAGE: u32 = 1000;
