@@ -59,6 +59,11 @@ impl Groups {
         groups.values().any(|group| group.has(client))
     }
 
+    /// Returns whether a group has an issuer, and so may have members that no order names.
+    pub(crate) fn has_issuer(&self, name: &GroupName) -> bool {
+        sync::read(&self.groups).get(name).is_some_and(|group| !group.issuers.is_empty())
+    }
+
     /// Caches a statement after it has been logged.
     pub(crate) fn remember(&self, client: PublicKey, group: GroupName, statement: Vec<u8>) {
         let mut verified = lock(&self.verified);

@@ -146,8 +146,8 @@ impl Part for Required {
     }
 }
 
-/// The number of items that a client may use. Each node counts the items of the requests that it
-/// gets.
+/// The number of items that a client, or all members of a group together, may use. Each node counts
+/// the items of the requests that it gets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     /// The limit for a minute, if there is one.

@@ -26,7 +26,7 @@ pub struct KeyGrant {
     /// (repeat; several values of one name are alternatives)
     #[arg(long, value_name = "NAME[=VALUE]")]
     pub claim: Vec<String>,
-    /// Maximum items per minute, counted by each node for each client
+    /// Maximum items per minute, counted by each node; for a group, of all members together
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub per_minute: Option<u32>,
     /// Maximum items per day (UTC), counted in the same way

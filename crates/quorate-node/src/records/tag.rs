@@ -69,6 +69,9 @@ tags! {
     GROUP = b'G',
     /// `key name ‖ 0 ‖ client key` → the client's counts, `Used`.
     USAGE = b'L',
+    /// `key name ‖ 0 ‖ group name ‖ 0 ‖ client key, or nothing` → `Used` under the group's grant,
+    /// by that member or by all.
+    GROUP_USAGE = b'U',
     /// The tag alone → the length u64 of the audit log that the counts cover.
     USAGE_MARK = b'M',
 

@@ -319,6 +319,64 @@ fn one_grant_that_covers_is_enough() {
     assert_eq!(refused(&world, &ask(&world, 50)), RefusalReason::Busy);
 }
 
+fn per_day(to: Grantee, items: u32) -> KeyGrant {
+    KeyGrant { limits: Limits { per_minute: None, per_day: Some(items) }, ..KeyGrant::to(to) }
+}
+
+fn minted(world: &World, n: u8) -> Ask {
+    Ask { statements: vec![statement(world, n)], ..ask(world, n) }
+}
+
+#[test]
+fn members_share_the_limit_of_their_group() {
+    let mut world = World::with_key();
+    group(&world, 1, |_| {});
+    access(&world, 1, vec![per_day(web(), 4), per_day(client(50), 2)]).unwrap();
+    assert!(answered(&world, &ask(&world, 52)) && answered(&world, &minted(&world, 53)));
+    // A member with a grant of its own takes nothing from the group.
+    assert!(answered(&world, &minted(&world, 50)));
+    world.restart(0, LIMITS);
+    assert!(answered(&world, &minted(&world, 54)));
+    usage::save(&world.nodes[0].core).unwrap();
+    assert!(answered(&world, &minted(&world, 54)));
+    world.restart(0, LIMITS);
+    for ask in [ask(&world, 52), minted(&world, 55)] {
+        assert!(matches!(why(&world, &ask), Why::Limit { left: 0, .. }));
+    }
+    assert!(answered(&world, &minted(&world, 50)));
+    world.clock.pass(Millis::DAY);
+    assert!(answered(&world, &minted(&world, 55)));
+}
+
+#[test]
+fn a_crash_charges_no_other_group() {
+    let mut world = World::with_key();
+    let batch: GroupName = "batch".parse().unwrap();
+    group(&world, 1, |g| g.members.clear());
+    group(&world, 1, |g| g.name = batch.clone());
+    access(&world, 1, vec![KeyGrant::to(web()), per_day(Grantee::Group(batch), 1)]).unwrap();
+    // The statement of one machine is before the stored counts, and that of the other after them.
+    assert!(answered(&world, &minted(&world, 53)));
+    usage::save(&world.nodes[0].core).unwrap();
+    assert!(answered(&world, &minted(&world, 53)) && answered(&world, &minted(&world, 54)));
+    world.restart(0, LIMITS);
+    assert!(answered(&world, &ask(&world, 52)));
+    assert_eq!(refused(&world, &ask(&world, 52)), RefusalReason::Busy);
+}
+
+#[test]
+fn a_crash_frees_nothing_of_unknown_members() {
+    let mut world = World::with_key();
+    group(&world, 1, |_| {});
+    access(&world, 1, vec![KeyGrant::to(web())]).unwrap();
+    // The statement is logged before the key has a limit, and not again.
+    assert!(answered(&world, &minted(&world, 53)));
+    access(&world, 2, vec![per_day(web(), 1)]).unwrap();
+    assert!(answered(&world, &minted(&world, 53)));
+    world.restart(0, LIMITS);
+    assert_eq!(refused(&world, &minted(&world, 54)), RefusalReason::Busy);
+}
+
 #[test]
 fn ends_of_access_are_foreseen() {
     let world = World::with_key();
