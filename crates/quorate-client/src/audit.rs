@@ -31,7 +31,10 @@ mod stream;
 pub use coverage::Coverage;
 pub use logs::Unread;
 pub use merged::{Outcome, Use, UseEntry};
-pub use quorate_types::uses::UseCursor;
+pub use quorate_types::{
+    tally::{RefusedParty, Tally},
+    uses::UseCursor,
+};
 pub use reconcile::ReconcileScope;
 pub use report::{Listed, Reconciliation, UnloggedAnswer};
 pub use stream::Uses;
@@ -52,7 +55,7 @@ use std::cmp::Reverse;
 pub struct UseFilter {
     /// The name of the key, or an alias.
     pub key: Option<KeyName>,
-    /// The client that signed the request.
+    /// The client that signed the request, or the client or issuer that a tally is about.
     pub client: Option<PublicKey>,
     /// The operation of the request.
     pub operation: Option<Operation>,

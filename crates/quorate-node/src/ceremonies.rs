@@ -7,7 +7,7 @@
 
 use crate::{
     authority, core::Core, ecdsa, entropy, exports, forks, grantees, holding::Holding,
-    locks::Subject as Lock, orders, quarantine, records, states, unlogged,
+    locks::Subject as Lock, orders, quarantine, records, repeats, states, unlogged,
 };
 use quorate_ceremony::{
     Change, Fault as StepFault, Me, Request, Step, StepKind, Subject, VersionState, fault, perform,
@@ -15,7 +15,7 @@ use quorate_ceremony::{
 use quorate_crypto::Threshold;
 use quorate_rpc::{Fault, v1};
 use quorate_store::{Batch, StoreError};
-use quorate_types::{Event, Format, Order, Terms};
+use quorate_types::{Format, Order, Terms};
 use std::collections::{BTreeSet, VecDeque};
 use tonic::Status;
 
@@ -121,8 +121,9 @@ fn round(core: &Core, items: Vec<Item>) -> Result<Vec<Answered>, Fault> {
     unlogged::settle(core)?;
     // A failed `persist` may have committed some of the steps, whose orders are then unlogged.
     persist(core, &steps).inspect_err(|_| core.unlogged.doubt())?;
-    let events: Vec<Event> = steps.iter().flat_map(|(_, _, s)| s.audit.clone()).collect();
+    let (events, repeated) = repeats::select(core, steps.iter().map(|(_, _, step)| step));
     unlogged::log(core, events)?;
+    repeated.logged(core);
     // The answers may leave now: everything that they promise is durable.
     results.extend(steps.into_iter().map(|(at, _, step)| (at, result(step))));
     Ok(results)

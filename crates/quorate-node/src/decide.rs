@@ -1,7 +1,7 @@
 //! The checks that a node makes before it answers, cheapest first. The default is to refuse.
 //!
-//! Refusals are logged, except those that anyone could repeat until the disk is full: requests that
-//! come from strangers, are outside their time, or were sent too often.
+//! Refusals are logged within their party's budget, except those that anyone could repeat: requests
+//! that come from strangers, are outside their time, or were sent too often.
 
 use crate::{
     access, canaries,
@@ -40,7 +40,7 @@ pub(crate) struct Denial {
     pub(crate) item: Option<u16>,
     /// The details, such as the unmet condition of a grant.
     pub(crate) why: Option<Why>,
-    /// Whether it goes into the audit log.
+    /// Whether it belongs in the audit log, if its budget allows that.
     pub(crate) logged: bool,
 }
 
@@ -79,7 +79,7 @@ enum Pending {
 /// decision.
 pub(crate) fn examine(
     core: &Core,
-    request: &Authentic,
+    request: &mut Authentic,
     items: &[Vec<u8>],
     statements: &[Vec<u8>],
     proofs: &mut Proofs,
@@ -99,7 +99,7 @@ pub(crate) fn examine(
 
 fn check(
     core: &Core,
-    request: &Authentic,
+    request: &mut Authentic,
     items: &[Vec<u8>],
     statements: &[Vec<u8>],
     key: Option<Arc<ReadyKey>>,
@@ -109,6 +109,7 @@ fn check(
     let now = core.now();
     // The grants are looked up first, since a grant or a group can make a client known.
     let (vouched, fault) = groups::vouched(core, head.client, statements);
+    request.issuer = vouched.first().map(|vouched| vouched.issuer);
     let grants = match &key {
         Some(key) => access::grants(core, key.access(), head, &vouched),
         None => Vec::new(),

@@ -11,7 +11,7 @@ use crate::{
     core::Core,
     locks, orders, quarantine,
     records::{self, Read, RecordError, Scan, tag, tagged},
-    states,
+    repeats, states,
 };
 use quorate_ceremony::{Subject, VersionState};
 use quorate_crypto::hash::{Label, hash32};
@@ -187,8 +187,12 @@ pub(crate) fn share(core: &Core, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
         epoch: sealed.scope.epoch,
         statement: Hash(hash32(Label::STATEMENT_HASH, &[fingerprint, &sent])),
     };
-    // Log every delivery, including repeated ones, before the share leaves the node.
-    core.log_all(vec![event])?;
+    // The log has the delivery before the share leaves the node, and the first repeats too.
+    let mut repeated = repeats::Pending::default();
+    if repeated.admit(core, &event) {
+        core.log(event)?;
+    }
+    repeated.logged(core);
     tracing::warn!(order = %hash, key = %export.name, "sealed a share to an export's recipient");
     Ok(sent)
 }

@@ -30,6 +30,7 @@ pub(crate) struct Groups {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Vouched {
     pub(crate) group: GroupName,
+    pub(crate) issuer: PublicKey,
     /// The statement, if it is not in the audit log yet.
     pub(crate) unlogged: Option<Vec<u8>>,
 }
@@ -121,8 +122,8 @@ fn verify_statement(
     }
     // The cache saves only the signature check. Issuer and expiry are checked on every request.
     if core.groups.knows(client, &group, bytes) {
-        return Ok(Vouched { group, unlogged: None });
+        return Ok(Vouched { group, issuer: statement.issuer, unlogged: None });
     }
     statement.verify(core.fingerprint())?;
-    Ok(Vouched { group, unlogged: Some(bytes.to_vec()) })
+    Ok(Vouched { group, issuer: statement.issuer, unlogged: Some(bytes.to_vec()) })
 }

@@ -26,7 +26,8 @@ pub(crate) fn text(core: &Core, port: &Stats, classes: &[Class]) -> String {
 /// Lists every metric with its name, help text and current value. A new metric needs one row here
 /// and one in docs/reference.md.
 fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
-    let Metrics { calls, durations, in_flight, alarms } = &core.metrics;
+    let Metrics { calls, durations, in_flight, alarms, tallied_refusals, unlogged_repeats } =
+        &core.metrics;
     let space = core.store.space();
     let outlook = core.outlooks.counted();
     let mut table = Registry::with_prefix("quorate_node");
@@ -46,6 +47,16 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
     );
     table.register("alarms", "Restored disk images and cloned processes found", alarms.clone());
     table.register("peer_log_alarm", "1 if a peer's log has this problem", log_alarms(core));
+    table.register(
+        "refusals_tallied",
+        "Refusals beyond a budget, which the audit log only counts",
+        tallied_refusals.clone(),
+    );
+    table.register(
+        "repeats_unlogged",
+        "Repeated steps and exports that the audit log already has",
+        unlogged_repeats.clone(),
+    );
     // The rest are plain gauges, whose values are read now.
     for (name, help, value) in [
         ("keys", "Key versions of which this node holds an active share", core.served_versions()),
@@ -136,6 +147,8 @@ pub(crate) struct Metrics {
     durations: Family<OperationLabel, Histogram>,
     pub(crate) in_flight: Gauge,
     alarms: Family<AlarmLabels, Counter>,
+    pub(crate) tallied_refusals: Counter,
+    pub(crate) unlogged_repeats: Counter,
 }
 
 impl Metrics {
@@ -152,7 +165,14 @@ impl Metrics {
                 drop(alarms.get_or_create(&AlarmLabels { of, kind: split.id() }));
             }
         }
-        Self { calls: Family::default(), durations, in_flight: Gauge::default(), alarms }
+        Self {
+            calls: Family::default(),
+            durations,
+            in_flight: Gauge::default(),
+            alarms,
+            tallied_refusals: Counter::default(),
+            unlogged_repeats: Counter::default(),
+        }
     }
 
     pub(crate) fn count(&self, operation: &'static str, outcome: &'static str) {

@@ -21,6 +21,7 @@ use crate::{
     kek::{self, KekError},
     log_tree, metrics, old_log, outlook,
     records::RecordError,
+    requests::tallies,
     rosters, startup, sync,
     timing::STORE_RELEASE_POLL,
     usage,
@@ -308,7 +309,16 @@ fn spawn_tasks(core: &Arc<Core>, health: &ServiceHealth, stop: &CancellationToke
     tokio::spawn(destroy::run(Arc::downgrade(core), stop.clone()));
     tokio::spawn(ecdsa::sweep(Arc::downgrade(core), stop.clone()));
     tokio::spawn(outlook::run(Arc::downgrade(core), stop.clone()));
+    tokio::spawn(tallies::run(Arc::downgrade(core), stop.clone()));
     tokio::spawn(usage::run(Arc::downgrade(core), stop.clone()));
+}
+
+/// Writes the counts that exist only in memory, at a stop.
+fn store_counts(core: &Core) {
+    tallies::write_last(core);
+    if let Err(fault) = usage::save(core) {
+        tracing::warn!(%fault, "usage counts could not be stored");
+    }
 }
 
 fn listen(address: SocketAddr) -> Result<TcpListener, StartError> {
@@ -377,8 +387,9 @@ impl NodeHandle {
         if let Some(server) = server {
             server.drain().await;
         }
-        // The core shares the store, which only its last owner can close.
-        drop(self.core);
+        // The core shares the store, which only its last owner can close, so this task consumes it.
+        let core = self.core;
+        let _ = tokio::task::spawn_blocking(move || store_counts(&core)).await;
         let mut store = self.store;
         // Work for callers that have disconnected may still hold the store.
         let mut left = self.drain;

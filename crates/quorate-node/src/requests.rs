@@ -3,9 +3,12 @@
 //! Each stage needs the type that the previous one returns, so none can be skipped. An
 //! [`Authentic`] request has a valid signature, a [`Granted`] one has passed every check, and only
 //! a [`Logged`] one, whose audit entry is durable, reaches the share. Unauthenticated callers are
-//! counted but never logged, so they cannot fill the disk.
+//! counted but never logged, so they cannot fill the disk. The refusals of all others are logged
+//! within [`budgets`].
 
 mod batch;
+pub(crate) mod budgets;
+pub(crate) mod tallies;
 
 pub(crate) use batch::answer_all;
 
@@ -87,6 +90,8 @@ pub(crate) struct Authentic {
     pub(crate) head: RequestHead,
     pub(crate) claims: Claims,
     pub(crate) hash: Hash,
+    /// The issuer of the client's first valid statement, once the statements are checked.
+    pub(crate) issuer: Option<PublicKey>,
     bytes: Vec<u8>,
     signature: Signature,
     /// The divisor of the partials. It is not signed, so the answer's seal binds it.
@@ -216,12 +221,12 @@ fn authenticate(core: &Core, incoming: &Incoming) -> Result<Authentic, Fault> {
     // Proofs cover plain partials, and no other operation combines partials without proofs.
     let divides = !head.prove && matches!(head.operation, Operation::Decrypt | Operation::Wrap);
     let divisor = if divides { Divisor::new(incoming.divisor) } else { Divisor::ONE };
-    Ok(Authentic { head, claims, hash, bytes: bytes.clone(), signature, divisor })
+    Ok(Authentic { head, claims, hash, issuer: None, bytes: bytes.clone(), signature, divisor })
 }
 
 /// Logs an issuer's statement before the first use that depends on it.
 fn log_vouched(core: &Core, request: &Authentic, vouched: Option<&Vouched>) -> Result<(), Fault> {
-    let Some(Vouched { group, unlogged: Some(statement) }) = vouched else { return Ok(()) };
+    let Some(Vouched { group, unlogged: Some(statement), .. }) = vouched else { return Ok(()) };
     core.log(Event::Vouched { statement: statement.clone() })?;
     // Cache it only now: a cached statement is not logged again.
     core.groups.remember(request.head.client, group.clone(), statement.clone());

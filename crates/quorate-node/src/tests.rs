@@ -3,6 +3,7 @@
 mod access;
 mod authority;
 mod batches;
+mod budgets;
 mod canaries;
 mod ceremonies;
 mod chains;

@@ -79,6 +79,10 @@ pub(crate) const POSTPONED_SEARCH_INTERVAL: Duration = Duration::from_secs(3600)
 pub(crate) const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause between writes of usage counts. It bounds the audit entries that a start must count.
 pub(crate) const USAGE_SAVE_INTERVAL: Duration = Duration::from_secs(30);
+/// The least time between two tallies of one party's refusals, and the most that a crash loses.
+pub(crate) const TALLY_INTERVAL: Duration = Duration::from_secs(60);
+/// The pause between searches for due tallies, and so the delay of a party's first one.
+pub(crate) const TALLY_POLL: Duration = Duration::from_secs(1);
 /// The pause between counts of expiring grants. A count reads every key, and warns weeks ahead.
 pub(crate) const OUTLOOK_INTERVAL: Duration = Duration::from_secs(600);
 /// The pause after a failed read of the audit log. All retries give a network disk almost a minute.

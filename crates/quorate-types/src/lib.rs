@@ -159,6 +159,7 @@ pub mod share_proof;
 pub mod signed;
 pub mod signing;
 pub mod suite;
+pub mod tally;
 pub mod terms;
 pub mod text;
 pub mod uses;

@@ -10,6 +10,7 @@ use crate::{
     order::SignedOrder,
     request::{MAX_HEAD, RequestHead},
     suite::Operation,
+    tally::Tally,
 };
 use quorate_crypto::{
     PublicKey,
@@ -83,6 +84,14 @@ impl LoggedUse {
             _ => None,
         }
     }
+
+    /// Returns the tally that this entry of the log of `node` is, if it is one.
+    #[must_use]
+    pub fn tally(&self, node: &PublicKey) -> Option<Tally> {
+        // A node must not be able to pass a granted use off as a tally.
+        let is_refused = matches!(self.decision, Decision::Refused(_));
+        Tally::from_request(self.request.as_ref().filter(|_| is_refused)?, node)
+    }
 }
 
 /// The conditions that a use must meet. The default selects every use.
@@ -109,11 +118,16 @@ impl UseSelection {
     /// Returns whether a use meets all conditions.
     #[must_use]
     pub fn matches(&self, logged: &LoggedUse) -> bool {
+        self.matches_as(logged, logged.request.as_ref().map(|request| request.head.client))
+    }
+
+    /// Returns whether a use meets all conditions, if it counts as this client's.
+    fn matches_as(&self, logged: &LoggedUse, client: Option<PublicKey>) -> bool {
         // An export has no request, so a condition on client, operation or claims excludes it.
         let request = logged.request.as_ref();
         let mut claims = request.into_iter().flat_map(|r| r.claims.pairs().keys());
         self.key.as_ref().is_none_or(|key| *key == logged.key)
-            && self.client.is_none_or(|client| request.is_some_and(|r| r.head.client == client))
+            && (self.client.is_none() || self.client == client)
             && self.operation.is_none_or(|op| request.is_some_and(|r| r.head.operation == op))
             && self.since.is_none_or(|since| since <= logged.at)
             && self.until.is_none_or(|until| logged.at < until)
@@ -169,6 +183,20 @@ pub struct UseQuery {
 }
 
 impl UseQuery {
+    /// The start of the nonce of a reader who knows [tallies](crate::tally). Earlier nodes ignore
+    /// it, where they would refuse a new field.
+    pub const KNOWS_TALLIES: [u8; 8] = *b"tallies1";
+
+    /// Returns whether the query selects an entry of the log of `node`.
+    #[must_use]
+    pub fn selects(&self, logged: &LoggedUse, node: &PublicKey) -> bool {
+        // An earlier reader would blame the node for a tally among the uses of one client.
+        self.selection.matches(logged)
+            || (self.nonce.starts_with(&Self::KNOWS_TALLIES)
+                && (logged.tally(node))
+                    .is_some_and(|tally| self.selection.matches_as(logged, tally.party.identity())))
+    }
+
     /// Returns the hash by which a page refers to this query.
     #[must_use]
     pub fn hash(&self) -> Hash {
@@ -214,7 +242,8 @@ pub struct UsePage {
     pub window: u64,
     /// The log checkpoint, as a signed note.
     pub checkpoint: String,
-    /// The time before which uses may have been archived, if any entries were.
+    /// The time before which uses may be missing, because they are in an archive that the node has
+    /// not searched.
     pub archived_until: Option<Millis>,
     /// The matching entries, by ascending index.
     pub entries: Vec<PageEntry>,

@@ -20,9 +20,9 @@ use crate::{
     output::Report,
     render, session,
 };
-use quorate_client::{Error, Operator};
+use quorate_client::{Error, Operator, PublicKey, audit::Tally};
 use quorate_types::{
-    AuditEntry, Decision, Event, Format, HeadWithClaims, NodeIndex, SignedMembership,
+    AuditEntry, Decision, Event, Format, HeadWithClaims, NodeIndex, RequestHead, SignedMembership,
 };
 use serde_json::{Value, json};
 
@@ -37,11 +37,13 @@ pub async fn tail(global: &Global, node: u16, count: u32) -> Result<Report, Fail
         Ok(tail) => tail,
         Err(error) => return Err(explain_failure(&operator, index, error).await),
     };
+    let identity = operator.cluster().roster().node(index).map(|node| node.identity);
     let mut lines = Vec::new();
     let mut values = Vec::new();
     // Entries do not carry their numbers; they count up from `first`.
     for (number, entry) in (first..).zip(&entries) {
-        let (text, mut json) = describe(entry);
+        let (text, mut json) =
+            identity.and_then(|node| tally(entry, &node)).unwrap_or_else(|| describe(entry));
         lines.push(format!("{number:>6}  {}  {text}", render::time(entry.at)));
         json["number"] = json!(number);
         json["at"] = json!(entry.at.0);
@@ -62,6 +64,23 @@ async fn explain_failure(operator: &Operator, index: NodeIndex, error: Error) ->
         failure.details = Details::default();
     }
     failure
+}
+
+/// Describes an entry of the log of `node` if it is a tally.
+fn tally(entry: &AuditEntry, node: &PublicKey) -> Option<(String, Value)> {
+    let Event::Request { head, decision: Decision::Refused(reason), .. } = &entry.event else {
+        return None;
+    };
+    let request = HeadWithClaims::from_bytes(head).ok()?;
+    let tally = Tally::from_request(&request, node)?;
+    let RequestHead { operation, key, version, .. } = request.head;
+    let (_, mut json) = describe(entry);
+    json["tally"] = render::uses::tally_json(&tally);
+    let counted = render::uses::tally_text(&tally);
+    Some((
+        format!("{counted}; the first: {operation} with {key} version {version}: {reason}"),
+        json,
+    ))
 }
 
 fn describe(entry: &AuditEntry) -> (String, Value) {

@@ -1,7 +1,7 @@
 //! Follows the nodes' logs, and keeps the newest uses and those below their threshold.
 
 use super::orders::Orders;
-use crate::timing::CONSOLE_REVIEW;
+use crate::{render::uses::tally_json, timing::CONSOLE_REVIEW};
 use quorate_client::{
     Client, Error,
     audit::{Coverage, Unread, Use, UseFilter, Uses},
@@ -131,17 +131,20 @@ fn use_json(used: &Use, orders: Option<&Orders>) -> Value {
             Decision::Refused(reason) => refusals.insert(reason.to_string()),
         };
     }
-    let request = used.request.as_ref();
+    // A tally is signed by its node, and its claims are only the figures.
+    let request = used.request.as_ref().filter(|_| used.tally.is_none());
+    let client = used.tally.as_ref().map_or(used.client(), |tally| tally.party.identity());
     json!({
         "id": used.id.to_string(), "at": used.at.0, "key": used.key.as_str(),
         "version": used.version.get(), "operation": used.operation(),
-        "client": used.client().map(|client| client.to_string()),
-        "client_name": used.client().and_then(|client| orders?.client_name(&client)),
+        "client": client.map(|client| client.to_string()),
+        "client_name": client.and_then(|client| orders?.client_name(&client)),
         "items": request.map(|request| request.head.item_count),
         "context": request.map(|request| request.head.context.pairs()),
         "claims": request.map(|request| request.claims.pairs()),
         "legal": !used.legal().is_empty(), "granted": granted, "refusals": refusals,
         "threshold": used.threshold, "coverage": used.coverage.as_str(),
+        "tally": used.tally.as_ref().map(tally_json),
     })
 }
 

@@ -26,6 +26,7 @@ pub(crate) fn text(result: &Reconciliation, cluster: &Cluster) -> String {
     parts.extend(section(EXPORTS, &result.exports, line));
     parts.extend(section(UNLOGGED, &result.unlogged, |answer| unlogged_line(answer, cluster)));
     parts.extend(section(ATTEMPTS, &result.attempts, line));
+    parts.extend(section(TALLIES, &result.tallies, line));
     parts.extend(section(BEFORE_JOURNAL, &result.before_journal, line));
     parts.push(format!(
         "What this report could not check\n  - {}",
@@ -61,7 +62,7 @@ pub(crate) fn json(result: &Reconciliation, cluster: &Cluster) -> Value {
         "impersonated": list(&result.impersonated), "foreign": list(&result.foreign),
         "exports": list(&result.exports), "attempts": list(&result.attempts),
         "unlogged": listed(&result.unlogged, |answer| unlogged_json(answer, cluster)),
-        "before_journal": list(&result.before_journal),
+        "before_journal": list(&result.before_journal), "tallies": list(&result.tallies),
         "unread": result.unread.iter().map(uses::unread_json).collect::<Value>(),
         "denied_keys": result.denied_keys.iter().map(|key| key.as_str()).collect::<Value>(),
         "unchecked": by_node(&result.unchecked), "without_receipt": by_node(&result.without_receipt),
@@ -239,6 +240,10 @@ node's signed promise that it does; nobody else can make one.",
 );
 const ATTEMPTS: (&str, &str) =
     ("Refused attempts by others", "Every node that logged these requests refused them.");
+const TALLIES: (&str, &str) = (
+    "Refusals that nodes only counted",
+    "These parties were refused so often that a node stopped logging each request. It granted none of them.",
+);
 const BEFORE_JOURNAL: (&str, &str) = (
     "Not checked. Requests from before a journal began",
     "Your clients signed these requests before their first records.",

@@ -1,6 +1,7 @@
 //! Formats the uses of keys as lines and as JSON.
 
-use quorate_client::audit::{Coverage, Outcome, Unread, Use, UseEntry};
+use crate::output::count;
+use quorate_client::audit::{Coverage, Outcome, Tally, Unread, Use, UseEntry};
 use quorate_types::{Decision, Millis, NodeIndex, Roster, uses::LEGAL_PREFIX};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -16,6 +17,12 @@ pub fn line(used: &Use, roster: &Roster) -> String {
         return format!("{at}  EXPORT of {key} version {version} under order {order}: {result}");
     };
     let head = &request.head;
+    if let Some(tally) = &used.tally {
+        let (counted, operation) = (tally_text(tally), head.operation);
+        return format!(
+            "{at}  {counted}; the first: {operation} with {key} version {version}: {result}"
+        );
+    }
     let client = &head.client.to_string()[..8];
     // The claims about a legal process get their own part of the line.
     let claims = request.claims.pairs().iter().filter(|(name, _)| !name.starts_with(LEGAL_PREFIX));
@@ -46,6 +53,28 @@ pub fn json(used: &Use, roster: &Roster) -> Value {
         "order": used.export.map(|order| order.to_string()),
         "outcome": used.outcome().as_str(), "granted_at": used.granted_at(),
         "threshold": used.threshold, "coverage": used.coverage.as_str(), "entries": entries,
+        "tally": used.tally.as_ref().map(tally_json),
+    })
+}
+
+/// The figures of a tally, such as `COUNTED 812 refusals of client 5f0c2a91 since …`.
+pub(crate) fn tally_text(tally: &Tally) -> String {
+    let refusals = count(tally.count, "refusal", "refusals");
+    let mut text = format!("COUNTED {refusals} of {} since {}", tally.party, tally.since);
+    if tally.other_keys > 0 {
+        text += &format!(", {} about other keys", tally.other_keys);
+    }
+    if tally.legal > 0 {
+        text += &format!(", {} with a LEGAL PROCESS", tally.legal);
+    }
+    text
+}
+
+pub(crate) fn tally_json(tally: &Tally) -> Value {
+    json!({
+        "refusals": tally.count, "party": tally.party.kind(),
+        "identity": tally.party.identity().map(|identity| identity.to_string()),
+        "since": tally.since.0, "other_keys": tally.other_keys, "legal": tally.legal,
     })
 }
 

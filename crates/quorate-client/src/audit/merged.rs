@@ -3,7 +3,8 @@
 use super::Coverage;
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Decision, Hash, HeadWithClaims, KeyName, KeyVersion, Millis, NodeIndex,
+    Decision, Hash, HeadWithClaims, KeyName, KeyVersion, Member, Millis, NodeIndex,
+    tally::Tally,
     uses::{LEGAL_PREFIX, LoggedUse},
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry};
@@ -24,6 +25,9 @@ pub struct Use {
     pub request: Option<HeadWithClaims>,
     /// The hash of the order, for an export.
     pub export: Option<Hash>,
+    /// The figures, if this is no client's request but a node's count of refusals. The node has
+    /// then signed `request`, which names the key and operation of the first refusal.
+    pub tally: Option<Tally>,
     /// The entries by node and index. A node has several if the request reached it again.
     pub entries: Vec<UseEntry>,
     /// The number of nodes that the key needed at that time, if an order proves it.
@@ -117,9 +121,10 @@ impl Use {
             .collect()
     }
 
-    pub(super) fn new(logged: LoggedUse, node: NodeIndex, index: u64, logged_at: Millis) -> Self {
+    pub(super) fn new(logged: LoggedUse, node: &Member, index: u64, logged_at: Millis) -> Self {
+        let tally = logged.tally(&node.identity);
         let LoggedUse { id, at, key, version, request, export, decision, .. } = logged;
-        let entries = vec![UseEntry { node, index, at: logged_at, decision }];
+        let entries = vec![UseEntry { node: node.index, index, at: logged_at, decision }];
         // A use begins with one node's entry. Threshold and coverage are determined later.
         Self {
             id,
@@ -128,6 +133,7 @@ impl Use {
             version,
             request,
             export,
+            tally,
             entries,
             threshold: None,
             coverage: Coverage::InFlight,
@@ -141,6 +147,10 @@ impl Use {
         self.at = issued_at
             .filter(|at| [self.at, other.at].contains(at))
             .unwrap_or(self.at.min(other.at));
+        // A tally is in one log only. A node must not disguise a request that others have logged.
+        if other.tally.is_none() {
+            self.tally = None;
+        }
         for entry in other.entries {
             // The limit is for each node, so one that floods a use displaces no other's entry.
             let repeats = self.entries.iter().filter(|known| known.node == entry.node).count();

@@ -28,6 +28,7 @@ pub(super) fn query(
 ) -> UseQuery {
     let mut nonce = [0; 32];
     rand::rng().fill_bytes(&mut nonce);
+    nonce[..UseQuery::KNOWS_TALLIES.len()].copy_from_slice(&UseQuery::KNOWS_TALLIES);
     let limit = u16::try_from(limit).unwrap_or(u16::MAX);
     UseQuery {
         reader: client.identity(),
@@ -148,7 +149,9 @@ impl Verifier {
         let unwanted = || format!("sent entry {index}, which the query does not select");
         let entry = AuditEntry::from_bytes(&leaf.leaf).map_err(|_| unwanted())?;
         let logged = LoggedUse::from_entry(&self.fingerprint, &entry)
-            .filter(|logged| query.indices.contains(&index) && query.selection.matches(logged))
+            .filter(|logged| {
+                query.indices.contains(&index) && query.selects(logged, &node.identity)
+            })
             .ok_or_else(unwanted)?;
         let mut signed = None;
         // Inclusion proves only that the node logged the request, not that the client sent it. The
@@ -166,7 +169,7 @@ impl Verifier {
             .map_err(|_| format!("invented entry {index}: its client did not sign the request"))?;
             signed = Some((logged.id, signature.0));
         }
-        Ok((Use::new(logged, node.index, index, entry.at), signed))
+        Ok((Use::new(logged, node, index, entry.at), signed))
     }
 }
 

@@ -135,7 +135,8 @@ impl<'a> Comparison<'a> {
 
     fn concerns(&self, used: &Use) -> bool {
         // A thief may use a key that the identity's owner never does.
-        let is_own = used.client().is_some_and(|client| self.report.clients.contains_key(&client));
+        let client = used.tally.as_ref().map_or(used.client(), |tally| tally.party.identity());
+        let is_own = client.is_some_and(|client| self.report.clients.contains_key(&client));
         self.report.keys.contains(&used.key) || (is_own && self.scope.keys.is_empty())
     }
 
@@ -145,6 +146,10 @@ impl<'a> Comparison<'a> {
             self.journals.refresh()?;
         }
         for used in unexplained {
+            if used.tally.is_some() {
+                self.report.tallies.push(used);
+                continue;
+            }
             // Only an export has no request, and no journal records exports.
             let Some(request) = &used.request else {
                 self.report.exports.push(used);

@@ -34,6 +34,8 @@ pub struct Reconciliation {
     pub foreign: Listed<Use>,
     /// Refused requests of other clients.
     pub attempts: Listed<Use>,
+    /// The nodes' counts of refusals that have no entries of their own, and so were not compared.
+    pub tallies: Listed<Use>,
     /// Exports of the keys.
     pub exports: Listed<Use>,
     /// Answers that their nodes do not show in their logs.

@@ -2,13 +2,13 @@
 //! ciphertexts' proofs and one flush, but each is decided, logged and answered on its own.
 
 use super::{
-    Answered, Authentic, Granted, Incoming, Logged, admit, authenticate, check_item_sizes, detail,
-    evaluate, log_vouched, refuse,
+    Answered, Authentic, Granted, Incoming, Logged, admit, authenticate, budgets, check_item_sizes,
+    detail, evaluate, log_vouched, refuse,
 };
 use crate::{
     core::Core,
     decide::{self, Denial, Examined},
-    legal, log_receipts,
+    log_receipts,
     proofs::Proofs,
     release::Hold,
 };
@@ -37,8 +37,7 @@ pub(crate) fn answer_all(core: &Core, batch: &[&Incoming]) -> Vec<Result<Answere
         .map(|examined| {
             let (request, examined) = examined?;
             let verdict = decide::conclude(core, &request, examined, &mut proved);
-            let verdict = verdict.map_err(|denial| legal::log_anyway(core, &request, denial));
-            Decided::new(request, verdict)
+            Decided::new(core, request, verdict)
         })
         .collect();
     // The entries are durable before share or nonces are touched, so the log misses no use.
@@ -68,17 +67,24 @@ fn examine(
     if Instant::now() >= incoming.deadline {
         return Err(Fault::new(FaultKind::DeadlineExceeded, "the request waited too long"));
     }
-    let request = authenticate(core, incoming)?;
+    let mut request = authenticate(core, incoming)?;
     check_item_sizes(&request.head, &incoming.items)?;
-    let examined = decide::examine(core, &request, &incoming.items, &incoming.statements, proofs)?;
+    let examined =
+        decide::examine(core, &mut request, &incoming.items, &incoming.statements, proofs)?;
     Ok((request, examined))
 }
 
 impl Decided {
-    fn new(request: Authentic, verdict: Result<Granted, Denial>) -> Result<Self, Fault> {
+    fn new(
+        core: &Core,
+        request: Authentic,
+        verdict: Result<Granted, Denial>,
+    ) -> Result<Self, Fault> {
         let entry = match &verdict {
             Ok(granted) => Some(Decision::Granted(granted.epoch()?)),
-            Err(denial) => denial.logged.then_some(Decision::Refused(denial.reason)),
+            Err(denial) => {
+                budgets::admit(core, &request, denial).then_some(Decision::Refused(denial.reason))
+            }
         };
         Ok(Self { request, verdict, entry })
     }

@@ -38,7 +38,7 @@ fn access(world: &World, revision: u64, grants: Vec<KeyGrant>) -> Result<Applied
 }
 
 /// The group `web`, of client 52 and an issuer with key 61.
-fn group(world: &World, revision: u64, change: impl FnOnce(&mut SetGroup)) {
+pub(super) fn group(world: &World, revision: u64, change: impl FnOnce(&mut SetGroup)) {
     let mut group = SetGroup {
         revision,
         members: vec![GroupMember { client: public(52), name: "web-1".parse().unwrap() }],
@@ -54,7 +54,7 @@ fn group(world: &World, revision: u64, change: impl FnOnce(&mut SetGroup)) {
 }
 
 /// The issuer says that client `n` is in the group for a day.
-fn statement(world: &World, n: u8) -> Vec<u8> {
+pub(super) fn statement(world: &World, n: u8) -> Vec<u8> {
     let issued_at = world.clock.now().wall;
     let membership = Membership {
         group: "web".parse().unwrap(),
@@ -66,7 +66,7 @@ fn statement(world: &World, n: u8) -> Vec<u8> {
     SignedMembership::sign(membership, world.cluster.fingerprint(), &key(61)).to_bytes()
 }
 
-fn ask(world: &World, n: u8) -> Ask {
+pub(super) fn ask(world: &World, n: u8) -> Ask {
     let mut ask = world.ask();
     (ask.head.client, ask.signer) = (public(n), n);
     ask

@@ -1,7 +1,12 @@
 //! Canaries under a moving clock, and refused requests that state a legal process.
 
 use super::fixture::*;
-use crate::{canaries, clock::Clock, legal::STRANGERS_PER_HOUR, orders, requests::Reply};
+use crate::{
+    canaries,
+    clock::Clock,
+    orders,
+    requests::{Reply, budgets::LEGAL_RESERVE},
+};
 use quorate_quorum::merge_canaries;
 use quorate_rpc::v1::{CanariesRequest, CanariesResponse};
 use quorate_types::{CanaryState::*, *};
@@ -187,7 +192,7 @@ fn refused_legal_process_is_logged_within_budget() {
     late.claims = LegalProcess::new("Court", "7/26", false).add_to(Claims::new()).unwrap();
     let mut stranger = Ask { signer: 99, ..late.clone() };
     stranger.head.client = public(99);
-    assert_eq!((0..40).map(|id| logged(&stranger.again(id))).sum::<usize>(), STRANGERS_PER_HOUR);
+    assert_eq!((0..40).map(|id| logged(&stranger.again(id))).sum::<usize>(), LEGAL_RESERVE);
     assert_eq!([logged(&late), logged(&late)], [1, 0]);
     world.clock.pass(DAY / 24);
     assert_eq!(logged(&stranger), 1);

@@ -2,8 +2,8 @@
 //! after a crash at any point.
 
 use super::fixture::*;
-use crate::{api::Api, ceremonies};
-use quorate_ceremony::{PrepareRequest, StepKind, fault};
+use crate::{api::Api, ceremonies, repeats};
+use quorate_ceremony::{PrepareRequest, RetireRequest, StepKind, fault};
 use quorate_rpc::{
     FaultKind, Peer,
     v1::{StepRequest, ceremony_server::Ceremony, step_result::Outcome},
@@ -44,6 +44,35 @@ fn items_of_one_key_run_in_sequence() {
     let item = prepare(&world, "key", 1);
     let results = run(&world, &[item.clone(), prepare(&world, "other", 1), item]);
     assert_eq!(results[0], results[2], "the second saw what the first had made durable");
+}
+
+#[test]
+fn repeated_steps_fill_no_log() {
+    let world = World::empty();
+    let (node, item) = (&world.nodes[0], [prepare(&world, "key", 1)]);
+    // Failed writes must not count, or the step would be answered without any entry.
+    node.store.refuse_audit.store(true, Ordering::SeqCst);
+    for _ in 0..20 {
+        ceremonies::run(&node.core, StepKind::Prepare, &item).unwrap_err();
+    }
+    node.store.refuse_audit.store(false, Ordering::SeqCst);
+    let first = run(&world, &item);
+    assert!((0..20).all(|_| run(&world, &item) == first));
+    let steps = node.audit().into_iter().filter(|e| matches!(e.event, Event::Ceremony { .. }));
+    assert_eq!(steps.count(), usize::from(repeats::MAX_LOGGED));
+}
+
+#[test]
+fn repeated_records_fill_no_log() {
+    let world = World::with_key();
+    let request = RetireRequest { record: world.record().clone(), birth: None };
+    let (node, item) = (&world.nodes[0], [request.to_bytes()]);
+    let before = node.audit().len();
+    for _ in 0..20 {
+        let result = ceremonies::run(&node.core, StepKind::Retire, &item).unwrap().remove(0);
+        assert!(matches!(result.outcome, Some(Outcome::Done(_))), "{result:?}");
+    }
+    assert_eq!(node.audit().len() - before, usize::from(repeats::MAX_LOGGED));
 }
 
 #[test]

@@ -120,6 +120,15 @@ fn repeated_export_is_identical_and_logged_again() {
 }
 
 #[test]
+fn repeated_exports_fill_no_log() {
+    let glass = Glass::new();
+    let order = glass.order();
+    let first = glass.share(0, &order).unwrap();
+    assert!((0..20).all(|_| glass.share(0, &order).unwrap() == first));
+    assert_eq!(glass.exported(0), usize::from(crate::repeats::MAX_LOGGED));
+}
+
+#[test]
 fn a_key_without_the_right_is_never_exported() {
     for rights in [Rights::NONE, Rights { exportable: false, quick_deletion: true }] {
         let glass = Glass::of(rights);

@@ -2,7 +2,8 @@
 //!
 //! An owner of a key is a client with an unexpired grant for it. It sees the requests that this
 //! grant would permit, from any client, and the key's exports. So a grant for one tenant's
-//! context shows nothing about other tenants. Every client also sees its own requests.
+//! context shows nothing about other tenants. Every client also sees its own requests, and
+//! the tallies of its refusals.
 
 use crate::{
     access,
@@ -53,6 +54,10 @@ impl<'a> Sight<'a> {
         let Some((client, _)) = &self.client else { return Ok(true) };
         let request = logged.request.as_ref();
         if request.is_some_and(|request| request.head.client == *client) {
+            return Ok(true);
+        }
+        let tally = logged.tally(&self.core.me.identity);
+        if tally.is_some_and(|tally| tally.party.identity() == Some(*client)) {
             return Ok(true);
         }
         let now = self.now;

@@ -29,6 +29,7 @@ impl Event {
             Coverage::BelowThreshold => ("below_threshold", Severity::Alarm),
             _ if used.export.is_some() => ("export", Severity::Warning),
             _ if !used.legal().is_empty() => ("legal_process", Severity::Warning),
+            _ if used.tally.is_some() => ("refusals_counted", Severity::Warning),
             Coverage::Undecided => ("undecided", Severity::Warning),
             _ if used.outcome() == Outcome::Refused => ("refused", Severity::Warning),
             _ => ("granted", Severity::Info),

@@ -19,7 +19,8 @@ use std::io::{self, Write};
 /// problem.
 pub async fn query(global: &Global, args: &AuditQuery) -> Result<(), Failure> {
     let (client, filter) = filter::open(global, &args.filter, args.until).await?;
-    let mut listing = Listing { args, output: global.output, shown: 0, flagged: 0, undecided: 0 };
+    let mut listing =
+        Listing { args, output: global.output, shown: 0, flagged: 0, undecided: 0, counted: 0 };
     if let Some(count) = args.last {
         let mut last = client.last_uses(&filter, count.into()).await?;
         // The SDK returns the newest use first.
@@ -52,6 +53,8 @@ struct Listing<'a> {
     shown: u64,
     flagged: u64,
     undecided: u64,
+    /// The refusals in the tallies that were shown, summed over all nodes.
+    counted: u64,
 }
 
 impl Listing<'_> {
@@ -68,25 +71,31 @@ impl Listing<'_> {
                     Output::Json => format!("{lead}\n{}", uses::json(used, roster)),
                 };
                 self.shown += 1;
+                // A hostile node can state any count.
+                let counted = used.tally.as_ref().map_or(0, |tally| tally.count);
+                self.counted = self.counted.saturating_add(counted);
             }
         }
         print(&text)
     }
 
     fn finish(self, unread: &[Unread]) -> Result<(), Failure> {
-        let Self { shown, flagged, undecided, .. } = self;
-        let summary = format!(
+        let Self { shown, flagged, undecided, counted, .. } = self;
+        let mut summary = format!(
             "{}, {flagged} below the threshold, {undecided} undecided, {} unread",
             count(shown, "use", "uses"),
             count(unread.len(), "log", "logs")
         );
+        if counted > 0 {
+            summary += &format!("; nodes only counted {}", count(counted, "refusal", "refusals"));
+        }
         // Close the document before any failure, so that stdout is valid JSON.
         if self.output == Output::Json {
             // Without any use, the start of the document has not been printed yet.
             let lead = if shown == 0 { JSON_START } else { "\n" };
             let logs: Value = unread.iter().map(uses::unread_json).collect();
             print(&format!(
-                "{lead}],\"flagged\":{flagged},\"undecided\":{undecided},\"unread\":{logs}}}\n"
+                "{lead}],\"flagged\":{flagged},\"undecided\":{undecided},\"counted\":{counted},\"unread\":{logs}}}\n"
             ))?;
         }
         warn(unread)?;

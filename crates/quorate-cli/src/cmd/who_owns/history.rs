@@ -94,6 +94,12 @@ async fn search(
         .iter()
         .map(|log| format!("the log of {} was not read: {}", log.node, log.reason));
     let mut gaps: Vec<String> = unread.collect();
+    let tallies = list.uses.iter().filter_map(|used| used.tally.as_ref());
+    if filter.legal && tallies.clone().next().is_some() {
+        let counted = tallies.fold(0, |sum: u64, tally| sum.saturating_add(tally.legal));
+        let refusals = count(counted, "further refusal", "further refusals");
+        gaps.push(format!("nodes only counted {refusals}; see quorate audit query --legal"));
+    }
     // A full list may be cut off. That matters only here, where the rows show totals.
     if filter.legal && list.uses.len() == limit {
         gaps.push(format!("only the newest {limit} requests are counted; see quorate audit query"));
@@ -118,6 +124,10 @@ impl Listing {
 }
 
 fn describe(custody: &KeyCustody, used: &Use) -> (String, Value) {
+    if let Some(tally) = &used.tally {
+        let line = format!("{}: {}", used.at, render::uses::tally_text(tally));
+        return (line, render::uses::json(used, custody.cluster.roster()));
+    }
     let by = used.client().map_or("operators".into(), |client| party(custody, &client));
     // For a refused request, count the nodes that have logged it.
     let nodes = if used.granted_at() > 0 { used.granted_at() } else { used.entries.len() };
@@ -139,7 +149,8 @@ fn describe(custody: &KeyCustody, used: &Use) -> (String, Value) {
 /// Sums up the requests of each process and client. `uses` has the newest first.
 fn processes(custody: &KeyCustody, uses: &[Use]) -> Rows {
     let mut groups: BTreeMap<_, Vec<&Use>> = BTreeMap::new();
-    for used in uses {
+    // A tally names no process. The listing's gaps report it.
+    for used in uses.iter().filter(|used| used.tally.is_none()) {
         // Only requests whose claims name a legal process count.
         if let Some(request) = &used.request
             && let Some(process) = LegalProcess::from_claims(&request.claims)

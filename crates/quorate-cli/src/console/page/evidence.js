@@ -92,8 +92,17 @@ function details(use) {
   const claims = pairs(Object.entries(use.claims ?? {}));
   return [
     use.legal && h("div", status("warn", "Legal process")),
+    use.tally && tally(use.tally),
     pairs(Object.entries(use.context ?? {})),
     claims.length > 0 && note("The client claims ", claims),
+  ];
+}
+
+function tally({ refusals, party, since, other_keys: otherKeys }) {
+  const whose = { client: "this client", issuer: "this issuer's clients" }[party] ?? party;
+  return [
+    h("div", status("warn", `${count(refusals, "refusal")} counted`)),
+    note(`Of ${whose} since ${utc(since)}`, otherKeys > 0 && `, ${number(otherKeys)} about other keys`),
   ];
 }
 
