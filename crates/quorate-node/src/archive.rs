@@ -3,9 +3,12 @@
 //! An entry leaves the store only after the archive has it under a signed log checkpoint. While the
 //! archive fails, the log outgrows its budget: a metric and warnings show that, and nothing is lost.
 
+mod reader;
 mod settings;
+mod summaries;
 mod upload;
 
+pub(crate) use reader::Searched;
 pub(crate) use settings::Settings;
 
 use crate::{
@@ -18,6 +21,7 @@ use crate::{
 use quorate_audit::{TILE_WIDTH, Tile, TreeHead, leaf_hash};
 use quorate_rpc::Fault;
 use quorate_store::{ArchiveError, SledStore, Store, StoreError, TileFolder};
+use reader::Reader;
 use settings::Destination;
 use std::{
     fs, io,
@@ -31,8 +35,10 @@ use std::{
 use tokio_util::sync::CancellationToken;
 
 /// The archive as readers and metrics see it.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct ArchiveStatus {
+    /// Set if the node can read its archive.
+    pub(crate) reader: OnceLock<Reader>,
     pub(crate) location: OnceLock<String>,
     /// The entries under the archive's checkpoint.
     pub(crate) entries: AtomicU64,
@@ -90,11 +96,12 @@ impl Archiver {
         core.archive.location.get_or_init(|| format!("{location}/{name}"));
         // Without a budget, the log may grow without limit.
         store.set_audit_budget(settings.budget.unwrap_or(u64::MAX));
+        if let Some(folder) = &settings.readable {
+            store.set_audit_archive(folder.join(&name));
+            core.archive.reader.get_or_init(|| Reader::new(folder.join(&name), store_dir));
+        }
         let dir = match &settings.destination {
-            Destination::Folder(folder) => {
-                store.set_audit_archive(folder.join(&name));
-                folder.join(&name)
-            }
+            Destination::Folder(folder) => folder.join(&name),
             // Tiles for an upload command are staged inside the store's folder.
             Destination::Command { .. } => store_dir.join("audit-upload"),
         };
@@ -119,6 +126,7 @@ impl Archiver {
             let round = tokio::task::spawn_blocking(move || {
                 let result = archiver.round(&core, &store, is_due);
                 core.archive.is_failing.store(result.is_err(), Ordering::Relaxed);
+                core.archive.reader.get().inspect(|reader| reader.summarise(&core));
                 result
             });
             // An early round leaves the regular time alone. A failed one is soon repeated.

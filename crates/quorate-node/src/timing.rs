@@ -11,6 +11,10 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time for one page of uses, which may have to index a part of the log first.
 pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time after which a page begins no further search, well below [`SEARCH_TIMEOUT`].
+pub(crate) const PAGE_SEARCH: Duration = Duration::from_secs(1);
+/// The time after which a pass over archived bundles returns to its caller.
+pub(crate) const ARCHIVE_SLICE: Duration = Duration::from_millis(500);
 /// The longest wait for a permit to use a key. After that, another node would answer sooner.
 pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_millis(50);
 /// The time for which a nonce pair or presignature waits for its message. It lets clients draw in

@@ -1,5 +1,6 @@
 //! Answers a reader's signed query with a signed page of the log's uses.
 
+mod search;
 mod sight;
 
 use crate::{
@@ -13,15 +14,13 @@ use quorate_rpc::{
     Fault, FaultKind, array64,
     v1::{ReadUsesRequest, ReadUsesResponse},
 };
-use quorate_store::Search;
 use quorate_types::{
-    AuditEntry, ChainId, Format, KeyName, Millis, SignedOrder,
-    request::MAX_TTL,
+    ChainId, Format, KeyName, Millis, SignedOrder,
     terms::Terms,
-    uses::{LoggedUse, MAX_CLOCK_WINDOW, MAX_PAGE, PageEntry, UsePage, UseQuery},
+    uses::{MAX_PAGE, UsePage, UseQuery},
 };
+use search::{Hits, PAGE_BYTES};
 use sight::Sight;
-use std::ops::Range;
 
 /// Returns the page for a query. Blocks, so it must not run on an async thread.
 pub(crate) fn read(
@@ -43,14 +42,14 @@ pub(crate) fn read(
     // The time comes first, so the tree has every entry that was durable by then.
     let at = core.now().wall;
     let head = log_tree::head(core)?;
-    let (entries, rest) = search(core, &query, &mut sight, head.size)?;
+    let Hits { entries, rest, unseen_until } = search::run(core, &query, &mut sight, head.size)?;
     let indices: Vec<u64> = entries.iter().map(|entry| entry.index).collect();
     let page = UsePage {
         query: query.hash(),
         at,
         window: u64::try_from(core.window.as_millis()).unwrap_or(u64::MAX),
         checkpoint: log_tree::sign(core, head).to_string(),
-        archived_until: archived_until(core, &query.indices)?,
+        archived_until: unseen_until,
         proof: if indices.is_empty() {
             Vec::new()
         } else {
@@ -105,81 +104,6 @@ fn admit_key(core: &Core, sight: &mut Sight<'_>, key: &KeyName) -> Result<(), Fa
     if sight.owns(key)? { Ok(()) } else { Err(Fault::not_granted()) }
 }
 
-/// Returns the matching entries from a bounded part of the log, and the indices that remain.
-fn search(
-    core: &Core,
-    query: &UseQuery,
-    sight: &mut Sight<'_>,
-    size: u64,
-) -> Result<(Vec<PageEntry>, Range<u64>), Fault> {
-    let selection = &query.selection;
-    let mut search = Search::default();
-    search.key = selection.key.as_ref().map(ToString::to_string);
-    // The index has this node's times, and the selection is about those of clients.
-    search.times = selection.since.map_or(0, |since| since.0.saturating_sub(MAX_SKEW))
-        ..selection.until.map_or(u64::MAX, |until| until.0.saturating_add(MAX_SKEW));
-    search.indices = query.indices.start..query.indices.end.min(size);
-    search.newest_first = query.newest_first;
-    search.limit = MAX_PAGE;
-    search.max_bytes = PAGE_BYTES;
-    let limit = usize::from(query.limit).clamp(1, MAX_PAGE);
-    let mut entries = Vec::new();
-    for _ in 0..MAX_SEARCHES {
-        // Search on only while nothing is found, so that one search's byte limit bounds the page.
-        if search.indices.is_empty() || !entries.is_empty() {
-            break;
-        }
-        let mut found = log_tree::search(core, &search)?;
-        // Hits come in ascending order, and the limit must cut off the far end.
-        if query.newest_first {
-            found.entries.reverse();
-        }
-        for (index, leaf) in found.entries {
-            if is_shown(core, query, sight, &leaf)? {
-                entries.push(PageEntry { index, leaf });
-            }
-            if entries.len() == limit {
-                // The next page continues after this entry, not after all that was searched.
-                found.covered = index..index + 1;
-                break;
-            }
-        }
-        if query.newest_first {
-            search.indices.end = found.covered.start;
-        } else {
-            search.indices.start = found.covered.end;
-        }
-    }
-    // The batch proof needs ascending indices, in either direction of the search.
-    entries.sort_by_key(|entry| entry.index);
-    Ok((entries, search.indices))
-}
-
-fn is_shown(
-    core: &Core,
-    query: &UseQuery,
-    sight: &mut Sight<'_>,
-    leaf: &[u8],
-) -> Result<bool, Fault> {
-    let entry = AuditEntry::from_bytes(leaf).ok();
-    match entry.and_then(|entry| LoggedUse::from_entry(core.fingerprint(), &entry)) {
-        Some(logged) if query.selection.matches(&logged) => sight.sees(&logged),
-        _ => Ok(false),
-    }
-}
-
-/// Returns the time before which uses may be archived, if any of these indices are.
-fn archived_until(core: &Core, indices: &Range<u64>) -> Result<Option<Millis>, Fault> {
-    let first = core.store.audit_first();
-    if indices.is_empty() || first <= indices.start {
-        return Ok(None);
-    }
-    let oldest = core.store.audit_read(first, 1).map_err(|e| core.store_fault(&e))?;
-    let oldest = oldest.first().and_then(|(_, leaf)| AuditEntry::from_bytes(leaf).ok());
-    // A client's clock may be ahead, so an archived use can state a later time than this entry.
-    Ok(Some(oldest.map_or(core.now().wall, |entry| entry.at).plus(MAX_CLOCK_WINDOW)))
-}
-
 /// Returns the newest orders before a time that state a committee of the key.
 fn committee_orders(core: &Core, key: &KeyName, until: Option<Millis>) -> Read<Vec<SignedOrder>> {
     let store = &*core.store;
@@ -205,11 +129,3 @@ fn committee_orders(core: &Core, key: &KeyName, until: Option<Millis>) -> Read<V
     }
     Ok(orders)
 }
-
-/// The most milliseconds between a request's issue time and its entry, under any clock window that
-/// the node may have had. The second lifetime allows for a stall between the check and the entry.
-const MAX_SKEW: u64 = MAX_CLOCK_WINDOW + 2 * MAX_TTL as u64;
-/// The bytes of entries, or of orders, after which a page ends.
-const PAGE_BYTES: usize = 1 << 20;
-/// The most searches without a match for one page, which bounds the work of a call.
-const MAX_SEARCHES: usize = 8;

@@ -125,6 +125,20 @@ impl TileFolder {
         Ok(head)
     }
 
+    /// Returns the entries of a full tile, unverified. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] if the bundle cannot be read, or is not whole.
+    #[doc(hidden)]
+    pub fn bundle(&self, index: u64) -> Result<Vec<Vec<u8>>, ArchiveError> {
+        let name = Tile { level: 0, index, width: TILE_WIDTH as u16 }.entries_path();
+        let bundle = self.read(&name)?.ok_or_else(|| self.invalid(&name, MISSING))?;
+        match split_bundle(&bundle).filter(|entries| entries.len() as u64 == TILE_WIDTH) {
+            Some(entries) => Ok(entries.into_iter().map(<[u8]>::to_vec).collect()),
+            None => Err(self.invalid(&name, format!("it must have {TILE_WIDTH} whole entries"))),
+        }
+    }
+
     fn hash_bundle(&self, tile: &Tile) -> Result<Vec<TreeHash>, ArchiveError> {
         let (stored, bundle) = self.require(tile, Tile::entries_path)?;
         let (name, width) = (stored.entries_path(), usize::from(stored.width));

@@ -148,10 +148,13 @@ impl Logs {
     pub(super) fn unread(&self) -> Vec<Unread> {
         let unread = |log: &Log| match (&log.failure, log.archived_until) {
             (Some((unread, _)), _) => Some(unread.clone()),
-            // A log that answers is incomplete too, if part of the period is archived.
-            (None, Some(_)) => Some(Unread {
+            // A log that answers is incomplete too, if part of the period is out of its reach.
+            (None, Some(until)) => Some(Unread {
                 node: NodeRef::from_roster(self.cluster.roster(), log.node.index),
-                reason: "its older entries of this period are archived".into(),
+                reason: format!(
+                    "its older entries of this period are archived, and the node could not read \
+                     them all: uses before {until} may be missing"
+                ),
                 is_proven_fault: false,
             }),
             (None, None) => None,

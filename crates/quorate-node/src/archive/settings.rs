@@ -15,6 +15,8 @@ pub(crate) struct Settings {
     pub(crate) destination: Destination,
     /// The archive's location, as reported to readers.
     pub(crate) location: String,
+    /// The folder in which the node can read the archive.
+    pub(crate) readable: Option<PathBuf>,
     /// The bytes of log above which archived entries leave the store.
     pub(crate) budget: Option<u64>,
     /// The time between two copies of new entries.
@@ -38,6 +40,7 @@ struct Written {
     #[serde(default)]
     command: Vec<String>,
     location: Option<String>,
+    read_from: Option<PathBuf>,
     budget_mib: Option<u32>,
     interval_seconds: Option<u64>,
 }
@@ -70,6 +73,15 @@ impl Settings {
             },
             _ => return Err("set either `folder` or `command`".into()),
         };
+        let readable = match (written.read_from, &destination) {
+            (None, Destination::Folder(folder)) => Some(folder.clone()),
+            (Some(_), Destination::Folder(_)) => {
+                return Err(
+                    "`read_from` belongs to `command`; the node reads `folder` anyway".into()
+                );
+            }
+            (folder, _) => folder.map(|folder| home.join(folder)),
+        };
         let location = match (written.location, &destination) {
             (Some(location), _) => location,
             (None, Destination::Folder(folder)) => folder.display().to_string(),
@@ -90,7 +102,7 @@ impl Settings {
             return Err(format!("`interval_seconds` must be 1 to 86400, got {seconds}"));
         }
         let budget = written.budget_mib.map(|mib| u64::from(mib) << 20);
-        Ok(Self { destination, location, budget, interval: Duration::from_secs(seconds) })
+        Ok(Self { destination, location, readable, budget, interval: Duration::from_secs(seconds) })
     }
 }
 
@@ -123,6 +135,7 @@ mod tests {
             ("folder = 'a'\ncommand = ['b']", "either"),
             ("command = ['b']", "needs `location`"),
             ("folder = 'a'\nlocation = \"\\u001b\"", "one line"),
+            ("folder = 'a'\nread_from = 'b'", "belongs to `command`"),
             ("folder = 'a'\nbudget_mib = 0", "at least 1"),
             ("folder = 'a'\ninterval_seconds = 0", "1 to 86400"),
             ("folder = 'a'\nbudget = 5", "unknown field"),
