@@ -9,6 +9,7 @@ mod assurance;
 mod attestations;
 mod audit;
 mod authority;
+mod budgets;
 mod callers;
 mod cluster;
 mod compat;
