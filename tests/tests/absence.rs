@@ -34,7 +34,8 @@ fn key_outlives_cancelled_deletion_that_two_nodes_missed() {
     ok(&cluster.operator(&["key", "schedule-deletion", "payroll", "--days", "30", "--yes"]));
     cluster.kill(2);
     cluster.kill(3);
-    ok(&cluster.operator(&["key", "cancel-deletion", "payroll"]));
+    // One node proves nothing, but holds the order.
+    assert_eq!(cluster.operator(&["key", "cancel-deletion", "payroll"]).status.code(), Some(4));
     cluster.pass(40 * DAY);
     cluster.start_node(2);
     cluster.start_node(3);
@@ -56,13 +57,14 @@ fn deletion_reaches_node_that_was_away_for_weeks() {
     cluster.pass(40 * DAY);
     cluster.start_node(3);
     cluster.wait_until_serving();
-    wait_for("the two that knew of it destroy the key", || destroyed(&cluster)[..2] == [true; 2]);
     wait_for("the third hears of it", || {
         let shown = ok(&cluster.operator(&["--output", "json", "key", "show", "payroll"]));
         let shown: Value = serde_json::from_str(&shown).unwrap();
         shown["state"]["nodes"][2]["revision"] == 1
     });
-    assert_eq!(destroyed(&cluster), [true, true, false], "it has a week to hear otherwise");
+    // Longer than nodes take between two looks at what is due.
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(destroyed(&cluster), [false; 3], "its consent is needed, and it has a week");
     cluster.pass(8 * DAY);
     wait_for("all have destroyed it", || destroyed(&cluster) == [true; 3]);
 }
