@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "audit",
     "authority",
     "ceremony",
@@ -16,6 +16,7 @@ const FILES: [&str; 15] = [
     "order",
     "pipeline",
     "rounds",
+    "schedule",
     "types",
     "uses",
 ];

@@ -13,8 +13,9 @@ use quorate_rpc::{
         ceremony_client::CeremonyClient, chains_client::ChainsClient,
         cosigning_client::CosigningClient, custody_client::CustodyClient, keys_client::KeysClient,
         log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
-        readers_client::ReadersClient, rounds_client::RoundsClient, shares_client::SharesClient,
-        tls_client::TlsClient, witnesses_client::WitnessesClient,
+        readers_client::ReadersClient, rounds_client::RoundsClient,
+        schedules_client::SchedulesClient, shares_client::SharesClient, tls_client::TlsClient,
+        witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};
@@ -224,6 +225,7 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut orders = bounded!(OrdersClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut custody = CustodyClient::new(channel.clone());
     let mut shares = SharesClient::new(channel.clone());
+    let mut schedules = SchedulesClient::new(channel.clone());
     let mut log = bounded!(LogClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut authority = AuthorityClient::new(channel.clone());
     let mut audit = bounded!(AuditClient::new(channel), MAX_CEREMONY_BYTES);
@@ -238,6 +240,9 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
         "Orders.Heads" => {
             let heads = orders.heads(v1::HeadsRequest { key: key.into() }).await?.into_inner();
             heads.key_head.iter().any(|byte| *byte != 0)
+        }
+        "Schedules.List" => {
+            schedules.list(v1::ListSchedulesRequest::default()).await.map(|_| true)?
         }
         "Orders.GetRoster" => {
             let answer = orders.get_roster(v1::RosterRequest::default()).await?;
@@ -358,7 +363,18 @@ async fn each_caller_sees_what_the_tables_say() {
     let (coordinator, node) = (&roster.coordinators[0], &roster.nodes[0]);
     let at_coordinator = (
         table(&page, "## At a coordinator"),
-        &["Keys", "Tls", "Witnesses", "Orders", "Audit", "Log", "Custody", "Shares", "Authority"][..],
+        &[
+            "Keys",
+            "Tls",
+            "Witnesses",
+            "Orders",
+            "Audit",
+            "Log",
+            "Custody",
+            "Shares",
+            "Authority",
+            "Schedules",
+        ][..],
     );
     let at_node = (
         table(&page, "## At a node"),
@@ -375,6 +391,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Custody",
             "Shares",
             "Authority",
+            "Schedules",
         ][..],
     );
     for (rows, services) in [&at_coordinator, &at_node] {

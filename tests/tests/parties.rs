@@ -164,7 +164,7 @@ fn what_a_cluster_lacks_is_told() {
         "{made:?}"
     );
 
-    // A newer roster ends what was ordered under the one before.
+    // A newer roster voids an order that was not submitted, and leaves schedules alone.
     ok(&cluster.operator(&["key", "schedule-rotation", "demo", "--every", "90d"]));
     let schedule = || {
         let status = json(&cluster.operator(&["--output", "json", "share", "status", "demo"]));
@@ -178,24 +178,13 @@ fn what_a_cluster_lacks_is_told() {
     let address = free_address();
     let moved =
         cluster.operator(&["cluster", "coordinator", "endpoint", "coordinator-2", &address]);
-    assert!(stderr(&moved).contains("the schedules of new versions of demo"), "{}", stderr(&moved));
-    assert!(ok(&moved).contains("quorate key schedule-rotation demo --again"), "{moved:?}");
-    let (code, text) = check(&["share", "status"]);
-    assert!(code == Some(6) && text.contains("(versions of demo)"), "{code:?} {text}");
-    assert!(text.contains("2 keys: 2 served by all of their nodes"), "{text}");
-    assert_eq!(check(&["share", "status", "demo"]).0, Some(6));
+    assert!(!format!("{}{}", ok(&moved), stderr(&moved)).contains("schedule"), "{moved:?}");
+    assert_eq!(check(&["share", "status", "demo"]).0, Some(0));
     let shown = ok(&cluster.operator(&["order", "show", order]));
     assert!(shown.contains("made under roster version 1, and 2 holds: make it again"), "{shown}");
     let refused = failed(&cluster.operator(&["order", "sign", order, "--yes"]));
     assert!(refused.contains("make it again"), "{refused}");
-    let again = ok(&cluster.operator(&["share", "schedule", "--ended"]));
-    assert!(again.contains("schedules of new versions given again: 1"), "{again}");
-    let after = schedule();
-    assert_eq!(
-        (&after["next_due"], &after["last_version"]),
-        (&before["next_due"], &before["last_version"])
-    );
-    assert!(after["roster_version_of_old"].is_null(), "{after}");
+    assert_eq!(schedule(), before);
     assert_eq!(check(&["share", "status"]).0, Some(0));
 
     cluster.stop_coordinator();

@@ -216,7 +216,7 @@ class FakeCluster:
             + c.get("roster_hash", self.roster_hash(min(c["roster_version"], len(self.chain))))
             + u64(c["issued_at"])
             + u64(c["issued_at"] + c["life"])
-            + secrets.token_bytes(32)
+            + c.get("nonce", secrets.token_bytes(32))
             + bytes(32)
             + action
         )
@@ -268,7 +268,7 @@ class FakeCluster:
         else:
             newest = u32(c["version"])
             action = u8(4) + head + newest + kind + c["public_key"] + middle + u32(60) + u8(0) + end
-        given = {n: c[n] for n in ("fingerprint", "roster_version", "roster_hash", "life") if n in c}
+        given = {n: c[n] for n in ("fingerprint", "roster_version", "roster_hash", "life", "nonce") if n in c}
         return self.ordered(action, signers, **given)
 
     def record(

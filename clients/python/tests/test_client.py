@@ -27,7 +27,8 @@ from quorate import (
     VerificationError,
     WrongPurposeError,
 )
-from quorate.certificate import EpochPublic
+from quorate.certificate import EpochPublic, Key, KeyRecord
+from quorate.errors import CertificateError
 from quorate.group import B, L, Point, random_scalar
 from quorate.hashing import H32, SMALL_ORDER, Identity, check_public_key, merkle_root, verify
 from quorate.home import Home
@@ -538,6 +539,29 @@ def test_a_version_that_was_born_on_a_schedule_is_one_that_was_ordered(fake: Fak
         fake.record(name, "decrypt", **{"version": 3, "times": 3, **changes})
         with pytest.raises(VerificationError, match=why):
             client_of(fake).key(name)
+
+
+def test_a_schedule_refreshes_only_its_own_versions(fake: FakeCluster) -> None:
+    def nonce(every: int) -> bytes:
+        return b"QRFR\x00\x01" + every.to_bytes(4, "big") + (NOW + 1000).to_bytes(8, "big") + bytes(14)
+
+    def epoch(number: int, nonce: bytes) -> KeyRecord:
+        def child(public: EpochPublic) -> EpochPublic:
+            return replace(public, parent=Epoch(1, bytes(32)) if number > 1 else None)
+
+        return fake.record(
+            "k", "decrypt", secret=7, number=number, public=child, version=2, times=3, nonce=nonce
+        )
+
+    cluster = fake.cluster()
+    assert Key(cluster, epoch(1, nonce(3600)), epoch(2, nonce(3600))).epoch.number == 2
+    for birth, newest, why in [
+        (epoch(1, nonce(60)), epoch(2, nonce(3600)), "has not created"),
+        (epoch(2, nonce(3600)), None, "expected a birth certificate"),
+        (epoch(1, nonce(9)), epoch(2, nonce(9)), "parent epoch"),
+    ]:
+        with pytest.raises(CertificateError, match=why):
+            Key(cluster, birth, newest)
 
 
 def test_an_imported_key_is_known_as_imported_and_its_shares_move(fake: FakeCluster) -> None:

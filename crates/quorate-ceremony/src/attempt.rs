@@ -4,7 +4,7 @@ use crate::{Fault, prepare_list::PrepareList};
 use quorate_crypto::{PublicKey, ShareIndex, dealing::Weights, group::Group};
 use quorate_types::{
     AttemptId, CeremonyContext, Committee, EpochName, EpochPublic, Fingerprint, Hash, KeyVersion,
-    NodeIndex, Parent, Repeat, Terms, VerifiedEpoch, VerifiedOrder,
+    NodeIndex, Parent, Repeat, Terms, VerifiedEpoch, VerifiedOrder, schedule,
 };
 use std::collections::BTreeSet;
 
@@ -53,7 +53,8 @@ impl Plan {
         number: u64,
         parent: VerifiedEpoch,
     ) -> Result<Self, Fault> {
-        let version = order.terms().ok_or(Fault::WrongAction)?.version;
+        // A schedule of versions has terms for many, of which the parent selects one.
+        let version = order.terms().map_or(parent.public().version, |terms| terms.version);
         Self::with(order, version, number, Some(Box::new(parent)))
     }
 
@@ -63,7 +64,7 @@ impl Plan {
         number: u64,
         parent: Option<Box<VerifiedEpoch>>,
     ) -> Result<Self, Fault> {
-        let terms = order.terms_of(version).ok_or(Fault::WrongAction)?;
+        let terms = terms(&order, version, parent.as_deref()).ok_or(Fault::WrongAction)?;
         // Each order has a range of numbers, which bounds the attempts that a conductor can open.
         let (first, last) = terms.numbers().into_inner();
         if !(first..=last).contains(&number) {
@@ -79,7 +80,9 @@ impl Plan {
                     && public.public_key() == y;
                 let child = (order.hash(), number);
                 let origin = (public.order, public.epoch);
-                if !is_same_key || !may_follow(child, origin, terms.repeat.is_some()) {
+                // A schedule of versions refreshes a version only until another order has moved it.
+                let is_own = order.rotation().is_none() || public.order == order.hash();
+                if !is_same_key || !is_own || !may_follow(child, origin, terms.repeat.is_some()) {
                     return Err(Fault::Parent);
                 }
             }
@@ -101,7 +104,8 @@ impl Plan {
     /// Never: a plan has an order that makes an epoch.
     #[must_use]
     pub fn terms(&self) -> Terms<'_> {
-        self.order.terms_of(self.version).expect("a plan has an order that makes an epoch")
+        terms(&self.order, self.version, self.parent())
+            .expect("a plan has an order that makes an epoch")
     }
 
     /// The key version that gets the new epoch.
@@ -165,6 +169,11 @@ impl Plan {
         // The first reshare under a schedule may run at once. Only its repetitions wait.
         let again = self.parent.as_ref()?.public().order == self.order.hash();
         self.terms().repeat.filter(|_| again)
+    }
+
+    /// Returns whether a schedule of versions refreshes a version that it has created.
+    pub(crate) fn is_refresh_by_rotation(&self) -> bool {
+        self.parent.is_some() && self.order.rotation().is_some()
     }
 
     /// The weights with which a bundle's dealings are combined.
@@ -261,5 +270,16 @@ impl Plan {
         }
         let member = self.committee().member(node);
         member.or_else(|| self.parent()?.public().committee.member(node)).map(|m| &m.identity)
+    }
+}
+
+fn terms<'a>(
+    order: &'a VerifiedOrder,
+    version: KeyVersion,
+    parent: Option<&'a VerifiedEpoch>,
+) -> Option<Terms<'a>> {
+    match parent {
+        Some(parent) if order.rotation().is_some() => schedule::move_terms(order, parent.public()),
+        _ => order.terms_of(version),
     }
 }

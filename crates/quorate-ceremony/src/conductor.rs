@@ -262,7 +262,7 @@ fn prepare_round(
         earlier: earlier.to_vec(),
         number: plan.number(),
         descent: descent.cloned().map(Box::new),
-        scheduled: plan.order().rotation().map(|_| plan.version()),
+        scheduled: plan.order().rotation().filter(|_| descent.is_none()).map(|_| plan.version()),
     };
     let parties = plan.parties().into_iter();
     Round::new(id, StepKind::Prepare, plan.number(), request.to_bytes(), parties)

@@ -7,7 +7,8 @@ use crate::{
     state::{Forgery, Frozen, VersionState},
 };
 use quorate_types::{
-    KeyRecord, NodeIndex, Part, Subject, VerifiedOrder, Writer, order::order_hash,
+    Action, Format, Hash, KeyRecord, NodeIndex, Order, Part, Subject, VerifiedOrder, Writer,
+    order::order_hash, schedule,
 };
 
 /// Rebuilds the plan of the stored attempt. In a reshare, `parent` must be the record of the epoch
@@ -21,7 +22,10 @@ pub(crate) fn plan(
     let signed = state.order.as_ref().ok_or(Fault::Alarm("an attempt has lost its order"))?;
     let order = VerifiedOrder::verify(me.cluster, signed)?;
     let Subject { version, number, .. } = *subject;
-    let plan = if order.terms_of(version).is_some_and(|terms| terms.is_birth()) {
+    // One order can both create a version and refresh it. The attempt shows which it does.
+    let is_refresh = schedule::refresh_of_new_versions(order.order()).is_some()
+        && state.standing.live(number).map_or(state.record.is_some(), |l| l.parent.is_some());
+    let plan = if !is_refresh && order.terms_of(version).is_some_and(|terms| terms.is_birth()) {
         Plan::birth(order, version, number)?
     } else {
         let prepared_on = state.standing.live(number).ok_or(Fault::Closed)?.parent;
@@ -52,10 +56,12 @@ pub(crate) fn party(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
     }
 }
 
-/// Checks that the plan's order and its roster are the newest that the node knows.
+/// Checks that no later order has superseded the plan's, and that the newest roster permits it.
 pub(crate) fn newest(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> {
-    let head =
-        state.head_beside(plan.order()).0.map(|h| order_hash(me.cluster.fingerprint(), &h.0.body));
+    if plan.is_refresh_by_rotation() {
+        return unmoved(me, state, plan).and_then(|()| roster(me, plan));
+    }
+    let head = head_hash(me, state, plan);
     match head {
         Some(head) if head == plan.order().hash() => roster(me, plan),
         Some(head) => Err(ChainFault::Superseded { head }.into()),
@@ -63,12 +69,63 @@ pub(crate) fn newest(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(
     }
 }
 
-/// Checks that the order names the node's newest roster.
-pub(crate) fn roster(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
+/// Checks that the newest roster permits a first step, which may bring a new order.
+pub(crate) fn may_begin(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> {
+    // The version's birth certificate proves this order, whatever its chain has become.
+    if plan.is_refresh_by_rotation() {
+        return newest(me, state, plan);
+    }
+    // Former operators can sign a backdated schedule, so only one that the node holds may continue.
+    if head_hash(me, state, plan) != Some(plan.order().hash()) {
+        return names_newest_roster(me, plan);
+    }
+    roster(me, plan)
+}
+
+fn head_hash(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Option<Hash> {
+    state.head_beside(plan.order()).0.map(|h| order_hash(me.cluster.fingerprint(), &h.0.body))
+}
+
+/// Checks that no reshare has taken a version over from the schedule that created it.
+fn unmoved(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> {
+    let Some(signed) = &state.head else { return Ok(()) };
+    match Order::from_bytes(&signed.0.body)?.action {
+        Action::Reshare(to) if to.version == plan.version() => {
+            let head_order = order_hash(me.cluster.fingerprint(), &signed.0.body);
+            Err(ChainFault::Superseded { head: head_order }.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the order names the node's newest roster, or is a schedule that outlasts its own.
+fn roster(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
+    names_newest_roster(me, plan).or_else(|old| outlasts(me, plan).then_some(()).ok_or(old))
+}
+
+fn names_newest_roster(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
     let order = plan.order().order().roster_version;
     let known_version = me.cluster.roster().version;
     // An older roster may contain nodes or operators that have been removed since.
     if order == known_version { Ok(()) } else { Err(Fault::Roster { here: known_version, order }) }
+}
+
+/// Returns whether an order that names an older roster may still make this epoch.
+fn outlasts(me: &Me<'_>, plan: &Plan) -> bool {
+    let order = plan.order();
+    let roster = me.cluster.roster();
+    // Whoever took a retired node's disk has its identity, and would receive a share.
+    if !schedule::retired(order.order(), roster).is_empty() {
+        return false;
+    }
+    match plan.parent() {
+        None => order.rotation().is_some(),
+        Some(parent) => {
+            // A refresh gives nobody a share who has none. Only today's operators may move a key.
+            let is_refresh = parent.public().committee == *plan.committee();
+            plan.terms().repeat.is_some() && (is_refresh || order.is_signed_under(roster))
+        }
+    }
 }
 
 /// Checks that the prepare answer in this node's name is the stored one. If it differs and has a

@@ -46,7 +46,7 @@ pub(crate) fn prepare(
 
     // This check follows the replies above, which change nothing and so remain valid under a newer
     // roster.
-    current::roster(me, &plan)?;
+    current::may_begin(me, state, &plan)?;
     let mut adopted = Adopted::new(state);
     if let Some(descent) = &descent {
         // A node that missed the parent's retire step catches up here.
@@ -107,8 +107,8 @@ fn reply_only(me: &Me<'_>, subject: &Subject, reply: &PrepareReply) -> Done {
 fn check_same_attempt(state: &VersionState, plan: &Plan, attempt: &Attempt) -> Result<(), Fault> {
     let live = state.standing.live(plan.number());
     let parent = plan.parent().map(VerifiedEpoch::name);
-    // A genesis has no parent to compare.
-    let same_parent = parent.is_none() || live.is_some_and(|l| l.parent == parent);
+    // An erased attempt has no parent to compare, which only a genesis can do without.
+    let same_parent = live.and_then(|l| l.parent) == parent;
     if attempt.prepared().order != plan.order().hash() || !same_parent {
         return Err(Fault::NumberUsed { number: plan.number(), equivocators: Vec::new() });
     }
@@ -133,7 +133,9 @@ fn check_reshare_due(plan: &Plan, in_force_since: Millis, now: Millis) -> Result
 
 /// Checks by this node's clock that a scheduled version is due.
 fn check_rotation_due(plan: &Plan, now: Millis) -> Result<(), Fault> {
-    let Some(rotate) = plan.order().rotation() else { return Ok(()) };
+    let Some(rotate) = plan.order().rotation().filter(|_| plan.parent().is_none()) else {
+        return Ok(());
+    };
     let from = rotate.due(plan.version()).ok_or(Fault::Subject)?;
     check_within(from, rotate.until, now)
 }
@@ -154,6 +156,10 @@ fn new_orders(
     birth: Option<&VerifiedKey>,
     now: Millis,
 ) -> Result<Vec<VerifiedOrder>, Fault> {
+    // A newer schedule of versions does not end the refreshes of those that exist.
+    if plan.is_refresh_by_rotation() {
+        return Ok(Vec::new());
+    }
     let (head, beside) = state.verified_heads(me.cluster, plan.order(), birth)?;
     let heads = Heads { head: head.as_ref(), beside: beside.as_ref() };
     match advance(me.cluster, heads, &request.earlier, plan.order(), now) {

@@ -26,7 +26,8 @@ use zeroize::Zeroizing;
 /// Steps trust it, so it must contain only what earlier steps have persisted.
 #[derive(Default)]
 pub struct VersionState {
-    /// The newest order of the key's chain known here.
+    /// The newest order of the key's chain known here. For a step under a refresh schedule, the
+    /// driver may skip later orders about other versions, which do not end that schedule.
     pub head: Option<SignedOrder>,
     /// The newest known order of the key's other chain, which schedules its versions.
     pub rotation: Option<SignedOrder>,

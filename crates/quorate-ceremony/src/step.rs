@@ -12,7 +12,7 @@ use crate::{
     survey,
 };
 pub use quorate_types::Subject;
-use quorate_types::{EpochPublic, Event, Format, Millis, Order, Terms};
+use quorate_types::{Action, EpochPublic, Event, Format, Millis, Order, Terms};
 use rand_core::CryptoRng;
 
 /// The five steps of a ceremony, and the survey before a reshare.
@@ -97,9 +97,12 @@ impl Request {
             Self::Prepare(r) => {
                 // The subject only selects the state to load. The step verifies the order.
                 let order = Order::from_bytes(&r.order.0.body)?;
-                let terms = match r.scheduled {
-                    Some(version) => Terms::of_version(&order.action, version),
-                    None => Terms::from_action(&order.action),
+                let terms = match (r.scheduled, &r.descent) {
+                    (Some(version), _) => Terms::of_version(&order.action, version),
+                    (None, Some(descent)) if matches!(order.action, Action::RotateKey(_)) => {
+                        Terms::of_version(&order.action, descent.birth.certificate.public.version)
+                    }
+                    (None, _) => Terms::from_action(&order.action),
                 };
                 let terms = terms.ok_or(Fault::WrongAction)?;
                 let key = terms.name.clone();

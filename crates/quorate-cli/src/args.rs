@@ -22,6 +22,7 @@ mod line;
 mod members;
 mod order;
 mod parties;
+mod refresh_every;
 mod rotate;
 mod scale;
 pub(crate) mod seal;
@@ -52,6 +53,7 @@ pub use line::CommandLine;
 pub use members::{Changing, ClusterCoordinator, ClusterOperator, CoordinatorFile, Quorum};
 pub use order::Order;
 pub use parties::{Client, Keygen, Operator, Restore};
+pub(crate) use refresh_every::refresh_every;
 pub use rotate::{KeyRotate, KeyScheduleRotation, NewVersion, When};
 pub use share::{
     Many, Share, ShareDrain, ShareHow, ShareRefresh, ShareRepair, ShareReshare, ShareSchedule,

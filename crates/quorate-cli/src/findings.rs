@@ -80,7 +80,7 @@ pub struct Known<'a> {
     pub keys: &'a [ListedKey],
     /// Coordinators that do not answer.
     pub silent: &'a [PartyName],
-    /// Schedules that a change of the roster has ended, by key.
+    /// Schedules that wait for a move or leave a version out, by key.
     pub ended: &'a [String],
     /// The current time, to find grants that expire soon.
     pub now: Millis,
@@ -207,14 +207,15 @@ pub(crate) fn about_keys(severity: Severity, text: String) -> Finding {
     Finding { severity, about: "keys", text, mend: "quorate share status".into() }
 }
 
-/// Reports ended schedules, whose keys are no longer refreshed or rotated.
+/// Reports the schedules under which a version is not refreshed or created.
 pub(crate) fn schedules(ended: &[String]) -> Option<Finding> {
     (!ended.is_empty()).then(|| Finding {
         severity: Severity::Warning,
         about: "schedules",
         text: format!(
-            "{} ENDED by changes of the roster ({})",
-            count(ended.len(), "schedule was", "schedules were"),
+            "{} for a move, or {} a version out ({})",
+            count(ended.len(), "schedule waits", "schedules wait"),
+            if ended.len() == 1 { "leaves" } else { "leave" },
             short_list(&ended.iter().map(String::as_str).collect::<Vec<_>>())
         ),
         mend: "give them again: quorate share schedule --ended".into(),

@@ -12,6 +12,7 @@ mod orders;
 mod paging;
 mod parties;
 mod proposals;
+mod schedules;
 mod submit;
 
 pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
@@ -20,6 +21,8 @@ pub use clients::{ClientEntry, NEVER};
 pub use keys::KeyFilter;
 pub(crate) use parties::BESIDE;
 pub use parties::Beside;
+#[doc(hidden)]
+pub use schedules::{ListedSchedule, ScheduleScope};
 pub use submit::{CarriedOut, Moved};
 
 use crate::{

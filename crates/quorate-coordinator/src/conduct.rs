@@ -22,7 +22,7 @@ use quorate_rpc::{
     v1::{self, OrderProgress},
 };
 use quorate_types::{
-    Format, Hash, ImportKey, KeyRecord, KeyVersion, NodeIndex, Reshare, SignedOrder, VerifiedOrder,
+    Format, Hash, ImportKey, KeyName, KeyRecord, KeyVersion, NodeIndex, SignedOrder, VerifiedOrder,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,7 +70,7 @@ impl State {
                 Conductor::starting_at(cluster, order.clone(), earlier, first, pace)
             }
             Some(to) => {
-                let descent = self.descent(to, deadline).await?;
+                let descent = self.descent(&to.name, to.version, deadline).await?;
                 Conductor::reshare(cluster, order.clone(), earlier, descent, pace)
             }
         };
@@ -82,11 +82,11 @@ impl State {
     pub(crate) async fn conduct_reshare(
         &self,
         order: &VerifiedOrder,
+        key: &KeyName,
+        version: KeyVersion,
         deadline: Deadline,
     ) -> Result<(), ScheduleFailure> {
-        let to =
-            order.reshare().ok_or_else(|| ScheduleFailure::new("the order moves no shares"))?;
-        let descent = self.descent(to, deadline).await.map_err(ScheduleFailure::new)?;
+        let descent = self.descent(key, version, deadline).await.map_err(ScheduleFailure::new)?;
         let mut conductor =
             Conductor::again(self.cluster(), order.clone(), descent, self.pace(deadline))
                 .map_err(ScheduleFailure::new)?;
@@ -147,10 +147,15 @@ impl State {
 
     /// Returns the records from which a reshare starts. They only need to be recent, because the
     /// conductor asks their members for newer epochs.
-    async fn descent(&self, to: &Reshare, deadline: Deadline) -> Result<Descent, Fault> {
-        let known = match self.records.recent(&to.name, to.version.get(), timing::MAX_RECORD_AGE) {
+    async fn descent(
+        &self,
+        key: &KeyName,
+        version: KeyVersion,
+        deadline: Deadline,
+    ) -> Result<Descent, Fault> {
+        let known = match self.records.recent(key, version.get(), timing::MAX_RECORD_AGE) {
             Some(known) => known,
-            None => self.fresh_record(&to.name, to.version.get(), deadline).await?,
+            None => self.fresh_record(key, version.get(), deadline).await?,
         };
         Ok(Descent {
             birth: known.birth.record().clone(),
@@ -422,7 +427,7 @@ pub(crate) struct ScheduleFailure {
 }
 
 impl ScheduleFailure {
-    fn new(text: impl ToString) -> Self {
+    pub(crate) fn new(text: impl ToString) -> Self {
         Self { code: None, burnt: false, text: text.to_string(), nodes: Vec::new() }
     }
 

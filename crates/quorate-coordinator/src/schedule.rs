@@ -1,22 +1,26 @@
 //! Runs schedules: the standing orders that reshare or rotate a key at intervals. The nodes decide
 //! by their own clocks whether a ceremony is due. If they refuse, the coordinator tries later.
 
+mod list;
 mod overdue;
+mod reload;
 
+pub(crate) use list::SchedulesService;
 pub use overdue::OVERDUE_DETAIL;
 
 use crate::{
     conduct::ScheduleFailure,
-    gather::Gathered,
     lock::lock,
     state::{State, monotonic, now},
     timing,
 };
 use quorate_ceremony::fault::{DESTROYED, NOT_DUE};
 use quorate_rpc::{Deadline, FaultKind};
-use quorate_types::{ChainId, Hash, KeyVersion, Millis, Repeat, RotateKey, VerifiedOrder};
+use quorate_types::{
+    Hash, KeyName, KeyVersion, Millis, Repeat, RotateKey, VerifiedOrder, schedule,
+};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, Mutex},
 };
 use tokio::task::JoinSet;
@@ -27,9 +31,34 @@ const AT_ONCE: usize = 32;
 /// The time of the next attempt of a finished schedule.
 const NEVER: Millis = Millis(u64::MAX);
 
-/// The standing orders by chain, each with the time of its next attempt.
+/// The standing orders, each with the time of its next attempt.
 #[derive(Debug, Default)]
-pub struct Schedules(Mutex<BTreeMap<ChainId, StandingOrder>>);
+pub struct Schedules(Mutex<BTreeMap<Slot, StandingOrder>>);
+
+/// The subject of a schedule, of which only the newest order counts.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Slot {
+    key: KeyName,
+    /// The version that is refreshed, or `None` for the key's schedule of versions.
+    version: Option<KeyVersion>,
+}
+
+impl Slot {
+    /// Returns the subject whose schedule an order sets or ends.
+    fn from_order(order: &VerifiedOrder) -> Option<Self> {
+        let key = order.order().chain()?.key()?.clone();
+        Some(Self { key, version: order.terms().map(|terms| terms.version) })
+    }
+
+    /// Returns the end of the schedule that an order states for this subject, if it states one.
+    fn until(&self, order: &VerifiedOrder) -> Option<Millis> {
+        order.order().action.key().filter(|key| **key == self.key)?;
+        match self.version {
+            Some(version) => schedule::refresh(order.order(), version).map(|repeat| repeat.until),
+            None => order.rotation().filter(|rotate| rotate.times > 0).map(|rotate| rotate.until),
+        }
+    }
+}
 
 #[derive(Debug, Clone)]
 struct StandingOrder {
@@ -38,7 +67,23 @@ struct StandingOrder {
     next: Next,
     /// The time at which `next` was computed.
     found: Millis,
+    /// The monotonic time at which the order was last delivered or listed.
+    seen: Millis,
     delay: overdue::Delay,
+}
+
+impl StandingOrder {
+    /// Returns `None` if the order states no schedule for the subject, or an expired one.
+    fn new(slot: &Slot, order: &VerifiedOrder, at: Millis) -> Option<Self> {
+        Some(Self {
+            until: slot.until(order).filter(|until| now() <= *until)?,
+            order: order.clone(),
+            next: Next { at, past: 0 },
+            found: now(),
+            seen: monotonic(),
+            delay: overdue::Delay::default(),
+        })
+    }
 }
 
 /// The next attempt under a standing order.
@@ -51,40 +96,30 @@ struct Next {
 }
 
 impl Schedules {
-    /// Registers an order. It replaces the schedule of an older order in its chain, or ends that
-    /// schedule if it has none itself.
+    /// Registers an order that was delivered. It replaces the schedule of an older order about its
+    /// subject, or ends that schedule if it has none itself.
     pub(crate) fn note(&self, order: &VerifiedOrder, next: Millis) {
-        let Some((first, until)) = schedule(order) else { return };
-        let Some(chain) = order.order().chain() else { return };
-        let mut schedules = lock(&self.0);
-        // Orders are read again and again, which must not reset the time of the next attempt.
-        if let Some(known) = schedules.get(&chain)
-            && (known.order.hash() == order.hash()
-                || schedule(&known.order).is_some_and(|(number, _)| number > first))
-        {
-            return;
-        }
-        match until {
-            Some(until) if now() <= until => {
-                let next = Next { at: next, past: 0 };
-                let order = order.clone();
-                schedules.insert(
-                    chain,
-                    StandingOrder {
-                        order,
-                        until,
-                        next,
-                        found: now(),
-                        delay: overdue::Delay::default(),
-                    },
-                );
-            }
-            // The order has no schedule, or an expired one, so the chain's schedule ends.
-            _ => drop(schedules.remove(&chain)),
+        if let Some(slot) = Slot::from_order(order) {
+            self.note_in(slot, order, next);
         }
     }
 
-    fn due(&self, now: Millis) -> Vec<(ChainId, VerifiedOrder, Next)> {
+    fn note_in(&self, slot: Slot, order: &VerifiedOrder, next: Millis) {
+        let mut schedules = lock(&self.0);
+        // Operators may submit an order again, which must not reset the time of the next attempt.
+        if let Some(known) = schedules.get(&slot)
+            && (known.order.hash() == order.hash()
+                || first_number(&known.order) > first_number(order))
+        {
+            return;
+        }
+        match StandingOrder::new(&slot, order, next) {
+            Some(standing) => drop(schedules.insert(slot, standing)),
+            None => drop(schedules.remove(&slot)),
+        }
+    }
+
+    fn due(&self, now: Millis) -> Vec<(Slot, VerifiedOrder, Next)> {
         let schedules = lock(&self.0);
         // If the clock has been set back since `next` was computed, that time cannot be trusted.
         let due =
@@ -96,44 +131,38 @@ impl Schedules {
         }
         due.into_iter()
             .take(AT_ONCE)
-            .map(|(chain, s)| (chain.clone(), s.order.clone(), s.next))
+            .map(|(slot, s)| (slot.clone(), s.order.clone(), s.next))
             .collect()
     }
 
-    fn later(&self, chain: &ChainId, order: &Hash, next: Next) {
+    fn later(&self, slot: &Slot, order: &Hash, next: Next) {
         let mut schedules = lock(&self.0);
         // A newer order may have replaced this one while the ceremony ran.
-        if let Some(standing) = schedules.get_mut(chain).filter(|s| s.order.hash() == *order) {
+        if let Some(standing) = schedules.get_mut(slot).filter(|s| s.order.hash() == *order) {
             (standing.next, standing.found) = (next, now());
         }
     }
 }
 
-/// Returns an order's first epoch number, which grows along its chain, and the end of its schedule
-/// if it has one.
-fn schedule(order: &VerifiedOrder) -> Option<(u64, Option<Millis>)> {
-    if let Some(rotate) = order.rotation() {
-        return Some((rotate.create.first_number, (rotate.times > 0).then_some(rotate.until)));
+/// Returns an order's first epoch number, which grows along its chain.
+fn first_number(order: &VerifiedOrder) -> u64 {
+    match order.rotation() {
+        Some(rotate) => rotate.create.first_number,
+        None => order.terms().map_or(0, |terms| terms.first_number),
     }
-    let terms = order.terms()?;
-    Some((terms.first_number, terms.repeat.map(|repeat| repeat.until)))
 }
 
 /// Runs the ceremonies that are due until `stop` is cancelled.
 pub(crate) async fn run(state: Arc<State>, stop: CancellationToken) {
-    let mut last_read = Millis(0);
+    // A separate task, so that a node that hangs during a long reading delays no ceremony.
+    tokio::spawn(stop.clone().run_until_cancelled_owned(reload::run(Arc::clone(&state))));
     loop {
-        // A clock that was set back must not postpone the next reading.
-        if now() >= last_read.plus(timing::SCHEDULE_RELOAD_MILLIS) || now() < last_read {
-            state.read_schedules().await;
-            last_read = now();
-        }
         let mut moves = JoinSet::new();
-        for (chain, order, next) in state.schedules.due(now()) {
+        for (slot, order, next) in state.schedules.due(now()) {
             let state = Arc::clone(&state);
             moves.spawn(async move {
-                let next = state.run_scheduled(&order, next).await;
-                state.schedules.later(&chain, &order.hash(), next);
+                let next = state.run_scheduled(&slot, &order, next).await;
+                state.schedules.later(&slot, &order.hash(), next);
             });
         }
         // After a full round more schedules are probably due.
@@ -154,46 +183,45 @@ pub(crate) async fn run(state: Arc<State>, stop: CancellationToken) {
 }
 
 impl State {
-    /// Reads the schedules from the nodes' orders, ignoring orders that have lost a fork.
-    async fn read_schedules(&self) {
-        let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
-        self.measure_orders(&self.nodes(), deadline.within(timing::DIGEST_TIMEOUT)).await;
-        let Ok(Gathered { orders, cut, .. }) = self.gather(deadline, affects_schedules).await
-        else {
-            return;
-        };
-        if cut {
-            tracing::warn!(
-                "too many orders to read all schedules: some keys will not be refreshed or \
-                 rotated on schedule"
-            );
-        }
-        let orders = self.verified_orders(&orders, usize::MAX);
-        let fallen: BTreeSet<Hash> = quorate_types::fork::fallen(&orders).into_iter().collect();
-        for order in orders.iter().filter(|o| !fallen.contains(&o.hash())) {
-            // Only the nodes know when the last ceremony ran, so a new schedule is tried at once.
-            self.schedules.note(order, now());
+    /// Runs the ceremony of a standing order, and returns the next attempt.
+    async fn run_scheduled(&self, slot: &Slot, order: &VerifiedOrder, next: Next) -> Next {
+        let refresh = slot.version.and_then(|v| Some((v, schedule::refresh(order.order(), v)?)));
+        match (refresh, order.rotation()) {
+            (Some((version, repeat)), _) => {
+                Next { at: self.reshare_if_due(slot, order, version, &repeat).await, ..next }
+            }
+            (None, Some(rotate)) => self.rotate_if_due(slot, order, rotate, next.past).await,
+            // The order has no schedule, so there is no next attempt.
+            (None, None) => Next { at: NEVER, ..next },
         }
     }
 
-    /// Runs the ceremony of a standing order, and returns the next attempt.
-    async fn run_scheduled(&self, order: &VerifiedOrder, next: Next) -> Next {
-        if let Some(rotate) = order.rotation() {
-            return self.rotate_if_due(order, rotate, next.past).await;
-        }
-        match order.terms().and_then(|terms| terms.repeat) {
-            Some(repeat) => Next { at: self.reshare_if_due(order, &repeat).await, ..next },
-            // The order has no schedule, so there is no next attempt.
-            None => Next { at: NEVER, ..next },
+    /// Fails if a schedule waits for a move. Nodes would refuse it, so they are not asked.
+    fn check_members(&self, order: &VerifiedOrder) -> Result<(), ScheduleFailure> {
+        match schedule::retired(order.order(), self.cluster().roster()).first() {
+            None => Ok(()),
+            Some(node) => Err(ScheduleFailure::new(format!(
+                "member {node} is retired, and the schedule waits: `quorate share schedule --ended`"
+            ))),
         }
     }
 
     /// Runs one scheduled reshare, and returns the time of the next attempt.
-    async fn reshare_if_due(&self, order: &VerifiedOrder, repeat: &Repeat) -> Millis {
+    async fn reshare_if_due(
+        &self,
+        slot: &Slot,
+        order: &VerifiedOrder,
+        version: KeyVersion,
+        repeat: &Repeat,
+    ) -> Millis {
         let every = u64::from(repeat.every) * 1000;
-        let moved = self.conduct_reshare(order, Deadline::after(timing::CEREMONY_TIMEOUT)).await;
+        let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
+        let moved = match self.check_members(order) {
+            Ok(()) => self.conduct_reshare(order, &slot.key, version, deadline).await,
+            waits => waits,
+        };
         self.count_scheduled(&moved);
-        self.note_refresh(order, repeat, moved.as_ref().err(), monotonic()).await;
+        self.note_refresh(slot, order, repeat, moved.as_ref().err(), monotonic()).await;
         match moved {
             Ok(()) => now().plus(every),
             // A destroyed key has no shares left to move.
@@ -209,7 +237,13 @@ impl State {
     }
 
     /// Creates the next version of a key if it is due, and returns the next attempt.
-    async fn rotate_if_due(&self, order: &VerifiedOrder, rotate: &RotateKey, past: u32) -> Next {
+    async fn rotate_if_due(
+        &self,
+        slot: &Slot,
+        order: &VerifiedOrder,
+        rotate: &RotateKey,
+        past: u32,
+    ) -> Next {
         let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
         // Always ask the nodes, since operators may have rotated the key by hand.
         let newest = match self.fresh_record(rotate.name(), 0, deadline).await {
@@ -225,22 +259,26 @@ impl State {
         let Some((version, due)) = version.and_then(|v| Some((v, rotate.due(v)?))) else {
             // Either the schedule is used up, or it starts at a later version and waits for
             // operators to create those in between.
-            self.schedules.set_overdue(order, None);
+            self.schedules.set_overdue(slot, order, None);
             let before = newest < rotate.create.version.get();
             return Next { at: if before { retry(rotate.every) } else { NEVER }, past };
         };
         if now() < due {
             // Another coordinator may have created the version that was overdue.
-            self.schedules.set_overdue(order, None);
+            self.schedules.set_overdue(slot, order, None);
             return Next { at: due, past };
         }
-        let result = self.conduct_rotation(order, version, deadline).await;
+        let result = match self.check_members(order) {
+            Ok(()) => self.conduct_rotation(order, version, deadline).await,
+            waits => waits,
+        };
         self.count_scheduled(&result);
         let is_late = now() > due.plus(timing::SCHEDULE_SLACK_MILLIS);
-        self.schedules.set_overdue(order, result.as_ref().err().filter(|_| is_late));
+        self.schedules.set_overdue(slot, order, result.as_ref().err().filter(|_| is_late));
         match result {
             Ok(()) => {
                 tracing::info!(key = %rotate.name(), %version, "a version was created on schedule");
+                self.note_new_version(order, rotate.name(), version);
                 let next = KeyVersion::new(version.get().saturating_add(1));
                 Next { at: next.and_then(|v| rotate.due(v)).unwrap_or(NEVER), past }
             }
@@ -259,6 +297,17 @@ impl State {
         }
     }
 
+    /// Registers the refreshes of a version, if the schedule that has created it states any.
+    fn note_new_version(&self, order: &VerifiedOrder, key: &KeyName, version: KeyVersion) {
+        let known = self.records.cached(key, version.get());
+        // Operators may have been first, with an order of their own.
+        let is_own = known.is_some_and(|known| known.public().order == order.hash());
+        if let Some(repeat) = schedule::refresh(order.order(), version).filter(|_| is_own) {
+            let slot = Slot { key: key.clone(), version: Some(version) };
+            self.schedules.note_in(slot, order, now().plus(u64::from(repeat.every) * 1000));
+        }
+    }
+
     fn count_scheduled(&self, result: &Result<(), ScheduleFailure>) {
         match result.as_ref().map_err(|failure| failure.code) {
             // Both are routine: every coordinator tries every schedule, and again after a restart.
@@ -266,12 +315,6 @@ impl State {
             result => self.metrics.ceremony(result.is_ok()),
         }
     }
-}
-
-/// Returns whether an order belongs to one of a key's two chains, or resolves a fork.
-fn affects_schedules(order: &VerifiedOrder) -> bool {
-    order.resolves().is_some()
-        || matches!(order.order().chain(), Some(ChainId::Key(_) | ChainId::Rotation(_)))
 }
 
 /// Returns the time of the next attempt after a failure: an eighth of the interval from now.
@@ -297,7 +340,8 @@ mod tests {
         let until = Millis(10 * Millis::DAY);
         let rotate = RotateKey { create, from: Millis(1_000), every: 86_400, times: 1, until };
         let signed = sign(&order(&cluster, Action::RotateKey(rotate.clone())));
-        state.rotate_if_due(&VerifiedOrder::verify(&cluster, &signed).unwrap(), &rotate, 0).await;
+        let order = VerifiedOrder::verify(&cluster, &signed).unwrap();
+        state.rotate_if_due(&Slot::from_order(&order).unwrap(), &order, &rotate, 0).await;
         let metrics = state.metrics.text();
         assert!(metrics.contains("ceremonies_total{outcome=\"Refused\"} 1"), "{metrics}");
         assert!(!metrics.contains("Failed"), "{metrics}");

@@ -32,6 +32,7 @@ use quorate_rpc::{
         keys_server::{self, KeysServer},
         log_server::LogServer,
         orders_server::OrdersServer,
+        schedules_server::SchedulesServer,
         shares_server::SharesServer,
         tls_server::TlsServer,
         uses_server::UsesServer,
@@ -312,8 +313,12 @@ pub(crate) fn serve<'a>(
         let log = LogServer::new(LogService(Arc::clone(state)))
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        let schedules = SchedulesServer::new(schedule::SchedulesService(Arc::clone(state)))
+            .max_decoding_message_size(MAX_REQUEST_BYTES)
+            .max_encoding_message_size(MAX_CEREMONY_BYTES);
         let builder = builder
             .add_service(&status, log)
+            .add_service(&orders, schedules)
             .add_service(&requests, keys)
             .add_pipeline(&requests, KeysService(Arc::clone(state)))
             .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))

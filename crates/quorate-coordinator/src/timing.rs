@@ -118,6 +118,8 @@ pub(crate) const SCHEDULE_TICK: Duration = Duration::from_secs(5);
 pub(crate) const SCHEDULE_BACKLOG_TICK: Duration = Duration::from_secs(1);
 /// The interval at which schedules are read from the nodes, as other coordinators take orders too.
 pub(crate) const SCHEDULE_RELOAD_MILLIS: u64 = 5 * 60 * 1000;
+/// The time that a node has for one page of schedules. A node that hangs costs this on every page.
+pub(crate) const SCHEDULE_PAGE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The shortest pause after a failed scheduled ceremony, since attempts use up epoch numbers.
 pub(crate) const MIN_SCHEDULE_RETRY_MILLIS: u64 = 10_000;
 /// The longest such pause, so that a short outage delays a yearly schedule by an hour only.

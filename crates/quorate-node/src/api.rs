@@ -11,6 +11,7 @@ mod evaluate;
 mod log;
 mod lookups;
 mod rounds;
+mod schedules;
 mod shown;
 mod uses;
 

@@ -72,6 +72,7 @@ mod replay;
 mod requests;
 mod revisions;
 mod rosters;
+mod schedules;
 mod served;
 mod sessions;
 mod share_age;

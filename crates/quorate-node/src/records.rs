@@ -8,6 +8,7 @@ mod orders;
 mod ready;
 mod rosters;
 mod scan;
+mod schedules;
 pub(crate) mod tag;
 mod versions;
 
@@ -23,6 +24,7 @@ pub(crate) use orders::{
 pub(crate) use ready::load_key;
 pub(crate) use rosters::{delete_roster, put_roster, rosters};
 pub(crate) use scan::Scan;
+pub(crate) use schedules::newest_by_version;
 pub(crate) use versions::{
     births, count_serving, count_shareless, creations, current_committee, delete_epochs,
     delete_serving, epochs, greatest_threshold, newest, newest_order, newest_version, record,

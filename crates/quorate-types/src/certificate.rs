@@ -11,6 +11,7 @@ use crate::{
     ids::{EpochName, Fingerprint, Hash, KeyName, KeyVersion},
     order::{CreateKey, OrderError, SignedOrder, VerifiedOrder},
     roster::Cluster,
+    schedule,
     signed::NodeSignature,
     suite::{Purpose, Suite},
     terms::Terms,
@@ -404,7 +405,10 @@ impl VerifiedEpoch {
     /// Never: [`KeyRecord::verify_epoch`] accepts only orders that make an epoch.
     #[must_use]
     pub fn terms(&self) -> Terms<'_> {
-        let terms = self.order.terms_of(self.public().version);
+        let terms = match self.public().parent {
+            None => self.order.terms_of(self.public().version),
+            Some(_) => schedule::move_terms(&self.order, self.public()),
+        };
         terms.expect("a verified epoch has an order that makes it")
     }
 
@@ -420,6 +424,8 @@ impl VerifiedEpoch {
     /// [`CertificateError::NotAsOrdered`] for a later epoch, whose order did not create the key.
     pub fn into_birth(self) -> Result<VerifiedKey, CertificateError> {
         let create = self.order.create_key_of(self.public().version).map(Cow::into_owned);
+        // A schedule of versions may also have made later epochs.
+        let create = create.filter(|_| self.public().parent.is_none());
         let create = create.ok_or(CertificateError::NotAsOrdered { what: "action" })?;
         Ok(VerifiedKey { epoch: self, create })
     }
@@ -468,6 +474,12 @@ impl VerifiedKey {
     pub fn includes(&self, epoch: &VerifiedEpoch) -> bool {
         let first = self.public();
         let later = epoch.public();
+        // A schedule of versions states no public key, and refreshes only what it has created.
+        // Otherwise its committee could take over a version that other nodes hold.
+        if later.parent.is_some() && epoch.order.rotation().is_some() && later.order != first.order
+        {
+            return false;
+        }
         // Committee and threshold are left out, because a reshare may change them.
         (&first.key, first.version, first.suite, first.purpose)
             == (&later.key, later.version, later.suite, later.purpose)
@@ -512,7 +524,11 @@ pub fn matches_order(public: &EpochPublic, order: &VerifiedOrder) -> Result<(), 
         return not_as_ordered("epoch number");
     }
     // A reshare continues an earlier epoch, and a new key has none.
-    if public.parent.is_none() != terms.is_birth() {
+    let fits = match public.parent {
+        None => terms.is_birth(),
+        Some(_) => schedule::move_terms(order, public).is_some(),
+    };
+    if !fits {
         return not_as_ordered("parent epoch");
     }
     // A new key has no public key yet; a reshare or an import must arrive at the stated one.

@@ -154,6 +154,8 @@ pub mod roster_chain;
 pub mod roster_fork;
 pub mod rotate;
 #[doc(hidden)]
+pub mod schedule;
+#[doc(hidden)]
 pub mod share_age;
 pub mod share_proof;
 pub mod signed;

@@ -173,7 +173,7 @@ class KeyRecord:
             ("suite or purpose", (p.suite, p.purpose) == (terms.suite, terms.purpose)),
             ("committee or threshold", p.committee == terms.committee),
             ("epoch number", terms.allows_number(p.epoch.number)),
-            ("parent epoch", (p.parent is None) == terms.is_birth),
+            ("parent epoch", (p.parent is None) == terms.is_birth or terms.refreshes),
             ("public key", terms.public_key in (None, p.commitments[0])),
         )
         for what, good in checks:
@@ -188,17 +188,20 @@ class Key:
         order = birth.verify(cluster)
         if birth.public.fingerprint != cluster.fingerprint:
             raise CertificateError("the cluster in the certificate is not what the operators ordered")
-        if not order.terms.is_birth:
+        if not order.terms.is_birth or birth.public.parent is not None:
             raise CertificateError("expected a birth certificate, got one of a later epoch")
         self.birth, self.newest = birth, newest
         self.imported = order.terms.dealer is not None
         """Whether the key was imported, so that its owner may still have a copy."""
         if newest is not None:
-            newest.verify(cluster)
+            later = newest.verify(cluster)
             b, n = birth.public, newest.public
             same = (b.fingerprint, b.key, b.version, b.suite, b.purpose, b.commitments[0])
             if same != (n.fingerprint, n.key, n.version, n.suite, n.purpose, n.commitments[0]):
                 raise CertificateError("the newer epoch is of another key")
+            # A schedule of versions states no public key, and refreshes only what it has created.
+            if later.terms.refreshes and n.parent is not None and n.order != b.order:
+                raise CertificateError("the newer epoch is of a schedule that has not created this version")
             if n.epoch == b.epoch:
                 self.newest = None
         # A record that only repeats the birth's epoch name is dropped whole: nothing judges or pins it.

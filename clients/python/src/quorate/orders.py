@@ -58,7 +58,8 @@ class Terms:
     """The terms of an order that creates an epoch.
 
     An import has a public key and a dealer, a reshare only a public key, and a new key neither. A rotation
-    schedule creates `versions` versions with these terms, beginning with `version`.
+    schedule creates `versions` versions with these terms, beginning with `version`. With `refreshes` it also
+    makes later epochs of them.
     """
 
     name: str
@@ -74,6 +75,7 @@ class Terms:
     acknowledge_fragile: bool
     dealer: bytes | None = None
     versions: int = 1
+    refreshes: bool = False
 
     def allows_version(self, version: int) -> bool:
         return self.version <= version < self.version + self.versions
@@ -141,15 +143,25 @@ class Front:
     roster_hash: bytes
     issued_at: int
     expires_at: int
+    nonce: bytes = b""
 
     @classmethod
     def read(cls, r: Reader) -> Front:
         r.kind("QORD")
         fingerprint, version, roster = r.hash32(), r.u32("roster version"), r.hash32("roster hash")
-        front = cls(fingerprint, version, roster, r.u64("issued at"), r.u64("expires at"))
-        r.take(32, "order nonce")
+        issued_at, expires_at = r.u64("issued at"), r.u64("expires at")
+        front = cls(fingerprint, version, roster, issued_at, expires_at, r.take(32, "order nonce"))
         r.hash32("predecessor")
         return front
+
+    def states_refresh(self) -> bool:
+        """Whether the nonce makes a schedule of versions refresh the versions that it creates."""
+        every, until = int.from_bytes(self.nonce[6:10], "big"), int.from_bytes(self.nonce[10:18], "big")
+        return (
+            self.nonce.startswith(b"QRFR\x00\x01")
+            and 10 <= every <= 366 * 86_400
+            and self.issued_at < until <= self.issued_at + MAX_SCHEDULE
+        )
 
     def check(self, cluster: Cluster, signed: Signed) -> Roster:
         """Checks the order's lifetime and its `m` operators' signatures. Returns its roster."""
@@ -202,6 +214,7 @@ def verify_order(cluster: Cluster, signed: Signed) -> VerifiedOrder:
         rule = latest_grant <= issued_at + MAX_GRANT_LIFE or "a grant lasts at most ten years"
     elif action == 9:
         terms, rule = _read_rotation(r, issued_at)
+        terms = replace(terms, refreshes=front.states_refresh())
     else:
         raise OrderError(
             f"expected an order that makes an epoch (action 1, 4, 6, 8 or 9), got action {action}"

@@ -14,7 +14,7 @@ use crate::{
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Cluster, EpochPublic, Format, KeyRecord, NodeIndex, SignedOrder, VerifiedEpoch, VerifiedKey,
-    VerifiedOrder,
+    VerifiedOrder, schedule,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -120,10 +120,12 @@ impl Conductor {
         descent: Descent,
         pace: Pace,
     ) -> Result<Self, Fault> {
-        let to = order.reshare().ok_or(Fault::WrongAction)?;
-        let first = to.first_number;
-        let version = to.version;
+        if order.reshare().is_none() && schedule::refresh_of_new_versions(order.order()).is_none() {
+            return Err(Fault::WrongAction);
+        }
         let (birth, parent) = verify(&cluster, &descent)?;
+        let version = birth.public().version;
+        let first = order.terms_of(version).ok_or(Fault::Parent)?.first_number;
         // Valid records are not enough: both must be of the key that the order moves.
         if !matches_order(&birth, &order) || !birth.has(&parent) {
             return Err(Fault::Parent);
@@ -182,7 +184,9 @@ impl Conductor {
             // A genesis epoch is of no interest: the version already has its birth certificate.
             Some(c) if c.certificate.public.parent.is_some() => {
                 let order = c.verify(&self.cluster).map_err(|e| bad_answer(step, e))?;
-                if c.active.node != node || !same_key(&c.certificate.public, &self.order) {
+                let public = &c.certificate.public;
+                let is_same = public.version == self.version && same_key(public, &self.order);
+                if c.active.node != node || !is_same {
                     return Err(bad_answer(step, "it is about another key or node"));
                 }
                 Some((order, c))
@@ -429,10 +433,15 @@ fn survey(order: &VerifiedOrder, parent: &VerifiedEpoch) -> (Vec<u8>, BTreeSet<N
 }
 
 fn matches_order(birth: &VerifiedKey, order: &VerifiedOrder) -> bool {
-    same_key(birth.public(), order)
-        && order.terms().is_some_and(|t| t.public_key == Some(birth.public().public_key()))
+    match order.terms() {
+        Some(terms) => {
+            same_key(birth.public(), order) && terms.public_key == Some(birth.public().public_key())
+        }
+        // A schedule of versions refreshes only what it has created.
+        None => birth.order().hash() == order.hash(),
+    }
 }
 
 fn same_key(public: &EpochPublic, order: &VerifiedOrder) -> bool {
-    order.terms().is_some_and(|t| (&public.key, public.version) == (t.name, t.version))
+    order.terms_of(public.version).is_some_and(|terms| public.key == *terms.name)
 }

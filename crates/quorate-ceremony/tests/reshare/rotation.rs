@@ -355,3 +355,58 @@ fn certificate_delivers_its_schedule() {
     assert_eq!(world.state(5, 1).rotation.as_ref(), Some(schedule.signed()));
     assert_ne!(world.state(5, 1).head.as_ref(), Some(schedule.signed()));
 }
+
+/// A schedule that refreshes its versions every hour, and version 2 under it.
+fn refreshing(world: &mut World, key: &Key) -> (VerifiedOrder, Key) {
+    let mut draft = Order { action: Action::RotateKey(rotate()), ..world.draft(None, |_| {}) };
+    schedule::state_refresh(&mut draft, &schedule::for_new_versions(3600, START.plus(20 * HOUR)));
+    let order = VerifiedOrder::verify(&world.cluster, &sign(&draft, &[101, 103])).unwrap();
+    world.now = rotate().from;
+    let birth = born(bear(world, &order, 2));
+    (order, Key { newest: birth.clone(), birth, order: key.order.clone(), earlier: Vec::new() })
+}
+
+fn refresh(world: &mut World, order: &VerifiedOrder, key: &Key) -> Outcome {
+    let cluster = Arc::clone(&world.cluster);
+    let mut conductor = Conductor::again(cluster, order.clone(), key.descent(), PACE).unwrap();
+    world.run(&mut conductor, |_, _, _| None)
+}
+
+#[test]
+fn schedule_refreshes_its_versions_when_due() {
+    let mut world = World::new();
+    let key = Key::born(&mut world);
+    let (order, mut second) = refreshing(&mut world, &key);
+    // The second refresh comes after the end of the rotations.
+    for hours in [2, 12] {
+        assert_eq!(refusal(refresh(&mut world, &order, &second)), fault::NOT_DUE);
+        world.now = START.plus(hours * HOUR);
+        let before = second.newest.clone();
+        let outcome = refresh(&mut world, &order, &second);
+        second.moved(key.order.clone(), outcome);
+        second.is_whole(&world, &[1, 3, 5]);
+        assert!(share_of(&world, 1, &before).is_none(), "the old share is erased");
+        assert!(second.newest.verify(&world.cluster).is_err(), "it is no birth certificate");
+    }
+    world.now = START.plus(21 * HOUR);
+    assert_eq!(refusal(refresh(&mut world, &order, &second)), fault::NOT_DUE);
+}
+
+#[test]
+fn later_order_ends_refreshes_by_a_rotation() {
+    let mut world = World::new();
+    let key = Key::born(&mut world);
+    let (order, second) = refreshing(&mut world, &key);
+    let mut draft = second.draft(&world, &SAME);
+    let Action::Reshare(to) = &mut draft.action else { panic!() };
+    (to.newest, to.first_number) = (version(2), 7000);
+    let later = VerifiedOrder::verify(&world.cluster, &sign(&draft, &[101, 102])).unwrap();
+    // The order arrives, and its ceremony gets no further.
+    let lose_deals = |_: &mut World, ticket: &Ticket, _: &[u8]| {
+        (ticket.step == StepKind::Deal).then_some(Err(Failure::Unreachable))
+    };
+    let mut conductor = second.conductor(&world, &later);
+    failed(world.run(&mut conductor, lose_deals));
+    world.now = START.plus(3 * HOUR);
+    assert_eq!(refusal(refresh(&mut world, &order, &second)), fault::CHAIN);
+}

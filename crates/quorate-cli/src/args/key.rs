@@ -22,8 +22,9 @@ pub enum Key {
     /// Have the coordinators rotate a key at intervals (order)
     ///
     /// Each node checks by its own clock that a version is due. A manual rotation counts as one of
-    /// the scheduled versions. A roster change ends the schedule; --again renews it. A new schedule
-    /// for the same key replaces the old one.
+    /// the scheduled versions. The schedule waits if one of its nodes is removed or replaced; --again
+    /// renews it. A new schedule for the same key replaces the old one.
+    #[command(arg = super::refresh_every::arg())]
     ScheduleRotation(Box<KeyScheduleRotation>),
     /// Let a client or a group use all versions of a key (order)
     ///

@@ -95,6 +95,7 @@ pub(super) fn parse(
     let ineffective = ineffective(&matches);
     // These options have no field in `Cli`, so read them from the raw matches.
     session::set_journal(matches.get_one("journal").cloned());
+    super::refresh_every::keep(&matches);
     session::set_unproven(matches.get_flag("unproven"));
     roster_guard::read_option(&matches);
     let beyond = Beyond { process: legal::stated(&matches), seal: seal::stated(&matches)? };

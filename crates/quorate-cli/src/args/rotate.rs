@@ -37,7 +37,7 @@ pub struct KeyScheduleRotation {
     /// Days until the schedule ends
     #[arg(long, default_value_t = 366, value_parser = clap::value_parser!(u64).range(1..=3660))]
     pub days: u64,
-    /// Renew a schedule that a roster change ended, with its remaining dates, nodes and clients
+    /// Renew a schedule for today's nodes, with its remaining dates and clients
     #[arg(long, conflicts_with_all = [
         "from", "times", "days", "threshold", "committee", "allow_absent", "client", "grant_days",
     ])]

@@ -14,7 +14,7 @@ pub enum Share {
     RefreshPaced { args: Box<ShareRefresh>, pace: u16 },
     /// Move a key to other nodes or another threshold; the key stays the same (order)
     Reshare(Box<ShareReshare>),
-    /// Have the coordinators refresh shares at intervals (order)
+    /// Have the coordinators refresh the shares of every version at intervals (orders)
     Schedule(Box<ShareSchedule>),
     /// Replace a node's lost shares by refreshing all its keys (orders)
     Repair(Box<ShareRepair>),
@@ -66,8 +66,8 @@ pub struct ShareSchedule {
     /// Schedule all keys of the cluster
     #[arg(long)]
     pub all: bool,
-    /// Renew all refresh and rotation schedules that a roster change ended, for their remaining
-    /// time
+    /// Renew all schedules that wait for a removed or replaced node, and extend refresh schedules
+    /// to the versions that they leave out
     #[arg(long, conflicts_with_all = ["every", "times", "days"])]
     pub ended: bool,
     /// The interval: a number with s, m (minutes), h, d or w

@@ -3,7 +3,7 @@
 use super::{
     client::known_clients,
     key::{announce_creation, announce_rotation},
-    schedules::rotation::RotationStatus,
+    schedules::{follow_rotation, rotation::RotationStatus},
     share::change::nodes_of,
 };
 use crate::{
@@ -38,8 +38,7 @@ pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
     let heads = operator.heads(Some(&name)).await?;
     let chain = Chain::from_heads(&heads)?
         .ok_or_else(|| Failure::usage(format!("no order has made a key {name}")))?;
-    // This order becomes the head of the chain, and so ends a refresh schedule.
-    let schedule = heads.key_order.as_ref().and_then(|o| o.terms()?.repeat);
+    let schedule = follow_rotation::schedule(&operator, &newest, &heads);
     let version = next_version(&chain, newest.version(), args.past_failed)?;
     let grants = grants(&operator, &newest, &args.new.client, args.new.grant_days).await?;
     let roster = operator.cluster();
@@ -48,23 +47,24 @@ pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
     warn_of_ended_signing(&action, args.new.yes)?;
     warn_of_few_liars(&action, args.new.yes)?;
     match make(&operator, action, chain.head, &args.order).await? {
-        Fate::Written(text) => Ok(Report::new(text, json!({ "done": false }))),
+        Fate::Written(mut text) => {
+            text.extend(schedule.map(|_| format!("\n{}", follow_rotation::LATER)));
+            Ok(Report::new(text, json!({ "done": false })))
+        }
         Fate::Done(CarriedOut::Born(key)) => {
             // An access order overrides the grants in the version's order.
             let ordered = operator.client().access(name.as_str()).await?.order.is_some();
             let first = if ordered { announce_rotation(&key) } else { announce_creation(&key) };
             let mut lines = vec![first, remaining_use(&newest)];
             lines.extend(newcomers(&newest, key.create()).filter(|_| !ordered));
-            if schedule.is_some() {
-                lines.push(format!(
-                    "the schedule of its refreshes has ended: `quorate share schedule {name}`"
-                ));
-            }
+            let followed = follow_rotation::cover(&operator, &key, schedule, &args.new).await;
+            let is_left_out = matches!(followed, Some(Err(_)));
+            lines.extend(followed.map(|line| line.unwrap_or_else(|why| why)));
             let standing = RotationStatus::from_heads(&heads, Some(version));
             lines.extend(standing.iter().flat_map(|shown| shown.lines()));
             let json = json!({
                 "done": true, "name": name.as_str(), "version": key.create().version.get(),
-                "before": newest.version().get(), "schedule_ended": schedule.is_some(),
+                "before": newest.version().get(), "schedule_ended": is_left_out,
             });
             Ok(Report::new(lines.join("\n"), json))
         }

@@ -4,18 +4,17 @@ use super::{
     rotate::{compose, grants},
     schedules::{
         renew,
-        rotation::{RotationStatus, Times, schedule},
+        rotation::{Rotation, RotationStatus, Times, schedule},
     },
 };
 use crate::{
-    args::{Global, KeyScheduleRotation},
+    args::{Global, KeyScheduleRotation, refresh_every},
     compose::first_number,
     failure::Failure,
     ordering::{
         Fate,
         chain::Chain,
         checks::{warn_of_ended_signing, warn_of_few_liars},
-        make,
     },
     output::{Report, count},
     prompt::confirmed,
@@ -27,6 +26,7 @@ use quorate_client::{CarriedOut, Heads, Key, Operator};
 use quorate_types::{
     Action, CreateKey, Grant, KeyName, KeyVersion, Millis, RotateKey, VerifiedOrder,
     order::{MAX_GRANT_LIFE, MAX_VERSIONS},
+    schedule::for_new_versions,
 };
 use serde_json::json;
 
@@ -42,30 +42,35 @@ pub async fn run(global: &Global, args: &KeyScheduleRotation) -> Result<Report, 
         return Err(Failure::usage(format!("no order has made a key {name}")));
     };
     let before = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
-    let (rotate, newest) = match args.every {
+    let (rotation, newest) = match args.every {
         // `--every` orders a new schedule, and `--again` renews an earlier one.
         Some(every) => {
             let newest = operator.key_in_force(&name).await?;
             let times = Times::from_args(args, every, now());
             confirm_short(args, every)?;
             let rotate = order(&operator, &newest, &chain, &heads, &times, args).await?;
-            (rotate, Some(newest.version()))
+            // The refreshes last for all of `--days`, even if `--times` ends the rotations earlier.
+            let refresh = refresh_every().map(|every| for_new_versions(every, times.until));
+            (Rotation { rotate, refresh }, Some(newest.version()))
         }
         None if args.again => {
-            let (rotate, newest) = renew::order(&operator, &name).await?;
-            (rotate, Some(newest))
+            let (rotation, newest) = renew::order(&operator, &name).await?;
+            (rotation, Some(newest))
         }
         // Without `--every` and `--again`, the command is `--end`.
-        None => (end(&name, before, first_number(&heads))?, None),
+        None => {
+            (Rotation { rotate: end(&name, before, first_number(&heads))?, refresh: None }, None)
+        }
     };
-    let action = Action::RotateKey(rotate.clone());
+    let action = Action::RotateKey(rotation.rotate.clone());
     warn_of_ended_signing(&action, args.new.yes)?;
     warn_of_few_liars(&action, args.new.yes)?;
     // Rotation schedules have their own chain, so this order does not end a refresh schedule.
-    match make(&operator, action, heads.rotation, &args.order).await? {
+    match rotation.give(&operator, heads.rotation, &args.order).await? {
         Fate::Written(text) => Ok(Report::new(text, json!({ "done": false }))),
         Fate::Done(CarriedOut::Applied) => {
-            let shown = RotationStatus { rotate, newest, waits: None };
+            let Rotation { rotate, refresh } = rotation;
+            let shown = RotationStatus { rotate, newest, refresh, waits: None };
             let mut json = shown.json();
             json["done"] = json!(true);
             Ok(Report::new(shown.lines().join("\n"), json))
@@ -255,6 +260,7 @@ mod tests {
         let shown = |newest| RotationStatus {
             rotate: rotate.clone(),
             newest: KeyVersion::new(newest),
+            refresh: None,
             waits: None,
         };
         let lines = shown(3).lines();
@@ -265,7 +271,13 @@ mod tests {
         assert!(lines[1].contains("version 5 is the last one"), "{lines:?}");
         assert_eq!(shown(3).json()["next_version"], 4);
         assert!(shown(5).lines()[0].contains("no further version"));
-        let waits = RotationStatus { waits: Some(1), ..shown(3) };
-        assert!(waits.lines()[2].contains("IT WAITS"), "{:?}", waits.lines());
+        assert!(lines[2].contains("no refresh schedule covers the versions to come"), "{lines:?}");
+        let retired = vec![NodeIndex::new(3).unwrap()];
+        let waits = RotationStatus { waits: Some((1, retired)), ..shown(3) };
+        assert!(
+            waits.lines()[2].contains("IT WAITS, because node 3 is retired"),
+            "{:?}",
+            waits.lines()
+        );
     }
 }

@@ -68,7 +68,7 @@ pub(crate) async fn refresh_once(operator: &Operator, name: &KeyName) -> Result<
     }
 }
 
-/// Orders a refresh schedule, or renews the ended ones.
+/// Orders a refresh schedule for every version, or closes the gaps of the existing ones.
 ///
 /// # Errors
 /// As [`refresh`].

@@ -2,7 +2,8 @@
 
 use quorate_client::{Error, Operator, PublicKey};
 use quorate_types::{
-    Action, KeyName, KeyVersion, Millis, Order, PartyName, Terms, VerifiedOrder, fork::fallen,
+    Action, KeyName, KeyVersion, Millis, Order, PartyName, Roster, Terms, VerifiedOrder,
+    fork::fallen, schedule::retired,
 };
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ pub(super) struct Orders {
     clients: BTreeMap<PublicKey, PartyName>,
     /// The newest order that moves each key version.
     pub(super) reshares: BTreeMap<(KeyName, KeyVersion), Order>,
-    /// The newest order of each chain that can hold a schedule, by key and kind of schedule.
-    heads: BTreeMap<(KeyName, &'static str), Order>,
+    /// The newest order of each key's schedule of versions.
+    rotations: BTreeMap<KeyName, Order>,
 }
 
 /// A standing order.
@@ -20,8 +21,8 @@ pub(super) struct Schedule<'a> {
     pub(super) key: &'a KeyName,
     pub(super) kind: &'static str,
     pub(super) until: Millis,
-    /// The roster under which it was given. The next one ends it.
-    pub(super) roster_version: u32,
+    /// Whether a member of its committee is retired.
+    pub(super) waits: bool,
 }
 
 impl Orders {
@@ -49,17 +50,11 @@ impl Orders {
             }
             Action::Reshare(reshare) => {
                 self.reshares.insert((reshare.name.clone(), reshare.version), order.clone());
-                self.heads.insert((reshare.name.clone(), REFRESH), order.clone());
             }
             Action::RotateKey(rotate) => {
-                self.heads.insert((rotate.name().clone(), ROTATION), order.clone());
+                self.rotations.insert(rotate.name().clone(), order.clone());
             }
-            // A new version is a newer order in the key's chain, which ends a schedule of refreshes.
-            action => {
-                if let Some(create) = action.create_key() {
-                    self.heads.remove(&(create.name.clone(), REFRESH));
-                }
-            }
+            _ => {}
         }
     }
 
@@ -67,8 +62,10 @@ impl Orders {
         self.clients.get(client).map(PartyName::as_str)
     }
 
-    pub(super) fn schedules(&self) -> impl Iterator<Item = Schedule<'_>> {
-        self.heads.iter().filter_map(|((key, kind), order)| {
+    pub(super) fn schedules(&self, roster: &Roster) -> impl Iterator<Item = Schedule<'_>> {
+        let refreshes = self.reshares.iter().map(|((key, _), order)| (key, REFRESH, order));
+        let rotations = self.rotations.iter().map(|(key, order)| (key, ROTATION, order));
+        refreshes.chain(rotations).filter_map(move |(key, kind, order)| {
             let until = match &order.action {
                 Action::Reshare(reshare) => reshare.repeat?.until,
                 Action::RotateKey(rotate) if rotate.times > 0 => {
@@ -77,7 +74,7 @@ impl Orders {
                 }
                 _ => return None,
             };
-            Some(Schedule { key, kind, until, roster_version: order.roster_version })
+            Some(Schedule { key, kind, until, waits: !retired(order, roster).is_empty() })
         })
     }
 }

@@ -16,10 +16,11 @@ pub(super) fn json(sources: &Sources) -> Value {
     let roster = cluster.roster();
     let keys = sources.keys.value().unwrap_or_default();
     let orders = sources.orders.value().unwrap_or_default();
-    // A schedule runs only under the roster version that it was ordered under.
-    let (running, ended): (Vec<_>, Vec<_>) = (orders.schedules())
+    let (mut ended, running): (Vec<_>, Vec<_>) = (orders.schedules(roster))
         .filter(|schedule| schedule.until > now() && keys::find(&keys, schedule.key).is_some())
-        .partition(|schedule| schedule.roster_version == roster.version);
+        .partition(|schedule| schedule.waits);
+    // Each version of a key has a refresh schedule of its own.
+    ended.dedup_by_key(|schedule| (schedule.key, schedule.kind));
     let found = findings(Known {
         nodes: &sources.nodes.value().unwrap_or_default(),
         keys: &keys,
@@ -94,6 +95,7 @@ fn endings(
     // A deletion cannot be undone, so it shows however far away it is.
     ends.retain(|(at, kind, _)| *at < horizon.0 || *kind == "deletion");
     ends.sort_unstable();
+    ends.dedup();
     let rows = ends.iter().take(SHOWN_ENDINGS);
     let rows =
         rows.map(|(at, kind, subject)| json!({ "at": at, "kind": kind, "subject": subject }));

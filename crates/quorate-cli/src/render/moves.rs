@@ -21,7 +21,7 @@ pub enum Before {
         epoch: u64,
         /// The nodes that hold the current shares.
         committee: Committee,
-        /// The refresh schedule in the epoch's order, which any newer order replaces.
+        /// The refresh schedule in the epoch's order, which a newer order about the version replaces.
         repeat: Option<Repeat>,
         /// If the data comes from this home's pins: the reason why no node confirmed it.
         seen_last: Option<String>,
@@ -53,7 +53,7 @@ impl Before {
             return Self::CarriedOut { epoch };
         }
         let committee = public.committee.clone();
-        let repeat = key.epoch().terms().repeat;
+        let repeat = quorate_types::schedule::refresh(key.epoch().order().order(), public.version);
         Self::InForce { epoch, committee, repeat, seen_last: None }
     }
 
@@ -211,12 +211,9 @@ fn schedule(to: &Reshare, before: Option<&Before>) -> Option<String> {
         ));
     }
     let Some(Before::InForce { repeat: Some(ended), .. }) = before else { return None };
-    // An order for an older version is followed by one for the newest, which has the schedule.
-    (to.version == to.newest).then(|| {
-        let every = span(ended.every);
-        let until = time(ended.until);
-        format!("  ENDS          the schedule: again every {every} until {until}")
-    })
+    let every = span(ended.every);
+    let until = time(ended.until);
+    Some(format!("  ENDS          the schedule: again every {every} until {until}"))
 }
 
 fn with_departed(roster: &Roster, departed: &[&NodeEntry]) -> Roster {

@@ -54,7 +54,7 @@ fn describe_order(
         Action::SetKeyState(state) => key_state(state),
         Action::ImportKey(import) => import_key(import, roster, order.issued_at),
         Action::ExportKey(export) => export_key(export),
-        Action::RotateKey(rotate) => rotate_key(rotate, roster, order.issued_at),
+        Action::RotateKey(rotate) => rotate_key(rotate, roster, order),
         Action::ResolveFork(fork) => resolve_fork(fork),
         Action::SetAccess(set) => access::order(set, now()),
         Action::SetGroup(group) => access::group_order(group),
@@ -208,7 +208,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
 }
 
 /// Describes a rotation schedule: the parameters of its versions, and their dates.
-fn rotate_key(rotate: &RotateKey, roster: &Roster, issued_at: Millis) -> (Vec<String>, Value) {
+fn rotate_key(rotate: &RotateKey, roster: &Roster, order: &Order) -> (Vec<String>, Value) {
     let name = rotate.name();
     // Zero rotations encode the end of a schedule; the other fields then do not matter.
     if rotate.times == 0 {
@@ -216,7 +216,7 @@ fn rotate_key(rotate: &RotateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         return (lines, json!({ "action": "end-rotation", "name": name.as_str() }));
     }
     // Every scheduled version is a creation, so reuse that text under another headline.
-    let (mut lines, mut json) = create_key(&rotate.create, roster, issued_at);
+    let (mut lines, mut json) = create_key(&rotate.create, roster, order.issued_at);
     let first = rotate.create.version;
     let last = rotate.last_in_time();
     lines[0] = match last {
@@ -233,6 +233,13 @@ fn rotate_key(rotate: &RotateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         dates.push(format!("  version {last:<6}is due {}, and is the last", due(last)));
     }
     dates.push(format!("  ends          {}", time(rotate.until)));
+    if let Some(repeat) = quorate_types::schedule::refresh_of_new_versions(order) {
+        let (every, until) = (span(repeat.every), time(repeat.until));
+        dates.push(format!("  REFRESHES     each of them every {every} until {until}"));
+        dates.push("                earlier releases cannot use a version after that".into());
+        json["refresh_every"] = json!(repeat.every);
+        json["refresh_until"] = json!(repeat.until.0);
+    }
     // The empty range inserts the dates below the headline, and removes nothing.
     lines.splice(1..1, dates);
     lines.push("  can use each of them, at the least:".into());

@@ -5,7 +5,7 @@ use crate::{export::SealedShares, import::ImportError, statements::Statements};
 use quorate_quorum::authority;
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, array32, bounded,
-    v1::{self, orders_client::OrdersClient},
+    v1::{self, orders_client::OrdersClient, schedules_client::SchedulesClient},
 };
 use quorate_types::{
     Format, Hash, KeyName, NodeIndex, SealedShare, SignedOrder, SignedRoster, VerifiedOrder,
@@ -160,6 +160,16 @@ impl OrdersApi {
         })?;
         let page = within(deadline, self.client().list(request)).await?;
         Ok((page.orders, page.next))
+    }
+
+    /// Fetches one page of schedules.
+    pub(crate) async fn schedules(
+        &self,
+        request: v1::ListSchedulesRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ListSchedulesResponse, Fault> {
+        let mut party = bounded!(SchedulesClient::new(self.channel.clone()), MAX_CEREMONY_BYTES);
+        within(deadline, party.list(deadline.request(request)?)).await
     }
 
     /// Delivers rosters. Returns the party's newest version, and the nodes that lack it.

@@ -1,6 +1,6 @@
 //! Tracks the schedules that are overdue, for the log, the metrics and the nodes' status.
 
-use super::Schedules;
+use super::{Schedules, Slot, first_number};
 use crate::{
     conduct::ScheduleFailure,
     lock::lock,
@@ -9,7 +9,7 @@ use crate::{
 };
 use quorate_ceremony::fault::DESTROYED;
 use quorate_rpc::Deadline;
-use quorate_types::{Millis, NodeIndex, Repeat, VerifiedOrder};
+use quorate_types::{KeyVersion, Millis, NodeIndex, Repeat, VerifiedOrder};
 
 /// The phrase in the status of a node that an overdue schedule waits for. It names no key, because
 /// every client may read the status.
@@ -37,50 +37,52 @@ impl Delay {
 impl State {
     /// Returns, for each overdue schedule, the nodes that it waits for.
     pub(crate) fn overdue_schedules(&self) -> Vec<Vec<NodeIndex>> {
-        let roster = self.cluster().roster().version;
         let schedules = lock(&self.schedules.0);
-        // A schedule ends at its date, and with the roster that it was ordered under.
-        let running = schedules
-            .values()
-            .filter(|s| now() <= s.until && s.order.order().roster_version == roster);
+        let running = schedules.values().filter(|standing| now() <= standing.until);
         running.filter_map(|standing| standing.delay.waits_for.clone()).collect()
     }
 
     /// Records an attempt at a scheduled refresh, at the monotonic time `at`.
     pub(super) async fn note_refresh(
         &self,
+        slot: &Slot,
         order: &VerifiedOrder,
         repeat: &Repeat,
         failure: Option<&ScheduleFailure>,
         at: Millis,
     ) {
-        let Some(terms) = order.terms() else { return };
         // Refusals alone prove nothing: another coordinator may be the first at every refresh.
         let deadline = Deadline::after(timing::LOOKUP_TIMEOUT);
-        let record = self.fresh_record(terms.name, terms.version.get(), deadline).await;
+        let record =
+            self.fresh_record(&slot.key, slot.version.map_or(0, KeyVersion::get), deadline).await;
         // A failed look-up gives 0, which never counts as progress.
         let number = record.map_or(0, |known| known.public().epoch.number);
-        let age = self.schedules.with_delay(order, |delay| delay.epoch_age(number, at));
+        let age = self.schedules.with_delay(slot, order, |delay| delay.epoch_age(number, at));
         let patience = u64::from(repeat.every) * 1000 + timing::SCHEDULE_SLACK_MILLIS;
         // A schedule without epoch numbers left has ended, and is not late.
         let is_used_up =
-            number.saturating_add(1) >= terms.first_number.saturating_add(repeat.times.into());
+            number.saturating_add(1) >= first_number(order).saturating_add(repeat.times.into());
         let is_late = !is_used_up && age.is_some_and(|age| age > patience);
-        self.schedules.set_overdue(order, failure.filter(|_| is_late));
+        self.schedules.set_overdue(slot, order, failure.filter(|_| is_late));
     }
 }
 
 impl Schedules {
     /// Marks a schedule as overdue because of `failure`, or as on time.
-    pub(super) fn set_overdue(&self, order: &VerifiedOrder, failure: Option<&ScheduleFailure>) {
+    pub(super) fn set_overdue(
+        &self,
+        slot: &Slot,
+        order: &VerifiedOrder,
+        failure: Option<&ScheduleFailure>,
+    ) {
         // A destroyed key fails every attempt, but nobody waits for its ceremony.
         let failure = failure.filter(|failure| failure.code != Some(DESTROYED));
-        self.with_delay(order, |delay| {
+        self.with_delay(slot, order, |delay| {
             if let Some(failure) = failure
                 && delay.waits_for.is_none()
             {
-                let key = order.order().chain().and_then(|c| c.key().map(ToString::to_string));
-                tracing::warn!(key, why = failure.text, "a scheduled ceremony is overdue");
+                let (key, version) = (slot.key.as_str(), slot.version.map(KeyVersion::get));
+                tracing::warn!(key, version, why = failure.text, "a scheduled ceremony is overdue");
             }
             delay.waits_for = failure.map(|failure| failure.nodes.clone());
         });
@@ -89,11 +91,12 @@ impl Schedules {
     /// Updates an order's progress, unless a newer order has replaced it.
     fn with_delay<T>(
         &self,
+        slot: &Slot,
         order: &VerifiedOrder,
         update: impl FnOnce(&mut Delay) -> T,
     ) -> Option<T> {
         let mut schedules = lock(&self.0);
-        let standing = schedules.get_mut(&order.order().chain()?)?;
+        let standing = schedules.get_mut(slot)?;
         (standing.order.hash() == order.hash()).then(|| update(&mut standing.delay))
     }
 }
@@ -118,9 +121,11 @@ mod tests {
             until: NEVER,
             next: Next { at: NEVER, past: 0 },
             found: now(),
+            seen: Millis(0),
             delay: Delay::default(),
         };
-        lock(&state.schedules.0).insert(order.order().chain().unwrap(), standing);
+        let slot = Slot::from_order(&order).unwrap();
+        lock(&state.schedules.0).insert(slot.clone(), standing);
         let failure =
             ScheduleFailure { code: None, burnt: false, text: String::new(), nodes: vec![node(2)] };
         for (day, times, failure, overdue) in [
@@ -132,7 +137,7 @@ mod tests {
             (2, 1, Some(&failure), false),
         ] {
             let repeat = Repeat { every: 86_400, times, until: NEVER };
-            state.note_refresh(&order, &repeat, failure, Millis(day * Millis::DAY)).await;
+            state.note_refresh(&slot, &order, &repeat, failure, Millis(day * Millis::DAY)).await;
             let metrics = crate::observe::scrape(&state);
             assert_eq!(metrics.contains("schedules_overdue 1"), overdue, "day {day}");
             let health = state.node_health(Deadline::after(timing::REQUEST_TIMEOUT)).await;

@@ -13,7 +13,8 @@ use quorate_rpc::{
         cosigning_server::CosigningServer, custody_server::CustodyServer,
         epochs_server::EpochsServer, log_server::LogServer, lookups_server::LookupsServer,
         node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
-        rounds_server::RoundsServer, shares_server::SharesServer, uses_server::UsesServer,
+        rounds_server::RoundsServer, schedules_server::SchedulesServer,
+        shares_server::SharesServer, uses_server::UsesServer,
     },
 };
 use std::sync::Arc;
@@ -76,6 +77,7 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(ceremony, bounded!(AuthorityServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(ChainsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
+        .add_service(ceremony, bounded!(SchedulesServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(
             searches,

@@ -2,7 +2,7 @@
 
 use super::{
     Read, RecordError, attempt_key, epochs, get, head, head_order, named, newest, order, put_order,
-    record, tag, version_key, versions_prefix,
+    record, schedules, tag, version_key, versions_prefix,
 };
 use quorate_ceremony::{Attempt, Change, Changes, Request, SecretKind, Subject, VersionState};
 use quorate_crypto::{SecretScalar, group::Group};
@@ -29,6 +29,14 @@ pub(crate) fn load_for_step(
     subject: &Subject,
     request: &Request,
 ) -> Read<VersionState> {
+    let mut state = load_for_kind(store, subject, request)?;
+    if let Some(head) = schedules::head_for_step(store, subject, request, &state)? {
+        state.head = Some(head);
+    }
+    Ok(state)
+}
+
+fn load_for_kind(store: &dyn Store, subject: &Subject, request: &Request) -> Read<VersionState> {
     match request {
         Request::Deal(_) => load_state(store, subject),
         // The ceremony key opens the shares that were dealt to this node.

@@ -152,3 +152,32 @@ fn unordered_version_is_refused_despite_all_signatures() {
     let (_, end) = given(RotateKey { times: 0, ..rotate_key() });
     assert_eq!(what(born(&end, 2, |_| {})), "action");
 }
+
+#[test]
+fn schedule_refreshes_only_its_own_versions() {
+    let (cluster, plain) = given(rotate_key());
+    let marked = |every| {
+        let mut draft = plain.order().clone();
+        let until = draft.issued_at.plus(Millis::DAY);
+        schedule::state_refresh(&mut draft, &schedule::for_new_versions(every, until));
+        VerifiedOrder::verify(&cluster, &sign_order(&draft, &[101, 103])).unwrap()
+    };
+    let refreshed = |order: &VerifiedOrder| {
+        let record = born(order, 3, |p| {
+            p.parent = Some(p.epoch);
+            p.epoch.number += 1;
+        });
+        record.verify_epoch(&cluster)
+    };
+    let birth = |order: &VerifiedOrder| born(order, 3, |_| {}).verify(&cluster).unwrap();
+    let order = marked(3600);
+    assert_eq!(order.order().nonce[..10], *b"QRFR\x00\x01\x00\x00\x0e\x10");
+    let epoch = refreshed(&order).unwrap();
+    assert!(birth(&order).includes(&epoch) && !epoch.terms().is_birth());
+    assert_eq!(birth(&plain).public().public_key(), epoch.public().public_key());
+    assert!(!birth(&plain).includes(&epoch), "another order has created the version");
+    assert_eq!(epoch.into_birth(), Err(CertificateError::NotAsOrdered { what: "action" }));
+    for order in [&plain, &marked(9)] {
+        assert_eq!(refreshed(order), Err(CertificateError::NotAsOrdered { what: "parent epoch" }));
+    }
+}

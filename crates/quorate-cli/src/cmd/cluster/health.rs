@@ -43,7 +43,7 @@ impl Health {
             operator.client().canaries(),
             operator.silent_coordinators(),
             operator.listed_keys_where(&no_filter, "", MAX_KEYS),
-            schedules::ended(operator),
+            schedules::gaps(operator, quorate_client::operator::ScheduleScope::FirstGaps),
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
         );
@@ -63,8 +63,8 @@ impl Health {
             gaps.push(format!("{MAX_KEYS} keys were examined; for all, run quorate share status"));
         }
         let ended = match ended {
-            // A client may never read orders, and its checks must still be able to pass.
-            Err(error) if error.is_denied() => {
+            // A client may never list them, and its checks must still be able to pass.
+            Err(error) if schedules::cannot_list(&error) => {
                 gaps.push(format!("could not check for ended schedules: {error}"));
                 Vec::new()
             }

@@ -48,7 +48,7 @@ pub(super) fn seen_last(home: &Home, to: &Reshare, hash: &Hash, why: &str) -> Be
     Before::InForce {
         epoch: number,
         committee: epoch.public().committee.clone(),
-        repeat: epoch.terms().repeat,
+        repeat: quorate_types::schedule::refresh(epoch.order().order(), to.version),
         seen_last: Some(why.to_owned()),
     }
 }

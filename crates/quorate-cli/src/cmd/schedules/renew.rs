@@ -1,8 +1,8 @@
-//! Renews the rotation schedules that a roster change ended.
+//! Renews the schedules that wait for a move, and extends schedules to the versions that they leave out.
 
 use super::{
-    RotationSchedule,
-    rotation::{Times, schedule},
+    is_gap,
+    rotation::{Rotation, Times, schedule},
 };
 use crate::{
     args::{NewVersion, OrderOut, ShareSchedule},
@@ -15,13 +15,23 @@ use crate::{
     },
     compose::first_number,
     failure::Failure,
-    ordering::{Fate, checks::warn_of_few_liars, make},
+    ordering::{Fate, checks::warn_of_few_liars},
     output::Report,
     time::now,
 };
-use quorate_client::Operator;
-use quorate_types::{Action, Grant, KeyName, KeyVersion, Roster, RotateKey};
+use quorate_client::{
+    Operator,
+    operator::{ListedSchedule, ScheduleScope},
+};
+use quorate_types::{
+    Action, Grant, KeyName, KeyVersion, Repeat, Roster, RotateKey,
+    schedule::{refresh, refresh_of_new_versions},
+};
 use serde_json::json;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The schedule that each version gets, by key.
+pub(crate) type Renewals = BTreeMap<KeyName, BTreeMap<KeyVersion, Repeat>>;
 
 /// Builds the order that renews a schedule, with its remaining dates, nodes and clients. Also
 /// returns the newest version.
@@ -31,7 +41,7 @@ use serde_json::json;
 pub(crate) async fn order(
     operator: &Operator,
     name: &KeyName,
-) -> Result<(RotateKey, KeyVersion), Failure> {
+) -> Result<(Rotation, KeyVersion), Failure> {
     let heads = operator.heads(Some(name)).await?;
     let over = || Failure::usage(format!("{name} has no schedule of versions to renew"));
     let schedule_order = heads.rotation_order.as_ref().ok_or_else(over)?;
@@ -60,7 +70,9 @@ pub(crate) async fn order(
     let cluster = operator.cluster();
     let new = as_before(before, cluster.roster())?;
     let create = compose(cluster.roster(), &newest, next, first_number(&heads), grants, &new)?;
-    Ok((schedule(create, &times, before.last())?, newest.version()))
+    let rotate = schedule(create, &times, before.last())?;
+    let refresh = refresh_of_new_versions(schedule_order.order()).filter(|r| now < r.until);
+    Ok((Rotation { rotate, refresh }, newest.version()))
 }
 
 /// The old schedule's parameters, without the nodes that have left.
@@ -84,7 +96,7 @@ fn as_before(before: &RotateKey, roster: &Roster) -> Result<NewVersion, Failure>
     })
 }
 
-/// Renews all refresh and rotation schedules that a roster change ended.
+/// Closes the gaps of all refresh and rotation schedules.
 ///
 /// # Errors
 /// Fails if any renewal fails. Running the command again retries those.
@@ -92,8 +104,10 @@ pub(crate) async fn with_refreshes(
     operator: Operator,
     args: &ShareSchedule,
 ) -> Result<Report, Failure> {
+    let listed = operator.schedules(ScheduleScope::Gaps).await?;
+    let change = Change::Again(Arc::new(renewals(&listed, operator.cluster().roster())));
     // Rotation schedules first. Their lines are appended to the report on refreshes.
-    let (versions, failed) = renew_all(&operator, &args.how.order).await?;
+    let (versions, failed) = renew_all(&operator, &listed, &args.how.order).await;
     let mut lines: Vec<String> =
         failed.iter().map(|(key, failure)| format!("versions of {key}: {failure}")).collect();
     if versions > 0 {
@@ -109,7 +123,7 @@ pub(crate) async fn with_refreshes(
     let worst = failed.iter().map(|(_, failure)| failure.code).max();
     let with_rotations = |text: &str| [&[text.to_owned()], &lines[..]].concat().join("\n");
     // Refresh schedules are renewed even if some rotation schedules failed.
-    match (move_keys(operator, &args.many, &args.how, Change::Again).await, worst) {
+    match (move_keys(operator, &args.many, &args.how, change).await, worst) {
         (Err(failure), _) => {
             Err(Failure::with_code(failure.code, with_rotations(&failure.to_string())))
         }
@@ -122,33 +136,44 @@ pub(crate) async fn with_refreshes(
     }
 }
 
-/// Renews every ended rotation schedule. Returns the number of successes, and the failures.
-///
-/// # Errors
-/// Fails if orders cannot be read.
+/// A version that waits keeps its own schedule. One that is left out gets that of the newest
+/// version that has one.
+fn renewals(listed: &[ListedSchedule], roster: &Roster) -> Renewals {
+    let own = |entry: &ListedSchedule| refresh(entry.order.as_ref()?.order(), entry.version?);
+    let of_key = |entries: &[ListedSchedule]| {
+        let newest = entries.iter().rev().find_map(own)?;
+        let gaps = entries.iter().filter(|entry| is_gap(entry, roster));
+        let versions =
+            gaps.filter_map(|entry| Some((entry.version?, own(entry).unwrap_or(newest))));
+        Some((entries.first()?.key.clone(), versions.collect()))
+    };
+    listed.chunk_by(|a, b| a.key == b.key).filter_map(of_key).collect()
+}
+
+/// Renews every rotation schedule that waits. Returns the number of successes, and the failures.
 async fn renew_all(
     operator: &Operator,
+    listed: &[ListedSchedule],
     out: &OrderOut,
-) -> Result<(usize, Vec<(KeyName, Failure)>), Failure> {
-    let orders = operator.orders().await?;
-    let keys = operator.keys().await?;
-    let ended = RotationSchedule::all(&orders, &keys, operator.cluster().roster());
+) -> (usize, Vec<(KeyName, Failure)>) {
+    let cluster = operator.cluster();
+    let waits =
+        |entry: &&ListedSchedule| entry.version.is_none() && is_gap(entry, cluster.roster());
     let mut renewed = 0;
     let mut failed = Vec::new();
-    for RotationSchedule { key, .. } in ended.into_iter().filter(|v| v.ended) {
-        match renew(operator, &key, out).await {
+    for ListedSchedule { key, .. } in listed.iter().filter(waits) {
+        match renew(operator, key, out).await {
             Ok(()) => renewed += 1,
-            Err(failure) => failed.push((key, failure)),
+            Err(failure) => failed.push((key.clone(), failure)),
         }
     }
-    Ok((renewed, failed))
+    (renewed, failed)
 }
 
 /// Renews one schedule of a batch, for which `--order-out` names a directory.
 async fn renew(operator: &Operator, key: &KeyName, out: &OrderOut) -> Result<(), Failure> {
-    let (rotate, _) = order(operator, key).await?;
-    let action = Action::RotateKey(rotate);
-    warn_of_few_liars(&action, true)?;
+    let (rotation, _) = order(operator, key).await?;
+    warn_of_few_liars(&Action::RotateKey(rotation.rotate.clone()), true)?;
     let mut file = out.order_out.clone();
     if let Some(dir) = &mut file {
         std::fs::create_dir_all(&*dir).map_err(|e| Failure::io(dir.display(), &e))?;
@@ -157,7 +182,7 @@ async fn renew(operator: &Operator, key: &KeyName, out: &OrderOut) -> Result<(),
     }
     let out = OrderOut { order_out: file, order_days: out.order_days };
     let head = operator.heads(Some(key)).await?.rotation;
-    match make(operator, action, head, &out).await? {
+    match rotation.give(operator, head, &out).await? {
         Fate::Written(_) | Fate::Done(_) => Ok(()),
     }
 }

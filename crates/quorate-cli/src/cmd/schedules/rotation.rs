@@ -1,14 +1,50 @@
 //! Computes and describes the rotation schedule of a key.
 
+use super::retired_text;
 use crate::{
-    args::{Global, KeyScheduleRotation, When},
+    args::{Global, KeyScheduleRotation, OrderOut, When},
     failure::Failure,
+    ordering::{Fate, carry_out, sign, signed},
     render, session,
     time::now,
 };
-use quorate_client::{Heads, Key};
-use quorate_types::{CreateKey, KeyVersion, Millis, RotateKey, order::MAX_VERSIONS};
+use quorate_client::{Heads, Key, Operator};
+use quorate_types::{
+    Action, CreateKey, Hash, KeyName, KeyVersion, Millis, NodeIndex, Repeat, Roster, RotateKey,
+    order::MAX_VERSIONS,
+    schedule::{refresh_of_new_versions, retired, state_refresh},
+};
 use serde_json::{Value, json};
+
+/// A schedule of versions, with the refresh schedule of the versions that it creates.
+pub(crate) struct Rotation {
+    pub(crate) rotate: RotateKey,
+    pub(crate) refresh: Option<Repeat>,
+}
+
+impl Rotation {
+    /// Signs the order that follows `head` in the key's rotation chain, and submits or writes it.
+    pub(crate) async fn give(
+        &self,
+        operator: &Operator,
+        head: Hash,
+        out: &OrderOut,
+    ) -> Result<Fate, Failure> {
+        let action = Action::RotateKey(self.rotate.clone());
+        let (mut order, mut signed) = signed(operator, action, head, out.order_days)?;
+        if let Some(repeat) = &self.refresh {
+            state_refresh(&mut order, repeat);
+            signed = sign(operator, &order)?;
+        }
+        carry_out(operator, &order, &signed, out, None).await
+    }
+}
+
+/// The command that renews a key's rotation schedule.
+pub(super) fn renewal_command(key: &KeyName, roster: &Roster) -> String {
+    let out = if roster.quorum > 1 { " --order-out FILE" } else { "" };
+    format!("quorate key schedule-rotation {key} --again{out}")
+}
 
 /// The timing of a rotation schedule.
 pub(crate) struct Times {
@@ -68,8 +104,10 @@ pub(crate) fn schedule(
 pub(crate) struct RotationStatus {
     pub(crate) rotate: RotateKey,
     pub(crate) newest: Option<KeyVersion>,
-    /// The schedule's roster version, if a newer roster has suspended it.
-    pub(crate) waits: Option<u32>,
+    /// The refresh schedule of the versions that it creates.
+    pub(crate) refresh: Option<Repeat>,
+    /// The schedule's roster version and its retired members, if it has any.
+    pub(crate) waits: Option<(u32, Vec<NodeIndex>)>,
 }
 
 impl RotationStatus {
@@ -82,14 +120,30 @@ impl RotationStatus {
     pub(crate) fn from_heads(heads: &Heads, newest: Option<KeyVersion>) -> Option<Self> {
         let order = heads.rotation_order.as_ref()?;
         let rotate = order.rotation().filter(|rotate| rotate.times > 0)?;
-        (now() <= rotate.until).then(|| Self { rotate: rotate.clone(), newest, waits: None })
+        let refresh = refresh_of_new_versions(order.order());
+        let status = Self { rotate: rotate.clone(), newest, refresh, waits: None };
+        (now() <= rotate.until).then_some(status)
     }
 
-    /// Marks the schedule as suspended if its roster is not version `newest`.
-    pub(crate) fn under(self, heads: &Heads, newest: u32) -> Self {
-        let order = heads.rotation_order.as_ref();
-        let order_roster = order.map(|order| order.order().roster_version);
-        Self { waits: order_roster.filter(|version| *version != newest), ..self }
+    /// Marks the schedule as waiting if it has versions to create for members that `roster` lacks.
+    pub(crate) fn under(self, heads: &Heads, roster: &Roster) -> Self {
+        let order = heads.rotation_order.as_ref().filter(|_| self.next().is_some());
+        let waits = order.map(|o| (o.order().roster_version, retired(o.order(), roster)));
+        Self { waits: waits.filter(|(_, retired)| !retired.is_empty()), ..self }
+    }
+
+    /// States whether the versions to come are refreshed, if there are any.
+    pub(crate) fn refresh_line(&self) -> Option<String> {
+        self.next().map(|_| match self.refresh {
+            Some(repeat) => format!(
+                "versions to come are refreshed every {} until {}",
+                render::span(repeat.every),
+                render::time(repeat.until)
+            ),
+            None => "no refresh schedule covers the versions to come: see --refresh-every of \
+                     `quorate key schedule-rotation`"
+                .into(),
+        })
     }
 
     /// The next version, with the time at which it is due.
@@ -119,13 +173,15 @@ impl RotationStatus {
             }
             _ => lines.push("schedule    no further version is due under it".into()),
         }
-        if let Some(given) = self.waits {
+        if let Some((_, retired)) = &self.waits {
             lines.push(format!(
-                "            IT WAITS: it was given under roster version {given}; give it again with \
-                 `quorate key schedule-rotation {} --again`",
+                "            IT WAITS, because {}; give it again with `quorate key \
+                 schedule-rotation {} --again`",
+                retired_text(retired),
                 rotate.name()
             ));
         }
+        lines.extend(self.refresh_line().map(|line| format!("            {line}")));
         lines
     }
 
@@ -138,7 +194,9 @@ impl RotationStatus {
             "next_version": next.map(|(version, _)| version.get()),
             "next_due": next.map(|(_, due)| due.0),
             "last_version": rotate.last_in_time().map(|version| version.get()),
-            "roster_version_of_old": self.waits,
+            "roster_version_of_old": self.waits.as_ref().map(|(version, _)| version),
+            "refresh_every": self.refresh.map(|repeat| repeat.every),
+            "refresh_until": self.refresh.map(|repeat| repeat.until.0),
         })
     }
 }
@@ -147,7 +205,8 @@ impl RotationStatus {
 pub(crate) async fn describe_rotation(global: &Global, key: &Key) -> Option<(Vec<String>, Value)> {
     let operator = session::operator(global).ok()?;
     let heads = operator.heads(Some(key.name())).await.ok()?;
-    let roster = operator.cluster().roster().version;
-    let shown = RotationStatus::from_heads(&heads, Some(key.version()))?.under(&heads, roster);
+    let cluster = operator.cluster();
+    let shown =
+        RotationStatus::from_heads(&heads, Some(key.version()))?.under(&heads, cluster.roster());
     Some((shown.lines(), shown.json()))
 }

@@ -1,19 +1,21 @@
 //! Turns a change of a key's committee into the action of an order.
 
 use crate::{
-    args::ShareHow, cmd::schedules::Schedule, compose, failure::Failure, ordering::chain::Chain,
+    args::ShareHow, cmd::schedules::renew::Renewals, compose, failure::Failure,
+    ordering::chain::Chain,
 };
-use quorate_client::{Heads, Key, Operator};
+use quorate_client::{Key, Operator};
 use quorate_quorum::holders::{Evidence, Holders, Obstacles};
-use quorate_types::{Action, Cluster, Committee, KeyName, NodeIndex, Repeat, Reshare, Roster};
+use quorate_types::{Action, Committee, KeyName, NodeIndex, Repeat, Reshare, Roster, schedule};
+use std::sync::Arc;
 
 /// The change that a command makes to a key's committee.
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
     Refresh,
     Schedule(Repeat),
-    /// Renew a schedule that a roster change ended.
-    Again,
+    /// Give these versions these schedules, and move them off retired nodes.
+    Again(Arc<Renewals>),
     To {
         committee: Vec<u16>,
         threshold: Option<u16>,
@@ -39,8 +41,7 @@ impl Change {
     ) -> Result<Option<(Vec<u16>, u16)>, Failure> {
         match self {
             Self::Follow => follow(roster, before),
-            // The roster that ended the schedule may also have removed members.
-            Self::Again => Ok(follow(roster, before)?.or_else(|| self.apply_to_indices(before))),
+            Self::Again(_) => Ok(follow(roster, before)?.or_else(|| self.apply_to_indices(before))),
             other => Ok(other.apply_to_indices(before)),
         }
     }
@@ -49,7 +50,7 @@ impl Change {
         let current_nodes = || before.indices().map(NodeIndex::get).collect::<Vec<_>>();
         let t = before.threshold().get();
         match self {
-            Self::Refresh | Self::Follow | Self::Again | Self::Schedule(_) => {
+            Self::Refresh | Self::Follow | Self::Again(_) | Self::Schedule(_) => {
                 Some((current_nodes(), t))
             }
             Self::To { committee, threshold } => {
@@ -105,11 +106,6 @@ fn members_left(roster: &Roster, committee: &Committee) -> Holders {
     Holders::new(committee.threshold().as_usize(), members, &Obstacles::NONE)
 }
 
-/// The schedule at the head of a key's chain.
-pub(crate) fn schedule_of(heads: &Heads, cluster: &Cluster) -> Option<Schedule> {
-    Schedule::from_order(heads.key_order.as_ref()?, None, cluster.roster())
-}
-
 /// Builds the reshare that applies a change; `None` if the change does not affect the key.
 pub(crate) fn action(
     roster: &Roster,
@@ -120,6 +116,18 @@ pub(crate) fn action(
 ) -> Result<Option<Action>, Failure> {
     let public = key.public();
     let terms = key.epoch().terms();
+    let repeat = match change {
+        Change::Schedule(repeat) => Some(*repeat),
+        Change::Again(renewals) => {
+            match renewals.get(&public.key).and_then(|versions| versions.get(&public.version)) {
+                Some(repeat) => Some(*repeat),
+                None => return Ok(None),
+            }
+        }
+        _ if how.end_schedule => None,
+        // This order supersedes the version's schedule, so it states it again.
+        _ => schedule::refresh(key.epoch().order().order(), public.version),
+    };
     let Some((nodes, threshold)) = change.apply(roster, &public.committee)? else {
         return Ok(None);
     };
@@ -138,11 +146,7 @@ pub(crate) fn action(
         q,
         first_number: chain.first_number,
         grace: how.grace,
-        repeat: match change {
-            Change::Schedule(repeat) => Some(*repeat),
-            // Only the newest version keeps its schedule. A rotation ended those of older ones.
-            _ => terms.repeat.filter(|_| !how.end_schedule && public.version == chain.newest),
-        },
+        repeat,
         // Risks that operators accepted for these nodes need no second consent.
         danger_concentrated: how.danger_concentrated
             || (terms.danger_concentrated && nodes_of(&public.committee) == nodes),
@@ -155,18 +159,13 @@ pub(crate) fn nodes_of(committee: &Committee) -> Vec<u16> {
     committee.indices().map(NodeIndex::get).collect()
 }
 
-/// The versions to move, in ascending order. The newest comes last so that its order, which carries
-/// the schedule, heads the chain.
+/// The versions to move, in ascending order. The newest comes last, because nodes of an earlier
+/// release follow only the schedule that heads the chain.
 pub(crate) async fn versions(
     operator: &Operator,
     name: &KeyName,
     wanted: Option<u32>,
-    change: &Change,
 ) -> Result<Vec<Key>, Failure> {
-    // A schedule refreshes the newest version only.
-    if wanted.is_none() && matches!(change, Change::Schedule(_) | Change::Again) {
-        return Ok(vec![operator.key_in_force(name).await?]);
-    }
     let mut versions = operator.versions_in_force(name).await?;
     let Some(wanted) = wanted else { return Ok(versions) };
     let Some(newest) = versions.last().cloned() else { return Ok(versions) };
@@ -174,15 +173,6 @@ pub(crate) async fn versions(
     if versions.is_empty() {
         let newest = newest.version();
         let text = format!("{name} has no version {wanted}; its newest is {newest}");
-        return Err(Failure::usage(text));
-    }
-    if newest.version().get() != wanted && newest.epoch().terms().repeat.is_some() {
-        // A schedule counts only while its order heads the chain.
-        let text = format!(
-            "an order for version {wanted} alone would end the schedule of version {}: leave \
-             --version out, and all versions move",
-            newest.version()
-        );
         return Err(Failure::usage(text));
     }
     Ok(versions)

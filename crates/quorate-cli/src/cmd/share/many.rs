@@ -1,11 +1,11 @@
 //! Moves the shares of many keys concurrently.
 
-use super::change::{Change, action, schedule_of, versions};
+use super::change::{Change, action, versions};
 use crate::{
     args::{Many, OrderOut, ShareHow},
     cmd::{
         pipeline::{self, Pacer},
-        schedules::{Ended, Schedule},
+        schedules::Schedule,
         unborn::existing_keys,
     },
     failure::{Failure, code},
@@ -230,11 +230,10 @@ impl Work {
     /// Waits for the key's turn, and moves its versions.
     async fn move_key(self: &Arc<Self>, name: &str) -> Result<KeyOutcome, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
-        let early = match self.how.change {
-            // Only the chain shows whether this change concerns the key.
-            Change::Again => None,
-            _ => Arc::clone(self).look_ahead(name.clone()).await,
-        };
+        if matches!(&self.how.change, Change::Again(renewals) if !renewals.contains_key(&name)) {
+            return Ok(KeyOutcome::default());
+        }
+        let early = Arc::clone(self).look_ahead(name.clone()).await;
         // Skipped keys take no turn, so a resumed run soon reaches the rest.
         let is_skipped = |key: &Key| self.how.skips(key.epoch().order());
         if early.as_ref().is_some_and(|versions| versions.iter().all(is_skipped)) {
@@ -248,27 +247,19 @@ impl Work {
             self.operator.heads(Some(&name)).await?
         };
         let Some(chain) = Chain::from_heads(&heads)? else { return Ok(KeyOutcome::default()) };
-        let schedule = schedule_of(&heads, &self.operator.cluster());
-        let roster_ended = |s: &Schedule| matches!(s.ended, Some(Ended::Roster(_)));
-        // A schedule that expired, or that operators ended on purpose, must stay ended.
-        if matches!(self.how.change, Change::Again) && !schedule.as_ref().is_some_and(roster_ended)
-        {
-            return Ok(KeyOutcome::default());
-        }
         let mut versions = match early {
             Some(early) if are_current(&early, &heads) => early,
-            _ => versions(&self.operator, &name, None, &self.how.change).await?,
+            _ => versions(&self.operator, &name, None).await?,
         };
         versions.retain(|key| !is_skipped(key));
-        self.move_versions(&name, &versions, chain, schedule).await
+        self.move_versions(&name, &versions, chain).await
     }
 
     /// Fetches and pins a key's versions. After a failure its turn tries again, and reports the cause.
     async fn look_ahead(self: Arc<Self>, name: KeyName) -> Option<Vec<Key>> {
         let runtime = Handle::current();
         // Pinning waits for the disk. On the runtime's threads that would stall the keys that move.
-        let fetch =
-            move || runtime.block_on(versions(&self.operator, &name, None, &self.how.change));
+        let fetch = move || runtime.block_on(versions(&self.operator, &name, None));
         spawn_blocking(fetch).await.ok()?.ok()
     }
 
@@ -283,7 +274,6 @@ impl Work {
         name: &KeyName,
         versions: &[Key],
         mut chain: Chain,
-        schedule: Option<Schedule>,
     ) -> Result<KeyOutcome, Failure> {
         let how = &self.how;
         let share_how = ShareHow {
@@ -296,7 +286,8 @@ impl Work {
             yes: true,
             order: OrderOut { order_out: None, order_days: how.days },
         };
-        let ends = schedule.filter(|s| how.end_schedule && s.ended.is_none());
+        let ends = Schedule::running(versions, self.operator.cluster().roster())
+            .filter(|_| how.end_schedule);
         let mut outcome = KeyOutcome::default();
         // The versions of a key share one chain, so they move one after the other.
         for (position, key) in versions.iter().enumerate() {
@@ -480,7 +471,9 @@ mod tests {
             let text = how(change, Some(0)).resume_advice(begun, now);
             assert!(text.contains("--skip-moved-within 13 "), "{text}");
         }
-        for change in [Change::Follow, Change::Again, Change::Drain { from: node, to: None }] {
+        for change in
+            [Change::Follow, Change::Again(Arc::default()), Change::Drain { from: node, to: None }]
+        {
             let text = how(change, None).resume_advice(begun, now);
             assert_eq!(text, "run the same command again to finish the rest");
         }

@@ -15,7 +15,7 @@ use crate::{
     render, session,
     time::now,
 };
-use quorate_client::{KeySummary, Operator};
+use quorate_client::{KeySummary, Operator, operator::ScheduleScope};
 use quorate_quorum::holders::Obstacles;
 use quorate_types::{NodeIndex, Roster};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ pub async fn run(global: &Global, args: &ShareStatus) -> Result<Report, Failure>
         lines.sort_by(|a, b| a.row[0].cmp(&b.row[0]));
     }
     let mut text = text(&counts, &lines, &behind(&keys, &obstacles), operator.cluster().roster());
-    let ended = schedules::ended(&operator).await;
+    let ended = schedules::gaps(&operator, ScheduleScope::Gaps).await;
     if let Err(error) = &ended {
         text.push_str(&format!("\ncould not check for ended schedules: {error}"));
     }

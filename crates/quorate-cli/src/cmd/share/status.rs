@@ -3,7 +3,7 @@
 use super::reach::Reach;
 use crate::{
     args::Global,
-    cmd::schedules::{Ended, Schedule, rotation::RotationStatus},
+    cmd::schedules::{coverage::Coverage, rotation::RotationStatus},
     failure::Failure,
     findings::{self, Finding, Severity, attention},
     hint,
@@ -14,9 +14,7 @@ use crate::{
 use quorate_ceremony::SurveyAnswer;
 use quorate_client::{Key, Operator};
 use quorate_quorum::holders::Obstacles;
-use quorate_types::{
-    Cluster, EpochName, Format, KeyName, Member, NodeIndex, Roster, VerifiedOrder,
-};
+use quorate_types::{Cluster, EpochName, Format, KeyName, Member, NodeIndex, Roster};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -50,9 +48,9 @@ pub async fn run_checking(
     let heads = operator.heads(Some(&name)).await?;
     let mut found: Vec<Finding> = versions.iter().filter_map(Status::finding).collect();
     if let Some(rotation) = RotationStatus::from_heads(&heads, newest) {
-        let rotation = rotation.under(&heads, operator.cluster().roster().version);
+        let rotation = rotation.under(&heads, operator.cluster().roster());
         found.extend(rotation.waits().then(|| {
-            findings::about_keys(Severity::Warning, "its schedule of versions has ended".into())
+            findings::about_keys(Severity::Warning, "its schedule of versions waits".into())
         }));
         lines.extend(rotation.lines());
         json["schedule"] = rotation.json();
@@ -74,7 +72,7 @@ pub(super) struct Status {
     nodes: Vec<(NodeIndex, Reply)>,
     obstacles: Obstacles,
     reach: Reach,
-    schedule: Option<Schedule>,
+    coverage: Coverage,
 }
 
 enum Reply {
@@ -91,16 +89,10 @@ impl Status {
     ) -> Result<Vec<Self>, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
         let versions = operator.versions_in_force(&name).await?;
-        // The epoch's order has the schedule, but only the chain's head shows if it still runs.
-        let scheduled = versions.iter().any(|k| k.epoch().terms().repeat.is_some());
-        let head = if scheduled { operator.heads(Some(&name)).await?.key_order } else { None };
+        let coverage = Coverage::of_versions(operator, &name, &versions).await?;
         let mut statuses = Vec::new();
-        for key in versions {
-            statuses.push(Self::survey_version(operator, key, head.as_ref(), obstacles).await?);
-        }
-        // An older version's ended schedule is worth showing only if the newest version has none.
-        if let Some((Self { schedule: Some(_), .. }, older)) = statuses.split_last_mut() {
-            older.iter_mut().for_each(|status| status.schedule = None);
+        for (key, coverage) in versions.into_iter().zip(coverage) {
+            statuses.push(Self::survey_version(operator, key, coverage, obstacles).await?);
         }
         Ok(statuses)
     }
@@ -108,7 +100,7 @@ impl Status {
     async fn survey_version(
         operator: &Operator,
         key: Key,
-        head: Option<&VerifiedOrder>,
+        coverage: Coverage,
         obstacles: &Obstacles,
     ) -> Result<Self, Failure> {
         let cluster = operator.cluster();
@@ -120,8 +112,7 @@ impl Status {
             Reply::Nothing(_) => None,
         });
         let reach = Reach::new(operator.client(), &key, &answers.collect(), obstacles);
-        let schedule = Schedule::from_order(key.epoch().order(), head, cluster.roster());
-        Ok(Self { key, cluster, nodes, obstacles: obstacles.clone(), reach, schedule })
+        Ok(Self { key, cluster, nodes, obstacles: obstacles.clone(), reach, coverage })
     }
 
     fn roster(&self) -> &Roster {
@@ -168,13 +159,8 @@ impl Status {
     /// Returns whether there is anything to be done.
     pub(super) fn needs_attention(&self) -> bool {
         !self.is_whole()
-            || self.schedule_ended().is_some()
+            || self.coverage.problem().is_some()
             || self.nodes.iter().any(|(n, reply)| self.note(*n, reply).is_some())
-    }
-
-    /// The schedule, if a roster change ended it as a side effect.
-    fn schedule_ended(&self) -> Option<&Schedule> {
-        self.schedule.as_ref().filter(|s| matches!(s.ended, Some(Ended::Roster(_))))
     }
 
     /// A node's problems with this version, and their remedies.
@@ -243,7 +229,7 @@ impl Status {
             ),
             self.reach.line(),
         ];
-        lines.extend(self.schedule.as_ref().map(Schedule::line));
+        lines.extend(self.coverage.line());
         // The indent belongs to the table's first column.
         let node_cell = |node| format!("  {}", render::node(self.roster(), node));
         let mut rows = Vec::new();
@@ -271,7 +257,7 @@ impl Status {
             .iter()
             .filter_map(|(node, reply)| Some(format!("node {node} {}", self.note(*node, reply)?)))
             .chain(self.left().map(|node| format!("node {node} {LEFT}")))
-            .chain(self.schedule_ended().map(Schedule::line))
+            .chain(self.coverage.problem())
             .collect();
         // A row has room for one note, so the others are only counted.
         let note = match &noted[..] {
@@ -305,7 +291,8 @@ impl Status {
             "spare": self.spare(),
             "lost": self.reach.is_lost(),
             "pin": self.reach.pin_advice(),
-            "schedule": self.schedule.as_ref().map(Schedule::json),
+            "schedule": self.coverage.schedule_json(),
+        "uncovered": self.coverage.is_left_out,
             "left": self.left().map(NodeIndex::get).collect::<Vec<_>>(),
             "nodes": self.nodes.iter().map(|(node, reply)| match reply {
                 Reply::Answer(a) => json!({

@@ -1,0 +1,103 @@
+//! Reads the schedules from the nodes, because other coordinators take orders too.
+
+use super::{Schedules, Slot, StandingOrder, first_number};
+use crate::{
+    lock::lock,
+    state::{State, monotonic, now},
+    timing,
+};
+use quorate_rpc::{Deadline, Fault, FaultKind, v1::ListSchedulesRequest};
+use quorate_types::{ChainId, Millis, VerifiedOrder, fork::fallen};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The most pages of one reading: enough for millions of keys, and an end if most nodes lie.
+const MAX_PAGES: usize = 4096;
+
+/// Reads the schedules at intervals, until the future is dropped.
+pub(super) async fn run(state: Arc<State>) {
+    loop {
+        // The count of orders decides how other tasks read them, and must not grow stale.
+        state.measure_orders(&state.nodes(), Deadline::after(timing::DIGEST_TIMEOUT)).await;
+        let pause = match state.read_schedules().await {
+            Ok(()) => timing::SCHEDULE_RELOAD_MILLIS,
+            Err(fault) => {
+                tracing::debug!(%fault, "the schedules could not be read");
+                timing::MIN_SCHEDULE_RETRY_MILLIS
+            }
+        };
+        // A clock that was set back must not postpone the next reading.
+        let last_read = now();
+        while (last_read..last_read.plus(pause)).contains(&now()) {
+            tokio::time::sleep(timing::SCHEDULE_TICK).await;
+        }
+    }
+}
+
+impl State {
+    async fn read_schedules(&self) -> Result<(), Fault> {
+        let begun = monotonic();
+        match self.read_listed(begun).await {
+            Err(fault) if fault.kind == FaultKind::Unimplemented => self.read_heads(begun).await,
+            result => result,
+        }?;
+        // The nodes list these no more, so an order or their last attempt has ended them.
+        lock(&self.schedules.0).retain(|_, standing| standing.seen >= begun);
+        Ok(())
+    }
+
+    async fn read_listed(&self, begun: Millis) -> Result<(), Fault> {
+        let mut after = String::new();
+        for _ in 0..MAX_PAGES {
+            let request = ListSchedulesRequest { after, ..ListSchedulesRequest::default() };
+            let page = self.schedule_page(request, Deadline::after(timing::ORDER_TIMEOUT)).await?;
+            for (slot, order) in page.schedules {
+                if let Some(order) = order {
+                    self.schedules.confirm(slot, &order, begun);
+                }
+            }
+            if page.next.is_empty() {
+                return Ok(());
+            }
+            after = page.next;
+        }
+        Err(Fault::unavailable("the nodes' list of schedules has no end"))
+    }
+
+    /// Finds the schedules among all orders, while every node runs a release that lists none. Such
+    /// nodes follow only the head of each chain.
+    async fn read_heads(&self, begun: Millis) -> Result<(), Fault> {
+        let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
+        let counts = |o: &VerifiedOrder| o.resolves().is_some() || Slot::from_order(o).is_some();
+        let gathered = self.gather(deadline, counts).await?;
+        if gathered.cut {
+            tracing::warn!("too many orders to read all schedules: upgrade the nodes");
+        }
+        let mut orders = self.verified_orders(&gathered.orders, usize::MAX);
+        let fallen = fallen(&orders);
+        orders.retain(|order| !fallen.contains(&order.hash()));
+        orders.sort_by_key(first_number);
+        let by_chain = orders.iter().filter_map(|order| Some((order.order().chain()?, order)));
+        let mut heads: BTreeMap<ChainId, &VerifiedOrder> = BTreeMap::new();
+        heads.extend(by_chain);
+        for order in heads.into_values() {
+            if let Some(slot) = Slot::from_order(order) {
+                self.schedules.confirm(slot, order, begun);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Schedules {
+    /// Registers an order that the nodes have listed in a reading that began at `begun`.
+    fn confirm(&self, slot: Slot, order: &VerifiedOrder, begun: Millis) {
+        let mut schedules = lock(&self.0);
+        match schedules.get_mut(&slot) {
+            Some(known) if known.order.hash() == order.hash() => known.seen = monotonic(),
+            // An order that was delivered during the reading is newer than the list.
+            Some(known) if known.seen >= begun => {}
+            // Only the nodes know when the last ceremony ran, so a new schedule is tried at once.
+            _ => schedules.extend(StandingOrder::new(&slot, order, now()).map(|new| (slot, new))),
+        }
+    }
+}

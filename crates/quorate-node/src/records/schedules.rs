@@ -1,0 +1,74 @@
+//! The newest order about each version of a key, which sets or ends its refresh schedule.
+//!
+//! These orders are found from the head of the key's chain. So they need no index, which the end of a
+//! fork would have to repair, and the search ends as soon as it has met every version.
+
+use super::{Read, head_order, order, parse_order};
+use quorate_ceremony::{Request, Subject, VersionState};
+use quorate_store::Store;
+use quorate_types::{Action, ChainId, KeyName, KeyVersion, Order, SignedOrder, Terms, schedule};
+use std::collections::BTreeMap;
+
+/// Returns the order that takes the place of the chain's head in a step under a refresh schedule.
+pub(super) fn head_for_step(
+    store: &dyn Store,
+    subject: &Subject,
+    request: &Request,
+    state: &VersionState,
+) -> Read<Option<SignedOrder>> {
+    let signed = match request {
+        Request::Prepare(prepare) => Some(&prepare.order),
+        Request::Deal(_) | Request::Receive(_) => state.order.as_ref(),
+        Request::Survey(_) | Request::Activate(_) | Request::Retire(_) => None,
+    };
+    let Some(signed) = signed.filter(|signed| Some(*signed) != state.head.as_ref()) else {
+        return Ok(None);
+    };
+    let standing = parse_order(signed)?;
+    if schedule::refresh(&standing, subject.version).is_none() {
+        return Ok(None);
+    }
+    let only = |version| version == subject.version;
+    let newest = search(store, state.head.clone(), only)?.remove(&subject.version);
+    let stands_in = |(found, order): &(SignedOrder, Order)| match standing.action {
+        // Until the version exists, the step compares the schedule with the chain's real head.
+        Action::RotateKey(_) => {
+            state.record.is_some() && matches!(order.action, Action::Reshare(_))
+        }
+        // Any other order is new or superseded, and must be compared with the real head too.
+        _ => found.0.body == signed.0.body,
+    };
+    Ok(newest.filter(stands_in).map(|(found, _)| found))
+}
+
+/// Returns the newest order about each version in a key's chain.
+pub(crate) fn newest_by_version(
+    store: &dyn Store,
+    name: &KeyName,
+) -> Read<BTreeMap<KeyVersion, (SignedOrder, Order)>> {
+    search(store, head_order(store, &ChainId::Key(name.clone()))?, |_| true)
+}
+
+fn search(
+    store: &dyn Store,
+    head: Option<SignedOrder>,
+    is_wanted: impl Fn(KeyVersion) -> bool,
+) -> Read<BTreeMap<KeyVersion, (SignedOrder, Order)>> {
+    let mut found = BTreeMap::new();
+    let mut next = head;
+    while let Some(signed) = next {
+        let link = parse_order(&signed)?;
+        let Some(Terms { version, newest, .. }) = Terms::from_action(&link.action) else { break };
+        let predecessor = link.predecessor;
+        if is_wanted(version) {
+            found.entry(version).or_insert((signed, link));
+        }
+        // No earlier order is about a version above the newest that this one states.
+        let mut possible = (1..=newest.get()).rev().filter_map(KeyVersion::new);
+        if !possible.any(|version| is_wanted(version) && !found.contains_key(&version)) {
+            break;
+        }
+        next = order(store, &predecessor)?;
+    }
+    Ok(found)
+}
