@@ -10,6 +10,7 @@ const FILES: [&str; 16] = [
     "client",
     "custody",
     "cosigning",
+    "history",
     "log",
     "lookup",
     "node",

@@ -11,7 +11,7 @@ use quorate_rpc::{
     v1::{
         self, audit_client::AuditClient, authority_client::AuthorityClient,
         ceremony_client::CeremonyClient, chains_client::ChainsClient,
-        cosigning_client::CosigningClient, custody_client::CustodyClient, keys_client::KeysClient,
+        cosigning_client::CosigningClient, custody_client::CustodyClient, history_client::HistoryClient, keys_client::KeysClient,
         log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
         readers_client::ReadersClient, rounds_client::RoundsClient,
         schedules_client::SchedulesClient, shares_client::SharesClient, tls_client::TlsClient,
@@ -223,6 +223,7 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
 
 async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut orders = bounded!(OrdersClient::new(channel.clone()), MAX_CEREMONY_BYTES);
+    let mut history = HistoryClient::new(channel.clone());
     let mut custody = CustodyClient::new(channel.clone());
     let mut shares = SharesClient::new(channel.clone());
     let mut schedules = SchedulesClient::new(channel.clone());
@@ -230,6 +231,15 @@ async fn at_both(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut authority = AuthorityClient::new(channel.clone());
     let mut audit = bounded!(AuditClient::new(channel), MAX_CEREMONY_BYTES);
     Ok(match call {
+        "History.Read" => {
+            let topics = vec![format!("key/{key}")];
+            let request = v1::ReadHistoryRequest { topics, ..Default::default() };
+            !history.read(request).await?.into_inner().orders.is_empty()
+        }
+        "History.Arrivals" => {
+            let nodes = vec![v1::ArrivalsFrom { node: 1, after: Some(0) }];
+            !history.arrivals(v1::ArrivalsRequest { nodes }).await?.into_inner().pages.is_empty()
+        }
         "Orders.Submit" => orders.submit(v1::SubmitOrderRequest::default()).await.map(|_| true)?,
         "Orders.Deal" => orders.deal(v1::OwnerDealingRequest::default()).await.map(|_| true)?,
         "Orders.Export" => orders.export(v1::ExportRequest::default()).await.map(|_| true)?,
@@ -367,6 +377,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Keys",
             "Tls",
             "Witnesses",
+            "History",
             "Orders",
             "Audit",
             "Log",
@@ -385,6 +396,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Cosigning",
             "Rounds",
             "Ceremony",
+            "History",
             "Orders",
             "Audit",
             "Log",

@@ -23,6 +23,7 @@ mod exports;
 pub mod founding;
 mod gather;
 pub mod healthcheck;
+mod history;
 mod imports;
 pub mod init;
 mod key_state;

@@ -219,7 +219,7 @@ impl State {
     }
 
     /// Returns the nodes that are up to date as far as is known here, or all nodes if none is.
-    fn informed(&self) -> Vec<NodeIndex> {
+    pub(crate) fn informed(&self) -> Vec<NodeIndex> {
         let nodes = self.nodes();
         let away = self.away().clone();
         let informed: Vec<NodeIndex> =

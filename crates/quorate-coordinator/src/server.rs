@@ -7,6 +7,7 @@ use crate::{
     cosigning::{self, WitnessesService},
     custody::{CustodyService, watch_canaries},
     founding,
+    history::HistoryService,
     keys::{KeysService, census},
     log::LogService,
     observe::observe,
@@ -29,6 +30,7 @@ use quorate_rpc::{
         audit_server::AuditServer,
         authority_server::AuthorityServer,
         custody_server::CustodyServer,
+        history_server::HistoryServer,
         keys_server::{self, KeysServer},
         log_server::LogServer,
         orders_server::OrdersServer,
@@ -316,9 +318,14 @@ pub(crate) fn serve<'a>(
         let schedules = SchedulesServer::new(schedule::SchedulesService(Arc::clone(state)))
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        // One response relays the arrivals of all nodes.
+        let history = HistoryServer::new(HistoryService(Arc::clone(state)))
+            .max_decoding_message_size(MAX_REQUEST_BYTES)
+            .max_encoding_message_size(MAX_CEREMONY_BYTES);
         let builder = builder
             .add_service(&status, log)
             .add_service(&orders, schedules)
+            .add_service(&orders, history)
             .add_service(&requests, keys)
             .add_pipeline(&requests, KeysService(Arc::clone(state)))
             .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))

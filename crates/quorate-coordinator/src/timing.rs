@@ -52,6 +52,8 @@ pub(crate) const BOOKMARK_LIFETIME: Duration = Duration::from_secs(30);
 pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for the heads of order chains. The answers of the nodes that do not hang suffice.
 pub(crate) const HEADS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time for a page of orders by topic. The answers of the nodes that do not hang suffice.
+pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for reading or delivering rosters, which a node verifies and flushes.
 pub(crate) const ROSTER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for one page of an order chain. After it, the next node is asked.

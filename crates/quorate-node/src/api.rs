@@ -8,6 +8,7 @@ mod chains;
 mod cosigning;
 mod custody;
 mod evaluate;
+mod history;
 mod log;
 mod lookups;
 mod rounds;

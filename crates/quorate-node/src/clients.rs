@@ -49,6 +49,11 @@ impl Clients {
         revoked.map(|(client, _)| *client).collect()
     }
 
+    /// Returns all clients, also the revoked ones.
+    pub(crate) fn all(&self) -> Vec<PublicKey> {
+        sync::read(&self.status).keys().copied().collect()
+    }
+
     pub(crate) fn add(&self, client: PublicKey) {
         let mut statuses = sync::write(&self.status);
         // Never overwrite: a revocation is permanent.

@@ -124,6 +124,7 @@ impl Core {
         failed: CancellationToken,
     ) -> records::Read<Self> {
         let life = Life::begin(&*store, clock.now().wall)?;
+        records::index::complete(&*store)?;
         let quarantine = Quarantine::begin(&*store)?;
         let fingerprint = *place.cluster.fingerprint();
         let replay = ReplayCache::new(ReplayLimits {

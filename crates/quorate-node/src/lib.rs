@@ -42,6 +42,7 @@ mod grantees;
 mod groups;
 pub mod harden;
 mod health;
+mod history;
 mod holding;
 pub mod home;
 mod http;

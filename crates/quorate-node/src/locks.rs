@@ -34,6 +34,16 @@ impl Locks {
         Held { locks: self, subjects: wanted }
     }
 
+    /// Waits until each subject that is locked now has been free once. Blocks no other caller.
+    pub(crate) fn outlast_holders(&self) {
+        let mut held = lock(&self.held);
+        let mut busy = held.clone();
+        while !busy.is_empty() {
+            held = sync::wait(&self.freed, held);
+            busy.retain(|subject| held.contains(subject));
+        }
+    }
+
     /// Waits until no subject is locked, and then blocks all other callers.
     pub(crate) fn hold_all(&self) -> AllHeld<'_> {
         let mut held = lock(&self.held);

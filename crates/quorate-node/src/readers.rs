@@ -20,7 +20,9 @@ use quorate_rpc::{
         ReadableResponse, Reader as Kind,
     },
 };
-use quorate_types::{Action, Format, Grantee, GroupName, KeyName, Order, SignedOrder};
+use quorate_types::{
+    Action, Format, Grantee, GroupName, KeyName, Order, SignedOrder, history::Topic,
+};
 use std::collections::BTreeMap;
 
 /// The most keys that one call asks about: a page of a list.
@@ -85,6 +87,16 @@ impl Reader {
         let key = states::alias(&*core.store, &name);
         let reads = key.and_then(|key| self.reads(core, key.as_ref().unwrap_or(&name)));
         reads.map_err(|e| e.fault(core))
+    }
+
+    /// Returns whether the reader may read every order of a topic.
+    pub(crate) fn reads_topic(&self, core: &Core, topic: &Topic) -> Read<bool> {
+        Ok(match (self, topic) {
+            (Self::Party, _) => true,
+            (_, Topic::Key(name)) => self.reads(core, name)? == Relation::Own,
+            (Self::Client(own, _), Topic::Client(client)) => own == client,
+            _ => false,
+        })
     }
 
     /// Refuses a client that asks about a key of others.

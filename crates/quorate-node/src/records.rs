@@ -4,6 +4,7 @@
 
 mod attempts;
 mod clients;
+pub(crate) mod index;
 mod orders;
 mod ready;
 mod rosters;

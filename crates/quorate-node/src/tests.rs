@@ -17,6 +17,7 @@ mod exports;
 mod fixture;
 mod forgeries;
 mod forks;
+mod history;
 mod inquiry;
 mod metrics;
 mod orders;

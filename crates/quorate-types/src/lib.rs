@@ -130,6 +130,7 @@ pub mod export;
 pub mod exposure;
 pub mod fork;
 pub mod group;
+pub mod history;
 pub mod ids;
 pub mod import;
 pub mod inquiry;

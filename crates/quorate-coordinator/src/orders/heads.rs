@@ -1,11 +1,11 @@
 //! Finds the head of each order chain, which a new order must name as its predecessor.
 
-use crate::{lock::lock, postman::Lookup, state::State};
+use crate::{lock::lock, paging::MAX_PAGE_SIZE, postman::Lookup, state::State};
 use quorate_rpc::{
-    Deadline, Fault, MAX_REQUEST_BYTES, bounded,
+    Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{HeadsRequest, HeadsResponse, orders_client::OrdersClient},
 };
-use quorate_types::{Format, Hash, NodeIndex, SignedOrder, VerifiedOrder};
+use quorate_types::{Format, Hash, KeyName, NodeIndex, SignedOrder, VerifiedOrder, history::Topic};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
@@ -56,7 +56,7 @@ impl State {
         ];
         let predecessors = match self.nearby_links(&answered, &chains, deadline).await {
             Some(links) => links,
-            None => self.predecessors(deadline).await,
+            None => self.predecessors(&request.key, deadline).await,
         };
         let [policy, key, rotation] = chains.map(|heads| furthest(&heads, &predecessors));
         // Take each head's order from a node that has reported that head.
@@ -80,7 +80,7 @@ impl State {
         chains: &[Vec<Hash>],
         deadline: Deadline,
     ) -> Option<BTreeMap<Hash, Hash>> {
-        // The reading of all orders may still follow, and needs most of the time.
+        // The reading of the whole chains may still follow, and needs most of the time.
         let deadline = Deadline::after(deadline.remaining() / 4);
         let cluster = self.cluster();
         let mut links = BTreeMap::new();
@@ -106,8 +106,31 @@ impl State {
         Some(links)
     }
 
-    /// Maps each order that any node holds to its predecessor.
-    async fn predecessors(&self, deadline: Deadline) -> BTreeMap<Hash, Hash> {
+    /// Maps each order of the policy chain and of a key's chains to its predecessor.
+    async fn predecessors(&self, key: &str, deadline: Deadline) -> BTreeMap<Hash, Hash> {
+        let mut topics = vec![Topic::Clients];
+        topics.extend(KeyName::new(key).map(Topic::Key));
+        let mut links = BTreeMap::new();
+        let mut after = None;
+        loop {
+            let page = match self.history(&topics, after, MAX_PAGE_SIZE, deadline).await {
+                Ok(page) => page,
+                Err(fault) if fault.kind == FaultKind::Unimplemented => {
+                    return self.all_predecessors(deadline).await;
+                }
+                // Best effort: with an incomplete list, only the heads that it places are compared.
+                Err(_) => return links,
+            };
+            links.extend(page.orders.iter().map(|order| (order.hash(), order.order().predecessor)));
+            after = page.next;
+            if after.is_none() {
+                return links;
+            }
+        }
+    }
+
+    /// Maps each order that any node holds to its predecessor, for nodes of an earlier release.
+    async fn all_predecessors(&self, deadline: Deadline) -> BTreeMap<Hash, Hash> {
         let links = Arc::new(Mutex::new(BTreeMap::new()));
         let shared = Arc::clone(&links);
         let gathered = self.gather(deadline, move |order| {
@@ -116,7 +139,6 @@ impl State {
             // Only the link is needed, so the order itself takes no memory.
             false
         });
-        // Best effort: with an incomplete list, only the heads that it places are compared.
         let _ = gathered.await;
         std::mem::take(&mut *lock(&links))
     }

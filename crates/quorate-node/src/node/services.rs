@@ -11,7 +11,7 @@ use quorate_rpc::{
         audit_server::AuditServer, authority_server::AuthorityServer,
         ceremony_server::CeremonyServer, chains_server::ChainsServer,
         cosigning_server::CosigningServer, custody_server::CustodyServer,
-        epochs_server::EpochsServer, log_server::LogServer, lookups_server::LookupsServer,
+        epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer, lookups_server::LookupsServer,
         node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
         rounds_server::RoundsServer, schedules_server::SchedulesServer,
         shares_server::SharesServer, uses_server::UsesServer,
@@ -72,6 +72,7 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(cosigning, bounded!(CosigningServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(CeremonyServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(OrdersServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(ceremony, bounded!(HistoryServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(status, bounded!(CustodyServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(SharesServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(AuthorityServer::new(api.clone()), MAX_CEREMONY_BYTES))

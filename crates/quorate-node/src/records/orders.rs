@@ -1,6 +1,6 @@
 //! Records of orders: their bytes, their sequence, the heads of chains, and marks.
 
-use super::{Read, RecordError, Scan, get, named, tag, tagged};
+use super::{Read, RecordError, Scan, get, index, named, tag, tagged};
 use crate::{core::Core, forks};
 use quorate_store::{Batch, Record, Store, Tree};
 use quorate_types::{ChainId, Format, Hash, KeyName, Millis, Order, SignedOrder, VerifiedOrder};
@@ -120,6 +120,7 @@ pub(crate) fn put_order(batch: Batch, order: &VerifiedOrder, sequence: u64) -> B
         tagged(tag::SEQUENCE, &sequence.to_be_bytes()),
         hash.as_bytes().to_vec(),
     );
+    let batch = index::put(batch, order.order(), hash, sequence);
     match order.order().chain() {
         Some(chain) => batch.put(Tree::Orders, head_key(&chain), hash.as_bytes().to_vec()),
         None => batch,

@@ -25,6 +25,10 @@ tags! {
     ORDER = b'o',
     /// `sequence u64` → an order hash, in the sequence of arrival.
     SEQUENCE = b'q',
+    /// `topic ‖ 0 ‖ position` → the sequence u64 under which that order was listed.
+    BY_TOPIC = b'T',
+    /// The tag alone → sequence u64 ‖ hash of an order up to which all are in the index of topics.
+    INDEXED = b'I',
     /// The tag alone → the hash of the policy chain's newest order.
     POLICY_HEAD = b'p',
     /// `key name` → the hash of the newest order in the key's chain.

@@ -1,0 +1,42 @@
+//! The service through which readers ask for orders by topic.
+
+use super::Api;
+use crate::{history, readers::Reader};
+use quorate_rpc::{
+    Fault,
+    v1::{
+        ArrivalsRequest, ArrivalsResponse, ReadHistoryRequest, ReadHistoryResponse,
+        history_server::History,
+    },
+};
+use tonic::{Request, Response, Status};
+
+#[tonic::async_trait]
+impl History for Api {
+    async fn read(
+        &self,
+        request: Request<ReadHistoryRequest>,
+    ) -> Result<Response<ReadHistoryResponse>, Status> {
+        let reader = self.reader("history", &request)?;
+        let request = request.into_inner();
+        self.run("history", move |core| history::read(core, &reader, &request))
+            .await
+            .map(Response::new)
+    }
+
+    async fn arrivals(
+        &self,
+        request: Request<ArrivalsRequest>,
+    ) -> Result<Response<ArrivalsResponse>, Status> {
+        if self.reader("history", &request)? != Reader::Party {
+            return Err(Fault::denied("this is for the parties of the roster").into());
+        }
+        let own = u32::from(self.core.index().get());
+        let from = request.into_inner().nodes.into_iter().find(|from| from.node == own);
+        let page = self.run("history", move |core| {
+            let page = from.map(|from| history::arrivals(core, from.after));
+            page.transpose().map_err(|e| e.fault(core))
+        });
+        Ok(Response::new(ArrivalsResponse { pages: Vec::from_iter(page.await?) }))
+    }
+}

@@ -1,0 +1,106 @@
+//! The index of orders by topic.
+//!
+//! An entry states the sequence number under which its order was listed, and counts only while the
+//! list agrees. So unlisting an order needs no change here, and an earlier release may do it too.
+
+use super::{Read, RecordError, order, order_hashes, parse_order, tag, tagged};
+use quorate_store::{Batch, Store, Tree};
+use quorate_types::{
+    Hash, Order,
+    history::{Position, Topic},
+};
+
+/// Indexes an order that the same batch lists under `sequence`.
+pub(super) fn put(batch: Batch, order: &Order, hash: Hash, sequence: u64) -> Batch {
+    let position = Position::new(order.issued_at, hash);
+    let number = sequence.to_be_bytes();
+    let batch = Topic::indexing(&order.action)
+        .iter()
+        .fold(batch, |batch, topic| batch.put(Tree::Orders, entry_key(topic, position), number));
+    // Concurrent commits can leave a lower mark. The next start then repeats a few entries.
+    batch.put(Tree::Orders, [tag::INDEXED], [&number[..], &hash.0].concat())
+}
+
+/// Indexes the orders that an earlier release has listed. Must precede every other change of the
+/// list, which would move the mark beyond them. After a crash it continues at its last commit.
+pub(crate) fn complete(store: &dyn Store) -> Read<()> {
+    let mut batch = Batch::new();
+    let mut count = 0_u64;
+    for listed in order_hashes(store, indexed_until(store)?) {
+        let (sequence, hash) = listed?;
+        let signed = order(store, &hash)?.ok_or(RecordError::Damaged("order sequence"))?;
+        batch = put(batch, &parse_order(&signed)?, hash, sequence);
+        count += 1;
+        if batch.len() >= COMMIT_AT {
+            store.commit(std::mem::take(&mut batch))?;
+        }
+    }
+    if !batch.is_empty() {
+        store.commit(batch)?;
+    }
+    if count > 0 {
+        tracing::info!(orders = count, "indexed orders");
+    }
+    Ok(())
+}
+
+/// Returns the sequence number up to which every listed order is indexed.
+fn indexed_until(store: &dyn Store) -> Read<u64> {
+    let Some(mark) = store.get(Tree::Orders, &[tag::INDEXED])? else { return Ok(0) };
+    let (number, hash) = mark.split_first_chunk::<8>().ok_or(DAMAGED)?;
+    // Once the marked order is unlisted, a later process may use lower numbers again.
+    Ok(if lists(store, number, hash)? { u64::from_be_bytes(*number) } else { 0 })
+}
+
+/// Returns the first `limit` positions after `after` of the listed orders of an indexed topic.
+pub(crate) fn positions(
+    store: &dyn Store,
+    topic: &Topic,
+    after: Option<Position>,
+    limit: usize,
+) -> Read<Vec<Position>> {
+    let prefix = topic_prefix(topic);
+    let mut cursor = after.map(|after| entry_key(topic, after));
+    let mut found = Vec::new();
+    while found.len() < limit {
+        let page = store.scan(Tree::Orders, &prefix, cursor.as_deref(), limit - found.len())?;
+        let Some((last, _)) = page.last() else { break };
+        cursor = Some(last.clone());
+        for (key, number) in &page {
+            let position = Position::from_slice(&key[prefix.len()..]).ok_or(DAMAGED)?;
+            if lists(store, number, &position.hash().0)? {
+                found.push(position);
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the position of a stored order, if it is listed.
+pub(crate) fn position(store: &dyn Store, hash: Hash) -> Read<Option<Position>> {
+    let Some(signed) = order(store, &hash)? else { return Ok(None) };
+    let position = Position::new(parse_order(&signed)?.issued_at, hash);
+    let Some(number) = store.get(Tree::Orders, &entry_key(&Topic::All, position))? else {
+        return Ok(None);
+    };
+    Ok(lists(store, &number, &hash.0)?.then_some(position))
+}
+
+fn lists(store: &dyn Store, number: &[u8], hash: &[u8]) -> Read<bool> {
+    let listed = store.get(Tree::Orders, &tagged(tag::SEQUENCE, number))?;
+    Ok(listed.is_some_and(|listed| listed[..] == *hash))
+}
+
+fn topic_prefix(topic: &Topic) -> Vec<u8> {
+    // No name contains a zero byte, so `key/pay` does not match the entries of `key/payroll`.
+    [&[tag::BY_TOPIC], topic.to_string().as_bytes(), &[0]].concat()
+}
+
+fn entry_key(topic: &Topic, position: Position) -> Vec<u8> {
+    [topic_prefix(topic), position.to_vec()].concat()
+}
+
+/// The batch length that triggers a commit. The store accepts 4,096 changes at once.
+const COMMIT_AT: usize = 4000;
+
+const DAMAGED: RecordError = RecordError::Damaged("index of orders");
