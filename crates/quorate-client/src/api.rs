@@ -1,6 +1,7 @@
 //! The gRPC calls, and the conversions from their generated protobuf types.
 
 mod coordinator;
+mod history;
 mod listed;
 mod nodes;
 mod orders;
@@ -10,6 +11,7 @@ mod status;
 mod uses;
 
 pub use coordinator::{CoordinatorTransport, Surveyed};
+pub(crate) use history::Arrived;
 pub(crate) use listed::summaries;
 pub use listed::{KeySummary, KeysPage, ListedKey, ListedPage, VersionSummary};
 pub use nodes::NodesTransport;

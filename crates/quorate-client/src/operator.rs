@@ -3,10 +3,12 @@
 //! This module signs nothing. The program that shows an order to a person also signs it.
 
 mod authority;
+mod arrivals;
 mod branches;
 mod clients;
 mod coordinators;
 mod detour;
+mod history;
 mod keys;
 mod orders;
 mod paging;
@@ -16,8 +18,10 @@ mod schedules;
 mod submit;
 
 pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
+pub use arrivals::OrderCursor;
 pub use branches::Branch;
 pub use clients::{ClientEntry, NEVER};
+pub use history::HistoryBounds;
 pub use keys::KeyFilter;
 pub(crate) use parties::BESIDE;
 pub use parties::Beside;

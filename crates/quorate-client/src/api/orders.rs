@@ -109,8 +109,8 @@ fn blame(blame: v1::Blame) -> Option<(NodeIndex, String)> {
 #[derive(Clone, Debug)]
 pub(crate) struct OrdersApi {
     pub(crate) party: String,
-    channel: Channel,
-    statements: Arc<Statements>,
+    pub(super) channel: Channel,
+    pub(super) statements: Arc<Statements>,
 }
 
 impl OrdersApi {
@@ -274,7 +274,7 @@ impl OrdersApi {
     }
 }
 
-async fn within<T>(
+pub(super) async fn within<T>(
     deadline: Deadline,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, Fault> {

@@ -1,13 +1,13 @@
 //! The clients and groups that result from the applied orders.
 
-use super::Operator;
+use super::{HistoryBounds, Operator};
 use crate::error::Error;
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Action, Grantee, ImportKey, KeyName, Millis, PartyName, Revised, RotateKey, SetGroup,
-    VerifiedOrder, fork::fallen,
+    VerifiedOrder, fork::fallen, history::Topic,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The time that represents a grant without an end: the last millisecond of the year 9999.
 pub const NEVER: Millis = Millis(253_402_300_799_999);
@@ -26,21 +26,42 @@ pub struct ClientEntry {
 }
 
 impl Operator {
-    /// Lists the clients and their grants, according to the orders.
+    /// Lists the clients and their grants. This reads the grants of all keys;
+    /// [`Operator::known_clients`] does not.
     ///
     /// # Errors
     /// The same as for [`Operator::orders`].
     pub async fn clients(&self) -> Result<Vec<ClientEntry>, Error> {
-        Ok(clients_from_orders(&self.orders().await?))
+        let topics = [Topic::Clients, Topic::Grants, Topic::Forks];
+        Ok(clients_from_orders(&self.history(&topics).await?))
     }
 
-    /// Lists the names and keys of the clients that operators have added and not revoked. Unlike
-    /// [`Operator::clients`], this does not read the orders of all keys.
+    /// Lists the clients like [`Operator::clients`], but leaves their `grants` empty. It reads only
+    /// the orders about clients, unless a grant names a client that operators have never added.
+    ///
+    /// # Errors
+    /// The same as for [`Operator::orders`].
+    pub async fn known_clients(&self) -> Result<Vec<ClientEntry>, Error> {
+        let all = HistoryBounds::default();
+        let mut clients = match self.indexed(&[Topic::Clients], all).await? {
+            Some(found) if found.has_unregistered => self.clients().await?,
+            Some(found) => clients_from_orders(&found.oldest_first(all)),
+            None => clients_from_orders(&self.orders().await?),
+        };
+        clients.iter_mut().for_each(|client| client.grants.clear());
+        Ok(clients)
+    }
+
+    /// Lists the names and keys of the clients that operators have added and not revoked.
     ///
     /// # Errors
     /// The same as for [`Operator::orders`].
     pub async fn added_clients(&self) -> Result<Vec<(PartyName, PublicKey)>, Error> {
-        let mut orders = self.listed_orders(true).await?;
+        let all = HistoryBounds::default();
+        let mut orders = match self.indexed(&[Topic::Clients], all).await? {
+            Some(found) => found.oldest_first(all),
+            None => self.listed_orders(true).await?,
+        };
         // A party of an earlier release sends all orders, whose grants can name further clients.
         orders
             .retain(|order| order.order().action.client().is_some() || order.resolves().is_some());
@@ -48,13 +69,24 @@ impl Operator {
         Ok(clients.filter_map(|entry| Some((entry.name?, entry.client))).collect())
     }
 
-    /// Lists the groups, according to the orders.
+    /// Lists the groups, according to their newest orders.
     ///
     /// # Errors
     /// The same as for [`Operator::orders`].
     pub async fn groups(&self) -> Result<Vec<SetGroup>, Error> {
-        let orders = self.orders().await?;
+        let orders = self.history(&[Topic::Groups]).await?;
         Ok(newest(&orders, VerifiedOrder::group).into_iter().cloned().collect())
+    }
+
+    /// Returns the name under which orders know a client.
+    pub(super) async fn client_name(&self, client: PublicKey) -> Result<Option<PartyName>, Error> {
+        let name =
+            |entries: Vec<ClientEntry>| entries.into_iter().find(|e| e.client == client)?.name;
+        match name(clients_from_orders(&self.history(&[Topic::Client(client)]).await?)) {
+            Some(name) => Ok(Some(name)),
+            // Only a grant can name a client that operators have never added.
+            None => Ok(name(self.clients().await?)),
+        }
     }
 }
 
@@ -90,9 +122,11 @@ fn clients_from_orders(orders: &[VerifiedOrder]) -> Vec<ClientEntry> {
             }
         }
     }
-    for access in newest(orders, VerifiedOrder::access) {
-        // An access order replaces the grants from the orders that created the key's versions.
-        clients.values_mut().for_each(|c| c.grants.retain(|(key, _)| *key != access.name));
+    let accesses = newest(orders, VerifiedOrder::access);
+    // An access order replaces the grants from the orders that created the key's versions.
+    let replaced: BTreeSet<&KeyName> = accesses.iter().map(|access| &access.name).collect();
+    clients.values_mut().for_each(|c| c.grants.retain(|(key, _)| !replaced.contains(key)));
+    for access in accesses {
         for grant in &access.grants {
             let Grantee::Client { client, name } = &grant.to else { continue };
             let entry = entry(&mut clients, *client);

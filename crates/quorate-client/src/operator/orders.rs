@@ -54,7 +54,7 @@ impl Operator {
     }
 
     /// Fetches and verifies all orders that a party knows, oldest first. The operator cannot detect
-    /// orders that the party withholds.
+    /// orders that the party withholds. [`Operator::history`] reads only a part.
     ///
     /// # Errors
     /// [`Error::Party`]; [`Error::Verification`] if one does not verify.
@@ -72,13 +72,35 @@ impl Operator {
             .await
     }
 
+    /// Verifies the orders that a party has sent. Every list of orders passes through here.
+    pub(super) async fn receive_orders(
+        &self,
+        party: &str,
+        sent: &[Vec<u8>],
+    ) -> Result<Vec<VerifiedOrder>, Error> {
+        tracing::debug!(orders = sent.len(), "received a page of orders");
+        let verify_all = || -> Result<Vec<VerifiedOrder>, OrderError> {
+            let cluster = self.cluster();
+            sent.iter().map(|bytes| verify_order(&cluster, bytes)).collect()
+        };
+        let mut orders = verify_all();
+        // A reader that runs for long meets orders under a roster that it does not know yet.
+        if matches!(orders, Err(OrderError::Roster(_)))
+            && self.client.refresh_roster().await.is_ok()
+        {
+            orders = verify_all();
+        }
+        orders.map_err(|error| {
+            Error::coordinator(party, format!("sent an order that does not verify: {error}"))
+        })
+    }
+
     fn fetch_orders<'a>(
         &'a self,
         party: &'a OrdersApi,
         added_clients: bool,
     ) -> BoxFuture<'a, Result<Vec<VerifiedOrder>, Error>> {
         Box::pin(async move {
-            let cluster = self.cluster();
             let mut orders = Vec::new();
             let mut after = 0;
             let mut empty_pages = EmptyPages::default();
@@ -86,12 +108,7 @@ impl Operator {
                 let page = party.list(after, added_clients, Deadline::after(CALL_TIMEOUT)).await;
                 let (page, next) = page.map_err(|fault| Error::party(&party.party, fault))?;
                 empty_pages.check(&party.party, &page)?;
-                for bytes in page {
-                    orders.push(verify_order(&cluster, &bytes).map_err(|error| {
-                        let offence = format!("sent an order that does not verify: {error}");
-                        Error::coordinator(&party.party, offence)
-                    })?);
-                }
+                orders.extend(self.receive_orders(&party.party, &page).await?);
                 // The last page has `next` 0. Any other cursor must advance, or the loop would not end.
                 if next <= after {
                     return Ok(orders);
@@ -113,4 +130,4 @@ fn verify_order(cluster: &Cluster, bytes: &[u8]) -> Result<VerifiedOrder, OrderE
 
 /// The limit for a list of orders. Ten thousand keys with a monthly refresh order make 120,000 in a
 /// year.
-const MAX_ORDERS: usize = 1_000_000;
+pub(super) const MAX_ORDERS: usize = 1_000_000;

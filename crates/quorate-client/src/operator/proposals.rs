@@ -38,9 +38,9 @@ impl Client {
         let committee = self.usual_committee().await?;
         let client = self.identity();
         // A grant states the client's name, which only the operators' orders contain.
-        let entry = reader.clients().await?.into_iter().find(|entry| entry.client == client);
+        let known_as = reader.client_name(client).await?;
         let expires_at = Grant::endless((self.0.clock)());
-        let grant = entry.and_then(|entry| Some(Grant { client, name: entry.name?, expires_at }));
+        let grant = known_as.map(|name| Grant { client, name, expires_at });
         // The proposal is cautious: all members must take part, and it accepts no risk.
         let create = CreateKey {
             name,
@@ -94,7 +94,12 @@ impl Client {
     }
 
     /// Returns an [`Operator`] with this client's identity, which may read its own keys' chains.
-    fn chain_reader(&self) -> Result<Operator, Error> {
+    /// Not a stable interface.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for an address that cannot be dialled.
+    #[doc(hidden)]
+    pub fn chain_reader(&self) -> Result<Operator, Error> {
         let identity = self.0.identity.clone();
         let selection = if self.0.routes.is_direct() {
             Selection::AnyNode

@@ -1,0 +1,147 @@
+//! Reads the orders of a topic, at a cost that does not grow with the other orders.
+
+use super::{Operator, orders::MAX_ORDERS, paging::EmptyPages};
+use crate::{api::OrdersApi, error::Error, timing::CALL_TIMEOUT};
+use quorate_rpc::{BoxFuture, Deadline, FaultKind};
+use quorate_types::{
+    Millis, VerifiedOrder,
+    history::{MAX_TOPICS, Position, Topic},
+};
+use std::collections::BTreeMap;
+
+/// The part of a history that a reader wants. The default is all of it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryBounds {
+    /// Only this many of the newest orders.
+    pub last: Option<usize>,
+    /// Only the orders that were issued at this time or later.
+    pub since: Option<Millis>,
+}
+
+/// The orders of some topics.
+#[derive(Default)]
+pub(super) struct Found {
+    orders: BTreeMap<Position, VerifiedOrder>,
+    /// Whether grants may name clients that the orders about clients do not.
+    pub(super) has_unregistered: bool,
+}
+
+impl Found {
+    fn add(&mut self, orders: Vec<VerifiedOrder>, topics: &[Topic]) {
+        let wanted =
+            orders.into_iter().filter(|o| Topic::any_includes(topics, o.order(), &o.hash()));
+        self.orders.extend(wanted.map(|o| (Position::new(o.order().issued_at, o.hash()), o)));
+    }
+
+    pub(super) fn oldest_first(self, bounds: HistoryBounds) -> Vec<VerifiedOrder> {
+        let recent =
+            self.orders.into_values().filter(|o| Some(o.order().issued_at) >= bounds.since);
+        let mut orders: Vec<_> = recent.take(bounds.last.unwrap_or(usize::MAX)).collect();
+        orders.reverse();
+        orders
+    }
+}
+
+impl Operator {
+    /// Fetches and verifies the orders that belong to any of the topics, oldest first. A client gets
+    /// those about itself and its keys. The reader cannot detect orders that a party withholds.
+    ///
+    /// # Errors
+    /// The same as for [`Operator::orders`].
+    pub async fn history(&self, topics: &[Topic]) -> Result<Vec<VerifiedOrder>, Error> {
+        self.history_within(topics, HistoryBounds::default()).await
+    }
+
+    /// Fetches the newest part of [`Operator::history`], and reads no further.
+    ///
+    /// # Errors
+    /// The same as for [`Operator::orders`].
+    pub fn history_within<'a>(
+        &'a self,
+        topics: &'a [Topic],
+        bounds: HistoryBounds,
+    ) -> BoxFuture<'a, Result<Vec<VerifiedOrder>, Error>> {
+        Box::pin(async move {
+            let found = match self.indexed(topics, bounds).await? {
+                Some(found) => found,
+                None => {
+                    let mut found = Found::default();
+                    found.add(self.orders().await?, topics);
+                    found
+                }
+            };
+            Ok(found.oldest_first(bounds))
+        })
+    }
+
+    /// Reads topics from the nodes' index. Returns `None` if only the list of all orders can answer.
+    pub(super) fn indexed<'a>(
+        &'a self,
+        topics: &'a [Topic],
+        bounds: HistoryBounds,
+    ) -> BoxFuture<'a, Result<Option<Found>, Error>> {
+        Box::pin(async move {
+            self.client.0.ask_roster_once().await?;
+            self.ask_parties(|party| async move {
+                let mut found = Found::default();
+                for topics in topics.chunks(MAX_TOPICS) {
+                    match self.read_pages(&party, topics, bounds).await {
+                        Ok(part) => {
+                            found.orders.extend(part.orders);
+                            found.has_unregistered |= part.has_unregistered;
+                        }
+                        Err(error) if self.needs_list(&error) => return Ok(None),
+                        Err(error) => return Err(error),
+                    }
+                }
+                Ok(Some(found))
+            })
+            .await
+        })
+    }
+
+    /// Returns whether the party is of an earlier release, or refuses a client a topic of which it
+    /// may read only a part.
+    fn needs_list(&self, error: &Error) -> bool {
+        matches!(error, Error::Party { fault, .. } if fault.kind == FaultKind::Unimplemented)
+            || (error.is_denied() && !self.cluster().roster().is_operator(&self.identity.public()))
+    }
+
+    async fn read_pages(
+        &self,
+        party: &OrdersApi,
+        topics: &[Topic],
+        bounds: HistoryBounds,
+    ) -> Result<Found, Error> {
+        let wanted = bounds.last.unwrap_or(usize::MAX);
+        // An order that was issued before `since` has a position beyond this one.
+        let end = bounds.since.map(|since| Position::new(since, quorate_types::Hash([0xff; 32])));
+        let mut found = Found::default();
+        let mut empty_pages = EmptyPages::default();
+        let mut after = None;
+        while found.orders.len() < wanted {
+            let size =
+                u32::try_from(wanted - found.orders.len()).unwrap_or(u32::MAX).min(PAGE_SIZE);
+            let page = party.history(topics, after, size, Deadline::after(CALL_TIMEOUT)).await;
+            let page = page.map_err(|fault| Error::party(&party.party, fault))?;
+            let known = found.orders.len();
+            found.add(self.receive_orders(&party.party, &page.orders).await?, topics);
+            found.has_unregistered |= page.has_unregistered;
+            // A page that repeats known orders is as empty as one without any.
+            empty_pages.check(&party.party, &page.orders[..found.orders.len() - known])?;
+            after = page.next;
+            if after.is_none() || (end.is_some() && after >= end) {
+                break;
+            }
+            if found.orders.len() >= MAX_ORDERS {
+                let offence = format!("lists more than {MAX_ORDERS} orders: no more are read");
+                return Err(Error::coordinator(&party.party, offence));
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The largest page that parties send.
+const PAGE_SIZE: u32 = 1000;
