@@ -24,6 +24,7 @@ mod ecdsa;
 mod faults;
 mod files;
 mod forks;
+mod history;
 mod holders;
 mod image;
 mod install;

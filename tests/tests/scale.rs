@@ -1,7 +1,7 @@
 //! Keys that live on five of many nodes.
 #![allow(clippy::unwrap_used)] // a test
 
-mod seed;
+pub(crate) mod seed;
 
 use quorate_tests::{Cluster, json, ok, stderr};
 use serde_json::Value;

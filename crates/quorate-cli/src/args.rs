@@ -19,6 +19,7 @@ pub(crate) mod examples;
 mod ineffective;
 mod key;
 mod line;
+pub(crate) mod listing;
 mod members;
 mod order;
 mod parties;
@@ -277,9 +278,9 @@ pub enum Audit {
     Query(AuditQuery),
     /// Compare clients' journals with the logs: uses that nobody asked for, answers never logged
     Reconcile(AuditReconcile),
-    /// Write uses as JSON Lines, CEF or OpenTelemetry logs
+    /// Write uses and orders as JSON Lines, CEF or OpenTelemetry logs
     Export(AuditExport),
-    /// Follow the logs, and hand each use to a program or a webhook
+    /// Follow the logs, and hand each use and order to a program or a webhook
     Watch(AuditWatch),
     /// Verify all logs and cosignatures since the last verification
     ///

@@ -31,6 +31,7 @@ mod ordering;
 pub mod output;
 pub mod partial;
 mod passphrase;
+mod past;
 pub mod program;
 mod prompt;
 pub mod render;

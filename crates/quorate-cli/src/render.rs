@@ -2,6 +2,8 @@
 
 pub mod access;
 pub(crate) mod canaries;
+pub(crate) mod changes;
+pub(crate) mod history;
 pub(crate) mod key_state;
 mod moves;
 mod orders;

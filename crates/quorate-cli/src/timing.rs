@@ -12,6 +12,13 @@ pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(30);
 /// a good fallback, and the command itself reports silent parties.
 pub(crate) const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Limit on reading the grants of all keys for the question before a revocation, which is urgent.
+pub(crate) const GRANTS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Limit on reading earlier orders to explain one that awaits signatures. Without them it is still
+/// shown completely.
+pub(crate) const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// Interval of the checks for unreachable nodes while a key is created. Two checks must agree, so a
 /// restart causes no warning, and the user still has most of the coordinator's minute to react.
 pub(crate) const NODE_POLL_INTERVAL: Duration = Duration::from_secs(2);

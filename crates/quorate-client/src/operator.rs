@@ -2,8 +2,8 @@
 //!
 //! This module signs nothing. The program that shows an order to a person also signs it.
 
-mod authority;
 mod arrivals;
+mod authority;
 mod branches;
 mod clients;
 mod coordinators;
@@ -17,8 +17,8 @@ mod proposals;
 mod schedules;
 mod submit;
 
-pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
 pub use arrivals::OrderCursor;
+pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
 pub use branches::Branch;
 pub use clients::{ClientEntry, NEVER};
 pub use history::HistoryBounds;

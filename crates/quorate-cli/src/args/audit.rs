@@ -84,6 +84,9 @@ pub struct AuditExport {
     /// Keep the position in this file, and continue from it
     #[arg(long, value_name = "FILE")]
     pub cursor: Option<PathBuf>,
+    /// Leave out the orders, which an operator otherwise gets too
+    #[arg(long)]
+    pub no_orders: bool,
 }
 
 #[derive(Debug, Args)]
@@ -109,6 +112,9 @@ pub struct AuditWatch {
     /// The pause between two readings of the logs
     #[arg(long, value_name = "DURATION", value_parser = seconds, default_value = "2s")]
     pub interval: u32,
+    /// Leave out the orders, which an operator otherwise gets too
+    #[arg(long)]
+    pub no_orders: bool,
     /// A program and its arguments; it gets the uses on stdin
     #[arg(last = true, conflicts_with = "webhook")]
     pub program: Vec<OsString>,
@@ -141,7 +147,7 @@ fn outcome(text: &str) -> Result<Outcome, &'static str> {
 }
 
 /// Parses an age, a date, or a time as in RFC 3339 whose seconds and offset are optional.
-fn moment(text: &str) -> Result<Millis, &'static str> {
+pub(super) fn moment(text: &str) -> Result<Millis, &'static str> {
     // An age counts back from now.
     let age =
         seconds(text).ok().map(|age| Millis(time::now().0.saturating_sub(1000 * u64::from(age))));

@@ -1,6 +1,8 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
-use super::{Cli, Global, ecdsa, elsewhere, examples, ineffective::ineffective, scale, seal};
+use super::{
+    Cli, Global, ecdsa, elsewhere, examples, ineffective::ineffective, listing, scale, seal,
+};
 use crate::{cmd::roster_guard, legal, session, timing};
 use clap::{
     Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
@@ -96,6 +98,7 @@ pub(super) fn parse(
     // These options have no field in `Cli`, so read them from the raw matches.
     session::set_journal(matches.get_one("journal").cloned());
     super::refresh_every::keep(&matches);
+    listing::keep(&matches);
     session::set_unproven(matches.get_flag("unproven"));
     roster_guard::read_option(&matches);
     let beyond = Beyond { process: legal::stated(&matches), seal: seal::stated(&matches)? };

@@ -11,7 +11,8 @@ pub enum Order {
     /// If the order moves shares, the output lists the nodes that join and leave, and who could use
     /// the key before and after. The nodes prove the current epoch.
     Show {
-        /// The order's file, or a directory of NAME.order files
+        /// The order's file, a directory of NAME.order files, or the hash of an applied order (at
+        /// least its first four digits)
         file: PathBuf,
     },
     /// Add this operator's signature to an order
@@ -43,6 +44,7 @@ pub enum Order {
         #[command(flatten)]
         order: OrderOut,
     },
-    /// List the cluster's orders
+    /// List the cluster's orders: who signed, when, and what changed
+    #[command(args = super::listing::order_options())]
     List,
 }

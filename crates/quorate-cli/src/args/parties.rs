@@ -120,5 +120,6 @@ pub enum Client {
         name: Option<String>,
     },
     /// List the registered clients
+    #[command(arg = super::listing::brief())]
     List,
 }

@@ -170,7 +170,10 @@ pub async fn show(global: &Global, name: &str) -> Result<Report, Failure> {
 /// Flags grants whose clients are revoked. Only a home that may read orders can know them.
 async fn revoked(global: &Global, access: &SetAccess) -> Vec<String> {
     let Ok(operator) = session::operator(global) else { return Vec::new() };
-    let Ok(clients) = operator.clients().await else { return Vec::new() };
+    if !operator.cluster().roster().is_operator(&operator.identity().public()) {
+        return Vec::new();
+    }
+    let Ok(clients) = operator.known_clients().await else { return Vec::new() };
     // Match by public key, since a new client may have taken the revoked one's name.
     let revoked = clients.iter().filter(|c| c.revoked).map(|c| c.client);
     let named = revoked.filter_map(|key| {
@@ -303,7 +306,7 @@ async fn grantees(
     clients: &[String],
     groups: &[String],
 ) -> Result<Vec<Grantee>, Failure> {
-    let known = super::client::Lookup::read(operator).await?.clients;
+    let known = operator.known_clients().await?;
     let mut grantees = Vec::new();
     for text in clients {
         let (name, client) = client(&known, text)?;

@@ -4,6 +4,7 @@ mod cursor;
 mod event;
 mod export;
 mod filter;
+mod orders;
 mod query;
 mod reconcile;
 mod sink;

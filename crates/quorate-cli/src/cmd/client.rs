@@ -1,23 +1,21 @@
 //! `quorate client add|revoke|list`.
 
-mod lookup;
-
-pub(crate) use lookup::Lookup;
-
 use crate::{
-    args::{Global, OrderOut},
+    args::{Global, OrderOut, listing::Listing},
     compose::KnownClient,
     failure::Failure,
     ordering::{Unfinished, carry_out, life, report_fate, sign},
     output::{Report, table},
     prompt::confirmed,
     render, session,
+    timing::GRANTS_TIMEOUT,
 };
-use quorate_client::Operator;
 use quorate_client::operator::NEVER;
+use quorate_client::{Operator, PublicKey};
 use quorate_types::{Action, PartyName, ids::parse_public_key};
 use serde_json::json;
 use std::io::IsTerminal;
+use tokio::time::timeout;
 
 /// Registers a client with the cluster.
 ///
@@ -55,7 +53,7 @@ pub async fn add_pasted(
     let hex = key.rsplit_once('=').map_or(key, |(_, hex)| hex);
     let client = parse_public_key(hex).map_err(Failure::usage)?;
     let operator = session::operator(global)?;
-    let known = Lookup::read(&operator).await?.clients;
+    let known = operator.known_clients().await?;
     if known.iter().any(|k| k.client == client && k.revoked) {
         return Err(Failure::usage(format!(
             "this key was revoked permanently: have {name} make a new one with `quorate client keygen`"
@@ -89,7 +87,7 @@ pub async fn revoke_asking(
     out: &OrderOut,
 ) -> Result<Report, Failure> {
     let operator = session::operator(global)?;
-    let Lookup { clients: known, is_complete } = Lookup::read(&operator).await?;
+    let known = operator.known_clients().await?;
     let unfinished = Unfinished::new(global, &format!("revoke {client}"))?;
     let done = format!("client {client} is revoked");
     // A revoked client's name may have been reused, and then means the active client.
@@ -109,17 +107,7 @@ pub async fn revoke_asking(
     };
     // Scripts revoke without `--yes`, so only a terminal gets the question.
     if !yes && std::io::stdin().is_terminal() {
-        let grants: Vec<&str> = known
-            .iter()
-            .filter(|c| c.client == key)
-            .flat_map(|c| &c.grants)
-            .map(|(key, _)| key.as_str())
-            .collect();
-        let keys = match &grants[..] {
-            _ if !is_complete => "keys that cannot be listed now".to_owned(),
-            [] => "no key".to_owned(),
-            grants => grants.join(", "),
-        };
+        let keys = usable_keys(&operator, key).await;
         eprintln!(
             "{client} ({key}) may use {keys}. Revocation is permanent: its owner needs a new key then."
         );
@@ -133,6 +121,16 @@ pub async fn revoke_asking(
     let signed = sign(&operator, &order)?;
     let fate = unfinished.note(&signed, carry_out(&operator, &order, &signed, out, None).await)?;
     Ok(report_fate(fate, done))
+}
+
+/// Names the keys that are granted to a client, if the grants of all keys can be read quickly.
+async fn usable_keys(operator: &Operator, client: PublicKey) -> String {
+    let Ok(Ok(clients)) = timeout(GRANTS_TIMEOUT, operator.clients()).await else {
+        return "the keys that `quorate client list` shows".into();
+    };
+    let grants = clients.iter().filter(|c| c.client == client).flat_map(|c| &c.grants);
+    let keys: Vec<&str> = grants.map(|(key, _)| key.as_str()).collect();
+    if keys.is_empty() { "no key".into() } else { keys.join(", ") }
 }
 
 fn unknown(client: &str) -> String {
@@ -156,7 +154,10 @@ pub fn id(global: &Global) -> Result<Report, Failure> {
 /// # Errors
 /// Fails if no party answers.
 pub async fn list(global: &Global) -> Result<Report, Failure> {
-    let clients = session::operator(global)?.clients().await?;
+    let operator = session::operator(global)?;
+    let is_brief = Listing::stated().brief;
+    let clients =
+        if is_brief { operator.known_clients().await? } else { operator.clients().await? };
     let mut rows = vec![["NAME", "KEY", "STATE", "MAY USE"].map(String::from).to_vec()];
     rows.extend(clients.iter().map(|c| {
         // Each grant reads `payroll`, or `payroll until TIME` if it expires.
@@ -180,7 +181,7 @@ pub async fn list(global: &Global) -> Result<Report, Failure> {
             },
         ]
     }));
-    let json = json!(
+    let mut json = json!(
         clients
             .iter()
             .map(|c| json!({
@@ -193,11 +194,16 @@ pub async fn list(global: &Global) -> Result<Report, Failure> {
             }))
             .collect::<Vec<_>>()
     );
+    if is_brief {
+        // An empty column or list would claim that nothing is granted.
+        rows.iter_mut().for_each(|row| row.truncate(3));
+        json.as_array_mut().into_iter().flatten().for_each(|c| c["grants"] = json!(null));
+    }
     Ok(Report::new(table(&rows), json))
 }
 
 pub(crate) async fn known_clients(operator: &Operator) -> Result<Vec<KnownClient>, Failure> {
-    let clients = match operator.clients().await {
+    let clients = match operator.known_clients().await {
         // An importing owner may be unknown to the cluster. Operators grant the key afterwards.
         Err(error) if error.is_denied() => Vec::new(),
         clients => clients?,

@@ -30,7 +30,7 @@ pub async fn run(global: &Global, command: &Group) -> Result<Report, Failure> {
         Group::List => list(global).await,
         Group::Add { name, client: clients, order } => {
             let operator = up_to_date(global).await?;
-            let known = operator.clients().await?;
+            let known = operator.known_clients().await?;
             let new =
                 clients.iter().map(|text| client(&known, text)).collect::<Result<Vec<_>, _>>()?;
             change(&operator, name, order, unfinished()?, |group| {

@@ -47,10 +47,7 @@ pub(crate) async fn create_on(
 ) -> Result<Report, Failure> {
     let operator = up_to_date(global).await?;
     let cluster = operator.cluster();
-    let known = match place {
-        Some(_) => place::clients(&operator).await?,
-        None => known_clients(&operator).await?,
-    };
+    let known = known_clients(&operator).await?;
     let default = threshold::usual(global, &operator, args.threshold).await?;
     let name = KeyName::new(args.name.as_str()).map_err(Failure::usage)?;
     let heads = operator.heads(Some(&name)).await?;

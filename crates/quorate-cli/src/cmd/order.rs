@@ -3,9 +3,11 @@
 
 mod before;
 pub mod directory;
+pub(crate) mod history;
 pub mod resolve;
 pub mod submit_directory;
 
+pub use self::history::list;
 pub use crate::{
     ordering::{Fate, make},
     prompt::confirmed,
@@ -23,25 +25,32 @@ use crate::{
     render::{self, Before},
     session::{self, require_operator, up_to_date},
 };
-use quorate_client::CarriedOut;
+use quorate_client::{CarriedOut, Operator};
 use quorate_crypto::hash::Label;
 use quorate_types::{
     Action, Cluster, Order, SignedOrder,
-    fork::fallen,
+    history::HashPrefix,
     order::{check_rules, order_hash},
 };
 use serde_json::json;
 use std::{path::Path, sync::Arc};
 
-/// Runs `quorate order show` for one file.
+/// Runs `quorate order show` for one file. If there is no such file, `file` may be the hash of an
+/// applied order.
 ///
 /// # Errors
 /// Fails if the file is not an order.
 pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
+    if let Some(text) = file.to_str().filter(|_| !file.exists())
+        && let Some(prefix) = HashPrefix::new(text)
+    {
+        return history::show(global, prefix, text).await;
+    }
     let (signed, order) = read(file)?;
-    let (cluster, before) = review_context(global, &signed, &order).await?;
+    let (cluster, before, operator) = review_context(global, &signed, &order).await?;
     let roster = cluster.roster();
     let (mut lines, mut json) = render::order_after(&order, &cluster, before.as_ref());
+    lines.extend(before::changes(operator.as_ref(), &order, &mut json).await);
     // The order states only the resulting grants. Who gains or loses needs the current ones.
     if let Action::SetAccess(access) = &order.action {
         lines.extend(access::against(&session::operator(global)?, access).await);
@@ -89,12 +98,13 @@ pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
     Ok(Report::new(lines.join("\n"), json))
 }
 
-/// The newest known cluster and, for a reshare, the key's state. Falls back on the home's copies.
+/// The newest known cluster, for a reshare the key's state, and the operator if it could connect.
+/// Falls back on the home's copies.
 async fn review_context(
     global: &Global,
     signed: &SignedOrder,
     order: &Order,
-) -> Result<(Arc<Cluster>, Option<Before>), Failure> {
+) -> Result<(Arc<Cluster>, Option<Before>, Option<Operator>), Failure> {
     let home = session::home(global)?;
     let hash = order_hash(&order.fingerprint, &signed.0.body);
     // A newer roster would invalidate the order, so look for one. But only a reshare needs the cluster
@@ -106,13 +116,13 @@ async fn review_context(
     Ok(match (&order.action, operator) {
         (_, Ok(operator)) => {
             let before = before::read(&operator, &home, order, &hash).await;
-            (operator.cluster(), before)
+            (operator.cluster(), before, Some(operator))
         }
         (Action::Reshare(to), Err(failure)) => {
             let before = before::seen_last(&home, to, &hash, &failure.to_string());
-            (Arc::new(home.cluster().clone()), Some(before))
+            (Arc::new(home.cluster().clone()), Some(before), None)
         }
-        (_, Err(_)) => (Arc::new(home.cluster().clone()), None),
+        (_, Err(_)) => (Arc::new(home.cluster().clone()), None, None),
     })
 }
 
@@ -137,7 +147,8 @@ pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Fai
     }
     let hash = order_hash(cluster.fingerprint(), &signed.0.body);
     let before = before::read(&operator, &session::home(global)?, &order, &hash).await;
-    let (mut lines, _) = render::order_after(&order, cluster, before.as_ref());
+    let (mut lines, mut json) = render::order_after(&order, cluster, before.as_ref());
+    lines.extend(before::changes(Some(&operator), &order, &mut json).await);
     if let Action::SetAccess(access) = &order.action {
         lines.extend(access::against(&operator, access).await);
     }
@@ -172,30 +183,4 @@ pub async fn submit_file(global: &Global, file: &Path) -> Result<Report, Failure
         CarriedOut::Applied => "done".into(),
     };
     Ok(Report::new(text, json!({ "done": true })))
-}
-
-/// Lists the cluster's orders, marking those that lost a fork.
-///
-/// # Errors
-/// Fails if no party answers.
-pub async fn list(global: &Global) -> Result<Report, Failure> {
-    let operator = session::operator(global)?;
-    let cluster = operator.cluster();
-    let orders = operator.orders().await?;
-    let fallen = fallen(&orders);
-    let mut lines = Vec::new();
-    let mut entries = Vec::new();
-    for order in &orders {
-        let (text, mut json) = render::order(order.order(), cluster.roster());
-        // The first line of a description is its headline, such as `ADD CLIENT billing`.
-        let headline = text.first().cloned().unwrap_or_default();
-        let at = render::time(order.order().issued_at);
-        let fell = fallen.contains(&order.hash());
-        let note = if fell { "  (fell: see the RESOLVE FORK order)" } else { "" };
-        lines.push(format!("{}  {at}  {headline}{note}", order.hash().short()));
-        json["hash"] = json!(order.hash().to_string());
-        json["fell"] = json!(fell);
-        entries.push(json);
-    }
-    Ok(Report::new(lines.join("\n"), json!(entries)))
 }

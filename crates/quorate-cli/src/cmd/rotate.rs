@@ -144,7 +144,7 @@ pub(super) async fn grants(
     }
     // No client is named, so carry the old grants over, except those of revoked clients.
     let issued_at = newest.verified().order().order().issued_at;
-    let clients = operator.clients().await?;
+    let clients = operator.known_clients().await?;
     let revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
     if operator.client().access(newest.name().as_str()).await?.order.is_some() {
         // The access order decides for all versions, so expired grants here need no warning.

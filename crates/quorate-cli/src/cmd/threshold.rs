@@ -43,8 +43,8 @@ fn common_threshold(keys: &[KeySummary]) -> Result<Option<u16>, Failure> {
     Err(Failure::usage(text))
 }
 
-/// Maximum number of keys whose thresholds are compared.
-const SAMPLE_SIZE: usize = 500;
+/// Maximum number of keys whose thresholds are compared. Every node reads the records of each.
+const SAMPLE_SIZE: usize = 50;
 
 #[cfg(test)]
 mod tests {

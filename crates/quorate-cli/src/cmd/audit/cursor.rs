@@ -1,5 +1,6 @@
 //! The file in which an export or a watch keeps its position.
 
+use super::orders::{OrderFeed, Start};
 use crate::{args::AuditFilter, failure::Failure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_client::{
@@ -24,6 +25,8 @@ pub(super) struct CursorFile {
     /// The cluster and the filter. Under others, the position would skip uses silently.
     scope: Value,
     pub(super) stored: Option<UseCursor>,
+    /// The stored place in the orders; null if there is none.
+    pub(super) orders: Value,
     _lock: File,
 }
 
@@ -45,18 +48,36 @@ impl CursorFile {
         // `exists` would take an I/O error for a missing file, and the position would be lost.
         let exists = path.try_exists().map_err(|e| Failure::io(path.display(), &e))?;
         let stored = exists.then(|| read(path, &scope)).transpose()?;
-        Ok(Self { path: path.to_owned(), scope, stored, _lock: lock })
+        let (stored, orders) = stored.unzip();
+        Ok(Self {
+            path: path.to_owned(),
+            scope,
+            stored,
+            orders: orders.unwrap_or_default(),
+            _lock: lock,
+        })
+    }
+
+    /// Returns where the orders continue, unless the cursor is new.
+    pub(super) fn start_of_orders(&self) -> Option<Start<'_>> {
+        self.stored.is_some().then_some(Start::Stored(&self.orders))
     }
 
     /// Replaces the position durably. A crash leaves the old one or the new one.
-    pub(super) fn store(&mut self, cursor: UseCursor) -> Result<(), Failure> {
+    pub(super) fn store(
+        &mut self,
+        cursor: UseCursor,
+        orders: Option<&OrderFeed>,
+    ) -> Result<(), Failure> {
+        let orders = orders.map_or_else(|| self.orders.clone(), OrderFeed::place);
         // An unchanged position is not written again, so idle polling costs no flush.
-        if self.stored.as_ref() != Some(&cursor) {
-            let document =
-                json!({ "scope": self.scope, "cursor": STANDARD.encode(cursor.to_bytes()) });
+        if self.stored.as_ref() != Some(&cursor) || self.orders != orders {
+            let uses = STANDARD.encode(cursor.to_bytes());
+            let document = json!({ "scope": self.scope, "cursor": uses, "orders": orders });
             file::replace(&self.path, format!("{document:#}\n").as_bytes(), 0o600)
                 .map_err(Failure::new)?;
             self.stored = Some(cursor);
+            self.orders = orders;
         }
         Ok(())
     }
@@ -81,7 +102,7 @@ fn lock(path: &Path) -> Result<File, Failure> {
     }
 }
 
-fn read(path: &Path, scope: &Value) -> Result<UseCursor, Failure> {
+fn read(path: &Path, scope: &Value) -> Result<(UseCursor, Value), Failure> {
     let text = file::read_text(path, MAX_BYTES).map_err(Failure::new)?;
     let path = path.display();
     let invalid = |cause: String| Failure::new(format!("{path} is no cursor: {cause}"));
@@ -98,7 +119,7 @@ fn read(path: &Path, scope: &Value) -> Result<UseCursor, Failure> {
             document["scope"]
         )));
     }
-    Ok(cursor)
+    Ok((cursor, document["orders"].clone()))
 }
 
 /// The largest file: two full lists of uses in Base64 take 6.4 MB.

@@ -1,8 +1,12 @@
-//! Uses and unread logs as events for other systems: JSON Lines, CEF and OTLP/JSON.
+//! Uses, orders and unread logs as events for other systems: JSON Lines, CEF and OTLP/JSON.
 
-use crate::{args::EventFormat, render::uses, time};
+use crate::{
+    args::EventFormat,
+    render::{history::Entry, uses},
+    time,
+};
 use quorate_client::audit::{Coverage, Outcome, Unread, Use};
-use quorate_types::{Cluster, Millis};
+use quorate_types::{Cluster, Millis, VerifiedOrder};
 use serde_json::{Value, json};
 
 /// An event before it is encoded.
@@ -39,15 +43,29 @@ impl Event {
         Self { at: used.at, class, severity, line: uses::line(used, cluster.roster()), fields }
     }
 
+    pub(super) fn from_order(order: &VerifiedOrder, entry: Entry) -> Self {
+        let Entry { line, json: details, .. } = entry;
+        let (at, action) = (order.order().issued_at, &order.order().action);
+        let fields = json!({
+            "event": "order", "id": order.hash().to_string(), "at": at.0, "time": uses::rfc3339(at),
+            "cluster": details["cluster"], "operation": details["action"],
+            "key": action.key().map(|key| key.as_str()), "group": details["group"],
+            "client": action.client().map(ToString::to_string),
+            "client_name": action.client().map(|_| &details["name"]),
+            "signed_by": details["signed_by"], "changes": details["changes"], "details": details,
+        });
+        Self { at, class: "order", severity: Severity::Info, line, fields }
+    }
+
     pub(super) fn from_unread(unread: &Unread, cluster: &Cluster) -> Self {
         let severity = if unread.is_proven_fault { Severity::Alarm } else { Severity::Warning };
         Self::unread(severity, uses::unread_line(unread), uses::unread_json(unread), cluster)
     }
 
-    /// Creates the event for a time in which no log at all can be read.
-    pub(super) fn from_outage(reason: &str, cluster: &Cluster) -> Self {
+    /// Creates the event for a time in which no log, or no order, can be read.
+    pub(super) fn from_outage(what: &str, reason: &str, cluster: &Cluster) -> Self {
         let fields = json!({ "node": null, "name": null, "reason": reason, "proven_fault": false });
-        Self::unread(Severity::Warning, format!("no log can be read: {reason}"), fields, cluster)
+        Self::unread(Severity::Warning, format!("no {what} can be read: {reason}"), fields, cluster)
     }
 
     fn unread(severity: Severity, line: String, mut fields: Value, cluster: &Cluster) -> Self {
@@ -182,7 +200,7 @@ fn otlp_value(value: &Value) -> Value {
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The CEF key of each JSON field. Clients' text comes last, where a collector cuts a long line.
-const CEF_FIELDS: [(&str, &str); 15] = [
+const CEF_FIELDS: [(&str, &str); 18] = [
     ("deviceExternalId", "cluster"),
     ("act", "operation"),
     ("outcome", "outcome"),
@@ -196,6 +214,9 @@ const CEF_FIELDS: [(&str, &str); 15] = [
     ("cs1", "key"),
     ("cs2", "id"),
     ("cs3", "coverage"),
+    ("duser", "client_name"),
+    ("suser", "signed_by"),
+    ("msg", "changes"),
     ("cs4", "claims"),
     ("cs5", "context"),
 ];

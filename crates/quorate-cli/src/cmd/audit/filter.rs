@@ -51,7 +51,7 @@ fn public_key(text: &str) -> Option<PublicKey> {
 
 /// Finds a client by its name, or by the start of its public key that `audit query` prints.
 async fn named(operator: &Operator, text: &str) -> Result<PublicKey, Failure> {
-    let mut clients = operator.clients().await?;
+    let mut clients = operator.known_clients().await?;
     clients.retain(|entry| {
         entry.name.as_ref().is_some_and(|name| name.as_str() == text)
             // The minimum length keeps a short name such as `db` from matching a key.

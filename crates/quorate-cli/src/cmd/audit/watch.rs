@@ -1,9 +1,10 @@
-//! `quorate audit watch`: hands each new use to a program, a webhook or stdout, at least once.
+//! `quorate audit watch`: hands each new use and order to a program, a webhook or stdout, at least once.
 
 use super::{
     cursor::CursorFile,
     event::Event,
     filter,
+    orders::{OrderFeed, Start},
     sink::{MAX_EVENTS, Sink},
 };
 use crate::{
@@ -33,7 +34,15 @@ pub async fn watch(global: &Global, args: &AuditWatch) -> Result<(), Failure> {
         .as_ref()
         .map(|path| CursorFile::open(path, &client, &args.filter))
         .transpose()?;
-    let mut watch = Watch { args, client, sink, file, reported: BTreeSet::new(), has_read: false };
+    let start = file.as_ref().and_then(CursorFile::start_of_orders);
+    let start = start.unwrap_or(filter.since.map_or(Start::Present, Start::Since));
+    let mut orders = None;
+    if !args.no_orders {
+        orders = OrderFeed::open(&client, &args.filter, &filter, start).await?;
+    }
+    let reported = BTreeSet::new();
+    let mut watch =
+        Watch { args, client, sink, file, orders, lacks_orders: false, reported, has_read: false };
     let pause = Duration::from_secs(args.interval.into()).max(SHORTEST_WATCH_PAUSE);
     // Find the starting position. The cluster may still be away when the watch starts.
     let mut uses = loop {
@@ -44,6 +53,7 @@ pub async fn watch(global: &Global, args: &AuditWatch) -> Result<(), Failure> {
         sleep(pause).await;
     };
     loop {
+        let has_more_orders = watch.deliver_orders().await?;
         // The position moves only after a delivery, so a crash repeats uses and loses none.
         watch.store(&uses)?;
         match uses.next_batch().await {
@@ -55,7 +65,9 @@ pub async fn watch(global: &Global, args: &AuditWatch) -> Result<(), Failure> {
             Ok(None) => watch.report_unread(&uses).await?,
             Err(error) => watch.report_outage(error).await?,
         }
-        sleep(pause).await;
+        if !has_more_orders {
+            sleep(pause).await;
+        }
     }
 }
 
@@ -64,6 +76,9 @@ struct Watch<'a> {
     client: Client,
     sink: Sink,
     file: Option<CursorFile>,
+    orders: Option<OrderFeed>,
+    /// Whether the receiver knows that orders cannot be read.
+    lacks_orders: bool,
     /// The unread logs that the receiver knows of, and whether each is false. `None` is all logs.
     reported: BTreeSet<Option<(NodeIndex, bool)>>,
     has_read: bool,
@@ -87,7 +102,28 @@ impl Watch<'_> {
     fn store(&mut self, uses: &Uses) -> Result<(), Failure> {
         let Some(file) = &mut self.file else { return Ok(()) };
         self.sink.flush()?;
-        file.store(uses.cursor())
+        file.store(uses.cursor(), self.orders.as_ref())
+    }
+
+    /// Delivers the next orders, and returns whether more are waiting.
+    async fn deliver_orders(&mut self) -> Result<bool, Failure> {
+        let Some(orders) = &mut self.orders else { return Ok(false) };
+        let next = orders.next().await;
+        let has_more = next.is_ok() && orders.has_more();
+        // One event for each outage, not one for each attempt.
+        let is_reported = std::mem::replace(&mut self.lacks_orders, next.is_err());
+        let events = match next {
+            Ok(events) => events,
+            Err(_) if is_reported => Vec::new(),
+            Err(error) => {
+                tell(format_args!("warning: no order can be read: {error}"));
+                vec![Event::from_outage("order", &error.to_string(), &self.client.cluster())]
+            }
+        };
+        for chunk in events.chunks(MAX_EVENTS) {
+            self.deliver(chunk).await?;
+        }
+        Ok(has_more)
     }
 
     async fn deliver_uses(&mut self, mut batch: Vec<Use>) -> Result<(), Failure> {
@@ -133,7 +169,8 @@ impl Watch<'_> {
         // One event for each outage, not one for each attempt.
         if self.reported.insert(None) {
             tell(format_args!("warning: no log can be read: {error}"));
-            self.deliver(&[Event::from_outage(&error.to_string(), &self.client.cluster())]).await?;
+            self.deliver(&[Event::from_outage("log", &error.to_string(), &self.client.cluster())])
+                .await?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! `quorate key create --place`: chooses the committee of a new key.
 
-use crate::{args::KeyCreate, compose::KnownClient, failure::Failure, render};
+use crate::{args::KeyCreate, failure::Failure, render};
 use quorate_client::Operator;
 use quorate_types::{
     Committee, NodeIndex,
@@ -47,10 +47,4 @@ pub(super) async fn committee(
     let members: Vec<NodeIndex> = committee.indices().collect();
     eprintln!("placed on {}", render::nodes(roster, &members));
     Ok(committee)
-}
-
-/// Returns the clients that the key can be granted to, without reading the orders of all keys.
-pub(super) async fn clients(operator: &Operator) -> Result<Vec<KnownClient>, Failure> {
-    let clients = operator.added_clients().await?;
-    Ok(clients.into_iter().map(|(name, key)| KnownClient { name, key }).collect())
 }

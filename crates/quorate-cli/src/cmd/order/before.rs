@@ -1,8 +1,46 @@
-//! Looks up the state of a key before a reshare, for the operator who reviews the order.
+//! Looks up the state that an order would change, for the operator who reviews it.
 
-use crate::render::Before;
+use crate::{
+    past::Past,
+    render::{self, Before},
+    timing::EXPLANATION_TIMEOUT,
+};
 use quorate_client::{Home, Operator};
 use quorate_types::{Action, Hash, Order, Reshare};
+use serde_json::Value;
+use tokio::time::timeout;
+
+/// Returns whether an order says too little alone: a revocation has no name, and a key's state or a
+/// group is stated whole.
+pub(super) fn needs_past(order: &Order) -> bool {
+    matches!(
+        order.action,
+        Action::RevokeClient { .. } | Action::SetKeyState(_) | Action::SetGroup(_)
+    )
+}
+
+/// Returns the lines that say what such an order changes, and adds the same to its JSON.
+pub(super) async fn changes(
+    operator: Option<&Operator>,
+    order: &Order,
+    json: &mut Value,
+) -> Vec<String> {
+    if !needs_past(order) {
+        return Vec::new();
+    }
+    let unknown = |why: &str| vec![format!("  changes       unknown: {why}")];
+    let Some(operator) = operator else {
+        return unknown("the cluster was not asked; `quorate order sign` asks before it signs");
+    };
+    match timeout(EXPLANATION_TIMEOUT, Past::fetch(operator, &[order])).await {
+        Ok(Ok(past)) => {
+            let changes = render::changes::phrases(order, &past, &operator.cluster());
+            render::history::explain(order, &changes, &past, json)
+        }
+        Ok(Err(error)) => unknown(&format!("the earlier orders are unavailable ({error})")),
+        Err(_) => unknown("the earlier orders did not arrive in time"),
+    }
+}
 
 /// The key's state as nodes prove it, or else as this home last saw it. `None` for other orders
 /// than reshares.

@@ -10,6 +10,7 @@ use crate::{
     failure::Failure,
     ordering::{self, checks::fault},
     output::{Report, count},
+    past::Past,
     prompt::confirmed,
     render::{self, Before, Moves},
     session::{self, require_operator, up_to_date},
@@ -96,7 +97,8 @@ pub async fn show(global: &Global, dir: &Path) -> Result<Report, Failure> {
     let batch = read(dir)?;
     let cluster = operator.cluster();
     let known = key_states(&operator, session::home(global)?, &batch).await?;
-    let (mut lines, json) = summary(&batch, &known, &cluster);
+    let past = past(&operator, &batch).await;
+    let (mut lines, json) = summary(&batch, &known, past.as_ref(), &cluster);
     lines.extend(faults(&batch, &cluster));
     Ok(Report::new(lines.join("\n"), json))
 }
@@ -119,7 +121,8 @@ pub async fn sign(global: &Global, dir: &Path, yes: bool) -> Result<Report, Fail
     }
     // Show one summary, and ask once for the whole directory.
     let known = key_states(&operator, session::home(global)?, &batch).await?;
-    let (lines, mut json) = summary(&batch, &known, &cluster);
+    let past = past(&operator, &batch).await;
+    let (lines, mut json) = summary(&batch, &known, past.as_ref(), &cluster);
     eprintln!("{}", lines.join("\n"));
     let orders = count(batch.len(), "order", "orders");
     if !yes && !confirmed(&format!("Sign {orders}? [y/N] "))? {
@@ -203,10 +206,22 @@ async fn key_states(
     }
 }
 
+/// Fetches the past of the orders that say too little alone; `None` without such orders or a past.
+async fn past(operator: &Operator, batch: &[OrderFile]) -> Option<Past> {
+    let orders: Vec<&Order> =
+        batch.iter().map(|entry| &entry.order).filter(|order| before::needs_past(order)).collect();
+    if orders.is_empty() {
+        return None;
+    }
+    let past = Past::fetch(operator, &orders).await;
+    past.inspect_err(|error| eprintln!("warning: what the orders change is unknown: {error}")).ok()
+}
+
 /// Describes all orders, grouping reshares with identical changes.
 fn summary(
     batch: &[OrderFile],
     known: &BTreeMap<Hash, Before>,
+    past: Option<&Past>,
     cluster: &Cluster,
 ) -> (Vec<String>, Value) {
     let mut kinds: BTreeMap<String, usize> = BTreeMap::new();
@@ -227,7 +242,14 @@ fn summary(
                 alike.entry(moves.shared).or_default().push(key);
                 (Vec::new(), moves.json)
             }
-            _ => render::order(&entry.order, cluster.roster()),
+            _ => {
+                let (mut lines, mut json) = render::order(&entry.order, cluster.roster());
+                if let Some(past) = past.filter(|_| before::needs_past(&entry.order)) {
+                    let changes = render::changes::phrases(&entry.order, past, cluster);
+                    lines.extend(render::history::explain(&entry.order, &changes, past, &mut json));
+                }
+                (lines, json)
+            }
         };
         alone.extend(lines);
         *kinds.entry(json["action"].as_str().unwrap_or_default().to_owned()).or_default() += 1;

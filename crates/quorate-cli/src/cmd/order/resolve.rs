@@ -7,7 +7,11 @@ use crate::{
     output::Report,
     session,
 };
-use quorate_types::{Action, Hash, Order, ResolveFork, VerifiedOrder, order::order_hash};
+use quorate_types::{
+    Action, Hash, Order, ResolveFork, VerifiedOrder,
+    history::{HashPrefix, Topic},
+    order::order_hash,
+};
 use std::{collections::BTreeMap, path::Path};
 
 /// Resolves a fork by ordering that `stays` is kept and `falls` is discarded.
@@ -21,7 +25,11 @@ pub async fn run(
     out: &OrderOut,
 ) -> Result<Report, Failure> {
     let operator = session::operator(global)?;
-    let known = operator.orders().await?;
+    // The index cannot find a prefix of fewer than four digits.
+    let topic = |text: &str| HashPrefix::new(text).map_or(Topic::All, Topic::Order);
+    let hashes = [stays, falls].into_iter().filter(|text| !Path::new(text).is_file());
+    let topics: Vec<Topic> = hashes.map(topic).collect();
+    let known = operator.history(&topics).await?;
     let cluster = operator.cluster();
     let find =
         |reference: &str| find(&known, reference, |body| order_hash(cluster.fingerprint(), body));

@@ -57,7 +57,7 @@ pub(crate) async fn order(
         until: before.until,
         most: last.get() - newest.version().get(),
     };
-    let clients = operator.clients().await?;
+    let clients = operator.known_clients().await?;
     let revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
     let issued_at = schedule_order.order().issued_at;
     let now = now();

@@ -1,0 +1,128 @@
+//! The earlier orders and the names against which people read an order.
+
+use quorate_client::{Error, Operator, PublicKey};
+use quorate_types::{
+    Action, CreateKey, Format, Hash, KeyVersion, Order, PartyName, Terms, VerifiedOrder,
+    fork::fallen, history::Topic, order::order_hash,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What preceded some orders.
+#[derive(Default)]
+pub(crate) struct Past {
+    /// The orders about each key, client and group, without those that lost a fork.
+    by_subject: BTreeMap<Topic, Vec<Order>>,
+    fallen: BTreeSet<Hash>,
+    names: BTreeMap<PublicKey, PartyName>,
+}
+
+impl Past {
+    /// Builds the past from orders that need no others.
+    pub(crate) fn new(orders: &[VerifiedOrder]) -> Self {
+        let mut past = Self { fallen: fallen(orders), ..Self::default() };
+        for order in orders {
+            let action = &order.order().action;
+            if let Action::AddClient { name, client } = action {
+                past.names.insert(*client, name.clone());
+            }
+            for grant in action.create_key().iter().flat_map(|create| &create.grants) {
+                // The name from `client add` takes precedence over the one in a grant.
+                past.names.entry(grant.client).or_insert_with(|| grant.name.clone());
+            }
+            if let Some(subject) = Topic::subject(action).filter(|_| !past.fell(&order.hash())) {
+                past.by_subject.entry(subject).or_default().push(order.order().clone());
+            }
+        }
+        past
+    }
+
+    /// Fetches as much of the past as these orders need.
+    pub(crate) async fn fetch(operator: &Operator, orders: &[&Order]) -> Result<Self, Error> {
+        // Most orders are reshares, whose predecessor usually states the committee before. Reading
+        // their keys' histories would amount to reading all orders after each `refresh --all`.
+        let reshares = orders.iter().filter(|order| matches!(order.action, Action::Reshare(_)));
+        let predecessors = reshares.map(|order| Topic::Order(order.predecessor.into()));
+        let first: Vec<Topic> = predecessors.chain([Topic::Forks]).collect();
+        let mut known = operator.history(&first).await?;
+        let near = Self::new(&known);
+        let forks = known.iter().filter(|order| order.resolves().is_some());
+        // A fork of the policy chain has no single subject.
+        let forked: BTreeSet<Topic> =
+            forks.map(|o| Topic::subject(&o.order().action).unwrap_or(Topic::Clients)).collect();
+        let wanted: BTreeSet<Topic> =
+            orders.iter().filter_map(|order| near.lacks(order, &forked)).collect();
+        if !wanted.is_empty() {
+            known.extend(operator.history(&Vec::from_iter(wanted)).await?);
+        }
+        let mut past = Self::new(&known);
+        let mut clients = orders.iter().filter_map(|order| order.action.client());
+        if clients.any(|client| past.name(client).is_none()) {
+            let named = operator.known_clients().await?.into_iter();
+            past.names.extend(named.filter_map(|entry| Some((entry.client, entry.name?))));
+        }
+        Ok(past)
+    }
+
+    /// Returns the topic that must be read to explain an order, or to learn whether it fell.
+    fn lacks(&self, order: &Order, forked: &BTreeSet<Topic>) -> Option<Topic> {
+        let subject = Topic::subject(&order.action)?;
+        let is_explained = match &order.action {
+            Action::AddClient { .. } if forked.contains(&Topic::Clients) => {
+                return Some(Topic::Clients);
+            }
+            Action::Reshare(to) => {
+                // Another order of the batch may have brought an older one of this key along.
+                let is_predecessor = |earlier: &&Order| hash(earlier) == order.predecessor;
+                let mut predecessor = self.about(order).filter(is_predecessor);
+                predecessor.any(|earlier| Terms::of_version(&earlier.action, to.version).is_some())
+            }
+            action => action.create_key().is_some_and(|create| create.version == KeyVersion::FIRST),
+        };
+        (!is_explained || forked.contains(&subject)).then_some(subject)
+    }
+
+    /// Returns whether an order lost a fork.
+    pub(crate) fn fell(&self, order: &Hash) -> bool {
+        self.fallen.contains(order)
+    }
+
+    pub(crate) fn name(&self, client: &PublicKey) -> Option<&PartyName> {
+        self.names.get(client)
+    }
+
+    /// Returns the action with the highest revision below that of an order, about the same value.
+    pub(crate) fn revision_before(&self, order: &Order) -> Option<&Action> {
+        let (value, revision) = order.action.revises()?;
+        let earlier = self.about(order).filter_map(|earlier| {
+            let (_, number) = earlier.action.revises().filter(|(other, _)| *other == value)?;
+            // Of two orders with one revision the first stays, as it does at the nodes.
+            let rank = (number, std::cmp::Reverse(earlier.issued_at));
+            (number < revision).then_some((rank, &earlier.action))
+        });
+        earlier.max_by_key(|(rank, _)| *rank).map(|(_, action)| action)
+    }
+
+    /// Returns the last terms of a version that were ordered before those of `order`.
+    pub(crate) fn terms_before(&self, order: &Order, version: KeyVersion) -> Option<Terms<'_>> {
+        // Epoch numbers grow along a chain, whatever the operators' clocks show.
+        let number = Terms::stated(&order.action)?.first_number;
+        let terms = self.about(order).filter_map(|o| Terms::of_version(&o.action, version));
+        terms.filter(|terms| terms.first_number < number).max_by_key(|terms| terms.first_number)
+    }
+
+    /// Returns the last order that created a version of the same key before `order` was issued.
+    pub(crate) fn creation_before(&self, order: &Order) -> Option<(&Order, &CreateKey)> {
+        let earlier = self.about(order).filter(|o| o.issued_at <= order.issued_at && *o != order);
+        let creations = earlier.filter_map(|o| Some((o, o.action.create_key()?)));
+        creations.max_by_key(|(_, create)| create.first_number)
+    }
+
+    fn about(&self, order: &Order) -> impl Iterator<Item = &Order> + use<'_> {
+        let subject = Topic::subject(&order.action);
+        subject.and_then(|subject| self.by_subject.get(&subject)).into_iter().flatten()
+    }
+}
+
+fn hash(order: &Order) -> Hash {
+    order_hash(&order.fingerprint, &order.to_bytes())
+}

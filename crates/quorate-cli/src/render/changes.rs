@@ -1,0 +1,191 @@
+//! Says in short phrases what an order changes against the value before it.
+
+use super::{
+    access,
+    times::{span, time},
+};
+use crate::past::Past;
+use quorate_types::{
+    Action, Cluster, Committee, CreateKey, Disabled, GroupMember, KeyVersion, Member, Order,
+    Reshare, SetAccess, SetGroup, SetKeyState,
+};
+
+/// Returns the changes of an order; none if its headline says everything.
+pub(crate) fn phrases(order: &Order, past: &Past, cluster: &Cluster) -> Vec<String> {
+    let before = past.revision_before(order);
+    let mut phrases = match (&order.action, before) {
+        (Action::RevokeClient { client }, _) => vec![match past.name(client) {
+            Some(name) => format!("revokes client {name}"),
+            None => format!("revokes {client}, whose name is in no order"),
+        }],
+        (Action::SetKeyState(state), Some(Action::SetKeyState(old))) => key_state(old, state),
+        (Action::SetKeyState(state), _) => {
+            key_state(&SetKeyState::initial(state.name.clone()), state)
+        }
+        (Action::SetGroup(new), Some(Action::SetGroup(old))) => group(old, new),
+        (Action::SetGroup(new), _) => group(&SetGroup::initial(new.name.clone()), new),
+        (Action::SetAccess(new), Some(Action::SetAccess(old))) => grants(old, new, order),
+        (Action::SetAccess(new), _) => match past.creation_before(order) {
+            // Until the first access order, the grants of the creating order apply.
+            Some((birth, create)) => {
+                grants(&SetAccess::of_birth(create, birth.issued_at), new, order)
+            }
+            None => vec!["the grants before it are not known".into()],
+        },
+        (Action::Reshare(to), _) => reshare(order, to, past, cluster),
+        (action, _) => {
+            action.create_key().map_or(Vec::new(), |c| creation(order, c, past, cluster))
+        }
+    };
+    let revision = |action: &Action| action.revises().map(|(_, revision)| revision);
+    let compared = before.and_then(revision).unwrap_or(0);
+    // Some of these changes may be the work of other signers.
+    if revision(&order.action).is_some_and(|revision| revision.saturating_sub(1) > compared) {
+        phrases.push(format!("compared with revision {compared}, since none between is known"));
+    }
+    phrases
+}
+
+fn key_state(old: &SetKeyState, new: &SetKeyState) -> Vec<String> {
+    let mut phrases = disabled(&old.disabled, &new.disabled);
+    if old.deletion != new.deletion {
+        let schedules = |at| format!("schedules its deletion for {}", time(at));
+        phrases.push(new.deletion.map_or("cancels its deletion".into(), schedules));
+    }
+    if old.demands() != new.demands() {
+        phrases.push(format!("demands {} (before: {})", new.demands(), old.demands()));
+    }
+    let aliases = |state: &SetKeyState| state.aliases.iter().map(ToString::to_string).collect();
+    phrases.extend(differences(aliases(old), aliases(new), "adds alias", "removes alias"));
+    let tags = |state: &SetKeyState| {
+        state.ordinary_tags().map(|tag| format!("{}={}", tag.name, tag.value)).collect()
+    };
+    phrases.extend(differences(tags(old), tags(new), "sets tag", "removes tag"));
+    if old.description != new.description {
+        phrases.push(format!("describes it as {:?}", new.description));
+    }
+    or_nothing(phrases)
+}
+
+fn disabled(old: &Disabled, new: &Disabled) -> Vec<String> {
+    let numbers = |versions: &[KeyVersion]| versions.iter().map(ToString::to_string).collect();
+    match (old, new) {
+        (Disabled::All, Disabled::All) => Vec::new(),
+        (_, Disabled::All) => vec!["disables every version".into()],
+        (Disabled::All, Disabled::Versions(still)) if still.is_empty() => {
+            vec!["enables every version".into()]
+        }
+        (Disabled::All, Disabled::Versions(still)) => {
+            let still: Vec<String> = numbers(still);
+            vec![format!("enables every version but {}", still.join(", "))]
+        }
+        (Disabled::Versions(old), Disabled::Versions(new)) => {
+            differences(numbers(old), numbers(new), "disables version", "enables version")
+        }
+    }
+}
+
+fn group(old: &SetGroup, new: &SetGroup) -> Vec<String> {
+    // A name can pass to another key, which must show as a change.
+    let member = |m: &GroupMember| format!("{} ({})", m.name, &m.client.to_string()[..8]);
+    let outside = |of: &SetGroup, other: &SetGroup| {
+        of.members.iter().filter(|m| !other.has(&m.client)).map(member).collect()
+    };
+    let mut phrases = Vec::from_iter(listed("adds", outside(new, old)));
+    phrases.extend(listed("removes", outside(old, new)));
+    let set = new.issuers.iter().filter(|issuer| !old.issuers.contains(issuer));
+    let set = set.map(|issuer| format!("{} for {} at most", issuer.name, span(issuer.longest)));
+    phrases.extend(listed("sets issuer", set.collect()));
+    let gone = old.issuers.iter().filter(|old| new.issuers.iter().all(|i| i.key != old.key));
+    phrases.extend(listed("removes issuer", gone.map(|i| i.name.to_string()).collect()));
+    or_nothing(phrases)
+}
+
+fn grants(old: &SetAccess, new: &SetAccess, order: &Order) -> Vec<String> {
+    if old.grants == new.grants {
+        return or_nothing(Vec::new());
+    }
+    // The lines are padded for a table, and begin with their verb.
+    let phrase = |line: &String| match line.trim_start().split_once(' ') {
+        Some((verb, rest)) => format!("{verb} {}", rest.trim_start()),
+        None => line.clone(),
+    };
+    access::changes(old, new, order.issued_at).iter().map(phrase).collect()
+}
+
+fn creation(order: &Order, create: &CreateKey, past: &Past, cluster: &Cluster) -> Vec<String> {
+    let before = KeyVersion::new(create.version.get() - 1);
+    let mut phrases = match before.and_then(|version| past.terms_before(order, version)) {
+        Some(terms) => committee(terms.committee, &create.committee, cluster),
+        None => vec![placed(&create.committee, cluster)],
+    };
+    let clients = create.grants.iter().map(|grant| grant.name.to_string());
+    phrases.extend(listed("for", clients.collect()));
+    phrases
+}
+
+fn reshare(order: &Order, to: &Reshare, past: &Past, cluster: &Cluster) -> Vec<String> {
+    let before = past.terms_before(order, to.version);
+    let mut phrases = match &before {
+        Some(terms) => committee(terms.committee, &to.committee, cluster),
+        None => vec![placed(&to.committee, cluster)],
+    };
+    match to.repeat {
+        Some(repeat) => {
+            phrases.push(format!(
+                "repeats every {} until {}",
+                span(repeat.every),
+                time(repeat.until)
+            ));
+        }
+        None if before.is_some_and(|terms| terms.repeat.is_some()) => {
+            phrases.push("ends the schedule".into());
+        }
+        None => {}
+    }
+    phrases
+}
+
+fn committee(old: &Committee, new: &Committee, cluster: &Cluster) -> Vec<String> {
+    if old == new {
+        return vec!["same nodes and threshold".into()];
+    }
+    // Identities count as well as indices: a replaced node leaves, and its successor joins.
+    let outside = |of: &Committee, other: &Committee| {
+        let members = of.members().iter().filter(|m| other.member(m.index) != Some(*m));
+        members.map(|member| node_name(member, cluster)).collect()
+    };
+    let mut phrases = Vec::from_iter(listed("adds", outside(new, old)));
+    phrases.extend(listed("removes", outside(old, new)));
+    let [old, new] = [old, new].map(|c| format!("{} of {}", c.threshold(), c.size()));
+    phrases.extend((old != new).then(|| format!("{new} (before: {old})")));
+    phrases
+}
+
+fn placed(committee: &Committee, cluster: &Cluster) -> String {
+    let names: Vec<String> = committee.members().iter().map(|m| node_name(m, cluster)).collect();
+    format!("{} of {}", committee.threshold(), names.join(", "))
+}
+
+/// Returns the last name of a member, which may have left the roster since.
+fn node_name(member: &Member, cluster: &Cluster) -> String {
+    let mut nodes = cluster.roster().nodes.iter().chain(cluster.departed());
+    let node = nodes.find(|node| node.identity == member.identity);
+    node.map_or_else(|| format!("node {}", member.index), |node| node.name.to_string())
+}
+
+fn differences(old: Vec<String>, new: Vec<String>, adds: &str, removes: &str) -> Vec<String> {
+    let outside = |of: &[String], other: &[String]| {
+        of.iter().filter(|i| !other.contains(i)).cloned().collect()
+    };
+    let added = listed(adds, outside(&new, &old));
+    added.into_iter().chain(listed(removes, outside(&old, &new))).collect()
+}
+
+fn listed(verb: &str, items: Vec<String>) -> Option<String> {
+    (!items.is_empty()).then(|| format!("{verb} {}", items.join(", ")))
+}
+
+fn or_nothing(phrases: Vec<String>) -> Vec<String> {
+    if phrases.is_empty() { vec!["nothing".into()] } else { phrases }
+}
