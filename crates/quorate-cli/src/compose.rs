@@ -1,11 +1,14 @@
 //! Builds orders from command-line arguments and the roster, without any I/O.
 
 use crate::{args::KeyCreate, failure::Failure};
-use quorate_client::Heads;
-use quorate_crypto::{MAX_COMMITTEE, PublicKey};
+use quorate_client::{
+    Heads,
+    drafting::{self, DraftError, Tolerance},
+};
+use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, Cluster, Committee, CreateKey, Format, Grant, Hash, KeyName, KeyVersion, Member,
-    Millis, NodeIndex, Order, PartyName, Rights, Roster, RotateKey, VerifiedOrder,
+    Action, Cluster, Committee, CreateKey, Format, Grant, Hash, KeyName, KeyVersion, Millis, Order,
+    PartyName, Rights, Roster,
     order::{MAX_GRANT_LIFE, check_rules},
 };
 use rand::Rng;
@@ -24,34 +27,14 @@ pub struct KnownClient {
 /// # Errors
 /// Fails for an index that the roster does not have, and for a threshold that does not fit.
 pub fn committee(roster: &Roster, indices: &[u16], threshold: u16) -> Result<Committee, Failure> {
-    let available: Vec<u16> = roster.nodes.iter().map(|n| n.index.get()).collect();
-    if indices.is_empty() && available.len() > MAX_COMMITTEE {
-        return Err(Failure::usage(format!(
-            "a committee has at most {MAX_COMMITTEE} members, and the roster has {} nodes: use \
-             --committee, or let `key create --place` choose",
-            available.len()
-        )));
-    }
-    let chosen = if indices.is_empty() { &available } else { indices };
-    let member = |index: &u16| {
-        let node = NodeIndex::new(*index).ok().and_then(|i| roster.node(i)).ok_or_else(|| {
-            Failure::usage(format!("node {index} is not in the roster; it has {available:?}"))
-        })?;
-        // A member is bound to its identity, so a later node with this index is not a member.
-        Ok(Member { index: node.index, identity: node.identity })
-    };
-    let members = chosen.iter().map(member).collect::<Result<Vec<_>, Failure>>()?;
-    Committee::new(members, threshold).map_err(Failure::usage)
+    drafting::committee(roster, indices, threshold).map_err(usage)
 }
 
 /// The first epoch number that a new order for a key may allow: above the ranges of the orders
 /// at the heads of its two chains.
 #[must_use]
 pub fn first_number(heads: &Heads) -> u64 {
-    let terms = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
-    let scheduled = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
-    let last = terms.map_or(0, |terms| *terms.numbers().end());
-    last.max(scheduled.map_or(0, RotateKey::last_number)).saturating_add(1)
+    drafting::first_number(heads)
 }
 
 /// The number of receipts, `q`, that a ceremony needs if `allow_absent` members may be absent.
@@ -59,13 +42,19 @@ pub fn first_number(heads: &Heads) -> u64 {
 /// # Errors
 /// Fails if the committee cannot tolerate that many absences.
 pub fn q(committee: &Committee, allow_absent: u16) -> Result<u16, Failure> {
-    let n = u16::try_from(committee.size()).map_err(Failure::usage)?;
-    let least = committee.least_q();
-    // q = n − allow_absent
-    n.checked_sub(allow_absent).filter(|q| *q >= least).ok_or_else(|| {
-        let most = n - least;
-        let t = committee.threshold();
-        Failure::usage(format!("--allow-absent is at most {most} for {t} of {n}"))
+    drafting::receipts(committee, allow_absent).map_err(usage)
+}
+
+/// Words a failed draft in terms of the command's options.
+pub(crate) fn usage(error: DraftError) -> Failure {
+    Failure::usage(match error {
+        DraftError::TooManyNodes(_) => {
+            format!("{error}: use --committee, or let `key create --place` choose")
+        }
+        DraftError::Absent { most, t, n } => {
+            format!("--allow-absent is at most {most} for {t} of {n}")
+        }
+        _ => error.to_string(),
     })
 }
 
@@ -102,24 +91,21 @@ pub(crate) fn create_key_on(
     first_number: u64,
     now: Millis,
 ) -> Result<CreateKey, Failure> {
-    let q = q(&committee, args.allow_absent)?;
     let version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;
     let suite = args.suite.unwrap_or(args.purpose.suite());
     // `--suite` alone states the purpose too. The parser has refused a contradiction.
     let purpose = if suite.allows(args.purpose) { args.purpose } else { suite.purpose() };
+    let name = KeyName::new(&args.name).map_err(Failure::usage)?;
+    let KeyCreate { allow_absent, danger_concentrated, acknowledge_fragile, .. } = *args;
+    let tolerance = Tolerance { allow_absent, danger_concentrated, acknowledge_fragile };
+    let key =
+        drafting::key(name, (suite, purpose), committee, tolerance, first_number).map_err(usage)?;
     Ok(CreateKey {
-        name: KeyName::new(&args.name).map_err(Failure::usage)?,
         version,
-        suite,
-        purpose,
-        committee,
-        q,
-        first_number,
         grants: grants(known, &args.client, end_of_grants(args.grant_days, now))?,
-        danger_concentrated: args.danger_concentrated,
-        acknowledge_fragile: args.acknowledge_fragile,
         rights: Rights { exportable: args.exportable, quick_deletion: args.quick_deletion },
+        ..key
     })
 }
 

@@ -36,6 +36,8 @@ mod cores;
 pub mod crypto;
 pub mod custody;
 mod datakey;
+#[doc(hidden)] // the command drafts its orders with it
+pub mod drafting;
 pub mod ecdsa;
 mod encryption_key;
 mod error;

@@ -4,7 +4,6 @@ use super::{
     client::known_clients,
     key::{announce_creation, announce_rotation},
     schedules::{follow_rotation, rotation::RotationStatus},
-    share::change::nodes_of,
 };
 use crate::{
     args::{Global, KeyRotate, NewVersion},
@@ -21,10 +20,11 @@ use crate::{
     session::up_to_date,
     time::now,
 };
-use quorate_client::{CarriedOut, Key, Operator};
-use quorate_types::{
-    Action, CreateKey, Grant, KeyName, KeyVersion, Purpose, Roster, order::MAX_VERSIONS,
+use quorate_client::{
+    CarriedOut, Key, Operator,
+    drafting::{self, Tolerance},
 };
+use quorate_types::{Action, CreateKey, Grant, KeyName, KeyVersion, Purpose, Roster};
 use serde_json::json;
 
 /// Orders the version after the newest.
@@ -39,7 +39,8 @@ pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
     let chain = Chain::from_heads(&heads)?
         .ok_or_else(|| Failure::usage(format!("no order has made a key {name}")))?;
     let schedule = follow_rotation::schedule(&operator, &newest, &heads);
-    let version = next_version(&chain, newest.version(), args.past_failed)?;
+    let version = drafting::next_version(chain.newest, newest.version(), args.past_failed)
+        .map_err(compose::usage)?;
     let grants = grants(&operator, &newest, &args.new.client, args.new.grant_days).await?;
     let roster = operator.cluster();
     let create = compose(roster.roster(), &newest, version, chain.first_number, grants, &args.new)?;
@@ -77,23 +78,6 @@ pub async fn run(global: &Global, args: &KeyRotate) -> Result<Report, Failure> {
     }
 }
 
-/// The version to create. An unfinished one is retried, unless `past_failed` skips it.
-fn next_version(
-    chain: &Chain,
-    newest: KeyVersion,
-    past_failed: bool,
-) -> Result<KeyVersion, Failure> {
-    // `chain.newest` is the highest ordered version, and `newest` the highest that exists.
-    if chain.newest > newest && !past_failed {
-        return Ok(chain.newest);
-    }
-    let next = chain.newest.max(newest).get().checked_add(1).filter(|v| *v <= MAX_VERSIONS);
-    let next = next.and_then(KeyVersion::new);
-    next.ok_or_else(|| {
-        Failure::usage(format!("a key has at most {MAX_VERSIONS} versions: make another key"))
-    })
-}
-
 /// Builds a new version's parameters, with defaults from the newest version.
 pub(super) fn compose(
     roster: &Roster,
@@ -103,30 +87,11 @@ pub(super) fn compose(
     grants: Vec<Grant>,
     args: &NewVersion,
 ) -> Result<CreateKey, Failure> {
-    // The defaults come from the current epoch, since the shares may have moved since the creation.
-    let before = &newest.public().committee;
-    let terms = newest.epoch().terms();
-    let nodes = match &args.committee[..] {
-        [] => nodes_of(before),
-        nodes => nodes.to_vec(),
-    };
-    let threshold = args.threshold.unwrap_or(before.threshold().get());
-    let committee = compose::committee(roster, &nodes, threshold)?;
-    // Risks that operators accepted for this committee need no second consent.
-    let is_unchanged = nodes_of(before) == nodes && before.threshold().get() == threshold;
-    Ok(CreateKey {
-        version,
-        q: compose::q(&committee, args.allow_absent)?,
-        committee,
-        first_number,
-        grants,
-        danger_concentrated: args.danger_concentrated
-            || (is_unchanged && terms.danger_concentrated),
-        acknowledge_fragile: args.acknowledge_fragile
-            || (is_unchanged && terms.acknowledge_fragile),
-        // Name, suite, purpose and rights are inherited.
-        ..newest.ordered().clone()
-    })
+    let NewVersion { allow_absent, danger_concentrated, acknowledge_fragile, .. } = *args;
+    let tolerance = Tolerance { allow_absent, danger_concentrated, acknowledge_fragile };
+    let committee = (&args.committee[..], args.threshold);
+    let draft = drafting::version(roster, newest, (version, first_number), committee, tolerance);
+    Ok(CreateKey { grants, ..draft.map_err(compose::usage)? })
 }
 
 /// The grants of a new version: for the named clients, or else the newest version's grants that are
@@ -154,9 +119,7 @@ pub(super) async fn grants(
     }
     let mut grants = Vec::new();
     for grant in newest.ordered().grants.iter().filter(|g| !revoked(g)) {
-        // "No end" is encoded relative to the time of issue, so it must be computed again.
-        let as_before = || grant.until(issued_at).unwrap_or_else(|| Grant::endless(now()));
-        let expires_at = days.map_or_else(as_before, until);
+        let expires_at = days.map_or(drafting::restated(grant, issued_at, now()).expires_at, until);
         if expires_at <= now() {
             eprintln!(
                 "the grant of {} ended {}: it is left out; --grant-days renews it",

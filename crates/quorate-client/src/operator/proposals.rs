@@ -3,10 +3,15 @@
 //! A proposal has no authority. Operators see its whole content before they sign it.
 
 use super::{Operator, Parties, Selection};
-use crate::{Client, Error, Heads, client::key_name, timing::PROPOSAL_LIFE};
+use crate::{
+    Client, Error, Heads,
+    client::key_name,
+    drafting::{self, Tolerance},
+    timing::PROPOSAL_LIFE,
+};
 use quorate_types::{
-    Action, Committee, CreateKey, Grant, KeyName, KeyVersion, Member, Order, Purpose, Rights,
-    RotateKey, Suite, VerifiedOrder, order::check_rules,
+    Action, Committee, CreateKey, Grant, KeyName, Order, Purpose, Suite, VerifiedOrder,
+    order::check_rules,
 };
 
 impl Client {
@@ -42,19 +47,9 @@ impl Client {
         let expires_at = Grant::endless((self.0.clock)());
         let grant = known_as.map(|name| Grant { client, name, expires_at });
         // The proposal is cautious: all members must take part, and it accepts no risk.
-        let create = CreateKey {
-            name,
-            version: KeyVersion::FIRST,
-            suite,
-            purpose,
-            q: all_members(&committee),
-            committee,
-            first_number: first_free_number(&heads),
-            grants: grant.into_iter().collect(),
-            danger_concentrated: false,
-            acknowledge_fragile: false,
-            rights: Rights::default(),
-        };
+        let first = drafting::first_number(&heads);
+        let key = drafting::key(name, (suite, purpose), committee, Tolerance::default(), first)?;
+        let create = CreateKey { grants: grant.into_iter().collect(), ..key };
         draft(&reader, create, &heads)
     }
 
@@ -66,29 +61,25 @@ impl Client {
         let reader = self.chain_reader()?;
         let newest = reader.key_in_force(name).await?;
         let heads = reader.heads(Some(name)).await?;
-        let next = KeyVersion::new(newest.version().get().saturating_add(1)).expect("is not zero");
-        // A version that was ordered and never created must be completed first.
         let ordered = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
-        let version = ordered.map_or(next, |terms| terms.newest.max(next));
+        let ordered = ordered.map_or(newest.version(), |terms| terms.newest);
+        let next = drafting::next_version(ordered, newest.version(), false)?;
+        let numbers = (next, drafting::first_number(&heads));
+        let cluster = reader.cluster();
+        let version = drafting::version(
+            cluster.roster(),
+            &newest,
+            numbers,
+            (&[], None),
+            Tolerance::default(),
+        )?;
 
         let now = (self.0.clock)();
         let granted_at = newest.verified().order().order().issued_at;
-        // An order encodes "no end" relative to its own time.
-        let grants = newest.ordered().grants.iter().map(|grant| Grant {
-            expires_at: grant.until(granted_at).unwrap_or_else(|| Grant::endless(now)),
-            ..grant.clone()
-        });
-        // The shares may have moved since the version was created.
-        let terms = newest.epoch().terms();
+        let grants = newest.ordered().grants.iter().map(|g| drafting::restated(g, granted_at, now));
         let create = CreateKey {
-            version,
-            committee: terms.committee.clone(),
-            q: all_members(terms.committee),
-            first_number: first_free_number(&heads),
             grants: grants.filter(|grant| grant.expires_at > now).collect(),
-            danger_concentrated: terms.danger_concentrated,
-            acknowledge_fragile: terms.acknowledge_fragile,
-            ..newest.ordered().clone()
+            ..version
         };
         draft(&reader, create, &heads)
     }
@@ -116,10 +107,7 @@ impl Client {
         let nodes = &cluster.roster().nodes;
         // The list is unverified, so it must not lower the threshold below a majority.
         let threshold = highest.unwrap_or(0).max(nodes.len() / 2 + 1);
-        let members =
-            nodes.iter().map(|node| Member { index: node.index, identity: node.identity });
-        Committee::new(members.collect(), threshold.try_into().unwrap_or(u16::MAX))
-            .map_err(|error| Error::Invalid(error.to_string()))
+        Ok(drafting::committee(cluster.roster(), &[], threshold.try_into().unwrap_or(u16::MAX))?)
     }
 }
 
@@ -128,16 +116,4 @@ fn draft(reader: &Operator, create: CreateKey, heads: &Heads) -> Result<Order, E
     // Find a broken rule now, before operators are asked to sign.
     check_rules(&order, reader.cluster().roster())?;
     Ok(order)
-}
-
-fn all_members(committee: &Committee) -> u16 {
-    committee.size().try_into().expect("members have distinct indices of 16 bits")
-}
-
-/// Returns the first epoch number that neither the key's chain nor its schedule has reserved.
-fn first_free_number(heads: &Heads) -> u64 {
-    let terms = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
-    let schedule = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
-    let last = terms.map_or(0, |terms| *terms.numbers().end());
-    last.max(schedule.map_or(0, RotateKey::last_number)).saturating_add(1)
 }
