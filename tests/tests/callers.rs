@@ -11,11 +11,11 @@ use quorate_rpc::{
     v1::{
         self, audit_client::AuditClient, authority_client::AuthorityClient,
         ceremony_client::CeremonyClient, chains_client::ChainsClient,
-        cosigning_client::CosigningClient, custody_client::CustodyClient, history_client::HistoryClient, keys_client::KeysClient,
-        log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
-        readers_client::ReadersClient, rounds_client::RoundsClient,
-        schedules_client::SchedulesClient, shares_client::SharesClient, tls_client::TlsClient,
-        witnesses_client::WitnessesClient,
+        cosigning_client::CosigningClient, custody_client::CustodyClient,
+        history_client::HistoryClient, keys_client::KeysClient, log_client::LogClient,
+        node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
+        rounds_client::RoundsClient, schedules_client::SchedulesClient,
+        shares_client::SharesClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};

@@ -46,12 +46,13 @@ fn daily_commands_read_no_orders_of_other_keys() {
     // Each reads the one or two orders about clients, or the newest order of the one group.
     let add = format!("client add app {}", public(1));
     for (line, expected) in [
-        (add.as_str(), 1),
+        // The check before signing reads the one client again.
+        (add.as_str(), 1 + 1),
         ("key create demo", 2),
         ("key rotate demo", 2),
         ("group add web app", 2),
-        ("group add web client", 3),
-        ("group remove web client", 1),
+        ("group add web client", 2),
+        ("group remove web client", 0),
         ("group list", 1),
         ("key grant k0000007 --client app --group web", 3),
         ("key access k0000007", 2),
@@ -126,6 +127,8 @@ fn history_names_signers_and_changes() {
     // This order was issued before the newest one that the cursor has passed, and one node misses it.
     cluster.kill(3);
     assert!(finish(&cluster, &disable).contains("changes       disables every version"));
+    let newest = &ask(&cluster, "order list --key demo --last 1")[0];
+    assert_eq!(newest["acknowledged_by"], json!(["node-1", "node-2"]));
     cluster.start_node(3);
     cluster.wait_until_serving();
     let late = events(&run(&cluster, "operator-1", &export));
@@ -149,12 +152,15 @@ fn who_disabled_the_key(cluster: &Cluster, hash: &str) {
     assert_eq!(changes(about_key.as_array().unwrap()), expected);
     let line = ok(&run(cluster, "operator-1", "order list --key demo --last 1"));
     assert!(
-        line.trim_end().ends_with("by operator-2, operator-3: disables every version"),
+        line.trim_end().ends_with(
+            "by operator-2, operator-3: disables every version  (acknowledged by all nodes)"
+        ),
         "{line}"
     );
     let shown = ok(&run(cluster, "operator-1", &format!("order show {}", &hash[..7])));
     assert!(shown.contains("signed by     operator-2, operator-3"), "{shown}");
     assert!(shown.contains("changes       disables every version"), "{shown}");
+    assert!(shown.contains("acknowledged  by node-1, node-2, node-3"), "{shown}");
     let unknown = run(cluster, "operator-1", "order show 0123456789");
     assert!(!unknown.status.success() && stderr(&unknown).contains("no order 0123456789"));
 
@@ -162,7 +168,8 @@ fn who_disabled_the_key(cluster: &Cluster, hash: &str) {
     assert_eq!(changes(about_client.as_array().unwrap()), json!([[], ["revokes client alpha"]]));
     assert_eq!(ask(cluster, "order list --group web")[0]["action"], "set-group");
     // A client reads the orders about its keys, and none about other clients or groups.
-    assert_eq!(json(&run(cluster, "client", "--output json order list --key demo")), about_key);
+    let own = json(&run(cluster, "client", "--output json order list --key demo"));
+    assert_eq!(changes(own.as_array().unwrap()), expected);
     for other in [format!("--client {}", public(1)), "--group web".into()] {
         let listed = run(cluster, "client", &format!("--output json order list {other}"));
         assert_eq!(json(&listed), json!([]));

@@ -2,7 +2,7 @@
 
 use quorate_client::{Error, Operator, PublicKey};
 use quorate_types::{
-    Action, CreateKey, Format, Hash, KeyVersion, Order, PartyName, Terms, VerifiedOrder,
+    Action, CreateKey, Format, Hash, KeyVersion, NodeIndex, Order, PartyName, Terms, VerifiedOrder,
     fork::fallen, history::Topic, order::order_hash,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +14,7 @@ pub(crate) struct Past {
     by_subject: BTreeMap<Topic, Vec<Order>>,
     fallen: BTreeSet<Hash>,
     names: BTreeMap<PublicKey, PartyName>,
+    acknowledged: BTreeMap<Hash, BTreeSet<NodeIndex>>,
 }
 
 impl Past {
@@ -81,6 +82,29 @@ impl Past {
         (!is_explained || forked.contains(&subject)).then_some(subject)
     }
 
+    /// Asks the nodes which of these orders they have applied. The orders can be read without that.
+    pub(crate) async fn with_acknowledgements(
+        mut self,
+        operator: &Operator,
+        orders: &[VerifiedOrder],
+    ) -> Self {
+        if operator.cluster().roster().is_operator(&operator.identity().public()) {
+            let hashes: Vec<Hash> = orders.iter().map(VerifiedOrder::hash).collect();
+            match operator.acknowledgements(&hashes).await {
+                Ok(acknowledged) => self.acknowledged = acknowledged,
+                Err(error) => {
+                    eprintln!("warning: the nodes' acknowledgements are unknown: {error}")
+                }
+            }
+        }
+        self
+    }
+
+    /// Returns the nodes that have signed that they applied an order, if they could be asked.
+    pub(crate) fn acknowledged(&self, order: &Hash) -> Option<&BTreeSet<NodeIndex>> {
+        self.acknowledged.get(order)
+    }
+
     /// Returns whether an order lost a fork.
     pub(crate) fn fell(&self, order: &Hash) -> bool {
         self.fallen.contains(order)
@@ -90,13 +114,14 @@ impl Past {
         self.names.get(client)
     }
 
-    /// Returns the action with the highest revision below that of an order, about the same value.
+    /// Returns the earlier revision of the value that an order sets.
     pub(crate) fn revision_before(&self, order: &Order) -> Option<&Action> {
         let (value, revision) = order.action.revises()?;
         let earlier = self.about(order).filter_map(|earlier| {
             let (_, number) = earlier.action.revises().filter(|(other, _)| *other == value)?;
-            // Of two orders with one revision the first stays, as it does at the nodes.
-            let rank = (number, std::cmp::Reverse(earlier.issued_at));
+            // An order may name the value that it changes. Otherwise the first of a revision stays.
+            let rank =
+                (hash(earlier) == order.predecessor, number, std::cmp::Reverse(earlier.issued_at));
             (number < revision).then_some((rank, &earlier.action))
         });
         earlier.max_by_key(|(rank, _)| *rank).map(|(_, action)| action)

@@ -1,4 +1,4 @@
-//! Describes an applied order: who signed it, when, and what it changed.
+//! Describes an applied order: who signed it, when, what it changed, and which nodes hold it.
 
 use super::{changes, orders, times::time};
 use crate::past::Past;
@@ -32,12 +32,23 @@ impl Entry {
         lines.push(format!("  hash          {hash}"));
         lines.push(format!("  signed by     {}", signers.join(", ")));
         lines.extend(explain(order.order(), &changes, past, &mut json));
+        let nodes = &cluster.roster().nodes;
+        let acknowledged: Option<Vec<&str>> = past.acknowledged(&hash).map(|by| {
+            nodes.iter().filter(|n| by.contains(&n.index)).map(|n| n.name.as_str()).collect()
+        });
+        if let Some(names) = &acknowledged {
+            let by = if names.is_empty() { "no node".into() } else { names.join(", ") };
+            let briefly = if names.len() == nodes.len() { "all nodes" } else { &by };
+            line += &format!("  (acknowledged by {briefly})");
+            lines.push(format!("  acknowledged  by {by}"));
+        }
         if fell {
             line += "  (fell: see the RESOLVE FORK order)";
             lines.push("  FELL          it lost a fork: see the RESOLVE FORK order".into());
         }
         json["hash"] = json!(hash.to_string());
         json["fell"] = json!(fell);
+        json["acknowledged_by"] = json!(acknowledged);
         json["signed_by"] = json!(signers);
         Self { line, lines, json }
     }

@@ -11,10 +11,10 @@ use quorate_rpc::{
         audit_server::AuditServer, authority_server::AuthorityServer,
         ceremony_server::CeremonyServer, chains_server::ChainsServer,
         cosigning_server::CosigningServer, custody_server::CustodyServer,
-        epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer, lookups_server::LookupsServer,
-        node_server::NodeServer, orders_server::OrdersServer, readers_server::ReadersServer,
-        rounds_server::RoundsServer, schedules_server::SchedulesServer,
-        shares_server::SharesServer, uses_server::UsesServer,
+        epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer,
+        lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
+        readers_server::ReadersServer, rounds_server::RoundsServer,
+        schedules_server::SchedulesServer, shares_server::SharesServer, uses_server::UsesServer,
     },
 };
 use std::sync::Arc;

@@ -52,7 +52,8 @@ impl Event {
             "key": action.key().map(|key| key.as_str()), "group": details["group"],
             "client": action.client().map(ToString::to_string),
             "client_name": action.client().map(|_| &details["name"]),
-            "signed_by": details["signed_by"], "changes": details["changes"], "details": details,
+            "signed_by": details["signed_by"], "changes": details["changes"],
+            "acknowledged_by": details["acknowledged_by"], "details": details,
         });
         Self { at, class: "order", severity: Severity::Info, line, fields }
     }
@@ -200,7 +201,7 @@ fn otlp_value(value: &Value) -> Value {
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The CEF key of each JSON field. Clients' text comes last, where a collector cuts a long line.
-const CEF_FIELDS: [(&str, &str); 18] = [
+const CEF_FIELDS: [(&str, &str); 19] = [
     ("deviceExternalId", "cluster"),
     ("act", "operation"),
     ("outcome", "outcome"),
@@ -214,6 +215,7 @@ const CEF_FIELDS: [(&str, &str); 18] = [
     ("cs1", "key"),
     ("cs2", "id"),
     ("cs3", "coverage"),
+    ("cs6", "acknowledged_by"),
     ("duser", "client_name"),
     ("suser", "signed_by"),
     ("msg", "changes"),

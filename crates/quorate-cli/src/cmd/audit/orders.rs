@@ -34,6 +34,7 @@ pub(super) struct OrderFeed {
     /// The time from which earlier orders are still to be delivered.
     backlog: Option<Millis>,
     cursor: OrderCursor,
+    has_warned: bool,
 }
 
 impl OrderFeed {
@@ -64,7 +65,7 @@ impl OrderFeed {
                 (place["backlog"].as_u64().map(Millis), cursor)
             }
         };
-        Ok(Some(Self { operator, topics, until: filter.until, backlog, cursor }))
+        Ok(Some(Self { operator, topics, until: filter.until, backlog, cursor, has_warned: false }))
     }
 
     /// Returns the place after the events so far. Store it once they are delivered.
@@ -83,7 +84,12 @@ impl OrderFeed {
         // The arrivals come first, so that an order between the two readings is in one of them.
         let mut orders = match self.operator.next_orders(&mut cursor).await {
             // An earlier release lists its orders, but cannot say which are new.
-            Err(Error::Party { fault, .. }) if fault.kind == FaultKind::Unimplemented => Vec::new(),
+            Err(Error::Party { fault, .. }) if fault.kind == FaultKind::Unimplemented => {
+                if !std::mem::replace(&mut self.has_warned, true) {
+                    eprintln!("warning: new orders are left out until the servers are upgraded");
+                }
+                Vec::new()
+            }
             arrived => arrived?,
         };
         if let Some(since) = self.backlog {

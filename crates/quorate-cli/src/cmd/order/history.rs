@@ -44,7 +44,7 @@ pub async fn list(global: &Global) -> Result<Report, Failure> {
         eprintln!("the newest {SCREENFUL} orders; --last N or --all lists more");
     }
     let past = if topics == [Topic::All] && bounds == HistoryBounds::default() {
-        Past::new(&orders)
+        Past::new(&orders).with_acknowledgements(&operator, &orders).await
     } else {
         past_of(&operator, &orders).await?
     };
@@ -87,13 +87,13 @@ pub(crate) async fn key_topic(operator: &Operator, name: &KeyName) -> Topic {
     }
 }
 
-/// Fetches the past of applied orders.
+/// Fetches the past of applied orders, and their acknowledgements.
 pub(crate) async fn past_of(operator: &Operator, orders: &[VerifiedOrder]) -> Result<Past, Error> {
     if orders.is_empty() {
         return Ok(Past::default());
     }
-    let orders: Vec<&Order> = orders.iter().map(VerifiedOrder::order).collect();
-    Past::fetch(operator, &orders).await
+    let parsed: Vec<&Order> = orders.iter().map(VerifiedOrder::order).collect();
+    Ok(Past::fetch(operator, &parsed).await?.with_acknowledgements(operator, orders).await)
 }
 
 /// Shows the applied order whose hash begins with `prefix`. `text` is the argument as typed.
