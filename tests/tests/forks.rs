@@ -44,11 +44,12 @@ fn forked_chain_continues_after_operators_choose() {
     let endpoint = |n: &serde_json::Value| n["endpoint"].as_str().unwrap().to_owned();
     let nodes: Vec<String> = shown["nodes"].as_array().unwrap().iter().map(endpoint).collect();
 
-    // Two orders are made of one state, and each reaches other nodes first.
+    // Two orders are made of one state, as earlier releases chain them, and each reaches other nodes
+    // first.
     let file = |name: &str| cluster.home(name).to_str().unwrap().to_owned();
     let (one, two, end) = (file("one.order"), file("two.order"), file("end.order"));
     for (name, key, file) in [("one", identity(51), &one), ("two", identity(52), &two)] {
-        done(&cluster, &["client", "add", name, &key, "--order-out", file]);
+        done(&cluster, &["--unproven", "client", "add", name, &key, "--order-out", file]);
     }
     cluster.stop(3);
     done(&cluster, &["order", "submit", &one]);
@@ -71,7 +72,7 @@ fn forked_chain_continues_after_operators_choose() {
     assert!(fault.contains("order resolve") && fault.contains("operator-1"), "{fault}");
     let three = identity(53);
     for node in &nodes {
-        let add = ["--node", &node[..], "client", "add", "three", &three];
+        let add = ["--unproven", "--node", &node[..], "client", "add", "three", &three];
         let fault = refused(&cluster, &add);
         assert!(fault.contains("order resolve"), "{node}: {fault}");
     }
@@ -82,7 +83,7 @@ fn forked_chain_continues_after_operators_choose() {
     assert!(shown.contains("RESOLVE FORK of the orders for policy and clients"), "{shown}");
     assert!(!shown.contains("WILL BE REFUSED"), "{shown}");
     done(&cluster, &["order", "submit", &end]);
-    done(&cluster, &["client", "add", "three", &three]);
+    done(&cluster, &["--unproven", "client", "add", "three", &three]);
     let known = clients(&cluster, &nodes);
     assert_eq!(known, vec![["client", "one", "three"]; 3]);
     let listed = done(&cluster, &["order", "list"]);

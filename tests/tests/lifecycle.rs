@@ -203,6 +203,11 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
         let is = |n: &Value| n["destroyed_at"].is_u64();
         nodes.as_array().unwrap().iter().map(is).collect()
     };
+    // Longer than nodes take between two looks at what is due.
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(destroyed(&cluster), [false; 3], "the third may know of a cancellation");
+    // Operators confirm that it does not.
+    ok(&cluster.operator(&["key", "schedule-deletion", "demo", "--after", "1s", "--yes"]));
     wait_for("two nodes destroy it", || destroyed(&cluster) == [true, true, false]);
     let text = ok(&cluster.operator(&["key", "show", "demo"]));
     assert!(text.contains("says nothing"), "the one that is missing is named: {text}");

@@ -208,7 +208,11 @@ impl State {
                 self.learn_rosters(deadline).await;
                 order = verify(bytes);
             }
-            let valid = |order| Received::Valid { order: Box::new(order), is_passed_on: true };
+            let valid = |order: VerifiedOrder| {
+                // A seal leaves out the moves of shares that later ones have replaced.
+                let is_passed_on = order.reshare().is_some() || self.believes_order(&order);
+                Received::Valid { order: Box::new(order), is_passed_on }
+            };
             received.insert(bytes, order.map_or(Received::Invalid, valid));
         }
         received

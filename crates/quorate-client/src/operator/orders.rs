@@ -72,7 +72,8 @@ impl Operator {
             .await
     }
 
-    /// Verifies the orders that a party has sent. Every list of orders passes through here.
+    /// Verifies the orders that a party has sent, and drops those that the seal voids.
+    /// Every list of orders passes through here.
     pub(super) async fn receive_orders(
         &self,
         party: &str,
@@ -90,9 +91,17 @@ impl Operator {
         {
             orders = verify_all();
         }
-        orders.map_err(|error| {
+        let orders = orders.map_err(|error| {
             Error::coordinator(party, format!("sent an order that does not verify: {error}"))
-        })
+        })?;
+        let mut believed = Vec::with_capacity(orders.len());
+        for order in orders {
+            // A seal leaves out the moves of shares that later ones have replaced.
+            if order.reshare().is_some() || self.client.0.believes_order(&order).await? {
+                believed.push(order);
+            }
+        }
+        Ok(believed)
     }
 
     fn fetch_orders<'a>(

@@ -187,8 +187,8 @@ fn order_state(
     let order = world.order(Action::SetKeyState(state), before);
     let order = Order { nonce, issued_at: now, expires_at: now.plus(Millis::DAY), ..order };
     let signed = world.signed(order, &[101, 102]).to_bytes();
-    let hashes = nodes.iter().map(|i| orders::submit(&world.nodes[*i].core, &signed).unwrap().1);
-    hashes.last().unwrap()
+    let submit = |i: &usize| orders::submit(&world.nodes[*i].core, &signed).unwrap().1;
+    nodes.iter().map(submit).collect::<Vec<_>>()[0]
 }
 
 /// Lets node 1 ask node 2 about its deletions for some days. Returns whether it has destroyed the key.
