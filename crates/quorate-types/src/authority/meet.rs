@@ -15,6 +15,19 @@ use crate::{
 /// another kind of subject changes nothing.
 #[must_use]
 pub fn meet(value: &Action, other: &Action) -> Action {
+    let mut both = common(value, other);
+    // A deletion stops all uses, also where it is not the base and so destroys nothing.
+    if let (Action::SetKeyState(both), Action::SetKeyState(other)) = (&mut both, other)
+        && both.deletion.is_none()
+        && other.deletion.is_some()
+    {
+        both.disabled = Disabled::All;
+    }
+    both
+}
+
+/// Does [`meet`] without regard to deletions.
+pub(super) fn common(value: &Action, other: &Action) -> Action {
     match (value, other) {
         (Action::SetAccess(a), Action::SetAccess(b)) => Action::SetAccess(access(a, b)),
         (Action::SetGroup(a), Action::SetGroup(b)) => Action::SetGroup(group(a, b)),
@@ -27,8 +40,8 @@ pub fn meet(value: &Action, other: &Action) -> Action {
 #[must_use]
 pub fn effect(before: &Action, after: &Action) -> Effect {
     let mut effect = Effect {
-        gives: meet(after, before) != *after,
-        withdraws: meet(before, after) != *before,
+        gives: common(after, before) != *after,
+        withdraws: common(before, after) != *before,
         cancels: false,
     };
     if let (Action::SetKeyState(before), Action::SetKeyState(after)) = (before, after) {

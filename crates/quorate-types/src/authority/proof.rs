@@ -93,7 +93,7 @@ pub fn stated_effect(order: &Order) -> Effect {
 pub enum Admission {
     /// All of it.
     Whole,
-    /// Only what it withdraws.
+    /// Only what it withdraws or cancels. That is all of it, if it gives nothing at this node.
     Withdrawals,
     /// Nothing, unless enough nodes acknowledge it.
     Unproven,
@@ -129,9 +129,10 @@ pub fn admission(
     match (&stated.action, Lineage::from_order(stated)) {
         // Released commands do not state the effect, and a cancellation must never expire.
         (Action::SetKeyState(state), None) if state.deletion.is_none() => Admission::Whole,
+        // A value repeats what its predecessors gave, so `Value::take` compares it with the node's.
+        (action, _) if action.revises().is_some() => Admission::Withdrawals,
         // An order of a chain carries its predecessors along, and those may give.
         _ if !stated_effect(stated).gives && stated.chain().is_none() => Admission::Whole,
-        (action, _) if action.revises().is_some() => Admission::Withdrawals,
         _ => Admission::Unproven,
     }
 }

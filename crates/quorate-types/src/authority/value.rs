@@ -3,9 +3,13 @@
 //! A subject is a key's access, a key's state or a group. Two orders of which neither descends from
 //! the other are a fork. Until an order descends from both, the node serves what both allow.
 
-use super::{Lineage, lineage::prefix, meet::meet};
+use super::{
+    Lineage,
+    lineage::{is_marked, prefix},
+    meet::{common, effect, meet},
+};
 use crate::{
-    action::Action,
+    action::{Action, Revised},
     codec::{CodecError, Format, Part, Reader, Writer},
     ids::Hash,
     key_state::StateRank,
@@ -52,7 +56,7 @@ pub struct Value {
 pub enum Outcome {
     /// It is the new base.
     Applied,
-    /// The base descends from it, or is the same change.
+    /// The base or a former base descends from it, or is the same change.
     Ancestor,
     /// Only its withdrawals act.
     Narrows,
@@ -80,7 +84,13 @@ impl Value {
         let lineage = Lineage::from_order(&order.order);
         let is_higher = self.base.as_ref().is_none_or(|base| order.rank() > base.rank());
         let has_room = self.narrowing.len() < MAX_NARROWING;
-        let outcome = if is_higher && may_give {
+        // An order that only withdraws still repeats the grants and the deletion of predecessors,
+        // which may have expired without reaching this node.
+        let gives_nothing = || {
+            lineage.as_ref().is_some_and(|lineage| !lineage.effect.gives)
+                && !effect(&self.allowed(initial), &order.order.action).gives
+        };
+        let outcome = if is_higher && (may_give || gives_nothing()) {
             self.narrowing.extend(self.base.replace(order.clone()));
             Outcome::Applied
         } else if self.base.as_ref().is_some_and(|base| names(base, order, &lookup)) {
@@ -90,24 +100,49 @@ impl Value {
         } else {
             let base = self.base.as_ref();
             let is_replaced = base.is_some_and(|base| descends(base, order, &lookup));
-            let withdraws = match lineage {
-                Some(lineage) => lineage.effect.withdraws,
+            let withdraws = match &lineage {
+                Some(lineage) => restricts(lineage),
                 // Released commands expect an order that lost its revision to change nothing.
                 None => {
                     let before = base.map_or(initial, |base| &base.order.action);
-                    is_higher && meet(before, &order.order.action) != *before
+                    is_higher && common(before, &order.order.action) != *before
                 }
             };
-            if is_replaced || !withdraws || !has_room {
+            let stands_for_it = |link: &Link| {
+                Lineage::from_order(&link.order)
+                    .is_some_and(|lineage| !restricts(&lineage) && is_child(link, &lineage, order))
+            };
+            if is_replaced {
+                return Outcome::Refused;
+            } else if withdraws && has_room {
+                self.narrowing.push(order.clone());
+                Outcome::Narrows
+            } else if self.narrowing.iter().any(stands_for_it) {
+                Outcome::Ancestor
+            } else {
                 return Outcome::Refused;
             }
-            self.narrowing.push(order.clone());
-            Outcome::Narrows
         };
-        if let Some(base) = &self.base {
-            self.narrowing.retain(|old| old.hash != base.hash && !descends(base, old, &lookup));
-        }
+        self.prune(&lookup);
         outcome
+    }
+
+    /// Drops the narrowing orders that the base replaces.
+    ///
+    /// A former base that only gives narrows no other node, so its fork would stay unseen and never
+    /// end. It makes way for the withdrawals behind it, which do spread.
+    fn prune(&mut self, lookup: Lookup<'_>) {
+        let Some(base) = &self.base else { return };
+        let is_replaced = |link: &Link| link.hash == base.hash || descends(base, link, lookup);
+        let mut seen = BTreeSet::new();
+        for old in std::mem::take(&mut self.narrowing).into_iter().filter(|old| !is_replaced(old)) {
+            let mut behind = newest_withdrawals(&old, is_replaced, lookup);
+            // A node that only lacks an order in between must keep serving what was granted since.
+            if !behind.is_empty() && has_gap(base, &old, lookup) {
+                behind = vec![old];
+            }
+            self.narrowing.extend(behind.into_iter().filter(|link| seen.insert(link.hash)));
+        }
     }
 
     /// Returns what the subject allows. `initial` is its value before the first order.
@@ -139,6 +174,62 @@ fn is_child(link: &Link, lineage: &Lineage, parent: &Link) -> bool {
     link.order.predecessor == parent.hash || lineage.merges.contains(&prefix(&parent.hash))
 }
 
+/// Returns whether a part of an order never expires. A cancellation narrows too, since a node
+/// destroys nothing while a state has two values.
+fn restricts(lineage: &Lineage) -> bool {
+    lineage.effect.withdraws || lineage.effect.cancels
+}
+
+/// Returns the newest orders that withdraw among `link` and its ancestors, unless they are replaced.
+/// An order whose parents are not all stored stands for whatever they withdraw.
+fn newest_withdrawals(
+    link: &Link,
+    is_replaced: impl Fn(&Link) -> bool,
+    lookup: Lookup<'_>,
+) -> Vec<Link> {
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut open = vec![link.clone()];
+    while let Some(link) = open.pop() {
+        let gives = Lineage::from_order(&link.order).filter(|lineage| !restricts(lineage));
+        let gives = gives.filter(|_| seen.len() < MAX_ANCESTORS);
+        match gives.and_then(|lineage| parents(&link, &lineage, lookup)) {
+            Some(parents) => {
+                open.extend(parents.into_iter().filter(|p| seen.insert(p.hash) && !is_replaced(p)));
+            }
+            None => found.push(link),
+        }
+    }
+    found
+}
+
+/// Returns the orders that `link` replaces; `None` unless all are stored.
+fn parents(link: &Link, lineage: &Lineage, lookup: Lookup<'_>) -> Option<Vec<Link>> {
+    let predecessor = &link.order.predecessor;
+    let predecessor = (*predecessor != Hash::default()).then_some(&predecessor.0[..]);
+    let named = predecessor.into_iter().chain(lineage.merges.iter().map(|prefix| &prefix[..]));
+    named.map(|start| lookup(start).filter(|parent| subject(parent) == subject(link))).collect()
+}
+
+/// Returns whether a predecessor of `later` is missing that could descend from `earlier`.
+fn has_gap(later: &Link, earlier: &Link, lookup: Lookup<'_>) -> bool {
+    let mut link = later.clone();
+    for _ in 0..MAX_ANCESTORS {
+        if link.rank().revision <= earlier.rank().revision.saturating_add(1)
+            || link.order.predecessor == Hash::default()
+            || !is_marked(&link.order)
+        {
+            return false;
+        }
+        let Some(parent) = lookup(&link.order.predecessor.0) else { break };
+        link = parent;
+    }
+    true
+}
+
+fn subject(link: &Link) -> Option<Revised> {
+    link.order.action.revises().map(|(subject, _)| subject)
+}
+
 fn any_ancestor(
     later: &Link,
     earlier: &Link,
@@ -154,7 +245,6 @@ fn any_ancestor(
         }
         let Some(lineage) = Lineage::from_order(&link.order) else { continue };
         let merged = lineage.merges.iter().filter_map(|prefix| lookup(prefix));
-        let subject = |link: &Link| link.order.action.revises().map(|(subject, _)| subject);
         // Revisions fall towards the ancestors, so the search ends below that of `earlier`.
         open.extend(lookup(&link.order.predecessor.0).into_iter().chain(merged).filter(|parent| {
             parent.rank().revision >= earlier.rank().revision
