@@ -58,6 +58,25 @@ pub fn format<F: Format>(data: &[u8]) {
     }
 }
 
+/// A part of a seal, as the summary and as the only page. Both are decoded only if their hash was
+/// signed, so the hashes are made to fit.
+pub fn seal(data: &[u8]) {
+    use quorate_crypto::hash::{Label, hash32};
+    use quorate_types::authority::{Seal, seal::founding_nonce};
+    let hash = |part: &[u8]| hash32(Label::SEAL_PART, &[part]);
+    let one_page = Seal::new(&[Hash::default()].into()).ok().and_then(|seal| seal.part(0));
+    let mut summary = one_page.expect("one entry fits into a seal");
+    // A summary ends with the hash of its last page.
+    summary.splice(summary.len() - 32.., hash(data));
+    for parts in [&[data][..], &[&summary[..], data]] {
+        let mut seal = Seal::named(founding_nonce(hash(parts[0])));
+        for (number, part) in (0..).zip(parts) {
+            let is_taken = seal.add(number, part).is_ok();
+            assert_eq!(seal.part(number).as_deref(), is_taken.then_some(*part));
+        }
+    }
+}
+
 /// A request of a ceremony's step, also as a node's driver parses it.
 pub fn request<F: Format>(step: StepKind, data: &[u8]) {
     format::<F>(data);

@@ -1,6 +1,6 @@
 //! Decoders against hostile bytes: they never panic, and what parses has one encoding.
 
-use crate::fixtures::*;
+use crate::{authority, fixtures::*};
 use proptest::prelude::*;
 use quorate_types::*;
 
@@ -93,6 +93,12 @@ fn decoders() -> Vec<Decoder> {
         decoder(&inquiry()),
         decoder(&peer_report()),
         decoder(&sealed_share()),
+        decoder(&authority::queries()[0]),
+        decoder(&authority::acknowledgement()),
+        decoder(&authority::value_report()),
+        decoder(&authority::inventory()),
+        decoder(&authority::policy()),
+        decoder(&authority::narrowing()),
     ]
 }
 
@@ -109,6 +115,9 @@ fn forms() -> Vec<Decoder> {
         decoder(&head_with_claims()),
         decoder(&refusal_detail(Why::Claim(required_claim()))),
         decoder(&order(&cluster, Action::SetAccess(access()))),
+        decoder(&authority::queries()[2]),
+        decoder(&authority::queries()[4]),
+        decoder(&authority::queries()[6]),
     ]
 }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // clippy.toml spares test functions, not their fixtures
 
 mod access;
+mod authority;
 mod bundle;
 mod certificate;
 mod claims;

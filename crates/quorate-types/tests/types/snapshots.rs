@@ -8,7 +8,7 @@ use std::{fs, path::PathBuf};
 const ACCEPT: &str = "QUORATE_ACCEPT_SNAPSHOTS";
 
 /// Compares with `tests/snapshots/<name>.hex`: 32 bytes to a line.
-fn pinned(name: &str, bytes: &[u8]) {
+pub(crate) fn pinned(name: &str, bytes: &[u8]) {
     let path =
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/snapshots/{name}.hex"));
     let text: String = bytes.chunks(32).map(|line| hex::encode(line) + "\n").collect();

@@ -1,0 +1,5 @@
+#![no_main]
+
+use quorate_types::{Attested, authority::query::Inventory};
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::format::<Attested<Inventory>>(data));
