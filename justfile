@@ -32,6 +32,10 @@ soak-nodes SECONDS FIRST="1000":
 soak-years SECONDS FIRST="1000":
     QUORATE_SIM_SECONDS={{SECONDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_years -- --ignored --nocapture
 
+# So many seeds of years with former operators, retired nodes' keys, a lying coordinator and mistyped orders.
+soak-hostile SEEDS="1000" FIRST="1000":
+    QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_hostile_years -- --ignored --nocapture
+
 # Check that the simulators find every planted bug; CRATE is all, ceremony or node.
 planted CRATE="all":
     tests/planted/hunt.sh {{CRATE}}

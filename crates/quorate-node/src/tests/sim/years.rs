@@ -4,19 +4,28 @@
 //!
 //! At the end each node serves every undeleted key to exactly its grantees, has destroyed every
 //! deleted key, and knows all clients. On no day does a quorum serve a client that has lost access.
+//!
+//! In *hostile* years, orders state their lineage, and there are also [`former`] operators and retired
+//! nodes, a coordinator that lies ([`deceit`]), and operators who make [`mistakes`].
 
 mod access;
 mod carrier;
+mod deceit;
+mod former;
+mod lineage;
+mod mistakes;
 mod moves;
 
 use super::{Broken, number};
 use crate::{
+    authority::answers,
     clients::ClientStatus,
-    due, orders, states,
+    due, orders, records, states,
     tests::{entropy, fixture::*},
 };
 use access::Access;
-use quorate_types::*;
+use lineage::Lineages;
+use quorate_types::{authority::Holds, *};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::BTreeSet,
@@ -25,6 +34,7 @@ use std::{
 };
 
 const SEEDS: u64 = 12;
+const HOSTILE_SEEDS: u64 = 4;
 /// Days with faults, and without any at the end: a deletion waits for 30 days at most, and a node
 /// that hears of it late for 7 more.
 const DAYS: (u64, u64) = (500, 45);
@@ -65,6 +75,15 @@ struct Node {
     away_until: u64,
     /// Whether it is to be brought what it lacks.
     lacks: bool,
+    /// The rosters that it has been given.
+    cluster: Cluster,
+}
+
+impl Node {
+    fn start(&mut self, at: usize) {
+        let (identity, store) = (key(u8::try_from(at + 1).unwrap()), Arc::clone(&self.store));
+        self.running = Some(start_as(identity, &self.cluster, &self.clock, store, LIMITS));
+    }
 }
 
 /// The state that operators intend for a key.
@@ -95,9 +114,19 @@ struct Met {
     refreshes: u64,
     power_cuts: u64,
     kept_back: u64,
+    seals: u64,
+    forged_orders: u64,
+    /// Forged grants that a node took while it lacked the newest roster.
+    planted: u64,
+    forged_records: u64,
+    withheld: u64,
+    replays: u64,
+    typos: u64,
+    stale_orders: u64,
 }
 
 struct Years {
+    is_hostile: bool,
     met: Met,
     dice: StdRng,
     world: World,
@@ -109,10 +138,15 @@ struct Years {
     day: u64,
     /// The node whose clock is wrong, and until which day.
     wrong: Option<(usize, u64)>,
+    /// The node to which the coordinator lies, and until which day.
+    deceived: Option<(usize, u64)>,
+    /// Every order that a node has taken.
+    given: Vec<Vec<u8>>,
+    lineages: Lineages,
 }
 
 impl Years {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, is_hostile: bool) -> Self {
         let world = World::empty();
         let node = |store| Node {
             clock: Arc::new(TestClock::new()),
@@ -120,10 +154,12 @@ impl Years {
             running: None,
             away_until: 0,
             lacks: true,
+            cluster: world.cluster.clone(),
         };
         let key = |name: &str| SetKeyState::initial(name.parse().unwrap());
         let first = world.add(50).hash();
         Self {
+            is_hostile,
             met: Met::default(),
             dice: StdRng::seed_from_u64(seed ^ 0x00da_75ee_d000),
             nodes: born().into_iter().map(node).collect(),
@@ -136,6 +172,9 @@ impl Years {
             pending: None,
             day: 0,
             wrong: None,
+            deceived: None,
+            given: Vec::new(),
+            lineages: Lineages::default(),
             world,
         }
     }
@@ -152,6 +191,11 @@ impl Years {
             self.absences(is_calm);
             if self.dice.random_ratio(1, 50) {
                 self.power_cut();
+            }
+            if self.is_hostile {
+                self.deceive(is_calm);
+                self.betray()?;
+                self.mistype(is_calm)?;
             }
             self.operate(is_calm);
             for _ in 0..3 {
@@ -202,9 +246,7 @@ impl Years {
             }
             let is_here = is_calm || self.day >= node.away_until;
             if is_here && (node.running.is_none() || restarts) {
-                let (store, clock) = (Arc::clone(&node.store), &node.clock);
-                let identity = key(u8::try_from(at + 1).unwrap());
-                node.running = Some(start_as(identity, &self.world.cluster, clock, store, LIMITS));
+                node.start(at);
                 // It may hold what the others lack, too.
                 self.nodes.iter_mut().for_each(|node| node.lacks = true);
             }
@@ -222,9 +264,7 @@ impl Years {
                 continue;
             }
             node.clock.jump_to(forgotten);
-            let (identity, store) = (key(u8::try_from(at + 1).unwrap()), Arc::clone(&node.store));
-            node.running =
-                Some(start_as(identity, &self.world.cluster, &node.clock, store, LIMITS));
+            node.start(at);
         }
         self.visit();
         for (at, node) in self.nodes.iter_mut().enumerate() {
@@ -288,11 +328,32 @@ impl Years {
     fn submit(&mut self, pending: &mut Pending) {
         for (at, node) in self.nodes.iter_mut().enumerate() {
             let Some(running) = &node.running else { continue };
+            if self.deceived.is_some_and(|(deceived, _)| deceived == at) {
+                self.met.withheld += 1;
+                continue;
+            }
             match orders::submit(&running.core, &pending.order) {
                 Ok(_) => drop(pending.held_by.insert(at)),
                 // The order may have failed because its predecessor is missing.
                 Err(_) => node.lacks = true,
             }
+        }
+        if self.is_hostile {
+            self.count_acknowledgements(pending);
+        }
+    }
+
+    /// A node that has destroyed a key accepts another deletion, but does not store it and so vouches
+    /// for nothing. Today's commands do not count it, and operators go on until the others have it.
+    fn count_acknowledgements(&self, pending: &mut Pending) {
+        let signed = SignedOrder::from_bytes(&pending.order).unwrap();
+        let order = VerifiedOrder::verify(&self.world.cluster, &signed).unwrap();
+        let Some(state) = order.key_state() else { return };
+        let store = |at: usize| &*self.nodes[at].store;
+        let is_destroyed = |at| states::tombstone(store(at), &state.name).unwrap().is_some();
+        pending.held_by.retain(|at| records::order(store(*at), &order.hash()).unwrap().is_some());
+        if (0..3).all(|at| pending.held_by.contains(&at) || is_destroyed(at)) {
+            pending.held_by.extend(0..3);
         }
     }
 
@@ -309,20 +370,41 @@ impl Years {
         days: u64,
         life: u64,
     ) -> Option<Hash> {
-        let mut order = self.world.order(action, predecessor);
+        let mut order = self.draft(action, predecessor);
         order.issued_at = Millis(self.now().0 - days * DAY);
         order.expires_at = order.issued_at.plus(life * DAY);
-        let expires_at = order.expires_at;
-        let signed = self.world.signed(order, &[101, 102]);
-        let hash = VerifiedOrder::verify(&self.world.cluster, &signed).unwrap().hash();
-        let (order, held_by) = (signed.to_bytes(), BTreeSet::new());
-        let mut pending = Pending { order, expires_at, held_by };
+        if self.is_hostile {
+            self.mark(&mut order);
+        }
+        let verified = self.approve(order);
+        let (order, held_by) = (verified.signed().to_bytes(), BTreeSet::new());
+        let mut pending = Pending { order, expires_at: verified.order().expires_at, held_by };
         self.submit(&mut pending);
-        let is_taken = !pending.held_by.is_empty();
-        if pending.held_by.len() == 1 {
+        // A node whose clock is ahead refuses an order, and still obeys what it withdraws.
+        let mut running = self.nodes.iter().filter_map(|node| node.running.as_ref());
+        if pending.held_by.is_empty()
+            && !(self.is_hostile && running.any(|node| holds(node, &verified)))
+        {
+            return None;
+        }
+        self.given.push(pending.order.clone());
+        self.lineages.note(&verified);
+        if pending.held_by.len() < 2 {
             self.pending = Some(pending);
         }
-        is_taken.then_some(hash)
+        Some(verified.hash())
+    }
+
+    /// An order of today, under the newest roster.
+    fn draft(&self, action: Action, predecessor: Hash) -> Order {
+        let (issued_at, expires_at) = (self.now(), self.now().plus(DAY));
+        let roster_version = self.world.cluster.roster().version;
+        Order { roster_version, issued_at, expires_at, ..self.world.order(action, predecessor) }
+    }
+
+    fn approve(&self, order: Order) -> VerifiedOrder {
+        let signed = self.world.signed(order, self.operators());
+        VerifiedOrder::verify(&self.world.cluster, &signed).unwrap()
     }
 
     fn add_client(&mut self) -> bool {
@@ -383,7 +465,11 @@ impl Years {
                 Some(_) => self.keys[at].until,
                 None => self.now().plus(7 * DAY),
             };
-            let until = after.map_or(Millis(0), |stated| stated.max(heard));
+            let until = match (before, after) {
+                // Nodes from which a later date is withheld may destroy the key at the first one.
+                (Some(_), Some(_)) if self.is_hostile => heard,
+                _ => after.map_or(Millis(0), |stated| stated.max(heard)),
+            };
             self.keys[at] = Key { state, ordered: true, until };
         }
         is_taken
@@ -401,7 +487,10 @@ impl Years {
                 }
                 if !is_destroyed && state.deletion.is_some() {
                     let due = due::waiting(&*node.store, &state.name).unwrap();
-                    let how = format!("{held:?} holds, due at {due:?}, ordered was {state:?}");
+                    let is_forked = states::is_forked(&*node.store, &state.name).unwrap();
+                    let how = format!(
+                        "{held:?} holds, forked: {is_forked}, due at {due:?}, ordered was {state:?}"
+                    );
                     return broken("deletions", how);
                 }
                 if *ordered && !is_destroyed && held.as_ref() != Some(state) {
@@ -427,15 +516,32 @@ impl Years {
     }
 }
 
+/// Returns whether a node obeys any part of an order.
+fn holds(node: &TestNode, order: &VerifiedOrder) -> bool {
+    answers::holds(&node.core, &order.hash()).unwrap() > Holds::No
+}
+
 fn run(seed: u64) -> (Met, Result<(), Broken>) {
+    simulate(seed, false)
+}
+
+fn run_hostile(seed: u64) -> (Met, Result<(), Broken>) {
+    simulate(seed, true)
+}
+
+fn simulate(seed: u64, is_hostile: bool) -> (Met, Result<(), Broken>) {
     entropy::seed(Some(seed));
-    let mut years = Years::new(seed);
+    let mut years = Years::new(seed, is_hostile);
     let end = years.run();
     entropy::seed(None);
     (years.met, end)
 }
 
-fn run_all(seeds: impl Iterator<Item = u64>, time: Duration) -> Met {
+fn run_all(
+    run: fn(u64) -> (Met, Result<(), Broken>),
+    seeds: impl Iterator<Item = u64>,
+    time: Duration,
+) -> Met {
     let (begun, mut met) = (Instant::now(), Met::default());
     for seed in seeds.take_while(|_| begun.elapsed() < time) {
         let (of_seed, end) = run(seed);
@@ -452,6 +558,14 @@ fn run_all(seeds: impl Iterator<Item = u64>, time: Duration) -> Met {
         met.refreshes += of_seed.refreshes;
         met.power_cuts += of_seed.power_cuts;
         met.kept_back += of_seed.kept_back;
+        met.seals += of_seed.seals;
+        met.forged_orders += of_seed.forged_orders;
+        met.planted += of_seed.planted;
+        met.forged_records += of_seed.forged_records;
+        met.withheld += of_seed.withheld;
+        met.replays += of_seed.replays;
+        met.typos += of_seed.typos;
+        met.stale_orders += of_seed.stale_orders;
     }
     println!("{:.1?} {met:?}", begun.elapsed());
     met
@@ -463,7 +577,7 @@ fn years_of_absence_lose_no_key() {
         run(seed).1.unwrap();
         return;
     }
-    let met = run_all(0..SEEDS, Duration::MAX);
+    let met = run_all(run, 0..SEEDS, Duration::MAX);
     // A simulation that never meets trouble shows nothing.
     assert!(met.months_away >= met.seeds && met.wrong_clocks >= met.seeds, "{met:?}");
     assert!(met.cancelled >= met.seeds && met.deletions > met.cancelled, "{met:?}");
@@ -472,10 +586,33 @@ fn years_of_absence_lose_no_key() {
     assert!(met.power_cuts > met.seeds && met.kept_back >= met.seeds, "{met:?}");
 }
 
+#[test]
+fn hostile_years_lose_no_key() {
+    if let Some(seed) = number("QUORATE_SEED") {
+        run_hostile(seed).1.unwrap();
+        return;
+    }
+    let met = run_all(run_hostile, 0..HOSTILE_SEEDS, Duration::MAX);
+    assert!(met.seals >= 1 && met.planted >= 1 && met.stale_orders >= 1, "{met:?}");
+    assert!(met.forged_orders >= met.seeds && met.forged_records >= met.seeds, "{met:?}");
+    assert!(met.withheld >= met.seeds && met.replays >= met.seeds, "{met:?}");
+    assert!(met.typos >= met.seeds && met.deletions > met.cancelled, "{met:?}");
+}
+
+/// `QUORATE_SIM_SEEDS` hostile seeds from `QUORATE_FIRST` on, for `QUORATE_SIM_SECONDS` at most.
+#[test]
+#[ignore = "runs as long as it is told"]
+fn soak_hostile_years() {
+    let first = number("QUORATE_FIRST").unwrap_or(1000);
+    let seeds = first..first + number("QUORATE_SIM_SEEDS").unwrap_or(1000);
+    let time = number("QUORATE_SIM_SECONDS").map_or(Duration::MAX, Duration::from_secs);
+    run_all(run_hostile, seeds, time);
+}
+
 /// `QUORATE_SIM_SECONDS` seconds of seeds from `QUORATE_FIRST` on.
 #[test]
 #[ignore = "runs as long as it is told"]
 fn soak_years() {
     let first = number("QUORATE_FIRST").unwrap_or(1000);
-    run_all(first.., Duration::from_secs(number("QUORATE_SIM_SECONDS").unwrap_or(60)));
+    run_all(run, first.., Duration::from_secs(number("QUORATE_SIM_SECONDS").unwrap_or(60)));
 }

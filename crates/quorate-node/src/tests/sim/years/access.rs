@@ -12,17 +12,17 @@ use rand::RngExt;
 use std::collections::BTreeSet;
 
 /// Clients that keys are granted to. Only the first one is from birth.
-const CLIENTS: std::ops::Range<u8> = 50..54;
+pub(super) const CLIENTS: std::ops::Range<u8> = 50..54;
 /// When the grants of births end.
 pub(super) const BORN_UNTIL: Millis = Millis(START + 3_000 * DAY);
 
 /// The access that operators intend.
 pub(super) struct Access {
-    keys: Vec<SetAccess>,
+    pub(super) keys: Vec<SetAccess>,
     pub(super) revoked: BTreeSet<u8>,
 }
 
-fn grantee(n: u8) -> Grantee {
+pub(super) fn grantee(n: u8) -> Grantee {
     Grantee::Client { client: public(n), name: format!("client-{n}").parse().unwrap() }
 }
 
@@ -124,7 +124,7 @@ impl Years {
         Ok(())
     }
 
-    fn is_used(&self, node: &TestNode, key: usize, client: u8) -> bool {
+    pub(super) fn is_used(&self, node: &TestNode, key: usize, client: u8) -> bool {
         matches!(self.answer(node, key, client), Ok(Reply::Sealed(..)))
     }
 

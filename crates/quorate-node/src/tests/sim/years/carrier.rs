@@ -15,7 +15,7 @@ impl Years {
     /// What a coordinator does in a minute, and the nodes meanwhile.
     pub(super) fn visit(&mut self) {
         for at in 0..3 {
-            if self.nodes[at].lacks {
+            if self.nodes[at].lacks && !self.is_deceived(at) {
                 self.catch_up(at);
             }
             self.acquaint(at);
@@ -30,7 +30,7 @@ impl Years {
         }
     }
 
-    fn running(&self, but: usize) -> impl Iterator<Item = &TestNode> {
+    pub(super) fn running(&self, but: usize) -> impl Iterator<Item = &TestNode> {
         let others = self.nodes.iter().enumerate().filter(move |(at, _)| *at != but);
         others.filter_map(|(_, node)| node.running.as_ref())
     }
@@ -57,8 +57,10 @@ impl Years {
         let hashes: Vec<Hash> = verified.map(|order| order.hash()).collect();
         let peers: Vec<_> = self.running(at).map(|peer| &*peer.core).collect();
         vouch(&node.core, peers.into_iter(), &hashes);
-        for (_, order) in all {
-            let _ = orders::submit(&node.core, &order);
+        // A node takes the ancestors of an order that it has from the newest one down.
+        let again = all.iter().rev().filter(|_| self.is_hostile);
+        for (_, order) in all.iter().chain(again) {
+            let _ = orders::submit(&node.core, order);
         }
         // Deliver the predecessors of the newest order, whether they have expired or not.
         for other in self.running(at) {
@@ -88,7 +90,7 @@ impl Years {
             for other in self.running(at) {
                 let Ok((report, orders)) = inquiry::report(&other.core, &asked) else { continue };
                 reports.push(report);
-                for order in orders {
+                for order in orders.into_iter().filter(|_| !self.is_deceived(at)) {
                     let _ = orders::submit(&node.core, &order);
                 }
             }

@@ -14,6 +14,7 @@ impl Years {
     /// A refresh of one key. Nothing is lost if it comes to no end.
     pub(super) fn refresh(&mut self) {
         let all_here = self.nodes.iter().all(|n| n.running.is_some() && !n.lacks);
+        let all_here = all_here && self.deceived.is_none();
         let key = self.dice.random_range(0..KEYS.len());
         if !all_here || self.wrong.is_some() || self.keys[key].state.deletion.is_some() {
             return;
@@ -24,10 +25,8 @@ impl Years {
         let newest = records::newest(&*store, &name, first).unwrap();
         let before = records::head_order(&*store, &ChainId::Key(name)).unwrap().unwrap();
         let order = self.world.refresh_order(&birth, &before);
-        let mut order = Order::from_bytes(&order.0.body).unwrap();
-        (order.issued_at, order.expires_at) = (self.now(), self.now().plus(Millis::DAY));
-        let signed = self.world.signed(order, &[101, 103]);
-        let order = VerifiedOrder::verify(&self.world.cluster, &signed).unwrap();
+        let order = Order::from_bytes(&order.0.body).unwrap();
+        let order = self.approve(self.draft(order.action, order.predecessor));
         let (cluster, pace) = (Arc::new(self.world.cluster.clone()), Pace::default());
         let descent = Descent { birth, newest };
         let conductor = Conductor::reshare(cluster, order, Vec::new(), descent, pace).unwrap();
