@@ -21,7 +21,8 @@ fn destroyed(cluster: &Cluster) -> Vec<bool> {
 fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !is_so() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "{what}");
+        // A node whose peers have not agreed asks them again after 40 seconds.
+        assert!(begun.elapsed() < Duration::from_secs(120), "{what}");
         std::thread::sleep(Duration::from_millis(200));
     }
 }

@@ -152,8 +152,16 @@ fn withdrawal_at_one_node_fails_and_still_spreads() {
     assert!(decrypts(&cluster, "eve", &sealed));
     let withdrawals = ["key ungrant k --client eve", "client revoke mallory"];
     (2..=5).for_each(|node| cluster.kill(node));
-    for line in withdrawals {
-        let out = run(&cluster, "operator-1", line);
+    let elsewhere = Command::new("cp")
+        .arg("-a")
+        .args(["operator-1", "laptop"].map(|h| cluster.home(h)))
+        .status();
+    assert!(elsewhere.unwrap().success());
+    // A home that has not made the order learns as well that it is unproven.
+    for (home, line) in
+        ["operator-1", "laptop"].into_iter().flat_map(|h| withdrawals.map(|l| (h, l)))
+    {
+        let out = run(&cluster, home, line);
         assert_eq!(out.status.code(), Some(4), "{line}: {}", stderr(&out));
         assert!(stderr(&out).contains("1 of the 3") && stderr(&out).contains("node-5"));
     }
@@ -231,8 +239,23 @@ fn three_operators_approve_side_by_side_and_seal() {
     ok(&approve("a.order"));
     assert!(stderr(&approve("b.order")).contains("stale"));
 
-    // Operator 1 leaves, and signs one more key while the roster awaits its second signature.
+    // An order that a later one has undone is no success when it is submitted again.
+    propose("operator-1", "key disable k", "off.order");
+    ok(&approve("off.order"));
+    propose("operator-1", "key enable k", "on.order");
+    ok(&approve("on.order"));
+    let again =
+        run(&cluster, "operator-2", &format!("order submit {}", path(&cluster, "off.order")));
+    assert_eq!(again.status.code(), Some(1));
+    assert!(stderr(&again).contains("has replaced it"), "{}", stderr(&again));
+
+    // The next roster seals the same list as this one, and must void all the same.
     let roster = path(&cluster, "next.roster");
+    ok(&run(&cluster, "operator-3", &format!("cluster seal --yes --roster-out {roster}")));
+    ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
+    ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
+
+    // Operator 1 leaves, and signs one more key while the roster awaits its second signature.
     let remove = format!("cluster operator remove operator-1 --yes --roster-out {roster}");
     assert!(ok(&run(&cluster, "operator-3", &remove)).contains("SEALS"));
     propose("operator-1", "key create late --client client", "late.order");

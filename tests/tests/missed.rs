@@ -63,13 +63,16 @@ fn node_that_missed_twenty_refreshes_carries_a_quorum() {
 }
 
 /// Lets time pass until the schedule has moved the shares; gives the new epoch.
-fn next_move(cluster: &Cluster, before: u64) -> u64 {
+fn next_move(cluster: &Cluster, before: u64, in_service: &[u64]) -> u64 {
     let begun = Instant::now();
     loop {
         cluster.pass(Duration::from_secs(20 * 60));
         std::thread::sleep(Duration::from_secs(2));
         let (epoch, serving) = status(cluster, "demo");
-        if epoch > before && serving == [1, 2, 3] {
+        let out = cluster.operator(&["--output", "json", "share", "status", "demo"]);
+        let json: Value = serde_json::from_slice(&out.stdout).expect("one JSON document");
+        let all_have = json["nodes"].as_array().expect("nodes").iter().all(|n| n["epoch"] == epoch);
+        if epoch > before && all_have && serving == in_service {
             return epoch;
         }
         assert!(begun.elapsed() < Duration::from_secs(90), "epoch {epoch} at {serving:?}");
@@ -83,10 +86,11 @@ fn schedule_goes_on_after_wrong_clocks() {
     let every = ["--every", "1h", "--times", "1000", "--days", "3000"];
     ok(&cluster.operator(&[&["share", "schedule", "demo"], &every[..]].concat()));
     let mut epoch = status(&cluster, "demo").0;
-    for home in ["node-2", "coordinator"] {
+    // A node with a wrong clock takes its share, and refuses requests.
+    for (home, in_service) in [("node-2", &[1, 3][..]), ("coordinator", &[1, 2, 3])] {
         cluster.shift_clock(home, YEAR);
-        epoch = next_move(&cluster, epoch);
+        epoch = next_move(&cluster, epoch, in_service);
         cluster.shift_clock(home, 0);
-        epoch = next_move(&cluster, epoch);
+        epoch = next_move(&cluster, epoch, &[1, 2, 3]);
     }
 }

@@ -112,6 +112,8 @@ fn lost_operator_key_is_replaced() {
     ok(&cluster.quorate("operator-2", &["cluster", "submit", file], b""));
 
     let refused = failed(&as_third(&["order", "submit", order]));
+    assert!(refused.contains("this identity is no operator's"), "{refused}");
+    let refused = failed(&cluster.quorate("operator-2", &["order", "submit", order], b""));
     assert!(refused.contains("make a new order"), "{refused}");
     let threshold = ["cluster", "operator", "threshold", "3", "--roster-out", file, "--yes"];
     let refused = failed(&as_third(&threshold));

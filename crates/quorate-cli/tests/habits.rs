@@ -84,7 +84,10 @@ fn misplaced_options_are_told_their_place() {
         (&["--key", "demo", "encrypt"], "'--key' is an option of 'encrypt': say it after that"),
         (&["--threshold", "3", "key", "create", "a"], "option of 'key create': say it after that"),
         (&["cluster", "status", "--allow-absent=1"], "is an option of "),
-        (&["key", "list", "-n", "3"], "'-n' is an option of 'audit query', 'audit tail'"),
+        (
+            &["key", "list", "-n", "3"],
+            "'-n' is an option of 'order list', 'audit query', 'audit tail'",
+        ),
     ] {
         let out = run(args);
         assert_eq!(out.status.code(), Some(2), "{args:?}");

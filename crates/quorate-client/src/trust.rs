@@ -375,7 +375,7 @@ impl Inner {
         }
         let before = self.cluster();
         self.routes.follow(&self.identity, before.roster(), newer.roster());
-        let has_new_seal = before.sealing_roster().nonce != newer.sealing_roster().nonce;
+        let has_new_seal = before.sealing_hash() != newer.sealing_hash();
         if before.fork(&newer).is_some() || has_new_seal {
             // Cached keys may rest on a discarded branch, or on signers whom the seal voids.
             self.keys.lock().unwrap_or_else(PoisonError::into_inner).clear();

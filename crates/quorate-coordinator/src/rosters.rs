@@ -30,7 +30,7 @@ impl State {
                 self.away().extend(longer.roster().nodes.iter().map(|n| n.index));
                 tracing::warn!(falls = %fork.here, stays = %fork.there, "a fork of rosters has ended");
             }
-            if known.sealing_roster().nonce != longer.sealing_roster().nonce {
+            if known.sealing_hash() != longer.sealing_hash() {
                 // The seal may void records and orders that were believed until now.
                 self.records.forget();
                 self.reservations.forget();

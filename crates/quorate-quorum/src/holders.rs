@@ -194,7 +194,7 @@ impl Obstacle {
 }
 
 /// The obstacles of a cluster's nodes, by index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Obstacles(BTreeMap<u32, Obstacle>);
 
 impl Obstacles {

@@ -4,7 +4,7 @@ use crate::{
     args::{Global, OrderOut, listing::Listing},
     compose::KnownClient,
     failure::Failure,
-    ordering::{Unfinished, carry_out, life, report_fate, sign},
+    ordering::{Unfinished, carry_out, life, proof, report_fate, sign},
     output::{Report, table},
     prompt::confirmed,
     render, session,
@@ -12,7 +12,7 @@ use crate::{
 };
 use quorate_client::operator::NEVER;
 use quorate_client::{Operator, PublicKey};
-use quorate_types::{Action, PartyName, ids::parse_public_key};
+use quorate_types::{Action, PartyName, history::Topic, ids::parse_public_key};
 use serde_json::json;
 use std::io::IsTerminal;
 use tokio::time::timeout;
@@ -98,6 +98,11 @@ pub async fn revoke_asking(
     let key = match named {
         Some(key) => key,
         None if known.iter().any(|k| k.name.as_ref().is_some_and(|n| n.as_str() == client)) => {
+            let owners =
+                known.iter().filter(|k| k.name.as_ref().is_some_and(|n| n.as_str() == client));
+            let topics: Vec<_> = owners.map(|owner| Topic::Client(owner.client)).collect();
+            // The newest order about a revoked client is its revocation.
+            proof::complete_withdrawal(&operator, operator.history(&topics).await?.last()).await?;
             let failure = Failure::usage(format!("client {client} is already revoked"));
             unfinished.resume(&operator, failure).await?;
             return Ok(Report::new(done, json!({ "done": true })));

@@ -28,7 +28,7 @@ use crate::{
 use quorate_client::{CarriedOut, Operator};
 use quorate_crypto::hash::Label;
 use quorate_types::{
-    Action, Cluster, Order, SignedOrder,
+    Action, Cluster, Order, SignedOrder, VerifiedOrder,
     history::HashPrefix,
     order::{check_rules, order_hash},
 };
@@ -180,7 +180,12 @@ pub async fn submit_file(global: &Global, file: &Path) -> Result<Report, Failure
     let text = match submit(&operator, &signed).await? {
         CarriedOut::Born(key) => format!("done: {}", key.create().name),
         CarriedOut::Moved(moved) => describe_move(&moved, operator.cluster().roster()),
-        CarriedOut::Applied => "done".into(),
+        CarriedOut::Applied => {
+            let order =
+                VerifiedOrder::verify(&operator.cluster(), &signed).map_err(Failure::new)?;
+            proof::still_stands(&operator, &order).await?;
+            "done".into()
+        }
     };
     Ok(Report::new(text, json!({ "done": true })))
 }

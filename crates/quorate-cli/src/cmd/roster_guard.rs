@@ -41,7 +41,26 @@ pub(super) async fn refuse_lost_keys(operator: &Operator, next: &Roster) -> Resu
         let text = format!("cannot find out whether this would lose keys: {error}. {OVERRIDE}");
         Failure::with_code(error.exit_code(), text)
     })?;
+    warn_of_mix_up(roster, &leaving, &risks.obstacles);
     if risks.keys.is_empty() { Ok(()) } else { Err(Failure::usage(risks.text(roster))) }
+}
+
+/// Warns if a healthy node leaves while one that does not serve stays, as after a mistyped index.
+fn warn_of_mix_up(roster: &Roster, leaving: &BTreeSet<u32>, obstacles: &Obstacles) {
+    let named = |leaves: bool| {
+        let nodes = roster.nodes.iter().map(|node| &node.index).filter(|index| {
+            let index = u32::from(index.get());
+            leaving.contains(&index) == leaves && obstacles.get(index).is_none() == leaves
+        });
+        render::nodes(roster, nodes)
+    };
+    let (healthy, faulty) = (named(true), named(false));
+    if !healthy.is_empty() && !faulty.is_empty() {
+        eprintln!(
+            "warning: this retires {healthy}, in service now, and keeps {faulty}, out of service. \
+             Check that you named the right node"
+        );
+    }
 }
 
 /// Checks the last roster of a file that is signed or submitted. Nodes may have failed since it was
@@ -80,6 +99,7 @@ struct Risks {
     keys: Vec<String>,
     /// The members that stay and do not count, with the reason.
     reasons: BTreeMap<NodeIndex, String>,
+    obstacles: Obstacles,
 }
 
 impl Risks {
@@ -111,6 +131,7 @@ impl Risks {
             }
         }
         risks.keys.sort();
+        risks.obstacles = obstacles;
         Ok(risks)
     }
 

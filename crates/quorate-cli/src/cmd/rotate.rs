@@ -24,7 +24,7 @@ use quorate_client::{
     CarriedOut, Key, Operator,
     drafting::{self, Tolerance},
 };
-use quorate_types::{Action, CreateKey, Grant, KeyName, KeyVersion, Purpose, Roster};
+use quorate_types::{Action, CreateKey, Grant, Grantee, KeyName, KeyVersion, Purpose, Roster};
 use serde_json::json;
 
 /// Orders the version after the newest.
@@ -111,11 +111,18 @@ pub(super) async fn grants(
     let issued_at = newest.verified().order().order().issued_at;
     let clients = operator.known_clients().await?;
     let revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
-    if operator.client().access(newest.name().as_str()).await?.order.is_some() {
+    let current = operator.client().access(newest.name().as_str()).await?;
+    if current.order.is_some() {
         // The access order decides for all versions, so expired grants here need no warning.
         let now = now();
         let valid = newest.ordered().grants.iter().filter(|g| !revoked(g) && g.expires_at > now);
-        return Ok(valid.cloned().collect());
+        // Signers would take a client whose grant was withdrawn for one that gets the version.
+        let is_granted = |g: &&Grant| {
+            let names =
+                |to: &Grantee| matches!(to, Grantee::Client { client, .. } if *client == g.client);
+            current.access.grants.iter().any(|grant| names(&grant.to))
+        };
+        return Ok(valid.filter(is_granted).cloned().collect());
     }
     let mut grants = Vec::new();
     for grant in newest.ordered().grants.iter().filter(|g| !revoked(g)) {

@@ -7,9 +7,12 @@ use crate::{
 use quorate_client::{Error, Operator};
 use quorate_types::{
     Action, Format, Order, VerifiedOrder,
-    authority::{lineage::is_marked, proof::stated_effect},
+    authority::{lineage::is_marked, meet::effect, proof::stated_effect},
     order::order_hash,
 };
+
+const OVERDUE: &str = ". Nodes at which a deletion of this key was due obey a cancellation, but never \
+    acknowledge it: `quorate share status KEY --prove` then shows whether the key has survived";
 
 /// Returns why an order no longer fits what it builds on, unless nodes hold it already.
 pub(crate) async fn objection(
@@ -45,7 +48,12 @@ pub(crate) async fn admit(operator: &Operator, order: &VerifiedOrder) -> Result<
     if !is_marked(order.order()) {
         return Ok(operator.acknowledgements(&[order.hash()]).await.map(drop)?);
     }
-    match objection(operator, order.order()).await? {
+    // Exit code 4 would say that the order acts at some nodes.
+    let unasked = |failure: Failure| match failure.code {
+        code::NO_QUORUM => Failure::new(format!("nothing is submitted: {}", failure.message)),
+        _ => failure,
+    };
+    match objection(operator, order.order()).await.map_err(unasked)? {
         Some(objection) => Err(Failure::new(format!("nothing is submitted: {objection}"))),
         None => Ok(()),
     }
@@ -77,12 +85,57 @@ pub(crate) async fn confirm(operator: &Operator, order: &VerifiedOrder) -> Resul
         eprintln!("warning: order {hash} holds at {holders} only; a coordinator spreads it");
         return Ok(());
     }
+    let overdue = match effect.cancels && is_marked(order.order()) {
+        true => OVERDUE,
+        false => "",
+    };
     let message = format!(
         "order {hash} is NOT in effect for certain: it holds at {holders}, and {}. Run the same \
-         command again when they are back",
+         command again when they are back{overdue}",
         acknowledged(&shortfall)
     );
     Err(Failure { message, ..shortfall.into() })
+}
+
+/// Fails for an order that nodes hold, if a later one has gone the other way since.
+pub(crate) async fn still_stands(
+    operator: &Operator,
+    order: &VerifiedOrder,
+) -> Result<(), Failure> {
+    let is_operator = operator.cluster().roster().is_operator(&operator.identity().public());
+    let subject = order.order().action.revises().filter(|_| is_operator);
+    let Some((subject, revision)) = subject.filter(|_| !operator.accepts_unproven()) else {
+        return Ok(());
+    };
+    let current = operator.current(&subject).await?;
+    let is_later =
+        |base: &VerifiedOrder| base.order().action.revises().is_some_and(|(_, r)| r > revision);
+    let Some(later) = current.base.filter(is_later) else { return Ok(()) };
+    let (own, since) =
+        (stated_effect(order.order()), effect(&order.order().action, &current.value));
+    if own.withdraws && (since.gives || since.cancels)
+        || (own.gives || own.cancels) && since.withdraws
+    {
+        return Err(Failure::new(format!(
+            "order {} was carried out before, and order {} has replaced it: nothing is changed now. \
+             To have its effect again, make a new order",
+            order.hash().short(),
+            later.hash().short()
+        )));
+    }
+    Ok(())
+}
+
+/// Completes the order that has already taken away what a command names, in case it lacks its proof.
+pub(crate) async fn complete_withdrawal(
+    operator: &Operator,
+    order: Option<&VerifiedOrder>,
+) -> Result<(), Failure> {
+    let stated = |order: &VerifiedOrder| stated_effect(order.order());
+    match order.filter(|order| stated(order).withdraws || stated(order).cancels) {
+        Some(order) if !operator.accepts_unproven() => complete(operator, order).await,
+        _ => Ok(()),
+    }
 }
 
 /// Describes too few acknowledgements.

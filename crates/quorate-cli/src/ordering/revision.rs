@@ -55,6 +55,8 @@ impl Revision {
         operator: &Operator,
         failure: Failure,
     ) -> Result<(), Failure> {
+        // Another operator's order, or one from a file, leaves nothing in this home.
+        proof::complete_withdrawal(operator, self.current.base.as_ref()).await?;
         self.unfinished.resume(operator, failure).await
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the committees in which a node serves, or to which it has dealt.
+//! Finds the committees in which a node serves, or to which it has dealt or is dealing.
 
 use crate::{
     records::{self, Read, RecordError, Scan, tag},
@@ -64,9 +64,8 @@ fn read(store: &dyn Store, prefix: Vec<u8>) -> Read<Option<Vec<Committee>>> {
             break;
         }
         let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
-        if epochs.serves().next().is_some() {
-            committees.extend(records::current_committee(store, &key)?);
-        }
+        // A dealer that has erased its share may be the only node to answer that knows where it went.
+        committees.extend(records::current_committee(store, &key)?);
         if has_dealt(&epochs) {
             committees.extend(ordered_committee(store, &key)?);
         }

@@ -24,18 +24,16 @@ pub(crate) fn give(store: &dyn Store, name: &KeyName, deletion: &Hash) -> Read<(
     Ok(())
 }
 
-/// Returns whether an order cancels a deletion to which this node has consented. The node obeys it, but
+/// Returns whether an order cancels a deletion after this node has consented to one. The node obeys it, but
 /// must not help to prove it: a peer may be destroying the key.
 pub(super) fn contradicts(store: &dyn Store, order: &Order) -> Read<bool> {
     let (Action::SetKeyState(state), Some(lineage)) = (&order.action, Lineage::from_order(order))
     else {
         return Ok(false);
     };
-    let consent = store.get(Tree::Orders, &named(tag::CONSENT, &state.name))?;
-    let names = |deletion: &[u8]| {
-        deletion == order.predecessor.0 || lineage.merges.iter().any(|m| deletion.starts_with(m))
-    };
-    Ok(state.deletion.is_none() && consent.is_some_and(|deletion| names(&deletion)))
+    // The consent may be to any earlier deletion, however many orders lie between.
+    let has_consented = store.get(Tree::Orders, &named(tag::CONSENT, &state.name))?.is_some();
+    Ok(has_consented && lineage.effect.cancels && state.deletion.is_none())
 }
 
 /// Returns whether a key's deletion has the consents that it needs, given those of these peers.
@@ -55,7 +53,7 @@ pub(crate) fn suffices(core: &Core, name: &KeyName, peers: &BTreeSet<NodeIndex>)
     });
     // Released commands order a deletion that outlasts missing members, and a removed node gets no
     // reports.
-    if is_confirmed || !is_marked(&deletion.order) || core.removed() {
+    if !is_marked(&deletion.order) || core.removed() {
         return Ok(true);
     }
     let cluster = core.cluster();
@@ -64,7 +62,9 @@ pub(crate) fn suffices(core: &Core, name: &KeyName, peers: &BTreeSet<NodeIndex>)
         let version = birth.certificate.public.version;
         let committee =
             records::newest(store, name, version)?.unwrap_or(birth).certificate.public.committee;
-        if Claim::Cancels.shortfall(&committee, cluster.roster(), &consents).is_some() {
+        let short = Claim::Cancels.shortfall(&committee, cluster.roster(), &consents);
+        // Even then the silent members must be too few to have proven a cancellation among themselves.
+        if short.is_some_and(|short| !is_confirmed || short.missing.len() >= short.needed) {
             return Ok(false);
         }
     }

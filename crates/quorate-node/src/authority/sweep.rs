@@ -31,34 +31,35 @@ pub(crate) fn settle(core: &Core) -> Result<(), Fault> {
         core.authority.seal.set_missing();
         return Ok(());
     }
-    let nonce = seal.nonce();
+    let sealing = cluster.sealing_hash();
     let swept = store.get(Tree::Orders, &[tag::SWEPT]).map_err(|e| core.store_fault(&e))?;
     // Before the first seal there is nothing to void.
-    let is_swept = swept.map_or(cluster.sealing_roster().version == 1, |swept| swept[..] == nonce);
+    let is_swept =
+        swept.map_or(cluster.sealing_roster().version == 1, |swept| swept[..] == sealing.0);
     let belief = Belief::new(&cluster, &seal);
     if !is_swept {
         // No order or ceremony may see a half-finished sweep, or be judged by the seal before.
         let all = core.locks.hold_all();
-        let swept = put_aside(core, &cluster, belief, &nonce);
+        let swept = put_aside(core, &cluster, belief, &sealing);
         swept.inspect_err(|_| core.authority.seal.set_missing()).map_err(failed)?;
         core.authority.seal.set(Arc::clone(&seal));
         drop(all);
         adopt_orders(core, &cluster, belief).map_err(failed)?;
-        let done = Batch::new().put(Tree::Orders, vec![tag::SWEPT], &nonce[..]);
+        let done = Batch::new().put(Tree::Orders, vec![tag::SWEPT], &sealing.0[..]);
         store.commit(done).map_err(|e| core.store_fault(&e))?;
     }
     core.authority.seal.set(Arc::clone(&seal));
     Ok(())
 }
 
-/// Counts what the seal with this nonce has put aside. A later seal that does not adopt an entry
+/// Counts what the seal of the roster with this hash has put aside. A later seal that does not adopt an entry
 /// dismisses it.
-pub(super) fn count_held(store: &dyn Store, nonce: &[u8; 32]) -> Read<u64> {
+pub(super) fn count_held(store: &dyn Store, sealing: &Hash) -> Read<u64> {
     let mut count = 0;
     for record in Scan::new(store, Tree::Orders, tag::HELD) {
         let (key, by) = record?;
         let entry = Hash(key[1..].try_into().map_err(|_| RecordError::Damaged("held entry"))?);
-        count += u64::from(by[..] == *nonce && is_held(store, &entry)?);
+        count += u64::from(by[..] == sealing.0 && is_held(store, &entry)?);
     }
     Ok(count)
 }
@@ -69,13 +70,13 @@ pub(crate) fn is_held(store: &dyn Store, entry: &Hash) -> Read<bool> {
     Ok(store.get(Tree::Orders, &held_key(entry))?.is_some() && !forks::is_held(store, entry)?)
 }
 
-fn put_aside(core: &Core, cluster: &Cluster, belief: Belief<'_>, nonce: &[u8; 32]) -> Read<()> {
+fn put_aside(core: &Core, cluster: &Cluster, belief: Belief<'_>, sealing: &Hash) -> Read<()> {
     let store = &*core.store;
     let mut steps = Steps::new(core);
     let mut void = BTreeSet::new();
     for (hash, signed) in void_orders(store, cluster, belief)? {
         let subject = records::parse_order(&signed)?.action.revises().map(|(subject, _)| subject);
-        steps.add(|batch| Ok(batch.put(Tree::Orders, held_key(&hash), &nonce[..])))?;
+        steps.add(|batch| Ok(batch.put(Tree::Orders, held_key(&hash), &sealing.0[..])))?;
         if let Some(subject) = subject
             && values::read(store, &subject)?.base.is_some_and(|base| base.hash == hash)
         {
@@ -83,11 +84,18 @@ fn put_aside(core: &Core, cluster: &Cluster, belief: Belief<'_>, nonce: &[u8; 32
         }
         void.insert(hash);
     }
-    sort_versions(store, &mut steps, cluster, belief, nonce)?;
+    sort_versions(store, &mut steps, cluster, belief, sealing)?;
     steps.commit()?;
     if !void.is_empty() {
         // Orders whose fork is open again come back with a coordinator's next visit.
         forks::take_back(core, cluster, |hash, _| void.contains(hash))?;
+    }
+    for record in Scan::new(store, Tree::Orders, tag::HELD) {
+        let (key, by) = record?;
+        // An earlier seal's entries are settled, and later orders may have dismissed them.
+        if let (Ok(held), true) = (key[1..].try_into(), by[..] == sealing.0) {
+            values::restore_replaced(store, &Hash(held))?;
+        }
     }
     OrderTables::read(store)?.with_grantees(store)?.install(core);
     Ok(())
@@ -132,7 +140,7 @@ fn sort_versions(
     steps: &mut Steps<'_>,
     cluster: &Cluster,
     belief: Belief<'_>,
-    nonce: &[u8; 32],
+    sealing: &Hash,
 ) -> Read<()> {
     const TAGS: [(u8, u8); 2] = [(tag::BIRTH, tag::NEWEST), (tag::HELD_BIRTH, tag::HELD_NEWEST)];
     for (at, (birth_tag, newest_tag)) in TAGS.into_iter().enumerate() {
@@ -152,7 +160,7 @@ fn sort_versions(
                     let entry = record.certificate.hash();
                     batch = match (is_believed, is_held(store, &entry)?) {
                         (true, true) => batch.delete(Tree::Orders, held_key(&entry)),
-                        (false, false) => batch.put(Tree::Orders, held_key(&entry), &nonce[..]),
+                        (false, false) => batch.put(Tree::Orders, held_key(&entry), &sealing.0[..]),
                         _ => batch,
                     };
                     if target != at {

@@ -3,7 +3,7 @@
 //! [`crate::access`] and [`crate::states`] keep the base of a value. This module keeps the orders
 //! that narrow it, and takes new orders in.
 
-use super::admission;
+use super::{admission, sweep};
 use crate::{
     core::Core,
     forks,
@@ -17,7 +17,7 @@ use quorate_types::{
     Action, Event, Format, Hash, Part, Revised, SetAccess, SetGroup, SetKeyState, VerifiedOrder,
     Writer,
     authority::{
-        Link, Value,
+        Lineage, Link, Value,
         lineage::is_marked,
         meet::meet,
         proof::Admission,
@@ -40,7 +40,8 @@ pub(crate) fn submit(
     }
     let before = read(&*core.store, subject).map_err(failed)?;
     let (value, outcome) =
-        with_order(&*core.store, subject, order, admission == Admission::Whole).map_err(failed)?;
+        with_link(&*core.store, subject, &link(order), admission == Admission::Whole)
+            .map_err(failed)?;
     if outcome == Outcome::Ancestor && is_marked(order.order()) {
         keep(core, subject, &value, order, true)?;
         return Ok(Applied::Before);
@@ -70,7 +71,7 @@ pub(crate) fn submit(
 /// Adds to a batch the orders that still narrow a value once `order` is its base.
 pub(crate) fn put_base(store: &dyn Store, batch: Batch, order: &VerifiedOrder) -> Read<Batch> {
     let Some((subject, _)) = order.order().action.revises() else { return Ok(batch) };
-    let (value, _) = with_order(store, &subject, order, true)?;
+    let (value, _) = with_link(store, &subject, &link(order), true)?;
     Ok(put_narrowing(batch, &subject, &value.narrowing))
 }
 
@@ -81,6 +82,25 @@ pub(crate) fn put_withdrawals(store: &dyn Store, batch: Batch, subject: &Revised
     let base = base.filter(|base| !narrowing.contains(base));
     narrowing.extend(base);
     Ok(put_narrowing(batch, subject, &narrowing))
+}
+
+/// Lets the withdrawals act again that a held order had replaced.
+pub(crate) fn restore_replaced(store: &dyn Store, held: &Hash) -> Read<()> {
+    let Some(held) = stored(store, &held.0)? else { return Ok(()) };
+    let Some((subject, _)) = held.order.action.revises() else { return Ok(()) };
+    let merges = Lineage::from_order(&held.order).map(|lineage| lineage.merges).unwrap_or_default();
+    for start in merges.iter().map(|prefix| &prefix[..]).chain([&held.order.predecessor.0[..]]) {
+        let is_about = |link: &Link| link.order.action.revises().is_some_and(|(s, _)| s == subject);
+        let Some(parent) = stored(store, start)?.filter(is_about) else { continue };
+        // A held parent has its own turn, and only its ancestors are believed.
+        if sweep::is_held(store, &parent.hash)? {
+            continue;
+        }
+        if let (value, Outcome::Narrows) = with_link(store, &subject, &parent, false)? {
+            store.commit(put_narrowing(Batch::new(), &subject, &value.narrowing))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the value of a subject.
@@ -132,17 +152,17 @@ fn allowed(store: &dyn Store, base: Action) -> Read<Action> {
     Ok(narrowing.iter().fold(base, |value, other| meet(&value, &other.order.action)))
 }
 
-fn with_order(
+fn with_link(
     store: &dyn Store,
     subject: &Revised,
-    order: &VerifiedOrder,
+    order: &Link,
     may_give: bool,
 ) -> Read<(Value, Outcome)> {
     let mut value = read(store, subject)?;
     // A failed read must not pass for an ancestor that is missing.
     let failure = RefCell::new(None);
     let lookup = |start: &[u8]| stored(store, start).map_err(|e| failure.replace(Some(e))).ok()?;
-    let outcome = value.take(&link(order), may_give, &initial(store, subject)?, &lookup);
+    let outcome = value.take(order, may_give, &initial(store, subject)?, &lookup);
     failure.into_inner().map_or(Ok((value, outcome)), Err)
 }
 

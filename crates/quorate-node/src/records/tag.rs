@@ -47,9 +47,9 @@ tags! {
     SEAL = 48,
     /// The tag alone → the nonces of the stored seals, oldest first.
     SEALS = 49,
-    /// The tag alone → the nonce of the seal by which the store was swept last.
+    /// The tag alone → the hash of the roster by whose seal the store was swept last.
     SWEPT = 50,
-    /// `hash of an order or a certificate` → the nonce of the seal that put it aside.
+    /// `hash of an order or a certificate` → the hash of the roster whose seal put it aside.
     HELD = 51,
     /// `subject` → the `Narrowing` orders of its value, while there are any.
     NARROWING = 52,

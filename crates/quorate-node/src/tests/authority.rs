@@ -1,7 +1,7 @@
 //! Former operators and retired nodes' keys, a coordinator that withholds policy, and consents.
 
 use crate::{
-    authority::{admission, answers, seals},
+    authority::{admission, answers, seals, values},
     ceremonies,
     clock::Clock,
     inquiry, orders, records,
@@ -21,8 +21,8 @@ use quorate_rpc::{
 };
 use quorate_types::{
     authority::{
-        About, Acknowledgement, Effect, Holds, Lineage, Query, Seal, policy::dealing_nonce,
-        query::Committees,
+        About, Acknowledgement, Effect, Holds, Lineage, Query, Seal, lineage::prefix,
+        policy::dealing_nonce, query::Committees,
     },
     *,
 };
@@ -170,6 +170,38 @@ fn receiver_waits_for_its_dealers_revocations() {
     assert!(matches!(world.bring(2, &world.ask()), Ok(Reply::Refused(..))));
 }
 
+#[test]
+fn withdrawal_outlives_the_void_order_that_replaced_it() {
+    let mut world = World::with_key();
+    let name: KeyName = KEY.parse().unwrap();
+    let order = |world: &World, revision, disabled, before, merges: &[Hash]| {
+        let withdraws = disabled == Disabled::All;
+        let effect = Effect { gives: !withdraws, withdraws, cancels: false };
+        let nonce =
+            Lineage { effect, merges: merges.iter().map(prefix).collect() }.to_nonce([1; 6]);
+        let state = SetKeyState { revision, disabled, ..SetKeyState::initial(name.clone()) };
+        let order = Order { nonce, ..world.order(Action::SetKeyState(state), before) };
+        let signed = world.signed(order, &[101, 102]).to_bytes();
+        orders::submit(&world.nodes[0].core, &signed).unwrap().1
+    };
+    let is_disabled = |world: &World| {
+        let initial = Action::SetKeyState(SetKeyState::initial(name.clone()));
+        let value = values::read(&*world.nodes[0].store, &Revised::KeyState(name.clone())).unwrap();
+        matches!(value.allowed(&initial), Action::SetKeyState(s) if s.disabled == Disabled::All)
+    };
+    let enabled = || Disabled::Versions(Vec::new());
+    let disable = order(&world, 1, Disabled::All, Hash::default(), &[]);
+    let beside = order(&world, 2, enabled(), Hash::default(), &[]);
+    assert!(is_disabled(&world));
+    let entries = listed(&world);
+    order(&world, 3, enabled(), beside, &[disable]);
+    assert!(!is_disabled(&world));
+    change_roster(&mut world, Some(&entries), |roster| {
+        (roster.operators[0].key, roster.operators[1].key) = (public(111), public(112));
+    });
+    assert!(is_disabled(&world));
+}
+
 /// Orders a state as today's commands do, at these nodes.
 fn order_state(
     world: &World,
@@ -221,7 +253,9 @@ fn member_signs_consent_or_cancellation() {
     let world = World::with_key();
     let deletion = order_state(&world, &[0, 1, 2], 1, Hash::default(), Some(7));
     assert!(!destroys_within(&world, 9));
-    let cancellation = order_state(&world, &[1, 2], 2, deletion, None);
+    // The consent counts also if the cancellation does not follow that deletion directly.
+    let postponed = order_state(&world, &[1, 2], 2, deletion, Some(30));
+    let cancellation = order_state(&world, &[1, 2], 3, postponed, None);
     let about = About::Orders(vec![cancellation], Committees::None);
     let query = Query { nonce: [1; 32], about }.to_bytes();
     let holds = [1, 2].map(|i| {

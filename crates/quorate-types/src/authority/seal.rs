@@ -165,6 +165,14 @@ impl Cluster {
         rosters.rfind(|roster| self.seals(roster)).unwrap_or_else(|| self.genesis())
     }
 
+    /// Returns the hash of [`Self::sealing_roster`]. Two rosters can seal the same list, so a nonce does
+    /// not show whether the rules of belief have changed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sealing_hash(&self) -> Hash {
+        self.roster_at(self.sealing_roster().version).map(|(_, hash)| hash).unwrap_or_default()
+    }
+
     /// Begins to collect the newest seal. Before the first, that is a whole seal without entries.
     #[doc(hidden)]
     #[must_use]

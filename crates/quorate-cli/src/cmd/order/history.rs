@@ -39,6 +39,9 @@ pub async fn list(global: &Global) -> Result<Report, Failure> {
     // One extra order shows whether any is left out.
     bounds.last = listing.last.map(|n| n as usize).or(is_capped.then_some(SCREENFUL + 1));
     let mut orders = operator.history_within(&topics, bounds).await?;
+    if orders.is_empty() {
+        eprintln!("no order matches; check the name and the period");
+    }
     if is_capped && orders.len() > SCREENFUL {
         orders.remove(0);
         eprintln!("the newest {SCREENFUL} orders; --last N or --all lists more");

@@ -191,7 +191,7 @@ impl Operator {
         let missing = |node: &NodeIndex| Missing {
             node: NodeRef::from_roster(cluster.roster(), *node),
             reason: match answers.reasons.get(node) {
-                _ if answers.by.contains_key(node) => "does not hold it".into(),
+                _ if answers.by.contains_key(node) => "does not acknowledge it".into(),
                 Some(reason) => reason.clone(),
                 None => "signed nothing".into(),
             },
