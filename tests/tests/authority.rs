@@ -193,6 +193,21 @@ fn withdrawal_at_one_node_fails_and_still_spreads() {
 }
 
 #[test]
+fn nodes_that_missed_a_withdrawal_write_no_seal() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    cluster.key("k");
+    keygen(&cluster, "operator", "new");
+    (1..=3).for_each(|node| cluster.kill(node));
+    let card = path(&cluster, "new/operator.card");
+    let replace = format!("cluster operator replace operator-1 {card} --yes");
+    let refused = stderr(&run(&cluster, "operator-1", &replace));
+    assert!(
+        refused.contains("the roster cannot be sealed") && refused.contains("key k"),
+        "{refused}"
+    );
+}
+
+#[test]
 fn cancellation_needs_four_of_five_nodes() {
     let mut cluster = Cluster::of(5).threshold(3).start();
     cluster.key("k");
@@ -262,7 +277,13 @@ fn three_operators_approve_side_by_side_and_seal() {
     ok(&approve("late.order"));
     let late = cluster.encrypt("late", PLAINTEXT);
     ok(&run(&cluster, "operator-2", &format!("cluster sign {roster} --yes")));
-    let submitted = ok(&run(&cluster, "operator-2", &format!("cluster submit {roster}")));
+    let submit = format!("cluster submit {roster}");
+    let refused = stderr(&run(&cluster, "operator-2", &submit));
+    assert!(refused.contains("would void them") && refused.contains("KEY late"), "{refused}");
+    let submitted = ok(&run(&cluster, "operator-2", &format!("{submit} --void-late-orders")));
+    let remove = format!("cluster remove 3 --roster-out {}", path(&cluster, "fewer.roster"));
+    let refused = stderr(&run(&cluster, "operator-2", &remove));
+    assert!(refused.contains("Adopt or dismiss them first"), "{refused}");
     assert!(submitted.contains("put orders or epochs aside"), "{submitted}");
     assert!(decrypts(&cluster, "alpha", &sealed) && !decrypts(&cluster, "client", &late));
     assert!(ok(&run(&cluster, "operator-2", "cluster status")).contains("are put aside at node-1"));

@@ -342,7 +342,8 @@ impl State {
             // The existing key may have another committee or other grants, so this is no success.
             Outcome::Born { .. } => Err(Fault::new(
                 FaultKind::AlreadyExists,
-                "an earlier order has created the key; this one changed nothing",
+                "an earlier order has created the key; this one changed nothing. If a seal has put \
+                 that version aside, adopt it (`quorate cluster seal`) or rotate with --past-failed",
             )),
             Outcome::Moved { record, absent, unerased, culprits } => {
                 self.keep_newest(record);

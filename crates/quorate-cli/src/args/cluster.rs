@@ -101,7 +101,7 @@ pub enum Cluster {
         yes: bool,
     },
     /// Submit a signed roster to the cluster
-    #[command(arg = roster_guard::option())]
+    #[command(arg = roster_guard::option(), arg = super::seal::void_late_orders())]
     Submit {
         /// The roster's file
         file: PathBuf,

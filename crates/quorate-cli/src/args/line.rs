@@ -100,6 +100,7 @@ pub(super) fn parse(
     super::refresh_every::keep(&matches);
     listing::keep(&matches);
     session::set_unproven(matches.get_flag("unproven"));
+    seal::keep(&matches);
     roster_guard::read_option(&matches);
     let beyond = Beyond { process: legal::stated(&matches), seal: seal::stated(&matches)? };
     if beyond.seal.is_some() {

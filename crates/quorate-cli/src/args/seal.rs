@@ -1,8 +1,12 @@
-//! `quorate cluster seal` and `--unproven`. They are no part of [`Cli`](super::Cli), whose variants and
+//! `quorate cluster seal` and the options about seals. They are no part of [`Cli`](super::Cli), whose variants and
 //! fields other programs name.
 
 use super::Changing;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub(crate) const VOID_LATE_ORDERS: &str = "void-late-orders";
+static VOIDS: AtomicBool = AtomicBool::new(false);
 
 /// Arguments of `quorate cluster seal`.
 #[derive(Debug, Args)]
@@ -32,6 +36,24 @@ pub(super) fn stated(matches: &ArgMatches) -> Result<Option<ClusterSeal>, Error>
     let cluster = matches.subcommand().filter(|(name, _)| *name == "cluster");
     let seal = cluster.and_then(|(_, cluster)| cluster.subcommand_matches("seal"));
     seal.map(ClusterSeal::from_arg_matches).transpose()
+}
+
+/// The option `--void-late-orders` of `cluster submit`.
+pub(super) fn void_late_orders() -> Arg {
+    let help = "Void the orders that leaving operators have signed since the roster was written";
+    Arg::new(VOID_LATE_ORDERS).long(VOID_LATE_ORDERS).action(ArgAction::SetTrue).help(help)
+}
+
+/// Notes for the whole process whether a command line states that option.
+pub(super) fn keep(matches: &ArgMatches) {
+    let command = matches.subcommand().and_then(|(_, group)| group.subcommand());
+    let stated =
+        command.and_then(|(_, command)| command.try_get_one(VOID_LATE_ORDERS).ok()?.copied());
+    VOIDS.store(stated.unwrap_or(false), Ordering::Relaxed);
+}
+
+pub(crate) fn voids_late_orders() -> bool {
+    VOIDS.load(Ordering::Relaxed)
 }
 
 /// The global option `--unproven`.

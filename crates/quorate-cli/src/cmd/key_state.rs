@@ -17,6 +17,7 @@ use crate::{
     time::now,
 };
 use quorate_client::{CarriedOut, Operator};
+use quorate_types::key_state::DELETION_WAIT;
 use quorate_types::{
     Action, Demands, Disabled, KeyName, KeyVersion, Millis, Revised, SetKeyState, Tag, TagName,
     TagValue, VerifiedOrder,
@@ -165,8 +166,6 @@ pub async fn schedule_deletion(global: &Global, args: &KeyDelete) -> Result<Repo
         Some(seconds) => u64::from(seconds) * 1000,
         None => u64::from(args.days) * Millis::DAY,
     };
-    let mut state = key.next();
-    state.deletion = Some(now().plus(wait));
     if !args.yes {
         eprintln!(
             "From now on {} refuses every use, and in {} every node destroys its shares of all \
@@ -178,6 +177,9 @@ pub async fn schedule_deletion(global: &Global, args: &KeyDelete) -> Result<Repo
             return Err(Failure::new("not ordered"));
         }
     }
+    // Nodes count the shortest wait from the order's time, which is read a moment later.
+    let margin = if wait == *DELETION_WAIT.start() { 5000 } else { 0 };
+    let state = SetKeyState { deletion: Some(now().plus(wait + margin)), ..key.next() };
     // The order stays valid for the whole waiting period, so that absent nodes can still accept it.
     let days = wait.div_ceil(Millis::DAY).clamp(args.order.order_days, 30);
     let out = OrderOut { order_out: args.order.order_out.clone(), order_days: days };

@@ -154,6 +154,9 @@ pub async fn submit(global: &Global, file: &Path) -> Result<Report, Failure> {
     let chain = read(file)?;
     let operator = operator_for(global, &chain).await?;
     guard(&operator, &chain).await?;
+    if let Some(next) = last_roster(&chain) {
+        seal::refuse_outdated(&operator, &next).await?;
+    }
     // A roster that is already current ends no further schedules.
     let ending = match next_of(&operator.cluster(), &chain) {
         Ok((_, roster)) => Some(Ending::for_roster(&operator, &roster).await),

@@ -88,7 +88,8 @@ pub(super) fn inherit(core: &Core, query: &Query, request: &VouchRequest) -> Res
     };
     for stated in &answer.body.orders {
         if !obeys(core, stated).map_err(|e| e.fault(core))? {
-            return lacks(format!("order {}", stated.order.short()));
+            let order = stated.order.short();
+            return lacks(format!("order {order} (a new order about its subject replaces it)"));
         }
     }
     let own: HashSet<Tag> =

@@ -2,7 +2,7 @@
 //! the nodes have a roster.
 
 use crate::{
-    args::seal::ClusterSeal,
+    args::seal::{ClusterSeal, VOID_LATE_ORDERS, voids_late_orders},
     failure::{Failure, code},
     ordering::proof::acknowledged,
     output::count,
@@ -13,6 +13,7 @@ use quorate_client::{
     operator::{Difference, Disputed, SealDraft},
 };
 use quorate_types::{Hash, Roster, VerifiedOrder, authority::seal::changes_signers};
+use std::collections::BTreeSet;
 
 /// The most orders that are fetched to describe a seal.
 const SHOWN: usize = 32;
@@ -43,6 +44,9 @@ pub(super) async fn attach(
         (None, true) => return Ok(vec![unsealed("--unproven")]),
         _ => {}
     }
+    if leeway.explicit.is_none() && !leeway.loses_keys {
+        refuse_undecided(operator, next).await?;
+    }
     let failure = match drafted(operator, next, leeway).await {
         Ok(draft) => {
             operator.store_seal(&draft).await?;
@@ -69,6 +73,29 @@ pub(super) async fn attach(
         return Err(Failure { message, ..failure });
     }
     Ok(vec![unsealed(&failure.message)])
+}
+
+/// Refuses to retire a node while something that was put aside may be genuine. It does not travel with
+/// shares, so a key version or a revocation would be lost with its holders.
+async fn refuse_undecided(operator: &Operator, next: &Roster) -> Result<(), Failure> {
+    let cluster = operator.cluster();
+    let roster = cluster.roster();
+    let leaving = roster.nodes.iter().filter(|n| next.node_by_identity(&n.identity).is_none());
+    let leaving: Vec<_> = leaving.map(|node| node.index).collect();
+    if leaving.is_empty() {
+        return Ok(());
+    }
+    // Without answers the seal cannot be drafted either, and that failure says more.
+    let standings = operator.standings().await.unwrap_or_default();
+    let holders: Vec<_> = standings.iter().filter(|(_, s)| s.held > 0).map(|(n, _)| *n).collect();
+    if 2 * holders.len() <= roster.nodes.len() && !holders.iter().any(|n| leaving.contains(n)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "orders or epochs are put aside at {}, and would be lost with these nodes. Adopt or dismiss \
+         them first: quorate cluster seal",
+        render::nodes(roster, &holders)
+    )))
 }
 
 async fn drafted(
@@ -159,7 +186,7 @@ async fn compare(operator: &Operator, next: &Roster) -> Result<Vec<String>, Erro
     let sealed = operator.sealed_entries(next.nonce).await?;
     let own = operator.draft_seal(next, &|hash| sealed.contains(hash)).await?;
     let mut lines = describe(operator, &own);
-    let known: std::collections::BTreeSet<&Hash> = own.entries().collect();
+    let known: BTreeSet<&Hash> = own.entries().collect();
     let previous = operator.cluster().sealing_roster().nonce;
     let previous = operator.sealed_entries(previous).await.unwrap_or_default();
     // Orders and epochs that newer ones have replaced since are still held by the nodes.
@@ -174,11 +201,56 @@ async fn compare(operator: &Operator, next: &Roster) -> Result<Vec<String>, Erro
             count(unknown, "entry", "entries")
         ));
     }
-    for hash in own.entries().filter(|hash| !sealed.contains(hash)).take(SHOWN) {
-        let order = operator.shown_order(hash).await?;
-        if let Some(order) = order.filter(|order| !order.is_signed_under(next)) {
-            let what = headline(operator, &order);
-            lines.push(format!("  LEAVES OUT   {}  {what} (ordered since)", hash.short()));
+    let late = late_orders(operator, next, &sealed, &own).await?;
+    lines.extend(late.iter().map(|order| format!("  LEAVES OUT   {order} (ordered since)")));
+    Ok(lines)
+}
+
+/// Refuses to submit a roster that would void orders which have taken effect since it was written.
+pub(super) async fn refuse_outdated(operator: &Operator, next: &Roster) -> Result<(), Failure> {
+    let cluster = operator.cluster();
+    if voids_late_orders() || !cluster.seals(next) || next.version <= cluster.roster().version {
+        return Ok(());
+    }
+    let late = async {
+        let sealed = operator.sealed_entries(next.nonce).await?;
+        let own = operator.draft_seal(next, &|hash| sealed.contains(hash)).await?;
+        late_orders(operator, next, &sealed, &own).await
+    };
+    let late = late.await.unwrap_or_else(|error| {
+        // Silent nodes must not keep an operator from being removed.
+        eprintln!("warning: orders since the roster was written are not looked for: {error}");
+        Vec::new()
+    });
+    if late.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "nothing is submitted: operators who leave have signed orders since the roster was written, \
+         and it would void them:\n{}\nWrite the roster again to keep them, or say --{VOID_LATE_ORDERS}",
+        late.join("\n")
+    )))
+}
+
+/// Describes the orders that a seal drafted now has, and that the roster's own would void.
+async fn late_orders(
+    operator: &Operator,
+    next: &Roster,
+    sealed: &BTreeSet<Hash>,
+    own: &SealDraft,
+) -> Result<Vec<String>, Error> {
+    let previous = operator.cluster().sealing_roster().nonce;
+    let previous = operator.sealed_entries(previous).await.unwrap_or_default();
+    let new = own.entries().filter(|hash| !sealed.contains(hash) && !previous.contains(hash));
+    // Nodes acknowledge orders only, and scheduled refreshes can have added many epochs.
+    let held = operator.acknowledgements(&new.copied().collect::<Vec<_>>()).await?;
+    let mut lines = Vec::new();
+    for (hash, _) in held.iter().filter(|(_, nodes)| !nodes.is_empty()) {
+        let order = operator.shown_order(hash).await?.filter(|order| !order.is_signed_under(next));
+        lines
+            .extend(order.map(|order| format!("{}  {}", hash.short(), headline(operator, &order))));
+        if lines.len() == SHOWN {
+            break;
         }
     }
     Ok(lines)

@@ -102,11 +102,13 @@ impl Operator {
         let threshold = answers.by.values().map(|report| usize::from(report.threshold)).max();
         let threshold = threshold.unwrap_or_default();
         let cluster = self.cluster();
-        let mut believed = BTreeMap::new();
+        let (mut believed, mut held) = (BTreeMap::new(), BTreeMap::new());
         for (hash, order) in self.attached_orders(&answers) {
             let is_about = order.order().action.revises().is_some_and(|(of, _)| of == *subject);
             if is_about && self.client.0.believes_order(&order).await? {
                 believed.insert(hash, order);
+            } else if is_about {
+                held.insert(hash, order);
             }
         }
         let reports = |hash: &Hash| answers.by.values().filter(|r| r.base == *hash).count();
@@ -136,7 +138,9 @@ impl Operator {
         });
         for hash in named {
             let narrowed = answers.by.values().filter(|r| r.narrowing.contains(&hash)).count();
-            let Some(order) = believed.get(&hash) else {
+            // What `t` nodes have put aside was in effect, and an unrelated order must not undo it.
+            let was_in_effect = held.get(&hash).filter(|_| narrowed >= threshold);
+            let Some(order) = believed.get(&hash).or(was_in_effect) else {
                 // A node that lacks the newest roster may still report such an order as its base.
                 dismissed.push(hash);
                 continue;

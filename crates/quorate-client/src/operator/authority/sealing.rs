@@ -132,7 +132,9 @@ impl Operator {
                     .entries
                     .extend(lineup.filter(|l| nodes.len() >= threshold || previous.contains(l)));
             }
-            if entry.is_held || nodes.len() < threshold {
+            // While most nodes are silent, no key shows its true threshold above.
+            let own = entry.epoch.as_ref().map_or(0, |epoch| usize::from(epoch.threshold));
+            if entry.is_held || nodes.len() < threshold.max(own) {
                 doubtful.push((entry, nodes));
             }
         }
