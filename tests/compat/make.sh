@@ -137,8 +137,18 @@ if [ "$2" != 0.1.0 ] && [ "$2" != 9aaa669 ]; then
   operator audit verify
 fi
 
+# Releases with seals chain orders about clients only if they are told to draft as earlier ones did.
+chained=()
+if "$bin/quorate" cluster seal --help >/dev/null 2>&1; then
+  chained=(--unproven)
+  operator key schedule-rotation team --every 90d --refresh-every 30d --times 8 --days 3660
+  operator key ungrant team --client laptop
+fi
+
 # Two orders that follow the same one, and operators' word which of them stays.
-for name in stays falls; do operator client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name; done
+for name in stays falls; do
+  operator "${chained[@]}" client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name
+done
 operator order submit stays.order
 operator --node "$(place 1)" order submit falls.order && { echo "a fork was taken" >&2; exit 1; }
 operator order resolve stays.order falls.order

@@ -111,7 +111,7 @@ fn machines_come_and_go_under_one_order() {
     let sealed = cluster.encrypt("demo", PLAINTEXT);
     let issuer = keygen(&cluster, "issuer");
     ok(&cluster.operator(&["group", "issuer", "web", &issuer]));
-    let grant = ["key", "grant", "demo", "--group", "web", "--per-minute", "2"];
+    let grant = ["key", "grant", "demo", "--group", "web", "--per-minute", "3"];
     ok(&cluster.operator(&grant));
     for n in 1..=3 {
         let name = format!("web-{n}");

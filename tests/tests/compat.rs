@@ -15,6 +15,8 @@ const RELEASE: &str = "0.1.0";
 const WITH_GRANTS: &str = "9aaa669";
 /// The first release with cosigned logs and journals.
 const WITH_EVIDENCE: &str = "58ccc4c";
+/// The first release with seals, lineages and an index of orders.
+const WITH_SEALS: &str = "380958e";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -254,6 +256,19 @@ fn stored_logs_journals_and_demands_hold() {
     assert_eq!(cluster.client(&reconcile, b"").status.code(), Some(5));
     ok(cluster.operator(&["audit", "verify"]));
     all_is_there(&cluster);
+}
+
+#[test]
+fn stored_seals_and_lineages_hold() {
+    let cluster = Cluster::of(4).open_pack(WITH_SEALS, DAY);
+    all_is_there(&cluster);
+    opens(&cluster, "team");
+    let status = text(cluster.operator(&["cluster", "status"]));
+    assert!(!status.contains("seal"), "{status}");
+    let history = text(cluster.operator(&["order", "list", "--key", "team"]));
+    assert!(history.contains("LOSES client laptop"), "{history}");
+    close_export(&cluster, "spare");
+    keys_live_on(&cluster);
 }
 
 #[test]
