@@ -1,6 +1,7 @@
 //! Keys that live on five of many nodes.
 #![allow(clippy::unwrap_used)] // a test
 
+mod commands;
 pub(crate) mod seed;
 
 use quorate_tests::{Cluster, json, ok, stderr};
