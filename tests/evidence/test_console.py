@@ -111,7 +111,7 @@ def test_views_fit_the_screen_and_theme(page: Browser, width: int, scheme: str) 
 
 
 def test_map_lists_codes_it_cannot_place(page: Browser) -> None:
-    node = {"name": "n", "location": "XQ", "home": "US", "tone": "good", "state": "serving"}
+    node = {"name": "n", "location": "XQ", "home": "US", "tone": "good", "state": "serving", "serves": True}
     text = page.evaluate("import('/map.js').then(({ map }) => map([arguments[0]]).textContent)", node)
     assert "US 1/1" in text
     assert "Not on the map: XQ 1/1" in text
