@@ -33,7 +33,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const SEEDS: u64 = 12;
+const SEEDS: u64 = 30;
 const HOSTILE_SEEDS: u64 = 4;
 /// Days with faults, and without any at the end: a deletion waits for 30 days at most, and a node
 /// that hears of it late for 7 more.
