@@ -229,11 +229,13 @@ impl OpenInquiry {
         !clock::is_impossible(now) && (is_confirmed || core.removed())
     }
 
-    /// Returns the peers that hold the same deletion, and whose own wait is over.
+    /// Returns the peers that hold this deletion or an earlier one, and whose own wait is over. A peer
+    /// that has destroyed the key stays at the revision that made it do so.
     fn consents(&self, waiting: &Waiting) -> BTreeSet<NodeIndex> {
-        let is_same =
-            |entry: &KeyReport| entry.key == waiting.due.1 && entry.rank() == waiting.rank;
-        let consenting = self.reports.iter().filter(|(_, report)| report.keys.iter().any(is_same));
+        let deletes = |entry: &KeyReport| {
+            entry.key == waiting.due.1 && entry.deletes && entry.rank() <= waiting.rank
+        };
+        let consenting = self.reports.iter().filter(|(_, report)| report.keys.iter().any(deletes));
         consenting.map(|(peer, _)| *peer).collect()
     }
 

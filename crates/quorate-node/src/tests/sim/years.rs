@@ -35,6 +35,8 @@ use std::{
 
 const SEEDS: u64 = 30;
 const HOSTILE_SEEDS: u64 = 4;
+/// A hostile seed in which one node destroys a key before operators postpone its deletion.
+const EARLY_DESTROYER: u64 = 1147;
 /// Days with faults, and without any at the end: a deletion waits for 30 days at most, and a node
 /// that hears of it late for 7 more.
 const DAYS: (u64, u64) = (500, 45);
@@ -592,7 +594,7 @@ fn hostile_years_lose_no_key() {
         run_hostile(seed).1.unwrap();
         return;
     }
-    let met = run_all(run_hostile, 0..HOSTILE_SEEDS, Duration::MAX);
+    let met = run_all(run_hostile, (0..HOSTILE_SEEDS).chain([EARLY_DESTROYER]), Duration::MAX);
     assert!(met.seals >= 1 && met.planted >= 1 && met.stale_orders >= 1, "{met:?}");
     assert!(met.forged_orders >= met.seeds && met.forged_records >= met.seeds, "{met:?}");
     assert!(met.withheld >= met.seeds && met.replays >= met.seeds, "{met:?}");
