@@ -156,12 +156,21 @@ impl Disk {
 
 /// Opens an existing file for reading and writing.
 pub(crate) fn open_existing(path: &Path) -> Result<DiskFile, StoreError> {
+    open_with(path, File::options().read(true).write(true))
+}
+
+/// Opens an existing file for reading, which also works on a read-only medium.
+pub(crate) fn open_read_only(path: &Path) -> Result<DiskFile, StoreError> {
+    open_with(path, File::options().read(true))
+}
+
+fn open_with(path: &Path, options: &fs::OpenOptions) -> Result<DiskFile, StoreError> {
     let missing = |e: io::Error| match e.kind() {
         // A store is created with all its files, so a missing one has been lost.
         io::ErrorKind::NotFound => StoreError::corrupt(path, "the file is missing"),
         _ => unreadable(path, "open", &e),
     };
-    let file = File::options().read(true).write(true).open(path).map_err(missing)?;
+    let file = options.open(path).map_err(missing)?;
     Ok(DiskFile { file, path: path.to_owned() })
 }
 

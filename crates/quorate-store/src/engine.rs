@@ -12,7 +12,7 @@ use std::{
 
 use crate::{
     StoreError,
-    disk::{Disk, DiskFile, open_existing, unreadable},
+    disk::{Disk, DiskFile, open_existing, open_read_only, unreadable},
     record::MAX_PHYSICAL,
     timing::{RELEASE_POLL_INTERVAL, RELEASE_POLLS},
     watch::Watch,
@@ -179,6 +179,35 @@ impl Drop for Engine {
         }
         tracing::warn!("sled did not release its file");
     }
+}
+
+/// Lists sled's files. Its folder of blobs is empty, because records are split to avoid them.
+pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let mut paths = vec![dir.join("conf"), dir.join("db")];
+    for entry in fs::read_dir(dir).map_err(|e| unreadable(dir, "list", &e))? {
+        let entry = entry.map_err(|e| unreadable(dir, "list", &e))?;
+        if entry.file_name().to_str().is_some_and(is_snapshot) {
+            paths.push(entry.path());
+        }
+    }
+    Ok(paths)
+}
+
+/// Whether sled gives this name to a finished snapshot.
+fn is_snapshot(name: &str) -> bool {
+    let number = name.strip_prefix("snap.").unwrap_or_default();
+    number.len() == 16 && number.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Copies sled's files into a folder. The copies are writable even if the originals are not.
+pub(crate) fn copy_files(files: &[PathBuf], target: &Path) -> Result<(), StoreError> {
+    for path in files {
+        let mut original = open_read_only(path)?.file;
+        fs::File::create(target.join(path.file_name().unwrap_or_default()))
+            .and_then(|mut copy| io::copy(&mut original, &mut copy))
+            .map_err(|e| unreadable(path, "copy", &e))?;
+    }
+    Ok(())
 }
 
 /// Checks that the process can start enough threads. sled ignores threads that fail to start, and

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     StoreError,
-    disk::{open_existing, read_small},
+    disk::{open_read_only, read_small},
     kek::Stretch,
     layout::{Reader, VERSION, check, checked},
     seal::Owner,
@@ -40,7 +40,7 @@ impl Format {
 
     pub(crate) fn read(dir: &Path) -> Result<Self, StoreError> {
         let path = Self::path(dir);
-        let bytes = read_small(&open_existing(&path)?, 4096)?;
+        let bytes = read_small(&open_read_only(&path)?, 4096)?;
         let broken = |what: &str| StoreError::corrupt(&path, what);
         let body = checked(&bytes).ok_or_else(|| broken("its check does not match"))?;
         let (kind, version) = Reader::kind_and_version(body)

@@ -77,8 +77,17 @@ impl Keyring {
         kek: SecretBytes<32>,
         kek_kind: &'static str,
     ) -> Result<Self, StoreError> {
-        let path = Self::path(dir);
-        let file = open_existing(&path)?;
+        Self::from_file(open_existing(&Self::path(dir))?, owner, kek, kek_kind)
+    }
+
+    /// Reads a key file that is open already.
+    pub(crate) fn from_file(
+        file: DiskFile,
+        owner: Owner,
+        kek: SecretBytes<32>,
+        kek_kind: &'static str,
+    ) -> Result<Self, StoreError> {
+        let path = file.path.clone();
         let bytes = Zeroizing::new(read_small(&file, MAX_FILE)?);
         let broken = |what: &str| StoreError::corrupt(&path, what);
         let (header, epochs) =

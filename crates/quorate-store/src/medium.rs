@@ -10,7 +10,7 @@ use std::{
     fs::{self, File},
     io,
     ops::Bound,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, RwLock},
 };
 
@@ -18,7 +18,7 @@ use crate::{
     Space, StoreError,
     commit::Live,
     disk::{Disk, open_existing, unreadable},
-    engine::{Engine, SCAN_CACHE, guarded},
+    engine::{self, Engine, SCAN_CACHE, guarded},
     format::Format,
     keyring::Keyring,
     layout::sha256,
@@ -59,7 +59,7 @@ impl Rehearsal<'_> {
         {
             size += reload(&path)?;
         }
-        for path in self.sled_files()?.iter().filter(|path| !path.ends_with("db")) {
+        for path in engine::files(self.sled)?.iter().filter(|path| !path.ends_with("db")) {
             size += reload(path)?;
         }
         // The copy must not take the room that the store needs to go on.
@@ -91,19 +91,7 @@ impl Rehearsal<'_> {
 
     fn copy_sled(&self, scratch: &Path) -> Result<(), StoreError> {
         fs::create_dir(scratch).map_err(|e| unreadable(scratch, "make", &e))?;
-        for path in self.sled_files()? {
-            let target = scratch.join(path.file_name().unwrap_or_default());
-            fs::copy(&path, target).map_err(|e| unreadable(&path, "copy", &e))?;
-        }
-        Ok(())
-    }
-
-    /// Lists sled's files. Its folder of blobs is empty, because records are split to avoid them.
-    fn sled_files(&self) -> Result<Vec<PathBuf>, StoreError> {
-        let listed: io::Result<Vec<PathBuf>> =
-            fs::read_dir(self.sled).and_then(|list| list.map(|entry| Ok(entry?.path())).collect());
-        let paths = listed.map_err(|e| unreadable(self.sled, "list", &e))?;
-        Ok(paths.into_iter().filter(|path| path.is_file()).collect())
+        engine::copy_files(&engine::files(self.sled)?, scratch)
     }
 }
 

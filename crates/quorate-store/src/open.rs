@@ -216,7 +216,7 @@ fn verify_manifest(
     Ok(manifest)
 }
 
-fn wrapping_key(
+pub(crate) fn wrapping_key(
     dir: &Path,
     opening: &Opening,
     stretch: Option<&Stretch>,
@@ -228,7 +228,7 @@ fn wrapping_key(
     })
 }
 
-fn is_missing_or_empty(dir: &Path) -> Result<bool, StoreError> {
+pub(crate) fn is_missing_or_empty(dir: &Path) -> Result<bool, StoreError> {
     match fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(true),
@@ -277,7 +277,7 @@ fn scratch_path(dir: &Path) -> PathBuf {
     name.into()
 }
 
-fn sled_dir(dir: &Path) -> PathBuf {
+pub(crate) fn sled_dir(dir: &Path) -> PathBuf {
     dir.join("sled")
 }
 

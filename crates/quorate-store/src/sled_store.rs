@@ -12,7 +12,7 @@ use std::{
 use zeroize::Zeroizing;
 
 use crate::{
-    Batch, Extractor, Found, LogError, Search, Space, Store, StoreError, Tree,
+    Batch, Extractor, Found, LogError, SalvagedStore, Search, Space, Store, StoreError, Tree,
     audit_log::AuditLog,
     batch::check_key,
     commit::{self, Live, Writer},
@@ -67,6 +67,16 @@ impl SledStore {
     pub fn open(dir: &Path, mut opening: Opening) -> Result<Self, StoreError> {
         let disk = Arc::new(Disk::new(opening.on_poison.take()));
         open::open(disk, dir, opening).map(Self::from_parts)
+    }
+
+    /// Opens the store of a stopped node to read its records, even if [`SledStore::open`] refuses
+    /// it. A damaged record is an error when it is read. The files stay unchanged and may be
+    /// read-only: sled's are copied to a private folder below `TMPDIR` until the result is dropped.
+    ///
+    /// # Errors
+    /// The store is missing or in use, has another owner, format or KEK, or sled cannot open it.
+    pub fn salvage(dir: &Path, opening: Opening) -> Result<SalvagedStore, StoreError> {
+        SalvagedStore::open(dir, &opening)
     }
 
     /// Writes the last manifest and unlocks the directory.

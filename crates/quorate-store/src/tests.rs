@@ -12,6 +12,7 @@ mod kill;
 mod measure;
 mod misuse;
 mod power;
+mod salvage;
 mod trace;
 mod tree;
 
