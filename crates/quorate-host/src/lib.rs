@@ -18,6 +18,9 @@ pub mod rest;
 mod secret;
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod stray;
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod sync;
 mod trouble;
 /// Not a stable interface.

@@ -66,9 +66,15 @@ impl Engine {
         // only after its sync, so a file of this name is never needed.
         for entry in fs::read_dir(dir).map_err(|e| unreadable(dir, "list", &e))? {
             let path = entry.map_err(|e| unreadable(dir, "list", &e))?.path();
-            if path.extension().is_some_and(|e| e == "generating") {
-                disk.remove(&path)?;
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if !name.starts_with("snap.") || is_snapshot(&name) {
+                continue;
             }
+            if !name.ends_with(".generating") {
+                let advice = "sled would take it for a snapshot of its own: remove it";
+                return Err(StoreError::in_the_way(path, advice));
+            }
+            disk.remove(&path)?;
         }
         Self::start(disk, dir, cache)
     }

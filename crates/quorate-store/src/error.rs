@@ -216,6 +216,11 @@ impl StoreError {
         matches!(self, Self::Full { .. })
     }
 
+    /// Reports a foreign file that the store cannot ignore. The store itself is not damaged.
+    pub(crate) fn in_the_way(path: PathBuf, advice: &str) -> Self {
+        Self::Io { path, action: "ignore it", error: advice.to_owned() }
+    }
+
     pub(crate) fn corrupt(path: impl Into<PathBuf>, what: impl Into<String>) -> Self {
         Self::Corrupt { path: path.into(), what: what.into() }
     }

@@ -23,6 +23,7 @@ use crate::{
     keyring::Keyring,
     layout::sha256,
     manifest::{Manifest, Slots},
+    merkle::Index,
     read::changed,
     record::{self, MANIFEST_KEY},
     seal::{self, Owner},
@@ -79,8 +80,7 @@ impl Rehearsal<'_> {
             return Err(StoreError::corrupt(Slots::path(dir), "it lacks the newest manifest"));
         }
         self.copy_sled(scratch)?;
-        let mut difference = Difference::new();
-        live.index.leaves().for_each(|leaf| difference.toggle(leaf));
+        let difference = Difference::from_index(&live.index);
         // The rest reads only the copy, so commits can go on.
         drop(live);
 
@@ -96,7 +96,7 @@ impl Rehearsal<'_> {
 }
 
 /// Checks that the engine has this manifest, and exactly the records that are in `difference`.
-fn compare(
+pub(crate) fn compare(
     engine: &Engine,
     manifest: &Manifest,
     mut difference: Difference,
@@ -120,15 +120,18 @@ fn compare(
 
 /// The difference of two sets of leaves in constant memory, where a second index would take 70 MiB
 /// for 100,000 keys. It is the XOR of keyed hashes, so leaves that are in both sets cancel.
-struct Difference {
+pub(crate) struct Difference {
     /// Fresh and secret, or someone could solve for other leaves with the same sum.
     key: SecretBytes<32>,
     sum: [u8; 32],
 }
 
 impl Difference {
-    fn new() -> Self {
-        Self { key: seal::random(), sum: [0; 32] }
+    /// Begins with the leaves that a store should have.
+    pub(crate) fn from_index(index: &Index) -> Self {
+        let mut difference = Self { key: seal::random(), sum: [0; 32] };
+        index.leaves().for_each(|leaf| difference.toggle(leaf));
+        difference
     }
 
     fn toggle(&mut self, leaf: &[u8; 32]) {

@@ -1,12 +1,11 @@
-//! Creation and opening of a store. Damage is refused, never skipped or re-initialised.
+//! Opening of a store. Damage is refused, never skipped or re-initialised.
 
-use quorate_audit::Chain;
 use quorate_crypto::{IdentityKey, SecretBytes, ShareIndex};
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs,
     fs::File,
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     sync::Arc,
     thread,
@@ -17,17 +16,17 @@ use crate::{
     StoreError,
     audit_log::AuditLog,
     commit::Live,
+    copies,
+    create::is_vacant,
     disk::{Disk, OnPoison, open_existing, temporary_path, unreadable},
-    engine::{Changes, Engine, cache_for},
+    engine::{Engine, cache_for},
     format::Format,
     kek::{Kek, Stretch},
     keyring::Keyring,
-    manifest::{Claims, Manifest, Slots},
+    manifest::{Manifest, Slots},
     medium,
-    merkle::Index,
     read::{Census, Reading, census},
     read_ahead::ReadAhead,
-    record::MANIFEST_KEY,
     room::{Limits, Room},
     seal::Owner,
     timing::{LOCK_POLL_INTERVAL, LOCK_TIMEOUT},
@@ -64,55 +63,12 @@ pub(crate) struct Parts {
     pub(crate) lock: File,
 }
 
-/// Creates an empty store in a directory that is missing or empty.
-pub(crate) fn create(disk: &Arc<Disk>, dir: &Path, opening: &Opening) -> Result<(), StoreError> {
-    if !is_missing_or_empty(dir)? {
-        return Err(StoreError::NotEmpty { path: dir.to_owned() });
-    }
-    // Build beside the target and rename, so that a crash leaves no partial store there.
-    let scratch = scratch_path(dir);
-    // An interrupted creation has left this folder. No node has ever used it.
-    if scratch.exists() {
-        fs::remove_dir_all(&scratch).map_err(|e| unreadable(&scratch, "remove", &e))?;
-    }
-    // The parent of a bare name is the empty path, which cannot be opened for the sync.
-    let parent = dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::create_dir_all(parent).map_err(|e| unreadable(parent, "make", &e))?;
-    let mut builder = fs::DirBuilder::new();
-    builder.mode(0o700).create(&scratch).map_err(|e| unreadable(&scratch, "make", &e))?;
-    fill(disk, &scratch, opening)?;
-    disk.sync_dir(&scratch)?;
-    // With this rename the store exists, and all its files are durable by now.
-    disk.rename(&scratch, dir)?;
-    disk.sync_dir(parent)
-}
-
-fn fill(disk: &Arc<Disk>, dir: &Path, opening: &Opening) -> Result<(), StoreError> {
-    let owner = Owner { node: opening.node, cluster: opening.cluster };
-    let stretch = matches!(opening.kek, Kek::Passphrase(_)).then(Stretch::fresh);
-    let kek = wrapping_key(dir, opening, stretch.as_ref())?;
-    let format = Format::new(&owner, &opening.identity.public(), stretch);
-    disk.replace(&Format::path(dir), &format.encode())?;
-    disk.sync_path(&lock_file(dir)?.1)?;
-    Keyring::create(disk, dir, owner, kek)?;
-    AuditLog::create(disk, &audit_dir(dir), &owner)?;
-    // Even an empty store has a manifest, so a missing one always means damage.
-    let claims = Claims { count: 0, root: Index::new().root(), audit: Chain::new() };
-    let first = Manifest::next(None, claims, &owner, &opening.identity);
-    let engine = Engine::create(Arc::clone(disk), &sled_dir(dir))?;
-    engine.apply(&Changes::from([(MANIFEST_KEY.to_vec(), Some(first.bytes().to_vec()))]))?;
-    // sled writes when it closes, so close it before the directory is synced.
-    drop(engine);
-    disk.sync_dir(&sled_dir(dir))?;
-    Slots::create(disk, dir)?.write(disk, &first)
-}
-
 /// Opens a store and verifies it: the records against the manifest, the keys against the epochs,
 /// the newest audit segments against the manifest's head, and older ones by their closing records.
 pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Parts, StoreError> {
     // The disk may just not be mounted. A node that started empty would forget what it has signed,
     // and could sign the opposite.
-    if is_missing_or_empty(dir)? {
+    if is_vacant(dir)? {
         return Err(StoreError::Missing { path: dir.to_owned() });
     }
     let owner = Owner { node: opening.node, cluster: opening.cluster };
@@ -172,6 +128,7 @@ pub(crate) fn open(disk: Arc<Disk>, dir: &Path, opening: Opening) -> Result<Part
         keyring.rewrite(&disk)?;
     }
     room.set_aside();
+    copies::warn(dir);
     let live = Live { index, keyring, sealed, manifest };
     let identity = opening.identity;
     Ok(Parts { owner, identity, disk, engine, slots, audit, live, room, lock })
@@ -228,16 +185,8 @@ pub(crate) fn wrapping_key(
     })
 }
 
-pub(crate) fn is_missing_or_empty(dir: &Path) -> Result<bool, StoreError> {
-    match fs::read_dir(dir) {
-        Ok(mut entries) => Ok(entries.next().is_none()),
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(e) => Err(unreadable(dir, "list", &e)),
-    }
-}
-
 /// Locks the store, and waits up to [`LOCK_TIMEOUT`] if another process holds the lock.
-fn lock(dir: &Path) -> Result<File, StoreError> {
+pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
     let (file, path) = lock_file(dir)?;
     let begun = Instant::now();
     loop {
@@ -256,8 +205,8 @@ fn lock(dir: &Path) -> Result<File, StoreError> {
 }
 
 /// Opens the lock file. It has no content, so a missing one is simply created.
-fn lock_file(dir: &Path) -> Result<(File, PathBuf), StoreError> {
-    let path = dir.join("lock");
+pub(crate) fn lock_file(dir: &Path) -> Result<(File, PathBuf), StoreError> {
+    let path = dir.join(LOCK);
     let mut options = File::options();
     options.read(true).write(true).create(true).truncate(false).mode(0o600);
     let file = options.open(&path).map_err(|e| unreadable(&path, "open", &e))?;
@@ -270,20 +219,16 @@ fn remove_temporaries(disk: &Disk, dir: &Path) -> Result<(), StoreError> {
     if temporary.exists() { disk.remove(&temporary) } else { Ok(()) }
 }
 
-fn scratch_path(dir: &Path) -> PathBuf {
-    // With a trailing slash, the scratch folder would be inside the folder that it becomes.
-    let mut name = dir.components().as_path().as_os_str().to_owned();
-    name.push(".creating");
-    name.into()
-}
-
 pub(crate) fn sled_dir(dir: &Path) -> PathBuf {
     dir.join("sled")
 }
 
-fn audit_dir(dir: &Path) -> PathBuf {
+pub(crate) fn audit_dir(dir: &Path) -> PathBuf {
     dir.join("audit")
 }
+
+/// The name of the lock file.
+pub(crate) const LOCK: &str = "lock";
 
 /// The size in bytes at which the audit log begins a new file. A start reads one or two files.
 #[cfg(not(test))]

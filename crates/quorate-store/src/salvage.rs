@@ -14,12 +14,13 @@ use zeroize::Zeroizing;
 use crate::{
     Batch, Opening, Record, Space, Store, StoreError, Tree,
     batch::check_key,
+    create::is_vacant,
     disk::{Disk, open_read_only, unreadable},
     engine::{self, Engine, SCAN_CACHE, guarded},
     format::Format,
     keyring::Keyring,
     manifest::Manifest,
-    open::{is_missing_or_empty, sled_dir, wrapping_key},
+    open::{LOCK, sled_dir, wrapping_key},
     read::Reading,
     record::MANIFEST_KEY,
     seal::Owner,
@@ -44,7 +45,7 @@ pub struct SalvagedStore {
 
 impl SalvagedStore {
     pub(crate) fn open(dir: &Path, opening: &Opening) -> Result<Self, StoreError> {
-        if is_missing_or_empty(dir)? {
+        if is_vacant(dir)? {
             return Err(StoreError::Missing { path: dir.to_owned() });
         }
         let owner = Owner { node: opening.node, cluster: opening.cluster };
@@ -130,7 +131,7 @@ impl Store for SalvagedStore {
 /// Keeps a node from starting while its files are read, and refuses the store of a running one.
 fn lock_shared(dir: &Path) -> Result<Option<File>, StoreError> {
     // A copy of a store may lack the file, and a read-only medium may have no locks.
-    let Ok(file) = File::open(dir.join("lock")) else { return Ok(None) };
+    let Ok(file) = File::open(dir.join(LOCK)) else { return Ok(None) };
     match flock(&file, FlockOperation::NonBlockingLockShared) {
         Err(rustix::io::Errno::WOULDBLOCK) => Err(StoreError::InUse { path: dir.to_owned() }),
         _ => Ok(Some(file)),

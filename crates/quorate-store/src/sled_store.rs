@@ -16,11 +16,14 @@ use crate::{
     audit_log::AuditLog,
     batch::check_key,
     commit::{self, Live, Writer},
+    create,
     disk::Disk,
     engine::Engine,
+    format::Format,
     group::GroupCommit,
     manifest::Slots,
     medium::Rehearsal,
+    mend,
     open::{self, Opening, Parts},
     read::Reading,
     room::Room,
@@ -33,7 +36,8 @@ use crate::{
 /// Dropping it, or [`SledStore::close`], writes a last manifest with the newest audit head.
 pub struct SledStore {
     // Fields are dropped in this order: the lock goes last.
-    pub(crate) engine: Engine,
+    /// Locked after `live`. Only mending replaces the engine.
+    pub(crate) engine: RwLock<Engine>,
     live: RwLock<Live>,
     group: GroupCommit<Batch>,
     pub(crate) audit: AuditLog,
@@ -46,16 +50,23 @@ pub struct SledStore {
 }
 
 impl SledStore {
-    /// Makes a store in a directory that is missing or empty, and opens it. For a new node only: a
-    /// node that has lost its directory is repaired from its peers.
+    /// Makes a store in a directory that is missing or has only stray files, and opens it. For a new
+    /// node only: a node that has lost its directory is repaired from its peers.
     ///
     /// # Errors
     /// [`StoreError::NotEmpty`], or an error of the disk.
     pub fn create(dir: &Path, mut opening: Opening) -> Result<Self, StoreError> {
         let disk = Arc::new(Disk::new(opening.on_poison.take()));
-        open::create(&disk, dir, &opening)?;
+        create::create(&disk, dir, &opening)?;
         // A new store passes the same checks as an old one.
         open::open(disk, dir, opening).map(Self::from_parts)
+    }
+
+    /// Whether a directory has any of the files of a store, so that it must be opened and not
+    /// created. Stray files and an interrupted creation do not count.
+    #[must_use]
+    pub fn exists(dir: &Path) -> bool {
+        create::has_parts(dir) && !create::is_vacant(dir).unwrap_or(false)
     }
 
     /// Opens a store and verifies it, except for the entries of old audit segments: see
@@ -91,7 +102,12 @@ impl SledStore {
         let Parts { owner, identity, disk, engine, slots, audit, live, room, lock } = parts;
         let group = GroupCommit::new(0);
         let live = RwLock::new(live);
+        let engine = RwLock::new(engine);
         Self { engine, live, group, audit, slots, room, disk, owner, identity, _lock: lock }
+    }
+
+    fn sled_dir(&self) -> PathBuf {
+        sync::read(&self.engine).dir().to_owned()
     }
 
     fn alive_with_room(&self) -> Result<(), StoreError> {
@@ -108,15 +124,16 @@ impl SledStore {
     }
 
     fn lead(&self, batches: &[Batch]) -> Result<(), StoreError> {
+        // Readers wait for this lock, because sled shows a batch before it is durable.
+        let mut live = sync::write(&self.live);
+        let engine = sync::read(&self.engine);
         let writer = Writer {
             disk: &self.disk,
-            engine: &self.engine,
+            engine: &engine,
             slots: &self.slots,
             owner: &self.owner,
             identity: &self.identity,
         };
-        // Readers wait for this lock, because sled shows a batch before it is durable.
-        let mut live = sync::write(&self.live);
         // This is the durable head only, so a manifest never names entries that a crash can lose.
         let log = self.audit.progress();
         let recorded = log.recorded;
@@ -217,7 +234,7 @@ impl SledStore {
         let live = sync::read(&self.live);
         // Check under the lock, so that a failed commit's changes are never visible.
         self.disk.alive()?;
-        let engine = &self.engine;
+        let engine = &*sync::read(&self.engine);
         let owner = &self.owner;
         let keyring = &live.keyring;
         run(&Reading { engine, owner, keyring })
@@ -290,14 +307,34 @@ impl Store for SledStore {
     fn verify_medium(&self) -> Result<(), StoreError> {
         self.disk.alive()?;
         self.audit.check_files()?;
+        let sled = self.sled_dir();
         let rehearsal = Rehearsal {
-            sled: self.engine.dir(),
+            sled: &sled,
             live: &self.live,
             owner: &self.owner,
             identity: self.identity.public(),
             space: self.room.space(),
         };
         rehearsal.run()
+    }
+
+    fn mend_medium(&self) -> Result<(), StoreError> {
+        self.disk.alive()?;
+        let sled = self.sled_dir();
+        let dir = sled.parent().unwrap_or(&sled);
+        // Mending cannot restore these, and must not write into a directory that was swapped.
+        self.audit.check_files()?;
+        Format::read(dir)?.belongs_to(dir, &self.owner, &self.identity.public())?;
+        let space = self.room.space();
+        let size = sled.join("db").metadata().map_or(0, |file| file.len());
+        let needed = space.soft.saturating_add(size);
+        if space.free < needed {
+            return Err(StoreError::Full { free: space.free, hard: needed });
+        }
+        let mut live = sync::write(&self.live);
+        mend::rewrite(&self.disk, &self.engine, &live)?;
+        self.slots.write(&self.disk, &live.manifest)?;
+        live.keyring.rewrite(&self.disk)
     }
 
     fn poisoned(&self) -> bool {

@@ -120,6 +120,17 @@ pub trait Store: Send + Sync {
         Ok(())
     }
 
+    /// Rewrites the records and their keys on the medium from those that [`Store::get`] returns,
+    /// after [`Store::verify_medium`] has found damage. Calls of the two must not overlap. Reads and
+    /// commits wait meanwhile.
+    ///
+    /// # Errors
+    /// A record is damaged in memory too or is not there, the audit log is damaged, or the disk has
+    /// no room for a copy. The store goes on as before, unless it is poisoned.
+    fn mend_medium(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Whether a write has failed: the process must end.
     fn poisoned(&self) -> bool;
 

@@ -12,7 +12,9 @@ mod kill;
 mod measure;
 mod misuse;
 mod power;
+mod rot;
 mod salvage;
+mod strays;
 mod trace;
 mod tree;
 

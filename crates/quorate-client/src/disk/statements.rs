@@ -239,7 +239,7 @@ fn read_all(dir: &Path) -> BTreeMap<GroupName, SignedMembership> {
     for entry in entries.filter_map(Result::ok).take(MAX_FILES) {
         let path = entry.path();
         // Opening a FIFO would block.
-        if !path.is_file() {
+        if !path.is_file() || quorate_host::stray::is_litter(&path) {
             continue;
         }
         match read(&path) {

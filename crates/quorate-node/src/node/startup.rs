@@ -11,6 +11,7 @@ use crate::{
     requests::refill_replay,
     setup::home,
 };
+use quorate_host::stray;
 use quorate_rpc::Fault;
 use quorate_types::{
     AuditEntry, ClusterBundle, Event, Format,
@@ -98,7 +99,7 @@ fn order_files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let mut paths: Vec<PathBuf> = entries
         .filter_map(|e| e.ok().map(|e| e.path()))
-        .filter(|p| p.is_file())
+        .filter(|p| p.is_file() && !stray::is_stray(p))
         .take(MAX_FILES)
         .collect();
     // Directory order varies, and every node should meet conflicting files in the same sequence.

@@ -136,7 +136,7 @@ pub(crate) fn open_store(
     let new = membership == Membership::New;
     // A crash can leave a store beside an unmarked identity. That store has no share yet, so it is
     // safe to open.
-    let store = if new && !pinned && is_missing_or_empty(&config.store) {
+    let store = if new && !pinned && !SledStore::exists(&config.store) {
         SledStore::create(&config.store, opening)?
     } else {
         SledStore::open(&config.store, opening)?
@@ -206,8 +206,4 @@ pub(crate) fn pin(home: &Path) -> Result<Option<Fingerprint>, EnrolError> {
     }
     let text = home::read_text(&path, 256)?;
     text.trim().parse().map(Some).map_err(|error| EnrolError::Pin { path, error })
-}
-
-fn is_missing_or_empty(dir: &Path) -> bool {
-    std::fs::read_dir(dir).map_or(true, |mut entries| entries.next().is_none())
 }

@@ -1,6 +1,7 @@
 //! The start of the audit log: old segments come from their records, and the newest are read.
 
 use quorate_audit::Chain;
+use quorate_host::stray;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -155,21 +156,34 @@ fn check_head(
 fn list(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let unreadable = |e: std::io::Error| unreadable(dir, "list", &e);
     let mut paths = Vec::new();
+    let mut copies = Vec::new();
     for entry in fs::read_dir(dir).map_err(|e| match e.kind() {
         std::io::ErrorKind::NotFound => StoreError::corrupt(dir, "the directory is missing"),
         _ => unreadable(e),
     })? {
         let path = entry.map_err(unreadable)?.path();
-        // Ignoring the file could hide a segment that was renamed.
-        if first_index(&path).is_none() {
-            return Err(StoreError::corrupt(path, "not a segment of the audit log"));
+        if first_index(&path).is_some() {
+            paths.push(path);
+        } else if stray::is_stray(&path) {
+            copies.push(path);
+        } else {
+            // Ignoring the file could hide a segment that was renamed.
+            return Err(StoreError::in_the_way(path, NO_SEGMENT));
         }
-        paths.push(path);
     }
     // The indices in the names are zero-padded, so this is the order of the log.
     paths.sort();
-    Ok(paths)
+    // A missing segment leaves a gap, except for the newest: no manifest may know of its entries.
+    let newest = paths.last().and_then(|path| first_index(path));
+    let copied = |path: &Path| first_index(Path::new(stray::original(path)?));
+    match copies.into_iter().find(|path| copied(path) > newest) {
+        Some(path) => Err(StoreError::in_the_way(path, NO_SEGMENT)),
+        None => Ok(paths),
+    }
 }
+
+const NO_SEGMENT: &str = "it is not a segment of the audit log: if it is a renamed \
+                          segment, restore its name; otherwise remove it";
 
 /// The most segments that a start normally reads. More can take minutes, so it logs a notice.
 const USUAL_SEGMENTS: usize = 4;

@@ -179,7 +179,7 @@ fn medium_check_finds_old_records_and_keys() {
     store.verify_medium().unwrap();
 
     // The record's own checksum is right, and so is the count.
-    store.engine.apply(&old).unwrap();
+    quorate_host::sync::read(&store.engine).apply(&old).unwrap();
     assert!(store.verify_medium().unwrap_err().to_string().contains("do not match manifest"));
     std::fs::write(dir.join("keys"), old_keys).unwrap();
     assert!(store.verify_medium().unwrap_err().to_string().contains("lacks the key"));

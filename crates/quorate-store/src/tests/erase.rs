@@ -101,7 +101,10 @@ fn search(rewrite: bool) -> Found {
     }
     store.commit(seals(&old, &live)).unwrap();
     let body = |key: &[u8]| {
-        let value = store.engine.get(&record::head_key(Tree::Secrets, key)).unwrap().unwrap();
+        let value = quorate_host::sync::read(&store.engine)
+            .get(&record::head_key(Tree::Secrets, key))
+            .unwrap()
+            .unwrap();
         let head = record::decode_head(&value).unwrap();
         (head.body, head.sequence)
     };

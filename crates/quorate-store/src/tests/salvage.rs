@@ -52,9 +52,9 @@ fn salvage_loses_only_the_damaged_record() {
     let dir = home.path().join("store");
     let store = filled(&dir);
     let key = head_key(Tree::Secrets, b"first");
-    let mut value = store.engine.get(&key).unwrap().unwrap().to_vec();
+    let mut value = quorate_host::sync::read(&store.engine).get(&key).unwrap().unwrap().to_vec();
     value[30] ^= 1;
-    store.engine.apply(&Changes::from([(key, Some(value))])).unwrap();
+    quorate_host::sync::read(&store.engine).apply(&Changes::from([(key, Some(value))])).unwrap();
     drop(store);
     assert!(SledStore::open(&dir, opening()).is_err());
 

@@ -68,8 +68,7 @@ pub(super) fn read(dir: &Path) -> Result<Vec<OrderFile>, Failure> {
     for entry in std::fs::read_dir(dir).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         // macOS keeps a file's attributes in `._NAME` on the sticks and archives that carry orders.
-        let is_sidecar =
-            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"._"));
+        let is_sidecar = quorate_host::stray::is_litter(&path);
         if path.extension().is_some_and(|e| e == "order") && !is_sidecar && path.is_file() {
             files.push(path);
         }

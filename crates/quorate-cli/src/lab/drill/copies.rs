@@ -144,8 +144,8 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     for child in children {
         let target = to.join(child.file_name().unwrap_or_default());
         let copied = match fs::metadata(&child) {
-            // The root of a volume has this directory, and only the superuser can read it.
-            Ok(_) if child.ends_with("lost+found") => Ok(()),
+            // These are no part of the store, and may be readable only by the superuser.
+            _ if quorate_host::stray::is_stray(&child) => Ok(()),
             Ok(file) if file.is_dir() => copy_tree(&child, &target),
             Ok(file) if file.is_file() => fs::copy(&child, &target).map(drop),
             other => other.map(drop),

@@ -7,6 +7,7 @@ use quorate_crypto::{
     PublicKey,
     hash::{Label, hash32},
 };
+use quorate_host::stray;
 use quorate_types::{Fingerprint, Format, Hash, JournalRecord, KeyName, Millis};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -132,18 +133,18 @@ impl Journals {
 fn list(path: &Path, depth: usize) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         // A file that the caller names itself is read whatever its extension is.
-        // In a folder, macOS puts `._NAME` beside each file that it copies.
-        let is_companion =
-            path.file_name().is_some_and(|n| n.as_encoded_bytes().starts_with(b"._"));
-        let is_journal =
-            depth == 0 || (path.extension().is_some_and(|e| e == EXTENSION) && !is_companion);
+        let is_journal = depth == 0 || path.extension().is_some_and(|e| e == EXTENSION);
         return Ok(is_journal.then(|| path.to_owned()).into_iter().collect());
     }
     let mut files = Vec::new();
-    // The root of a volume has a folder that only root can open.
-    if depth < MAX_DEPTH && !path.ends_with("lost+found") {
+    if depth < MAX_DEPTH {
         for entry in fs::read_dir(path)? {
-            files.extend(list(&entry?.path(), depth + 1)?);
+            let entry = entry?.path();
+            // A readable copy of a folder may have the only journals of an earlier time.
+            let is_unreadable_copy = stray::is_stray(&entry) && fs::read_dir(&entry).is_err();
+            if !stray::is_litter(&entry) && !is_unreadable_copy {
+                files.extend(list(&entry, depth + 1)?);
+            }
         }
     }
     Ok(files)

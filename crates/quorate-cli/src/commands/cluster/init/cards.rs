@@ -89,14 +89,15 @@ fn add<T: PartialEq>(to: &mut Vec<T>, entry: T) {
     }
 }
 
-/// The files of a folder, except hidden ones.
+/// The files of a folder, except hidden and stray ones.
 fn files(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
     let io = |e: std::io::Error| Failure::io(dir.display(), &e);
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(io)? {
         let entry = entry.map_err(io)?;
         let hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        if !hidden && entry.path().is_file() {
+        // An editor's copy may have an earlier card, which would add a second member.
+        if !hidden && !quorate_host::stray::is_stray(&entry.path()) && entry.path().is_file() {
             files.push(entry.path());
         }
     }
