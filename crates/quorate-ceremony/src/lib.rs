@@ -60,3 +60,5 @@ pub use state::{
     Proof, Receiving, SecretKind, Secrets, VersionState,
 };
 pub use step::{Me, Request, Step, StepKind, Subject, perform};
+#[doc(hidden)]
+pub use step::{Repair, perform_repairing};

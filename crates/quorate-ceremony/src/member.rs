@@ -18,6 +18,18 @@ pub struct Me<'a> {
     pub identity: &'a IdentityKey,
 }
 
+/// The driver's findings about lost shares of a reshare's parent epoch.
+///
+/// Not a stable interface.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Repair {
+    /// Whether evidence of a loss lets the schedule's next run begin before its time.
+    pub may_be_early: bool,
+    /// Whether this node cannot read its own share, and so can only receive.
+    pub lacks_share: bool,
+}
+
 /// The effects of a successful step.
 pub(crate) struct Done {
     pub(crate) persist: Vec<Change>,

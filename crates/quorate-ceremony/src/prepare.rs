@@ -4,7 +4,7 @@ use crate::{
     Fault, Plan,
     chain::{Heads, advance, join},
     current,
-    member::{Done, Me},
+    member::{Done, Me, Repair},
     message::{Descent, PrepareAnswer, PrepareReply, PrepareRequest},
     retire::Adopted,
     state::{Attempt, Change, MAX_LIVE, SecretKind, VersionState},
@@ -21,6 +21,7 @@ pub(crate) fn prepare(
     subject: &Subject,
     state: &VersionState,
     request: &PrepareRequest,
+    repair: Repair,
     now: Millis,
     rng: &mut impl CryptoRng,
 ) -> Result<Done, Fault> {
@@ -60,7 +61,7 @@ pub(crate) fn prepare(
     let Adopted { mut history, mut persist } = adopted;
     // A schedule is signed once and applied often. Only the nodes' clocks keep a conductor from
     // using up its runs at once.
-    check_reshare_due(&plan, history.in_force_since, now)?;
+    check_reshare_due(&plan, history.in_force_since, repair, now)?;
     check_rotation_due(&plan, now)?;
 
     // Make the order the head of its chain. A superseded or forked order is refused here.
@@ -74,7 +75,8 @@ pub(crate) fn prepare(
 
     // Use the updated history: catching up above may just have activated the parent's share.
     let holds_parent = parent.is_some_and(|p| history.holds_active(p) && plan.may_deal(me.index));
-    let (answer, changes) = take_part(me, &plan, holds_parent, rng)?;
+    // An offer to deal a share that is gone would cost the order an attempt.
+    let (answer, changes) = take_part(me, &plan, holds_parent && !repair.lacks_share, rng)?;
     persist.extend(changes);
     persist.push(Change::Standing(Box::new(history)));
     let reply = PrepareReply::Prepared(answer);
@@ -126,9 +128,15 @@ fn earlier_genesis(state: &VersionState) -> Option<PrepareReply> {
 }
 
 /// Checks by this node's clock that a scheduled reshare is due.
-fn check_reshare_due(plan: &Plan, in_force_since: Millis, now: Millis) -> Result<(), Fault> {
+fn check_reshare_due(
+    plan: &Plan,
+    in_force_since: Millis,
+    repair: Repair,
+    now: Millis,
+) -> Result<(), Fault> {
     let Some(repeat) = plan.repeats() else { return Ok(()) };
-    check_within(repeat.due_by(in_force_since, now), repeat.until, now)
+    let from = if repair.may_be_early { now } else { repeat.due_by(in_force_since, now) };
+    check_within(from, repeat.until, now)
 }
 
 /// Checks by this node's clock that a scheduled version is due.

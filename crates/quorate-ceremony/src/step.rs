@@ -1,6 +1,6 @@
 //! The node's side: one request in, one ordered [`Step`] out.
 
-pub use crate::member::Me;
+pub use crate::member::{Me, Repair};
 use crate::{
     Fault, activate, deal,
     member::Done,
@@ -148,12 +148,28 @@ pub fn perform(
     now: Millis,
     rng: &mut impl CryptoRng,
 ) -> Step {
+    perform_repairing(me, subject, state, request, Repair::default(), now, rng)
+}
+
+/// Performs one step like [`perform`], with the driver's findings about lost shares.
+///
+/// Not a stable interface.
+#[doc(hidden)]
+pub fn perform_repairing(
+    me: &Me<'_>,
+    subject: &Subject,
+    state: &VersionState,
+    request: &Request,
+    repair: Repair,
+    now: Millis,
+    rng: &mut impl CryptoRng,
+) -> Step {
     let result = match (&state.frozen, request) {
         // A survey signs and changes nothing, so a frozen key can still be inspected.
         (_, Request::Survey(r)) => survey::survey(state, r),
         // Somebody else holds this identity, so the node's signatures promise nothing any more.
         (Some(_), _) => Err(Fault::Frozen),
-        (None, Request::Prepare(r)) => prepare::prepare(me, subject, state, r, now, rng),
+        (None, Request::Prepare(r)) => prepare::prepare(me, subject, state, r, repair, now, rng),
         (None, Request::Deal(r)) => deal::deal(me, state, r, rng),
         (None, Request::Receive(r)) => receive::receive(me, state, r, rng),
         (None, Request::Activate(r)) => activate::activate(me, subject, state, r),

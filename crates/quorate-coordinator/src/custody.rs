@@ -1,9 +1,10 @@
 //! Watches at intervals that the nodes still have their shares, and their canaries.
 
 pub(crate) mod canaries;
+mod repairs;
 pub(crate) mod share_proofs;
 
-use crate::{metrics::Metrics, nodes::Nodes};
+use crate::{metrics::Metrics, nodes::Nodes, schedule::Schedules};
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{SharesRequest, shares_client::SharesClient},
@@ -15,17 +16,18 @@ use std::sync::{Arc, atomic::AtomicU64};
 #[derive(Debug)]
 pub(crate) struct CustodyWatch {
     nodes: Arc<Nodes>,
+    schedules: Schedules,
     metrics: Metrics,
     /// The milliseconds between two audits of shares; 0 for none.
     pub(crate) share_proof_interval: AtomicU64,
 }
 
 impl CustodyWatch {
-    pub(crate) fn new(nodes: Arc<Nodes>, metrics: Metrics) -> Self {
-        Self { nodes, metrics, share_proof_interval: AtomicU64::new(Millis::DAY) }
+    pub(crate) fn new(nodes: Arc<Nodes>, schedules: Schedules, metrics: Metrics) -> Self {
+        Self { nodes, schedules, metrics, share_proof_interval: AtomicU64::new(Millis::DAY) }
     }
 
-    /// Sends a `ShareQuery` to a node.
+    /// Sends a `ShareQuery`, or a request for a repair, to a node.
     pub(crate) async fn ask_shares(
         &self,
         node: NodeIndex,

@@ -46,6 +46,8 @@ pub struct Metrics {
     alarms: Family<ByNode, Gauge>,
     shares: [Family<ByNode, Gauge>; 3],
     shares_proven_at: Gauge,
+    share_repairs: Counter,
+    stores_mended: Counter,
     out_of_reach: Gauge,
     without_spare: Gauge,
     canaries: [Family<ByNode, Gauge>; 3],
@@ -71,6 +73,8 @@ impl Default for Metrics {
                 table.add("shares_unproven", "Shares for which the node gave no answer"),
             ],
             shares_proven_at: table.add("share_audit_seconds", "Unix time of the last audit"),
+            share_repairs: table.add("share_repairs", "Early refreshes for a lost share"),
+            stores_mended: table.add("stores_mended", "Damaged stores that nodes have rewritten"),
             out_of_reach: table.add("keys_out_of_reach", "Key versions that too few nodes serve"),
             without_spare: table.add("keys_without_spare", "Key versions with no node to spare"),
             canaries: [
@@ -148,6 +152,16 @@ impl Metrics {
     pub(crate) fn shares(&self, counts: impl Iterator<Item = (u16, [u64; 3])>, at: Option<Millis>) {
         set_by_node(&self.shares, counts);
         self.shares_proven_at.set(at.and_then(|at| i64::try_from(at.0 / 1000).ok()).unwrap_or(0));
+    }
+
+    /// Counts a finished refresh that began early for a lost share.
+    pub(crate) fn share_repaired(&self) {
+        self.share_repairs.inc();
+    }
+
+    /// Counts a damaged store that its node reports as rewritten.
+    pub(crate) fn store_mended(&self) {
+        self.stores_mended.inc();
     }
 
     /// Replaces the result of the last census of keys.

@@ -1,6 +1,7 @@
 //! Runs schedules: the standing orders that reshare or rotate a key at intervals. The nodes decide
 //! by their own clocks whether a ceremony is due. If they refuse, the coordinator tries later.
 
+mod early;
 mod list;
 mod overdue;
 mod reload;
@@ -73,6 +74,8 @@ struct StandingOrder {
     /// The monotonic time at which the order was last delivered or listed.
     seen: Millis,
     delay: overdue::Delay,
+    /// Whether the next refresh was brought forward to repair a share.
+    is_repair: bool,
 }
 
 impl StandingOrder {
@@ -85,6 +88,7 @@ impl StandingOrder {
             found: now(),
             seen: monotonic(),
             delay: overdue::Delay::default(),
+            is_repair: false,
         })
     }
 }
@@ -248,7 +252,10 @@ impl Scheduler {
         self.count_scheduled(&moved);
         self.note_refresh(slot, order, repeat, moved.as_ref().err(), monotonic()).await;
         match moved {
-            Ok(()) => now().plus(every),
+            Ok(()) => {
+                self.note_repair(slot, version);
+                now().plus(every)
+            }
             // A destroyed key has no shares left to move.
             Err(failure) if failure.code == Some(DESTROYED) => NEVER,
             Err(ScheduleFailure { code, text, .. }) => {

@@ -120,7 +120,7 @@ impl State {
             postman: nodes.postman.clone(),
             relay: Arc::new(Relay::new(nodes.clone(), readers.clone(), directory.clone())),
             carrier: Arc::new(Carrier::new(nodes.clone(), metrics.clone())),
-            custody: Arc::new(CustodyWatch::new(nodes.clone(), metrics.clone())),
+            custody: Arc::new(CustodyWatch::new(nodes.clone(), schedules.clone(), metrics.clone())),
             name,
             records,
             schedules,

@@ -15,10 +15,11 @@ use crate::{
     local::locks::Subject as Lock,
     log::{AuditLog, repeats, unlogged},
     orders::{self, Orders, forks},
-    quarantine, records,
+    quarantine, records, repairs,
 };
 use quorate_ceremony::{
-    Change, Fault as StepFault, Me, Request, Step, StepKind, Subject, VersionState, fault, perform,
+    Change, Fault as StepFault, Me, Request, Step, StepKind, Subject, VersionState, fault,
+    perform_repairing,
 };
 use quorate_crypto::Threshold;
 use quorate_rpc::{Fault, FaultKind, v1};
@@ -216,7 +217,9 @@ fn perform_all(authority: &Authority, items: Vec<Loaded>) -> Result<Vec<Performe
     for (Item { at, subject, request }, state) in items {
         // Take the permit for each item, so that requests can compute in between.
         let _permit = local.permits.take();
-        let step = perform(&me, &subject, &state, &request, local.now().wall, &mut rng);
+        let repair = repairs::for_step(local, &subject, &request).map_err(|e| e.fault(local))?;
+        let now = local.now().wall;
+        let step = perform_repairing(&me, &subject, &state, &request, repair, now, &mut rng);
         let step = forks::guard(local, &request, step)?;
         let step = authority::steps::guard(authority, &request, &state, step)?;
         let holdings = [Holding::new(&state, &[]), Holding::new(&state, &step.persist.list)];

@@ -35,6 +35,7 @@ pub mod node;
 mod orders;
 mod quarantine;
 mod records;
+mod repairs;
 mod requests;
 mod setup;
 #[cfg(test)]

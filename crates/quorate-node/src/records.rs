@@ -7,6 +7,7 @@ mod buckets;
 mod clients;
 pub(crate) mod index;
 mod orders;
+mod permits;
 mod rosters;
 mod scan;
 mod schedules;
@@ -16,7 +17,8 @@ pub(crate) mod values;
 mod versions;
 
 pub(crate) use attempts::{
-    attempt, attempts, erase_attempt, load_for_step, load_state, put_changes, share, stored_share,
+    attempt, attempts, erase_attempt, load_for_step, load_state, put_changes, readable_share,
+    share, stored_share,
 };
 pub(crate) use buckets::{FEW_BUCKETS, listed_in_buckets};
 pub(crate) use clients::{ClientStatus, client, clients, delete_client, put_client};
@@ -25,6 +27,7 @@ pub(crate) use orders::{
     last_sequence, marks, newest_issue, order, order_hashes, orders, parse_order, put_head,
     put_mark, put_order, verified,
 };
+pub(crate) use permits::{EarlyPermit, early_permit, put_early_permit};
 pub(crate) use rosters::{delete_roster, put_roster, rosters};
 pub(crate) use scan::Scan;
 pub(crate) use schedules::newest_by_version;

@@ -26,6 +26,7 @@ mod power;
 mod quarantine;
 mod readers;
 mod refusals;
+mod repairs;
 mod replays;
 mod reshares;
 mod roster_forks;

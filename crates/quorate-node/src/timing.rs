@@ -110,6 +110,13 @@ pub(crate) const UPLOAD_POLL: Duration = Duration::from_millis(20);
 /// The pause between checks for the cluster's bundle, short because its administrator is waiting.
 pub(crate) const BUNDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+// Repairs
+
+/// The life of a permit for an early refresh. It is short, so that permits cannot be saved up.
+pub(crate) const EARLY_PERMIT_MILLIS: u64 = 60 * 60 * 1000;
+/// The least time between two early refreshes of a version, if its schedule's interval is shorter.
+pub(crate) const MIN_EARLY_PAUSE_MILLIS: u64 = 24 * 60 * 60 * 1000;
+
 // Ports and shutdown
 
 /// The time that `healthcheck` and `status` wait. A working node on the same machine needs far

@@ -65,6 +65,15 @@ impl ShareAuditor {
         &self.audit
     }
 
+    /// Returns the audit's challenge.
+    ///
+    /// Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn nonce(&self) -> [u8; 32] {
+        self.asker.nonce
+    }
+
     /// Drops the results without a failure, for a caller that needs only their number.
     ///
     /// Not a stable interface.

@@ -139,6 +139,8 @@ pub use orders::{
 pub use requests::{answer, ciphertext, claims, ecdsa, legal, request, signing, suite};
 #[doc(hidden)]
 pub use statements::share_age;
+#[doc(hidden)]
+pub use statements::share_repair;
 pub use statements::{canary, custody, inquiry, refusal_detail, share_proof};
 
 pub use access::{Grantee, KeyGrant, Limits, Required, SetAccess};

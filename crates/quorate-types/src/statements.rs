@@ -7,3 +7,5 @@ pub mod refusal_detail;
 #[doc(hidden)]
 pub mod share_age;
 pub mod share_proof;
+#[doc(hidden)]
+pub mod share_repair;

@@ -4,7 +4,7 @@
 //! a coordinator that restarts more often than an audit takes still finishes one, and an alert
 //! outlasts a restart.
 
-use super::CustodyWatch;
+use super::{CustodyWatch, repairs};
 use crate::{
     clock::{millis, now},
     metrics::Metrics,
@@ -93,6 +93,8 @@ async fn audit(
     progress.has_finished = true;
     progress.save(path).await;
     progress.report(&custody.metrics);
+    // A crash here only delays the repairs: an audit that has found a loss is repeated soon.
+    repairs::run(custody, auditor.audit(), auditor.nonce()).await;
     Ok(())
 }
 

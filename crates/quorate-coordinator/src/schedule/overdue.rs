@@ -127,6 +127,7 @@ mod tests {
             found: now(),
             seen: Millis(0),
             delay: Delay::default(),
+            is_repair: false,
         };
         let slot = Slot::from_order(&order).unwrap();
         lock(&state.schedules.0).insert(slot.clone(), standing);

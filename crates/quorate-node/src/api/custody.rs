@@ -2,14 +2,21 @@
 
 use super::Api;
 use crate::{
+    core::Core,
     custody::{canaries, key_view, share_proofs},
     keys::share_age,
+    repairs,
 };
+use quorate_rpc::Fault;
 use quorate_rpc::v1::{
     AttestRequest, AttestResponse, CanariesRequest, CanariesResponse, SharesRequest,
     SharesResponse, custody_server::Custody, shares_server::Shares,
 };
-use quorate_types::{Format, share_age::AgeQuery};
+use quorate_types::{
+    Format,
+    share_age::AgeQuery,
+    share_repair::{LossEvidence, MendRequest},
+};
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
@@ -48,12 +55,21 @@ impl Shares for Api {
     ) -> Result<Response<SharesResponse>, Status> {
         self.conductor("prove_shares", &request)?;
         let query = request.into_inner().query;
-        // Coordinators relay the query unread, so those of earlier releases carry both kinds.
-        let report = self.run("prove_shares", move |core| match AgeQuery::from_bytes(&query) {
-            Ok(_) => share_age::answer(&core.local, &query),
-            Err(_) => share_proofs::answer(&core.custody, &query),
-        });
-        let report = report.await?;
+        // Coordinators relay the query unread, so those of earlier releases carry all kinds.
+        let report = self.run("prove_shares", move |core| answer(core, &query)).await?;
         Ok(Response::new(SharesResponse { report }))
+    }
+}
+
+/// Answers a query by its kind. A request for a repair has an empty answer.
+fn answer(core: &Core, query: &[u8]) -> Result<Vec<u8>, Fault> {
+    if AgeQuery::from_bytes(query).is_ok() {
+        share_age::answer(&core.local, query)
+    } else if let Ok(request) = MendRequest::from_bytes(query) {
+        share_proofs::mend(&core.custody, &request.nonce).map(|()| Vec::new())
+    } else if let Ok(evidence) = LossEvidence::from_bytes(query) {
+        repairs::permit(core, &evidence).map(|()| Vec::new())
+    } else {
+        share_proofs::answer(&core.custody, query)
     }
 }

@@ -66,13 +66,36 @@ fn is_disk_intact(custody: &Custody, nonce: &[u8; 32]) -> Result<bool, Fault> {
         }
         // The node keeps serving from memory, which lets operators move its shares elsewhere.
         Err(error) => {
-            tracing::error!(%error, "the store would not open again; replace this node");
+            tracing::error!(%error, "the store would not open again; replace this node unless it is mended");
             false
         }
     };
     checks.push_front((*nonce, is_intact));
     checks.truncate(MAX_AUDITS);
     Ok(is_intact)
+}
+
+/// Rewrites the store, if the check for the audit with this nonce has found it damaged. Blocks.
+pub(crate) fn mend(custody: &Custody, nonce: &[u8; 32]) -> Result<(), Fault> {
+    // The lock keeps checks out meanwhile.
+    let mut checks = lock(&custody.disk_checks.0);
+    if !checks.contains(&(*nonce, false)) {
+        return Err(Fault::invalid("this audit has found no damage here"));
+    }
+    // Each finding allows one attempt, and the next proof reads the disk again.
+    checks.retain(|(_, is_intact)| *is_intact);
+    let store = &custody.local.store;
+    match store.mend_medium().and_then(|()| store.verify_medium()) {
+        Ok(()) => {
+            tracing::warn!("rewrote the damaged store from memory; check the disk");
+            Ok(())
+        }
+        Err(error @ StoreError::Poisoned { .. }) => Err(custody.local.store_fault(&error)),
+        Err(error) => {
+            tracing::error!(%error, "the store cannot be mended; replace this node");
+            Err(Fault::unavailable("the node cannot rewrite its store; see its log"))
+        }
+    }
 }
 
 fn list(store: &dyn Store, only: Option<&KeyName>, after: Option<&ShareId>) -> Read<ShareReport> {

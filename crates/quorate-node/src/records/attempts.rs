@@ -212,7 +212,24 @@ pub(crate) fn stored_share(store: &dyn Store, id: &ShareId) -> Read<Option<(Grou
     let receipt =
         attempt.as_ref().and_then(Attempt::receipt).filter(|r| r.public.epoch == id.epoch);
     let group = receipt.map(|receipt| receipt.public.suite.group());
-    Ok(group.zip(share(store, &id.key, id.version, id.epoch.number)?))
+    Ok(group.zip(readable_share(store, &id.key, id.version, id.epoch.number)?))
+}
+
+/// Returns the share of an epoch, or `None` also if its record is damaged. So the damage costs one
+/// share, and not those of the other keys in the same call.
+pub(crate) fn readable_share(
+    store: &dyn Store,
+    name: &KeyName,
+    version: KeyVersion,
+    number: u64,
+) -> Read<Option<SecretScalar>> {
+    match share(store, name, version, number) {
+        Err(error @ (RecordError::Damaged(_) | RecordError::Store(StoreError::Corrupt { .. }))) => {
+            tracing::warn!(key = %name, %version, %error, "a share is unreadable");
+            Ok(None)
+        }
+        result => result,
+    }
 }
 
 /// The share of an epoch.

@@ -140,4 +140,6 @@ tags! {
     BUNDLE = b'b',
     /// `key name ‖ 0 ‖ version u32 ‖ order hash` → the `SealedShare` of an open export.
     SEALED_SHARE = b'e',
+    /// `key name ‖ 0 ‖ version u32` → the last `EarlyPermit`.
+    EARLY_PERMIT = b'E',
 }

@@ -171,6 +171,7 @@ pub(crate) fn delete_serving(store: &dyn Store, batch: Batch, name: &KeyName) ->
 
 /// Removes the epoch lists of all versions of a key, after its secrets are erased.
 pub(crate) fn delete_epochs(store: &dyn Store, batch: Batch, name: &KeyName) -> Read<Batch> {
+    let batch = delete_records(store, batch, &versions_prefix(tag::EARLY_PERMIT, name))?;
     delete_records(store, batch, &versions_prefix(tag::EPOCHS, name))
 }
 

@@ -11,7 +11,7 @@ use quorate_rpc::{
 };
 use quorate_store::Store;
 use quorate_types::{
-    Action, ChainId, Format, KeyName, KeyVersion, Millis, Order, SignedOrder, Terms,
+    Action, ChainId, Format, KeyName, KeyVersion, Millis, Order, Repeat, SignedOrder, Terms,
     order::order_hash, schedule,
 };
 use std::collections::BTreeSet;
@@ -75,6 +75,18 @@ fn page(
         }
     }
     Ok(page)
+}
+
+/// Returns the refresh schedule of a version, if one is running.
+pub(crate) fn refresh(
+    store: &dyn Store,
+    name: &KeyName,
+    version: KeyVersion,
+    now: Millis,
+) -> Read<Option<Repeat>> {
+    let entry = entries(store, name, now)?.into_iter().find(|(listed, _)| *listed == version.get());
+    let order = entry.and_then(|(_, running)| running);
+    Ok(order.and_then(|(_, order)| schedule::refresh(&order, version)))
 }
 
 fn entries(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Vec<Entry>> {

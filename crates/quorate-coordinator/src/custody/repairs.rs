@@ -1,0 +1,84 @@
+//! Repairs the losses that an audit has found, for the versions that have a refresh schedule.
+//!
+//! The nodes check every request here themselves. Whatever one of them refuses, such as a node of an
+//! earlier release, is left to the next audit, the schedule's regular run, or the operators.
+
+use super::CustodyWatch;
+use crate::timing;
+use quorate_quorum::share_audit::{Loss, ShareAudit, Shortfall};
+use quorate_rpc::{Deadline, Fault};
+use quorate_types::{
+    Attested, Format, NodeIndex,
+    share_repair::{LossEvidence, MendRequest},
+};
+use std::collections::BTreeSet;
+
+/// Acts on the audit that had the challenge `nonce`.
+pub(super) async fn run(custody: &CustodyWatch, audit: &ShareAudit, nonce: [u8; 32]) {
+    let is_scheduled = |lost: &&Shortfall| custody.schedules.refreshes(&lost.share);
+    let scheduled: Vec<_> = audit.shortfalls.iter().filter(is_scheduled).collect();
+    // A refresh would only add records to files that no start can open.
+    let damaged: BTreeSet<_> =
+        scheduled.iter().flat_map(|lost| members_with(lost, Loss::Damaged)).collect();
+    for node in damaged {
+        mend(custody, node, nonce).await;
+    }
+    let mut refusals = 0;
+    // A refresh needs a threshold of dealers.
+    for lost in scheduled.iter().filter(|lost| lost.proven.len() >= lost.threshold) {
+        for member in members_with(lost, Loss::Missing) {
+            let Err(fault) = refresh_early(custody, lost, member, nonce).await else { break };
+            refusals += 1;
+            if refusals <= MAX_LOGGED {
+                let (key, version) = (&lost.share.key, lost.share.version);
+                tracing::warn!(node = %member, %key, %version, %fault, "no early refresh begins");
+            }
+        }
+    }
+}
+
+fn members_with(lost: &Shortfall, loss: Loss) -> Vec<NodeIndex> {
+    lost.failed.iter().filter(|(_, found)| **found == loss).map(|(node, _)| *node).collect()
+}
+
+async fn mend(custody: &CustodyWatch, node: NodeIndex, nonce: [u8; 32]) {
+    let deadline = Deadline::after(timing::SHARE_PROOF_TIMEOUT);
+    match custody.ask_shares(node, MendRequest { nonce }.to_bytes(), deadline).await {
+        Ok(_) => {
+            custody.metrics.store_mended();
+            tracing::warn!(%node, "a node reports that it has rewritten its damaged store");
+        }
+        Err(fault) => tracing::warn!(%node, %fault, "a node has not mended its damaged store"),
+    }
+}
+
+/// Shows the member's own statement to the committee, and makes the schedule due.
+async fn refresh_early(
+    custody: &CustodyWatch,
+    lost: &Shortfall,
+    member: NodeIndex,
+    nonce: [u8; 32],
+) -> Result<(), Fault> {
+    let deadline = || Deadline::after(timing::LOOKUP_TIMEOUT);
+    // The audit's challenge spares the member another check of its disk.
+    let query = LossEvidence::query(nonce, &lost.share).to_bytes();
+    let report = custody.ask_shares(member, query, deadline()).await?;
+    let report = Attested::from_bytes(&report).map_err(|e| Fault::invalid(e.to_string()))?;
+    let evidence = LossEvidence { nonce, share: lost.share.clone(), report }.to_bytes();
+    // A refresh without the member would use up the early run and repair nothing. One without a
+    // holder would cost that holder its share.
+    let others =
+        lost.failed.iter().filter(|(node, loss)| **node != member && **loss == Loss::Missing);
+    for node in [member].iter().chain(&lost.proven) {
+        custody.ask_shares(*node, evidence.clone(), deadline()).await?;
+    }
+    for (node, _) in others {
+        // This member has no share to lose, so its refusal need not stop the repair.
+        let _ = custody.ask_shares(*node, evidence.clone(), deadline()).await;
+    }
+    custody.schedules.bring_forward(&lost.share);
+    Ok(())
+}
+
+/// The most refusals that one audit names in the log.
+const MAX_LOGGED: usize = 10;
