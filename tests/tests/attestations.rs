@@ -45,10 +45,7 @@ fn damaged_disks_are_found_while_nodes_serve() {
     assert_has(&String::from_utf8_lossy(&found.stdout), line);
 
     cluster.stop_coordinator_hard();
-    let address = reserved_address();
-    let config = cluster.home("coordinator/coordinator.toml");
-    let settings = fs::read_to_string(&config).expect("the home has a configuration");
-    fs::write(config, format!("metrics = \"{address}\"\n{settings}")).expect("it can be written");
+    let address = configure_metrics(&cluster);
     // The second process audits nothing, so it must have kept the result.
     for seconds in ["1", "0"] {
         let mut program = Command::new(binary("quorate-coordinator"));
@@ -62,26 +59,23 @@ fn damaged_disks_are_found_while_nodes_serve() {
 
 #[test]
 fn schedules_repair_rotten_disks_and_missing_shares() {
-    let mut cluster = Cluster::of(5).threshold(3).start();
+    let mut cluster = Cluster::of(4).threshold(2).start();
     cluster.key("demo");
     let ciphertext = cluster.encrypt("demo", b"secret");
-    // Node 5 misses the schedule's first refresh, and the next is due in a month.
-    cluster.kill(5);
+    // Node 4 misses the schedule's first refresh, and the next is due in a month.
+    cluster.kill(4);
     ok(&operator(&cluster, "share schedule demo --every 30d"));
-    cluster.start_node(5);
+    cluster.start_node(4);
     cluster.wait_until_serving();
     assert_eq!(operator(&cluster, "share status --prove --check").status.code(), Some(6));
 
     cluster.stop_coordinator_hard();
-    let address = reserved_address();
-    let config = cluster.home("coordinator/coordinator.toml");
-    let settings = fs::read_to_string(&config).expect("the home has a configuration");
-    fs::write(config, format!("metrics = \"{address}\"\n{settings}")).expect("it can be written");
+    let address = configure_metrics(&cluster);
     let mut program = Command::new(binary("quorate-coordinator"));
     program.env("QUORATE_PROVE_SHARES_EVERY", "1");
     cluster.start_coordinator_as(program);
     wait_for_metric(address, "quorate_coordinator_share_repairs_total 1");
-    wait_for_metric(address, "quorate_coordinator_shares_proven{node=\"5\"} 1");
+    wait_for_metric(address, "quorate_coordinator_shares_proven{node=\"4\"} 1");
 
     let records = fs::File::options().write(true).open(cluster.home("node-2/store/sled/db"));
     records.and_then(|file| file.write_all_at(&[0xff; 65_536], 0)).expect("it can be written");
@@ -91,6 +85,15 @@ fn schedules_repair_rotten_disks_and_missing_shares() {
     cluster.wait_until_serving();
     assert_has(&ok(&operator(&cluster, "share status --prove --check")), "1 proven by all");
     assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
+}
+
+/// Gives the coordinator a port for metrics, from its next start on.
+fn configure_metrics(cluster: &Cluster) -> SocketAddr {
+    let address = reserved_address();
+    let config = cluster.home("coordinator/coordinator.toml");
+    let settings = fs::read_to_string(&config).expect("the home has a configuration");
+    fs::write(config, format!("metrics = \"{address}\"\n{settings}")).expect("it can be written");
+    address
 }
 
 fn wait_for_metric(address: SocketAddr, sample: &str) {

@@ -24,21 +24,27 @@ pub(super) async fn run(custody: &CustodyWatch, audit: &ShareAudit, nonce: [u8; 
         mend(custody, node, nonce).await;
     }
     let mut refusals = 0;
-    // A refresh needs a threshold of dealers.
-    for lost in scheduled.iter().filter(|lost| lost.proven.len() >= lost.threshold) {
-        for member in members_with(lost, Loss::Missing) {
-            let Err(fault) = refresh_early(custody, lost, member, nonce).await else { break };
-            refusals += 1;
-            if refusals <= MAX_LOGGED {
-                let (key, version) = (&lost.share.key, lost.share.version);
-                tracing::warn!(node = %member, %key, %version, %fault, "no early refresh begins");
-            }
+    for lost in scheduled {
+        let Some(member) = member_to_repair(lost) else { continue };
+        let Err(fault) = refresh_early(custody, lost, member, nonce).await else { continue };
+        refusals += 1;
+        if refusals <= MAX_LOGGED {
+            let (key, version) = (&lost.share.key, lost.share.version);
+            tracing::warn!(node = %member, %key, %version, %fault, "no early refresh begins");
         }
     }
 }
 
 fn members_with(lost: &Shortfall, loss: Loss) -> Vec<NodeIndex> {
     lost.failed.iter().filter(|(_, found)| **found == loss).map(|(node, _)| *node).collect()
+}
+
+/// Returns a member without its share, if a refresh would leave all members with one.
+fn member_to_repair(lost: &Shortfall) -> Option<NodeIndex> {
+    let missing = members_with(lost, Loss::Missing);
+    // A member that is away would lose its share, and the interval has no second early run.
+    let can_succeed = missing.len() == lost.failed.len() && lost.proven.len() >= lost.threshold;
+    missing.first().copied().filter(|_| can_succeed)
 }
 
 async fn mend(custody: &CustodyWatch, node: NodeIndex, nonce: [u8; 32]) {
@@ -65,16 +71,9 @@ async fn refresh_early(
     let report = custody.ask_shares(member, query, deadline()).await?;
     let report = Attested::from_bytes(&report).map_err(|e| Fault::invalid(e.to_string()))?;
     let evidence = LossEvidence { nonce, share: lost.share.clone(), report }.to_bytes();
-    // A refresh without the member would use up the early run and repair nothing. One without a
-    // holder would cost that holder its share.
-    let others =
-        lost.failed.iter().filter(|(node, loss)| **node != member && **loss == Loss::Missing);
-    for node in [member].iter().chain(&lost.proven) {
+    // A member that refuses would be left out of the refresh, and have no share afterwards.
+    for node in lost.failed.keys().chain(&lost.proven) {
         custody.ask_shares(*node, evidence.clone(), deadline()).await?;
-    }
-    for (node, _) in others {
-        // This member has no share to lose, so its refusal need not stop the repair.
-        let _ = custody.ask_shares(*node, evidence.clone(), deadline()).await;
     }
     custody.schedules.bring_forward(&lost.share);
     Ok(())

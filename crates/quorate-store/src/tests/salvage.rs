@@ -64,6 +64,20 @@ fn salvage_loses_only_the_damaged_record() {
 }
 
 #[test]
+fn salvage_does_without_a_damaged_snapshot() {
+    let home = folder();
+    let dir = home.path().join("store");
+    filled(&dir).close().unwrap();
+    SledStore::open(&dir, opening()).unwrap().close().unwrap();
+    let snapshot = crate::engine::files(&dir.join("sled")).unwrap().remove(2);
+    fs::write(snapshot, [0; 100]).unwrap();
+    assert!(SledStore::open(&dir, opening()).is_err());
+
+    let store = SledStore::salvage(&dir, opening()).unwrap();
+    assert_eq!(**store.get(Tree::Secrets, b"first").unwrap().unwrap(), [1; 32]);
+}
+
+#[test]
 fn salvage_refuses_running_and_foreign_stores() {
     let home = folder();
     let dir = home.path().join("store");
