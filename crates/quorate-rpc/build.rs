@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "audit",
     "authority",
     "ceremony",
@@ -16,6 +16,7 @@ const FILES: [&str; 17] = [
     "node",
     "order",
     "pipeline",
+    "recovery",
     "rounds",
     "schedule",
     "types",

@@ -7,3 +7,4 @@ pub(crate) mod journal;
 pub(crate) mod pins;
 pub(crate) mod state_folder;
 pub(crate) mod statements;
+pub mod volumes;

@@ -43,6 +43,8 @@ mod transfer;
 mod trust;
 
 pub use client::{Client, builder::ClientBuilder};
+#[doc(hidden)] // the command reads and writes these files too
+pub use disk::volumes;
 pub use disk::{
     file::{self, FileError},
     founding,
@@ -68,6 +70,7 @@ pub use operation::{
     wrap::{MAX_WRAP, ToUnwrap, ToWrap, WrapCheck, Wrapped},
 };
 pub use operator::{CarriedOut, KeyFilter, Moved, Operator};
+pub use quorate_quorum::recovery::Registers;
 pub use quorate_types::{Claims, EncryptionContext, RequiredClaim, Why, Window};
 pub use request::report::Report;
 pub use transfer::{

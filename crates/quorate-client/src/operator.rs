@@ -13,6 +13,7 @@ mod keys;
 mod orders;
 mod paging;
 mod parties;
+mod recovery;
 mod schedules;
 pub(crate) mod submit;
 

@@ -108,6 +108,26 @@ labels! {
     DEALING_HASH = "dealing/hash.";
     /// Dealing: context of a complaint's proof.
     DEALING_COMPLAINT = "dealing/complaint.";
+    /// Dealing: the coefficients with which a share is dealt in a parcel.
+    DEALING_SHARE = "dealing/share.";
+    /// Hybrid seal: info string and exporter context of a channel.
+    HYBRID_INFO = "hybrid/info.";
+    /// Hybrid seal: the hedged randomness of an encapsulation.
+    HYBRID_NONCE = "hybrid/nonce.";
+    /// Hybrid seal: key of one sealed value.
+    HYBRID_VALUE = "hybrid/value.";
+    /// A custodian's signing key, from the seed.
+    CUSTODIAN_SIGN = "custodian/sign.";
+    /// A custodian's opening key, from the seed.
+    CUSTODIAN_OPEN = "custodian/open.";
+    /// Hash of a format of backups and recoveries, which begins with its kind.
+    RECOVERY_HASH = "recovery/hash.";
+    /// Nonce of an order in a recovery, from the plan's seed.
+    RECOVERY_NONCE = "recovery/nonce.";
+    /// Context of a recovered epoch.
+    RECOVERY_CONTEXT = "recovery/context.";
+    /// Check of a frame in a volume, against accidental damage only.
+    VOLUME_FRAME = "volume/frame.";
     /// Key files and sealed blobs under a passphrase.
     ENVELOPE = "envelope/key.";
     /// Check of a line of a key on paper, against typing errors.
@@ -200,6 +220,10 @@ labels! {
     SIG_ROSTER = "sig/roster.";
     /// Signature: an order, by operators.
     SIG_ORDER = "sig/order.";
+    /// Signature: a backup order or a recovery order, by operators.
+    SIG_DECREE = "sig/decree.";
+    /// Signature: a parcel, a disk's inventory, a berth, or a custodian's card or note, by its author.
+    SIG_RECOVERY = "sig/recovery.";
     /// Signature: a request, by a client.
     SIG_REQUEST = "sig/request.";
     /// Signature: a share sealed to the recipient of an exported key, by its node.

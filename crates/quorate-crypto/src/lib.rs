@@ -17,6 +17,7 @@
 //! | wrap and unwrap | [`wrap`] |
 //! | create, import or reshare a key | [`dealing`] and [`complaint`], over [`sharing`] |
 //! | export a key | [`export`] |
+//! | seal shares for a backup or a recovery | [`hybrid`] |
 //! | prove that a partial result is correct | [`dleq`] |
 //! | prove the possession of shares | [`possession`] |
 //! | sign a request or an order as one party | [`sign`] |
@@ -35,6 +36,7 @@ pub mod frost;
 pub mod group;
 pub mod hash;
 mod hashed;
+pub mod hybrid;
 pub mod index;
 mod memo;
 pub mod merkle;

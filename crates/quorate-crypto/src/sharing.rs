@@ -130,6 +130,17 @@ pub fn interpolate(points: &[(ShareIndex, Element)]) -> Option<Element> {
     })
 }
 
+/// Returns the commitments to `Σ λ_i·f_i`, for polynomials `f_i` that each deal the share of holder
+/// `i`. The result is `None` for a repeated index, for different groups or thresholds, and if a
+/// coefficient cancels out.
+#[must_use]
+pub fn interpolate_commitments(dealt: &[(ShareIndex, &Commitments)]) -> Option<Commitments> {
+    let (indices, summands): (Vec<ShareIndex>, Vec<&Commitments>) = dealt.iter().copied().unzip();
+    with_points!(summands.first()?.group(), P => {
+        Commitments::sum::<P>(&lagrange(&indices).ok()?, &summands).ok()
+    })
+}
+
 /// Reconstructs the shared secret from at least `t` shares. Only exports need this.
 ///
 /// Every share is checked against the commitments, and the result against their constant, because

@@ -22,6 +22,9 @@ pub mod stray;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod sync;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod tree;
 mod trouble;
 /// Not a stable interface.
 #[doc(hidden)]

@@ -24,6 +24,8 @@ pub mod holders;
 mod inquiry;
 mod outside;
 mod pool;
+#[doc(hidden)]
+pub mod recovery;
 pub mod share_audit;
 mod timing;
 

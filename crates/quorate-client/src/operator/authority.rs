@@ -106,7 +106,7 @@ impl Operator {
         .await
     }
 
-    fn own_pool(&self) -> Result<Pool, Error> {
+    pub(super) fn own_pool(&self) -> Result<Pool, Error> {
         Ok(Pool::from_roster(self.cluster().roster(), &self.identity)?)
     }
 

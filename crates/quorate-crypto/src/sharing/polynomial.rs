@@ -3,8 +3,10 @@
 use super::{commitments::Commitments, feldman};
 use crate::{
     group::{Group, with_scalars},
+    hash::{Label, hash},
+    hashed::Hashed,
     index::{ShareIndex, Threshold},
-    secret::SecretScalar,
+    secret::{SecretBytes, SecretScalar},
 };
 use rand_core::CryptoRng;
 use std::fmt;
@@ -53,6 +55,29 @@ impl Polynomial {
         coefficients.push(constant.clone());
         coefficients.extend((1..t.get()).map(|_| random_nonzero(constant.field(), rng)));
         Ok(Self(coefficients))
+    }
+
+    /// Returns the one polynomial with which a share is dealt in this `scope`, so that a dealer
+    /// without a memory never deals it in two ways.
+    ///
+    /// # Security
+    /// The coefficients are hashes of the share. They are as secret as the share itself, which its
+    /// verifying key already lets anybody test. `scope` must name the receivers and the threshold.
+    ///
+    /// # Errors
+    /// [`PolynomialError::ZeroConstant`].
+    pub fn from_share(
+        t: Threshold,
+        share: &SecretScalar,
+        scope: &[u8],
+    ) -> Result<Self, PolynomialError> {
+        let bytes = share.to_bytes();
+        let mut stream = Hashed::new(|count: u64| {
+            let parts: [&[u8]; 4] =
+                [&bytes[..], &t.get().to_be_bytes(), scope, &count.to_be_bytes()];
+            SecretBytes::new(hash(Label::DEALING_SHARE, &parts))
+        });
+        Self::random(t, share, &mut stream)
     }
 
     /// Returns the commitments `C_k = a_k·B` in `group`, in constant time. Over a group with other

@@ -315,7 +315,9 @@ pub fn fingerprint(genesis_bytes: &[u8]) -> Fingerprint {
 }
 
 /// Returns the hash that identifies a roster in this cluster.
-pub(crate) fn roster_hash(fingerprint: &Fingerprint, body: &[u8]) -> Hash {
+#[doc(hidden)]
+#[must_use]
+pub fn roster_hash(fingerprint: &Fingerprint, body: &[u8]) -> Hash {
     Hash(hash32(Label::ROSTER_HASH, &[fingerprint.as_bytes(), body]))
 }
 

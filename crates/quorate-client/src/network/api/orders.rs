@@ -2,7 +2,7 @@
 
 use super::{node_index, reading::Reading};
 use crate::{disk::statements::Statements, error::ImportError};
-use quorate_quorum::authority;
+use quorate_quorum::{authority, recovery};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, array32, bounded,
     v1::{self, orders_client::OrdersClient, schedules_client::SchedulesClient},
@@ -258,6 +258,14 @@ impl OrdersApi {
     ) -> Result<v1::AskNodesResponse, Fault> {
         within(deadline, authority::client(self.channel.clone()).ask(deadline.request(request)?))
             .await
+    }
+
+    pub(crate) async fn call_node(
+        &self,
+        request: v1::RecoveryRequest,
+        deadline: Deadline,
+    ) -> Result<Vec<u8>, Fault> {
+        recovery::call(self.channel.clone(), request, deadline).await
     }
 
     pub(crate) async fn read_seal(

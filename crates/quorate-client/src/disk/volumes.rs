@@ -1,0 +1,59 @@
+//! Reads the files of backups and recoveries.
+
+use quorate_host::tree;
+use quorate_recovery::{Remains, volume::Damage};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+/// The largest file that is read: the plan of about half a million key versions.
+const MAX_VOLUME: u64 = 8 << 30;
+/// The extension of every volume.
+pub const EXTENSION: &str = "qvol";
+
+/// A file that could be read only in part, or not at all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DamagedFile {
+    /// The file.
+    pub path: PathBuf,
+    /// What is wrong with it.
+    pub reason: String,
+}
+
+/// Adds what is intact in a volume, or in the volumes below a folder, and returns the damaged files.
+/// In a folder, a volume is a file whose name contains `.qvol`.
+///
+/// # Errors
+/// Fails if `path` itself cannot be read.
+pub fn read_volumes(path: &Path, remains: &mut Remains) -> io::Result<Vec<DamagedFile>> {
+    let (files, unreadable) = tree::files(path);
+    let mut damaged = Vec::new();
+    for (failed, error) in unreadable {
+        if failed == path {
+            return Err(error);
+        }
+        damaged.push(DamagedFile { path: failed, reason: error.to_string() });
+    }
+    // A copy such as `a.qvol.bak` is read too, since it may be the only intact one.
+    let is_volume = |file: &PathBuf| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        file == path || name.split('.').skip(1).any(|part| part == EXTENSION)
+    };
+    for file in files.into_iter().filter(is_volume) {
+        let reason = match read(&file) {
+            Ok(bytes) => remains.add_volume(&bytes).as_ref().map(Damage::to_string),
+            Err(error) => Some(error.to_string()),
+        };
+        damaged.extend(reason.map(|reason| DamagedFile { path: file, reason }));
+    }
+    Ok(damaged)
+}
+
+fn read(file: &Path) -> io::Result<Vec<u8>> {
+    if fs::metadata(file)?.len() > MAX_VOLUME {
+        return Err(io::Error::other("it is larger than 8 GiB"));
+    }
+    fs::read(file)
+}

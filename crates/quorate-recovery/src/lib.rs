@@ -1,0 +1,50 @@
+//! Backups and recoveries: reshares whose dealers or receivers are offline
+//! (`docs/protocol/recovery.md`).
+//!
+//! In a *backup*, nodes deal their shares to custodians. In a *recovery*, old disks and custodians
+//! deal what they have to nodes with new identities. Both travel as [`Parcel`]s in files, and nobody
+//! holds a key on the way. The crate is pure: time and randomness are arguments.
+//!
+//! | step | who | type |
+//! | --- | --- | --- |
+//! | name custodians | operators | [`BackupOrder`] in a [`Decree`] |
+//! | back up | each node | [`Generation::deal`] |
+//! | check a backup | a custodian | [`Survey::check`] |
+//! | collect what is left | an operator | [`Remains`], verified as a [`Survey`] |
+//! | decide | operators | [`Plan`], signed into a [`Recovery`] |
+//! | deal | old disks, custodians | [`Consent`] |
+//! | take the shares | new nodes | [`Conductor`], [`Delivery::open`] |
+
+mod authored;
+mod backup;
+mod call;
+mod decree;
+mod parcel;
+mod plan;
+mod remains;
+mod restore;
+mod survey;
+pub mod volume;
+
+pub use authored::{Authored, identifier};
+pub use backup::{
+    BackupOrder, Coverage, Custodian, CustodianCard, Finding, Generation, GenerationAccount,
+    MAX_CUSTODIANS, Note, Paper, Papers, Pattern, Seed, SignedNote,
+};
+pub use call::{
+    Activation, Call, Finish, MAX_FETCHED, MAX_ITEMS, MAX_PAPERS, Outcome, Register, Reply,
+    Retirement,
+};
+pub use decree::{Decree, DecreeError, Decreed, RecoveryOrder, SignedDecree, VerifiedDecree};
+pub use parcel::{
+    Addressed, Contents, Header, MAX_PIECES, Parcel, Piece, Share, ShareId, epoch_id,
+};
+pub use plan::{
+    Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
+    SignedBerth, hold_of, is_move,
+};
+pub use remains::{Disk, Inventory, MAX_LISTED, Remains, SealPart, SignedInventory};
+pub use restore::{
+    Conductor, Delivery, Ending, Item, Opened, Pool, Refusal, Report, Suspect, Unusable,
+};
+pub use survey::{Check, Doubts, Source, Survey, Version, VersionId};

@@ -1,0 +1,313 @@
+//! The plan of a recovery: a roster of new identities, what its seal keeps, and the orders that
+//! disable each key and move it there.
+//!
+//! A plan is a function of the remains and of a few [`Choices`]. Each signer computes it again, and
+//! so relies on nothing that its author says.
+
+mod berth;
+mod carried;
+mod choices;
+mod consent;
+mod orders;
+mod roster;
+mod signed;
+
+pub use berth::{Berth, SignedBerth};
+pub use choices::Choices;
+pub use consent::{Consent, ConsentError};
+pub use orders::{hold_of, is_move};
+pub use signed::{Recovery, Signatures};
+
+use crate::{
+    decree::{Decree, DecreeError, Decreed, RecoveryOrder},
+    remains::Remains,
+    survey::{Survey, VersionId},
+};
+use quorate_types::{
+    Cluster, CodecError, Format, Hash, KeyName, Millis, NodeIndex, Order, Part, Reader, Roster,
+    RosterChain, RosterError, SignedOrder, VerifiedOrder, Writer, authority::Seal,
+    order::MAX_ORDER_LIFE,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use thiserror::Error;
+
+/// The reason for which there is no plan, or no signed one.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum PlanError {
+    /// The file is no plan, or lacks a part.
+    #[error("it has no plan of a recovery, or several")]
+    NoPlan,
+    /// The plan's orders are not those that its contents give.
+    #[error(
+        "its orders do not follow from its contents: it was changed, or another release wrote it"
+    )]
+    Differs,
+    /// The plan is of another cluster, or does not follow the reader's newest roster.
+    #[error("it does not follow roster version {0}, the newest that is known here")]
+    Stale(u32),
+    /// Nothing can be saved.
+    #[error("no key version has enough shares in these sources")]
+    Nothing,
+    /// Nodes of the roster have no successor.
+    #[error("no new identity is given for node {}", list(.0))]
+    NoBerth(Vec<NodeIndex>),
+    /// The new nodes make no valid roster or committee.
+    #[error("{0}")]
+    Rule(String),
+    /// The signatures are too few.
+    #[error("{got} of the {needed} operators that a recovery needs have signed it")]
+    Unsigned {
+        /// The roster's quorum.
+        needed: u16,
+        /// The number of operators that have signed.
+        got: usize,
+    },
+}
+
+impl From<RosterError> for PlanError {
+    fn from(error: RosterError) -> Self {
+        Self::Rule(error.to_string())
+    }
+}
+
+impl From<CodecError> for PlanError {
+    fn from(error: CodecError) -> Self {
+        Self::Rule(error.to_string())
+    }
+}
+
+impl From<DecreeError> for PlanError {
+    fn from(error: DecreeError) -> Self {
+        Self::Rule(error.to_string())
+    }
+}
+
+fn list(nodes: &[NodeIndex]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// What a recovery does with a key version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Fate {
+    /// It comes back, disabled.
+    Saved,
+    /// No epoch has `t` shares in the sources.
+    Lost,
+    /// Its key's deletion was due at this time, and nobody has asked to revive it.
+    Deleted(Millis),
+}
+
+impl Survey {
+    /// Returns what a recovery with these choices would do with each version.
+    #[must_use]
+    pub fn fates(&self, choices: &Choices) -> BTreeMap<VersionId, Fate> {
+        let keys: BTreeSet<&KeyName> = self.versions().keys().map(|(key, _)| key).collect();
+        let deleted: BTreeMap<&KeyName, Millis> = (keys.into_iter())
+            .filter(|key| !choices.revived.contains(key))
+            .filter_map(|key| {
+                Some((key, self.state(key).deletion.filter(|at| *at <= choices.now)?))
+            })
+            .collect();
+        let fates = self.versions().iter().map(|(id, version)| match deleted.get(&id.0) {
+            Some(at) => (id.clone(), Fate::Deleted(*at)),
+            None if version.is_recoverable() => (id.clone(), Fate::Saved),
+            None => (id.clone(), Fate::Lost),
+        });
+        fates.collect()
+    }
+
+    /// Returns the time of the newest order. Whatever was ordered later is unknown.
+    #[must_use]
+    pub fn state_at(&self) -> Millis {
+        self.orders().map(|order| order.order().issued_at).max().unwrap_or_default()
+    }
+}
+
+/// A recovery that awaits its signatures.
+#[derive(Debug)]
+pub struct Plan {
+    survey: Survey,
+    choices: Choices,
+    fates: BTreeMap<VersionId, Fate>,
+    /// The earlier orders that the new nodes take over, in an acceptable sequence.
+    carried: Vec<SignedOrder>,
+    seal: Seal,
+    roster: Roster,
+    /// One for each key, which disables it.
+    holds: Vec<Order>,
+    /// One for each version, by key and version.
+    moves: Vec<Order>,
+    decree: Decree,
+}
+
+impl Plan {
+    /// Plans a recovery, and adds to `remains` what signers and dealers need. Their volume is then the
+    /// plan's file. `known` is the author's roster chain, and `remains` has the new nodes' berths.
+    ///
+    /// # Errors
+    /// [`PlanError`].
+    pub fn write(
+        known: &Cluster,
+        remains: &mut Remains,
+        choices: Choices,
+    ) -> Result<Self, PlanError> {
+        let cluster = remains.newest_chain(known);
+        // The sources may include an earlier recovery.
+        remains.remove::<Draft>();
+        remains.remove::<Choices>();
+        remains.remove::<Order>();
+        remains.remove::<Signatures>();
+        remains.add(&RosterChain(cluster.chain().to_vec()));
+        let plan = Self::derive(cluster, remains, choices)?;
+        remains.add(&plan.choices);
+        remains.add(&plan.draft());
+        remains.add_seal(&plan.seal);
+        plan.moves.iter().for_each(|order| remains.add(order));
+        Ok(plan)
+    }
+
+    /// Computes the plan of a file again, and compares the two. `known` is the reader's roster chain.
+    ///
+    /// # Errors
+    /// [`PlanError::NoPlan`], [`PlanError::Stale`], [`PlanError::Differs`].
+    pub fn read(known: &Cluster, file: &Remains) -> Result<Self, PlanError> {
+        let (draft, choices) = only::<Draft>(file).zip(only(file)).ok_or(PlanError::NoPlan)?;
+        let stale = || PlanError::Stale(known.roster().version);
+        let cluster = draft.follows(file).ok_or(PlanError::NoPlan)?;
+        if cluster.fingerprint() != known.fingerprint() {
+            return Err(stale());
+        }
+        // A signature on a second roster of one version would fork the chain.
+        let newest = known.extended(cluster.chain()).map_err(|_| stale())?;
+        let newest = newest.as_ref().unwrap_or(known).roster_hash();
+        if newest != cluster.roster_hash() && newest != draft.decree.roster_hash {
+            return Err(stale());
+        }
+        let plan = Self::derive(cluster, file, choices)?;
+        if plan.draft() == draft { Ok(plan) } else { Err(PlanError::Differs) }
+    }
+
+    /// Returns the verified sources.
+    #[must_use]
+    pub fn survey(&self) -> &Survey {
+        &self.survey
+    }
+
+    /// Returns the author's choices.
+    #[must_use]
+    pub fn choices(&self) -> &Choices {
+        &self.choices
+    }
+
+    /// Returns what becomes of each known version.
+    #[must_use]
+    pub fn fates(&self) -> &BTreeMap<VersionId, Fate> {
+        &self.fates
+    }
+
+    /// Returns the roster of the new identities.
+    #[must_use]
+    pub fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// Returns that roster's seal.
+    #[must_use]
+    pub fn seal(&self) -> &Seal {
+        &self.seal
+    }
+
+    /// Returns the orders that give each saved version its committee.
+    #[must_use]
+    pub fn moves(&self) -> &[Order] {
+        &self.moves
+    }
+
+    /// Returns the recovery order. Its hash names the recovery.
+    #[must_use]
+    pub fn decree(&self) -> &Decree {
+        &self.decree
+    }
+
+    fn derive(cluster: Cluster, remains: &Remains, choices: Choices) -> Result<Self, PlanError> {
+        let survey = Survey::new(cluster, remains, &choices.adopted);
+        let fates = survey.fates(&choices);
+        let mut saved: BTreeMap<&KeyName, Vec<_>> = BTreeMap::new();
+        for (id, _) in fates.iter().filter(|(_, fate)| **fate == Fate::Saved) {
+            saved.entry(&id.0).or_default().push(&survey.versions()[id]);
+        }
+        if saved.is_empty() {
+            return Err(PlanError::Nothing);
+        }
+        let (carried, heads) = carried::select(&survey, saved.keys().copied());
+        // A lost version stays out of the seal. That voids it, so clients stop encrypting to it.
+        let births = saved.values().flatten().map(|v| v.birth().record().certificate.hash());
+        let decrees = survey.papers().decrees().map(|decree| decree.hash());
+        let entries = carried.iter().map(|order| order.hash()).chain(births).chain(decrees);
+        let seal = Seal::new(&entries.collect())?;
+
+        let berths = berth::new_ones(survey.cluster(), remains);
+        let roster = roster::next(survey.cluster(), &berths, seal.nonce(), &choices)?;
+        let drafter = orders::Drafter::new(&survey, &roster, &choices);
+        let holds = drafter.holds(saved.keys().copied());
+        let mut moves = Vec::new();
+        for ((key, versions), hold) in saved.iter().zip(&holds) {
+            moves.extend(drafter.moves(versions, &heads[key], hold)?);
+        }
+        let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let order = RecoveryOrder {
+            berths: berth::digest(&berths),
+            moves: orders::digest(&moves),
+            lost: count(fates.values().filter(|fate| **fate == Fate::Lost).count()),
+            revived: count(choices.revived.iter().filter(|key| saved.contains_key(key)).count()),
+            state_at: survey.state_at(),
+        };
+        let decree = Decree {
+            roster_version: roster.version,
+            roster_hash: drafter.roster_hash(),
+            ..Decree::new(survey.cluster(), choices.now, MAX_ORDER_LIFE, Decreed::Recovery(order))
+        };
+        let carried = carried.into_iter().map(VerifiedOrder::signed).cloned().collect();
+        Ok(Self { survey, choices, fates, carried, seal, roster, holds, moves, decree })
+    }
+
+    fn draft(&self) -> Draft {
+        Draft { roster: self.roster.clone(), decree: self.decree.clone() }
+    }
+}
+
+/// The two things that a plan's signers sign beside its orders.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Draft {
+    roster: Roster,
+    decree: Decree,
+}
+
+impl Draft {
+    /// Returns the chain that the roster follows.
+    fn follows(&self, file: &Remains) -> Option<Cluster> {
+        let previous: Hash = self.roster.previous;
+        file.chains().into_iter().find(|chain| chain.roster_hash() == previous)
+    }
+}
+
+impl Part for Draft {
+    fn write(&self, w: &mut Writer) {
+        self.roster.write(w);
+        self.decree.write(w);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { roster: Part::read(r)?, decree: Part::read(r)? })
+    }
+}
+
+impl Format for Draft {
+    const KIND: &'static str = "QPLN";
+}
+
+fn only<F: Format>(remains: &Remains) -> Option<F> {
+    let mut all = remains.all();
+    all.next().filter(|_| all.next().is_none())
+}

@@ -1,0 +1,116 @@
+//! Selects the earlier orders that the new nodes take over.
+
+use crate::survey::Survey;
+use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, RotateKey, VerifiedOrder};
+use std::collections::BTreeMap;
+
+/// The end of a key's chain, which the recovery's orders continue.
+#[derive(Debug)]
+pub(super) struct Head {
+    pub(super) order: Hash,
+    /// The highest version that is known to have been ordered.
+    pub(super) newest: KeyVersion,
+    /// The highest epoch number that a known order has reserved.
+    pub(super) last_number: u64,
+}
+
+/// Returns the orders about clients, groups and the saved keys, and the head of each such key.
+///
+/// The states of keys are not among them, since the recovery states each anew. Nor are the branches
+/// of a fork and its resolution: the new nodes get one branch.
+pub(super) fn select<'a>(
+    survey: &'a Survey,
+    saved: impl Iterator<Item = &'a KeyName>,
+) -> (Vec<&'a VerifiedOrder>, BTreeMap<&'a KeyName, Head>) {
+    let general = || survey.orders().filter(|order| order.order().action.key().is_none());
+    let policy: Vec<_> = general().filter(|order| order.order().chain().is_some()).collect();
+    let mut chained = longest_chain(&policy);
+    let mut others: Vec<_> = general().filter(|order| is_unchained(order)).collect();
+    let mut heads = BTreeMap::new();
+    for key in saved {
+        let (chains, head) = key_chains(survey, key);
+        chained.extend(chains);
+        others.extend(survey.orders_of(key).filter(|order| is_unchained(order)));
+        heads.extend(head.map(|head| (key, head)));
+    }
+    // A node takes the revisions of a value best in their sequence.
+    others.sort_by_key(|order| {
+        let revision = order.order().action.revises().map(|(_, revision)| revision);
+        (revision, order.order().issued_at, order.hash())
+    });
+    chained.extend(others);
+    (chained, heads)
+}
+
+fn is_unchained(order: &VerifiedOrder) -> bool {
+    order.order().chain().is_none()
+        && !matches!(order.order().action, Action::SetKeyState(_) | Action::ResolveFork(_))
+}
+
+/// Returns a key's two chains if they are whole. Otherwise the new nodes begin the key's chain with the
+/// recovery's own order, like any node that joins a committee.
+fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
+    let of = |chain: ChainId| -> Vec<_> {
+        survey.orders_of(key).filter(|o| o.order().chain().as_ref() == Some(&chain)).collect()
+    };
+    let (own, schedules) = (of(ChainId::Key(key.clone())), of(ChainId::Rotation(key.clone())));
+    let (whole, schedule) = (longest_chain(&own), longest_chain(&schedules));
+    let versions = survey.versions().range((key.clone(), KeyVersion::FIRST)..);
+    let born = versions.take_while(|((name, _), _)| name == key).map(|((_, version), _)| *version);
+    let stated = own.iter().filter_map(|order| Some(order.terms()?.newest));
+    let Some(newest) = born.chain(stated).max() else { return (Vec::new(), None) };
+    let last_number = own.iter().filter_map(|o| Some(*o.terms()?.numbers().end())).max();
+
+    let ordered = whole.last().and_then(|head| head.terms()).map_or(0, |terms| terms.newest.get());
+    let scheduled = schedule.last().and_then(|head| head.rotation()).map_or(0, RotateKey::last);
+    let is_whole = !whole.is_empty() && newest.get() <= ordered.max(scheduled);
+    let head = if is_whole { whole.last().copied() } else { own.into_iter().max_by_key(rank) };
+    let order = head.map(VerifiedOrder::hash).unwrap_or_default();
+    let chains = if is_whole { interleave(&whole, &schedule) } else { Vec::new() };
+    (chains, Some(Head { order, newest, last_number: last_number.unwrap_or(0) }))
+}
+
+/// Returns the longest sequence from a first order on in which each names the one before it.
+fn longest_chain<'a>(orders: &[&'a VerifiedOrder]) -> Vec<&'a VerifiedOrder> {
+    let mut followers: BTreeMap<Hash, Vec<&VerifiedOrder>> = BTreeMap::new();
+    for order in orders {
+        followers.entry(order.order().predecessor).or_default().push(order);
+    }
+    let mut deepest = None;
+    let mut level = followers.remove(&Hash::default()).unwrap_or_default();
+    while let Some(best) = level.iter().copied().max_by_key(rank) {
+        deepest = Some(best);
+        level =
+            level.iter().filter_map(|order| followers.remove(&order.hash())).flatten().collect();
+    }
+    let by_hash: BTreeMap<Hash, &VerifiedOrder> = orders.iter().map(|o| (o.hash(), *o)).collect();
+    let before = |order: &&VerifiedOrder| by_hash.get(&order.order().predecessor).copied();
+    let mut chain: Vec<_> = std::iter::successors(deepest, before).collect();
+    chain.reverse();
+    chain
+}
+
+fn rank(order: &&VerifiedOrder) -> (Option<u64>, quorate_types::Millis, Hash) {
+    (order.terms().map(|terms| terms.first_number), order.order().issued_at, order.hash())
+}
+
+/// Merges a key's chain with that of its schedules. A schedule needs the version before its first, and
+/// an order that names a scheduled version needs that schedule; so each goes as early as it can.
+fn interleave<'a>(
+    own: &[&'a VerifiedOrder],
+    schedules: &[&'a VerifiedOrder],
+) -> Vec<&'a VerifiedOrder> {
+    let mut waiting = schedules.iter().copied().peekable();
+    let (mut merged, mut newest) = (Vec::new(), 0);
+    for order in own {
+        merged.push(*order);
+        newest = newest.max(order.terms().map_or(0, |terms| terms.newest.get()));
+        while let Some(schedule) = waiting.next_if(|schedule| {
+            schedule.rotation().is_some_and(|r| r.create.version.get() <= newest.saturating_add(1))
+        }) {
+            newest = newest.max(schedule.rotation().map_or(0, RotateKey::last));
+            merged.push(schedule);
+        }
+    }
+    merged
+}

@@ -1,0 +1,161 @@
+//! The orders of a recovery: a *hold* disables a key, and a *move* gives a version its new committee.
+//!
+//! Both are ordinary orders, so released clients follow them. A move's nonce names its key's hold, and
+//! a node takes no share before it has applied that.
+
+use super::{Choices, PlanError, carried::Head, roster::successors};
+use crate::survey::{Survey, Version};
+use quorate_crypto::hash::{Label, hash32};
+use quorate_types::{
+    Action, Disabled, Format, Hash, KeyName, Order, Reshare, Roster, SetKeyState, VerifiedOrder,
+    order::{MAX_ORDER_LIFE, NUMBERS_PER_ORDER, check_rules, order_hash},
+    roster::roster_hash,
+};
+use std::collections::BTreeMap;
+
+/// The first bytes of a move's nonce.
+const MARKER: [u8; 4] = *b"QRCV";
+/// Clients may have pinned epochs and states that no source has. A recovery begins at these multiples
+/// of its roster's version, which is above them whatever any clock says.
+const EPOCHS_PER_ROSTER: u64 = 1_000_000_000;
+const REVISIONS_PER_ROSTER: u64 = 1_000_000;
+
+/// Returns whether an order moves a version in a recovery.
+#[must_use]
+pub fn is_move(order: &Order) -> bool {
+    matches!(order.action, Action::Reshare(_)) && order.nonce.starts_with(&MARKER)
+}
+
+/// Returns the first bytes of the hash of the order that must disable the key before this move.
+#[must_use]
+pub fn hold_of(order: &Order) -> Option<&[u8]> {
+    is_move(order).then(|| &order.nonce[MARKER.len()..])
+}
+
+/// Returns the hash by which a decree names its moves, in any sequence.
+pub(super) fn digest(moves: &[Order]) -> Hash {
+    let mut hashes: Vec<[u8; 32]> = moves.iter().map(|order| hash(order).0).collect();
+    hashes.sort_unstable();
+    Hash(hash32(Label::RECOVERY_HASH, &[Order::KIND.as_bytes(), hashes.as_flattened()]))
+}
+
+fn hash(order: &Order) -> Hash {
+    order_hash(&order.fingerprint, &order.to_bytes())
+}
+
+pub(super) struct Drafter<'a> {
+    survey: &'a Survey,
+    roster: &'a Roster,
+    roster_hash: Hash,
+    choices: &'a Choices,
+}
+
+impl<'a> Drafter<'a> {
+    pub(super) fn new(survey: &'a Survey, roster: &'a Roster, choices: &'a Choices) -> Self {
+        let roster_hash = roster_hash(survey.cluster().fingerprint(), &roster.to_bytes());
+        Self { survey, roster, roster_hash, choices }
+    }
+
+    pub(super) fn roster_hash(&self) -> Hash {
+        self.roster_hash
+    }
+
+    /// Drafts each key's hold. It keeps description, tags and aliases, and has no lineage, so that it
+    /// replaces every lower revision, known or not.
+    pub(super) fn holds<'k>(&self, keys: impl Iterator<Item = &'k KeyName>) -> Vec<Order> {
+        let states: Vec<SetKeyState> = keys.map(|key| self.survey.state(key)).collect();
+        let owners = self.owners_of_names(&states);
+        let hold = |state: &SetKeyState| {
+            let least = u64::from(self.roster.version) * REVISIONS_PER_ROSTER;
+            let is_own = |alias: &&KeyName| owners.get(alias) == Some(&&state.name);
+            let held = SetKeyState {
+                revision: state.revision.saturating_add(1).max(least),
+                aliases: state.aliases.iter().filter(is_own).cloned().collect(),
+                disabled: Disabled::All,
+                deletion: None,
+                ..state.clone()
+            };
+            let parts: [&[u8]; 2] = [&self.choices.seed, state.name.as_str().as_bytes()];
+            let mut nonce = hash32(Label::RECOVERY_NONCE, &parts);
+            // Every marker begins with a letter.
+            nonce[0] = 0;
+            self.order(nonce, Hash::default(), Action::SetKeyState(held))
+        };
+        states.iter().map(hold).collect()
+    }
+
+    /// Drafts the moves of one key's versions, each after the one before.
+    pub(super) fn moves(
+        &self,
+        versions: &[&Version],
+        head: &Head,
+        hold: &Order,
+    ) -> Result<Vec<Order>, PlanError> {
+        let mut nonce = [0; 32];
+        nonce[..MARKER.len()].copy_from_slice(&MARKER);
+        nonce[MARKER.len()..].copy_from_slice(&hash(hold).0[..32 - MARKER.len()]);
+        let known = versions.iter().map(|version| version.newest().name().number);
+        let above = known.fold(head.last_number, u64::max).saturating_add(1);
+        let mut first_number = above.max(u64::from(self.roster.version) * EPOCHS_PER_ROSTER);
+        let mut moves: Vec<Order> = Vec::with_capacity(versions.len());
+        for version in versions {
+            let key = &version.birth().public().key;
+            let broken = |rule: String| PlanError::Rule(format!("key {key}: {rule}"));
+            let action = self.reshare(version, head, first_number).map_err(broken)?;
+            let order = self.order(nonce, moves.last().map_or(head.order, hash), action);
+            check_rules(&order, self.roster).map_err(|error| broken(error.to_string()))?;
+            moves.push(order);
+            first_number = first_number.saturating_add(NUMBERS_PER_ORDER);
+        }
+        Ok(moves)
+    }
+
+    fn reshare(&self, version: &Version, head: &Head, first_number: u64) -> Result<Action, String> {
+        let (public, terms) = (version.newest().public(), version.newest().terms());
+        let committee = successors(&public.committee, self.roster)?;
+        Ok(Action::Reshare(Reshare {
+            name: public.key.clone(),
+            version: public.version,
+            newest: head.newest,
+            suite: public.suite,
+            purpose: public.purpose,
+            public_key: *public.public_key(),
+            // With a higher `q`, one faulty new node could force a second recovery.
+            q: committee.least_q(),
+            committee,
+            first_number,
+            grace: 0,
+            repeat: None,
+            danger_concentrated: terms.danger_concentrated || self.choices.danger_concentrated,
+            acknowledge_fragile: terms.acknowledge_fragile || self.choices.acknowledge_fragile,
+        }))
+    }
+
+    /// Returns the key that each name refers to. States of different ages may claim one alias, and the
+    /// newest claim holds.
+    fn owners_of_names<'s>(&self, states: &'s [SetKeyState]) -> BTreeMap<&'s KeyName, &'s KeyName> {
+        let stated_at = |state: &&SetKeyState| {
+            let orders = self.survey.orders_of(&state.name).filter(|o| o.key_state().is_some());
+            orders.map(|order: &VerifiedOrder| order.order().issued_at).max()
+        };
+        let mut claims: Vec<_> = states.iter().filter(|state| !state.aliases.is_empty()).collect();
+        claims.sort_by_cached_key(stated_at);
+        let aliases =
+            claims.into_iter().flat_map(|s| s.aliases.iter().map(|alias| (alias, &s.name)));
+        // A later entry replaces an earlier one, and a key's own name comes last.
+        aliases.chain(states.iter().map(|state| (&state.name, &state.name))).collect()
+    }
+
+    fn order(&self, nonce: [u8; 32], predecessor: Hash, action: Action) -> Order {
+        Order {
+            fingerprint: *self.survey.cluster().fingerprint(),
+            roster_version: self.roster.version,
+            roster_hash: self.roster_hash,
+            issued_at: self.choices.now,
+            expires_at: self.choices.now.plus(MAX_ORDER_LIFE),
+            nonce,
+            predecessor,
+            action,
+        }
+    }
+}

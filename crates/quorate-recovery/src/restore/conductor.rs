@@ -1,0 +1,205 @@
+//! Takes the versions of a recovery through their steps, a batch at a time.
+//!
+//! A conductor needs no memory. Nodes repeat their answers, so a new one finishes what another began.
+
+use super::{
+    Delivery, Pool,
+    task::{Accusers, Outcomes, Stage, Task},
+};
+use crate::{
+    call::{Activation, Call, MAX_ITEMS, Outcome, Reply, Retirement},
+    survey::VersionId,
+};
+use quorate_crypto::PublicKey;
+use quorate_types::{Hash, KeyName, KeyRecord, NodeIndex, VerifiedOrder};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The bytes that a batch may take in one call, which has at most 1 MiB.
+const CALL_BYTES: usize = 768 << 10;
+
+/// How a run has ended for one version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Ending {
+    /// It is back, as this verified record proves.
+    Recovered(Box<KeyRecord>),
+    /// Too few disks or custodians have dealt it so far.
+    AwaitsDealers,
+    /// Too few new nodes took a step, each for its own unsigned reason.
+    Failed(BTreeMap<NodeIndex, String>),
+}
+
+/// A dealer whose values nodes have rejected. Either it is faulty, or all of these nodes are, or what
+/// carries the calls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Suspect {
+    /// A node's former identity, or a custodian's signing key.
+    pub dealer: PublicKey,
+    /// The new nodes that have rejected a value.
+    pub rejected_by: BTreeSet<NodeIndex>,
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Report {
+    /// How it has ended for each version.
+    pub endings: BTreeMap<VersionId, Ending>,
+    /// The dealers that were worked around, or not.
+    pub suspects: Vec<Suspect>,
+}
+
+/// Conducts moves of a recovery. The nodes must hold the recovery's seal and orders.
+///
+/// Send all [`Self::calls`], pass the replies to [`Self::take`], and repeat until there are no calls.
+/// Several conductors may work on different moves at once.
+pub struct Conductor<'a> {
+    pool: &'a Pool<'a>,
+    waiting: &'a [VerifiedOrder],
+    holds: BTreeMap<&'a KeyName, Hash>,
+    allow_absent: usize,
+    batch: Vec<Task<'a>>,
+    /// For each node, the positions in the batch of its call's items.
+    asked: BTreeMap<NodeIndex, Vec<usize>>,
+    accusers: Accusers,
+    endings: BTreeMap<VersionId, Ending>,
+}
+
+impl<'a> Conductor<'a> {
+    /// Prepares some of the recovery's moves. Each may go on without `allow_absent` members, as long as
+    /// its order's `q` remain.
+    #[must_use]
+    pub fn new(pool: &'a Pool<'a>, moves: &'a [VerifiedOrder], allow_absent: usize) -> Self {
+        let holds = pool.recovery.holds().iter();
+        Self {
+            pool,
+            waiting: moves,
+            holds: holds.filter_map(|hold| Some((&hold.key_state()?.name, hold.hash()))).collect(),
+            allow_absent,
+            batch: Vec::new(),
+            asked: BTreeMap::new(),
+            accusers: Accusers::new(),
+            endings: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the next call to each node; none once every move has ended.
+    pub fn calls(&mut self) -> BTreeMap<NodeIndex, Call> {
+        self.refill();
+        self.asked.clear();
+        let mut calls = BTreeMap::new();
+        // The earliest stage goes first, so the batch stays together and each call has one kind.
+        let earliest = self.batch.iter().map(|task| rank(&task.stage)).min();
+        for (at, task) in self.batch.iter().enumerate() {
+            if Some(rank(&task.stage)) != earliest {
+                continue;
+            }
+            let hold = self.holds.get(&task.to.name).copied().unwrap_or_default();
+            for node in task.to.committee.indices() {
+                let call = calls.entry(node).or_insert_with(|| empty_call(&task.stage));
+                add_item(call, task, node, hold);
+                self.asked.entry(node).or_default().push(at);
+            }
+        }
+        calls
+    }
+
+    /// Takes each node's reply to its last call, or the reason why there is none.
+    pub fn take(&mut self, mut replies: BTreeMap<NodeIndex, Result<Reply, String>>) {
+        let mut outcomes: BTreeMap<usize, Outcomes> = BTreeMap::new();
+        for (node, tasks) in std::mem::take(&mut self.asked) {
+            let refused = |text: &str| vec![Outcome::Refused(text.to_owned()); tasks.len()];
+            let items = match replies.remove(&node) {
+                Some(Ok(Reply::Items(items))) if items.len() == tasks.len() => items,
+                Some(Ok(_)) => refused("its reply does not fit the call"),
+                Some(Err(text)) => refused(&text),
+                None => refused("it has not answered"),
+            };
+            for (at, outcome) in tasks.iter().zip(items) {
+                outcomes.entry(*at).or_default().insert(node, outcome);
+            }
+        }
+        for (at, outcomes) in outcomes {
+            self.batch[at].advance(&outcomes, &mut self.accusers);
+        }
+        self.collect_ended();
+    }
+
+    /// Returns how the moves that are over have ended.
+    #[must_use]
+    pub fn endings(&self) -> &BTreeMap<VersionId, Ending> {
+        &self.endings
+    }
+
+    /// Returns the result so far.
+    #[must_use]
+    pub fn into_report(self) -> Report {
+        let suspect = |(dealer, rejected_by)| Suspect { dealer, rejected_by };
+        Report { endings: self.endings, suspects: self.accusers.into_iter().map(suspect).collect() }
+    }
+
+    fn refill(&mut self) {
+        while self.batch.is_empty() && !self.waiting.is_empty() {
+            let mut bytes = 0;
+            while let Some((order, rest)) = self.waiting.split_first()
+                && self.batch.len() < MAX_ITEMS
+                && (bytes == 0 || bytes + weight(order) <= CALL_BYTES)
+            {
+                bytes += weight(order);
+                self.batch.extend(Task::begin(self.pool, order, self.allow_absent, &self.accusers));
+                self.waiting = rest;
+            }
+            self.collect_ended();
+        }
+    }
+
+    fn collect_ended(&mut self) {
+        self.batch.retain(|task| {
+            let Stage::Over(ending) = &task.stage else { return true };
+            self.endings.insert(task.id(), ending.clone());
+            false
+        });
+    }
+}
+
+fn rank(stage: &Stage<'_>) -> u8 {
+    match stage {
+        Stage::ExpectReceipts(..) => 0,
+        Stage::ExpectActives(_) => 1,
+        Stage::ExpectStored(_) => 2,
+        Stage::Over(_) => 3,
+    }
+}
+
+fn empty_call(stage: &Stage<'_>) -> Call {
+    match stage {
+        Stage::ExpectReceipts(..) => Call::Receive(Delivery::default()),
+        Stage::ExpectActives(_) => Call::Activate(Vec::new()),
+        Stage::ExpectStored(_) | Stage::Over(_) => Call::Retire(Vec::new()),
+    }
+}
+
+fn add_item(call: &mut Call, task: &Task<'_>, node: NodeIndex, hold: Hash) {
+    let birth = task.birth.record();
+    match (call, &task.stage) {
+        (Call::Receive(delivery), Stage::ExpectReceipts(pieces, public)) => {
+            delivery.push(node, (task.order.hash(), hold, birth), public.epoch.number, pieces);
+        }
+        (Call::Activate(items), Stage::ExpectActives(certificate)) => {
+            let order = task.order.signed().clone();
+            items.push(Activation { order, certificate: (**certificate).clone() });
+        }
+        (Call::Retire(items), Stage::ExpectStored(record)) => {
+            items.push(Retirement { record: (**record).clone(), birth: birth.clone() });
+        }
+        _ => {}
+    }
+}
+
+/// Estimates an item's bytes from above: two records, or one with the parts of sixteen custodians.
+fn weight(order: &VerifiedOrder) -> usize {
+    let Some(to) = order.reshare() else { return 0 };
+    let (n, t) = (to.committee.size(), to.committee.threshold().as_usize());
+    2 * (1024 + 256 * n) + 16 * t * (33 * t + 64)
+}

@@ -1,0 +1,246 @@
+//! What the remains of a cluster prove: its orders, its key versions, and who can still deal them.
+
+mod check;
+mod judge;
+mod shares;
+mod version;
+
+pub use check::Check;
+pub use version::{Source, Version, VersionId};
+
+use crate::{
+    backup::{Paper, Papers},
+    decree::VerifiedDecree,
+    parcel::{Parcel, epoch_id},
+    remains::{Disk, Remains},
+};
+use judge::Judge;
+use quorate_crypto::PublicKey;
+use quorate_types::{
+    Action, Cluster, EpochPublic, Hash, KeyName, KeyRecord, SetKeyState, SignedOrder,
+    VerifiedOrder,
+    authority::{Link, Value},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The verified content of [`Remains`].
+#[derive(Debug)]
+pub struct Survey {
+    cluster: Cluster,
+    orders: BTreeMap<Hash, VerifiedOrder>,
+    /// The hashes of each key's orders.
+    by_key: BTreeMap<KeyName, Vec<Hash>>,
+    versions: BTreeMap<VersionId, Version>,
+    papers: Papers,
+    /// The parcels of backups.
+    parcels: Vec<Parcel>,
+    disks: BTreeSet<Disk>,
+    doubts: Doubts,
+}
+
+/// What a survey has left out, or could not judge.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Doubts {
+    /// No source has the whole newest seal, so what an earlier one allowed is believed too.
+    pub lacks_seal: bool,
+    /// A source has a roster chain of this cluster that contradicts the chosen one.
+    pub has_fork: bool,
+    /// Other clusters whose files are among the sources.
+    pub other_clusters: BTreeSet<quorate_types::Fingerprint>,
+    /// Keys with a version that rests on former operators or nodes, and that no seal has.
+    pub unbelieved_keys: BTreeSet<KeyName>,
+    /// The number of orders of former operators that no seal has.
+    pub unbelieved_orders: usize,
+    /// Versions with two public keys. Neither is used.
+    pub ambiguous: BTreeSet<VersionId>,
+    /// Nodes that signed a backup of something other than their share.
+    pub faulty_dealers: BTreeSet<PublicKey>,
+}
+
+impl Survey {
+    /// Verifies everything under a roster chain. Keys in `adopted` count whoever made them, and also
+    /// in the backup of a generation that has ended.
+    #[must_use]
+    pub fn new(cluster: Cluster, remains: &Remains, adopted: &[KeyName]) -> Self {
+        let judge = Judge::new(&cluster, remains, adopted);
+        let mut survey = Self {
+            cluster,
+            orders: BTreeMap::new(),
+            by_key: BTreeMap::new(),
+            versions: BTreeMap::new(),
+            papers: Papers::default(),
+            parcels: Vec::new(),
+            disks: BTreeSet::new(),
+            doubts: Doubts { lacks_seal: judge.lacks_seal(), ..Doubts::default() },
+        };
+        survey.compare_chains(remains);
+        let (births, later): (Vec<KeyRecord>, Vec<KeyRecord>) = remains
+            .all()
+            .partition(|record: &KeyRecord| record.certificate.public.parent.is_none());
+        births.iter().for_each(|record| survey.add_birth(&judge, record));
+        survey.versions.retain(|id, _| !survey.doubts.ambiguous.contains(id));
+        later.iter().for_each(|record| survey.add_epoch(&judge, record));
+        remains.all().for_each(|public: EpochPublic| survey.add_public(public));
+        remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
+        survey.add_papers(remains);
+        remains.all().for_each(|inventory| survey.add_inventory(&inventory));
+        remains.all().for_each(|parcel| survey.add_backup(parcel, adopted));
+        survey
+    }
+
+    /// Returns the roster chain.
+    #[must_use]
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// Returns the key versions whose birth is known and believed.
+    #[must_use]
+    pub fn versions(&self) -> &BTreeMap<VersionId, Version> {
+        &self.versions
+    }
+
+    /// Iterates over the believed orders.
+    pub fn orders(&self) -> impl Iterator<Item = &VerifiedOrder> {
+        self.orders.values()
+    }
+
+    /// Iterates over the believed orders about one key.
+    pub fn orders_of(&self, key: &KeyName) -> impl Iterator<Item = &VerifiedOrder> + use<'_> {
+        self.by_key.get(key).into_iter().flatten().map(|hash| &self.orders[hash])
+    }
+
+    /// Returns the decrees, and their custodians' notes.
+    #[must_use]
+    pub fn papers(&self) -> &Papers {
+        &self.papers
+    }
+
+    /// Returns the disks that have listed their shares.
+    #[must_use]
+    pub fn disks(&self) -> &BTreeSet<Disk> {
+        &self.disks
+    }
+
+    /// Returns what was left out.
+    #[must_use]
+    pub fn doubts(&self) -> &Doubts {
+        &self.doubts
+    }
+
+    /// Returns the state that a node with all believed orders would give a key.
+    #[must_use]
+    pub fn state(&self, key: &KeyName) -> SetKeyState {
+        let initial = SetKeyState::initial(key.clone());
+        let states = self.orders_of(key).filter(|order| order.key_state().is_some());
+        let mut links: Vec<Link> =
+            states.map(|order| Link { hash: order.hash(), order: order.order().clone() }).collect();
+        links.sort_by_key(|link| (link.rank(), link.hash));
+        let lookup = |start: &[u8]| links.iter().find(|l| l.hash.0.starts_with(start)).cloned();
+        let (mut value, before) = (Value::default(), Action::SetKeyState(initial.clone()));
+        for link in &links {
+            value.take(link, true, &before, &lookup);
+        }
+        match value.allowed(&before) {
+            Action::SetKeyState(state) => state,
+            _ => initial,
+        }
+    }
+
+    fn compare_chains(&mut self, remains: &Remains) {
+        for chain in remains.chains() {
+            if chain.fingerprint() != self.cluster.fingerprint() {
+                self.doubts.other_clusters.insert(*chain.fingerprint());
+            } else if chain.extended(self.cluster.chain()).is_err() {
+                self.doubts.has_fork = true;
+            }
+        }
+    }
+
+    fn add_birth(&mut self, judge: &Judge, record: &KeyRecord) {
+        let public = &record.certificate.public;
+        let id = (public.key.clone(), public.version);
+        let known = self.versions.get(&id).map(|version| version.birth().public());
+        // Most copies differ only in their signatures.
+        if known == Some(public) {
+            return;
+        }
+        let Ok(birth) = record.verify(&self.cluster) else { return };
+        if !judge.birth(&birth) {
+            self.doubts.unbelieved_keys.insert(id.0);
+        } else if known.is_some() {
+            self.doubts.ambiguous.insert(id);
+        } else {
+            self.insert_order(birth.order().clone());
+            self.versions.insert(id, Version::new(birth));
+        }
+    }
+
+    /// Takes a later record. It decides the new committee, so it must be believed.
+    fn add_epoch(&mut self, judge: &Judge, record: &KeyRecord) {
+        let public = &record.certificate.public;
+        self.add_public(public.clone());
+        let Some(version) = self.versions.get_mut(&(public.key.clone(), public.version)) else {
+            return;
+        };
+        if public.epoch.number > version.newest.name().number
+            && let Ok(epoch) = record.verify_epoch(&self.cluster)
+            && version.birth().includes(&epoch)
+            && judge.epoch(version.birth(), &epoch)
+        {
+            let order = Some(epoch.order().clone()).filter(|order| judge.order(order));
+            version.newest = epoch;
+            order.into_iter().for_each(|order| self.insert_order(order));
+        }
+    }
+
+    /// Takes an epoch as a possible source. It needs no signature: shares that match commitments to
+    /// the version's public key are shares of the key.
+    fn add_public(&mut self, public: EpochPublic) {
+        let Some(version) = self.versions.get_mut(&(public.key.clone(), public.version)) else {
+            return;
+        };
+        let birth = version.birth().public();
+        if (birth.fingerprint, birth.suite) == (public.fingerprint, public.suite)
+            && birth.public_key() == public.public_key()
+        {
+            version.sources.entry(epoch_id(&public)).or_insert_with(|| Source::new(public));
+        }
+    }
+
+    fn add_order(&mut self, judge: &Judge, signed: &SignedOrder) {
+        let hash = quorate_types::order::order_hash(self.cluster.fingerprint(), &signed.0.body);
+        if self.orders.contains_key(&hash) {
+            return;
+        }
+        match VerifiedOrder::verify(&self.cluster, signed) {
+            Ok(order) if judge.order(&order) => self.insert_order(order),
+            Ok(_) => self.doubts.unbelieved_orders += 1,
+            Err(_) => {}
+        }
+    }
+
+    fn insert_order(&mut self, order: VerifiedOrder) {
+        let (hash, key) = (order.hash(), order.order().action.key().cloned());
+        if let (None, Some(key)) = (self.orders.insert(hash, order), key) {
+            self.by_key.entry(key).or_default().push(hash);
+        }
+    }
+
+    /// Takes decrees whoever their operators were. Nobody obeys them after a recovery: they only name
+    /// custodians who may have a backup.
+    fn add_papers(&mut self, remains: &Remains) {
+        // Frames are sorted, so decrees come before notes.
+        for paper in remains.all() {
+            match paper {
+                Paper::Decree(signed) => {
+                    if let Ok(decree) = VerifiedDecree::verify(&self.cluster, &signed) {
+                        self.papers.add_decree(decree);
+                    }
+                }
+                Paper::Note(note) => drop(self.papers.add_note(note)),
+            }
+        }
+    }
+}

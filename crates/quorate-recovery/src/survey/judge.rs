@@ -1,0 +1,49 @@
+//! Applies the rules of belief with the seals that have survived.
+
+use crate::remains::Remains;
+use quorate_types::{
+    Cluster, KeyName, VerifiedEpoch, VerifiedKey, VerifiedOrder,
+    authority::{Seal, belief::Belief},
+};
+
+pub(super) struct Judge {
+    /// The chain with its newest seal. If parts of that are lost, then also the chain as it was before,
+    /// back to a whole seal: otherwise a lost file would void the keys.
+    chains: Vec<(Cluster, Seal)>,
+    adopted: Vec<KeyName>,
+}
+
+impl Judge {
+    pub(super) fn new(cluster: &Cluster, remains: &Remains, adopted: &[KeyName]) -> Self {
+        let mut chains = Vec::new();
+        let mut next = Some(cluster.clone());
+        while let Some(cluster) = next {
+            let seal = remains.seal(&cluster);
+            let before = &cluster.chain()[..cluster.sealing_roster().version as usize - 1];
+            next = seal.missing().and_then(|_| Cluster::from_genesis(before).ok());
+            chains.push((cluster, seal));
+        }
+        Self { chains, adopted: adopted.to_vec() }
+    }
+
+    pub(super) fn lacks_seal(&self) -> bool {
+        self.chains.len() > 1
+    }
+
+    pub(super) fn order(&self, order: &VerifiedOrder) -> bool {
+        order.order().action.key().is_some_and(|key| self.adopted.contains(key))
+            || self.any(|belief| belief.order(order))
+    }
+
+    pub(super) fn birth(&self, birth: &VerifiedKey) -> bool {
+        self.adopted.contains(&birth.public().key) || self.any(|belief| belief.birth(birth))
+    }
+
+    pub(super) fn epoch(&self, birth: &VerifiedKey, epoch: &VerifiedEpoch) -> bool {
+        self.any(|belief| belief.epoch(birth, epoch))
+    }
+
+    fn any(&self, believes: impl Fn(Belief<'_>) -> bool) -> bool {
+        self.chains.iter().any(|(cluster, seal)| believes(Belief::new(cluster, seal)))
+    }
+}

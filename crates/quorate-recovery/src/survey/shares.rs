@@ -1,0 +1,80 @@
+//! Enters into a survey which shares are on disks, and which are in backups.
+
+use super::{Source, Survey};
+use crate::{
+    parcel::{Parcel, ShareId},
+    remains::{Disk, SignedInventory},
+};
+use quorate_crypto::PublicKey;
+use quorate_types::{Hash, KeyName, Millis};
+
+impl Survey {
+    /// Returns the epoch of a share.
+    #[must_use]
+    pub fn source(&self, share: &ShareId) -> Option<&Source> {
+        self.versions.get(&(share.key.clone(), share.version))?.sources.get(&share.epoch)
+    }
+
+    /// Returns the time of the newest parcel for a generation, by its dealer's clock.
+    #[must_use]
+    pub fn dealt_at(&self, generation: &Hash) -> Option<Millis> {
+        self.parcels_for(generation).map(|parcel| parcel.body().header.at).max()
+    }
+
+    pub(crate) fn parcels_for(&self, generation: &Hash) -> impl Iterator<Item = &Parcel> {
+        self.parcels.iter().filter(move |parcel| parcel.body().header.occasion == *generation)
+    }
+
+    pub(super) fn add_inventory(&mut self, signed: &SignedInventory) {
+        let (inventory, identity) = (signed.body(), *signed.author());
+        if inventory.fingerprint != *self.cluster.fingerprint()
+            || self.cluster.entry_of(&identity).is_none()
+        {
+            return;
+        }
+        let (log_length, logged_at) = (inventory.log_length, inventory.logged_at);
+        self.disks.insert(Disk { identity, log_length, logged_at });
+        for share in &inventory.shares {
+            if let Some(source) = self.own_source(share, &identity) {
+                source.held.insert(share.member);
+            }
+        }
+    }
+
+    pub(super) fn add_backup(&mut self, parcel: Parcel, adopted: &[KeyName]) {
+        let header = &parcel.body().header;
+        let Some(account) = self.papers.generation(&header.occasion) else { return };
+        if !parcel.belongs_to(&self.cluster)
+            || header.custodian.is_some()
+            || self.cluster.entry_of(&header.dealer).is_none()
+        {
+            return;
+        }
+        let (threshold, has_ended) = (account.generation.threshold(), account.has_ended());
+        for piece in &parcel.body().pieces {
+            let member = piece.share.member;
+            let Some(source) = self.own_source(&piece.share, &header.dealer) else { continue };
+            let Ok(epoch) = source.public.decode_commitments() else { continue };
+            // C_{d,0} = Y_d: the node has dealt its share, and nothing else.
+            let commitments = (piece.decode(threshold))
+                .filter(|_| piece.suite == source.public.suite)
+                .filter(|dealt| dealt.constant() == epoch.verifying_key(member));
+            let Some(commitments) = commitments else {
+                self.doubts.faulty_dealers.insert(header.dealer);
+                continue;
+            };
+            source.backed.entry(header.occasion).or_default().entry(member).or_insert(commitments);
+            if !has_ended || adopted.contains(&piece.share.key) {
+                source.restorable.insert(member);
+            }
+        }
+        self.parcels.push(parcel);
+    }
+
+    /// Returns the epoch of a share, if it is this node's.
+    fn own_source(&mut self, share: &ShareId, node: &PublicKey) -> Option<&mut Source> {
+        let version = self.versions.get_mut(&(share.key.clone(), share.version))?;
+        let source = version.sources.get_mut(&share.epoch)?;
+        (source.public.committee.member(share.member)?.identity == *node).then_some(source)
+    }
+}
