@@ -44,8 +44,9 @@ pub enum Call {
     Back(Hash, Vec<ShareId>),
     /// Applies orders without beginning any ceremony.
     Orders(Vec<SignedOrder>),
-    /// Takes shares of a recovery, and signs receipts.
-    Receive(Delivery),
+    /// Takes shares of a recovery, and signs receipts. An operator must have signed, or a coordinator
+    /// could use up the orders' epoch numbers with parts of its own.
+    Receive(Authored<Delivery>),
     /// Serves certified epochs of a recovery, and signs them active.
     Activate(Vec<Activation>),
     /// Stores the records of a recovery's epochs.

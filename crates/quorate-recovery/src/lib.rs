@@ -40,7 +40,7 @@ pub use parcel::{
     Addressed, Contents, Header, MAX_PIECES, Parcel, Piece, Share, ShareId, epoch_id,
 };
 pub use plan::{
-    Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
+    Approval, Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
     SignedBerth, hold_of, is_move,
 };
 pub use remains::{Disk, Inventory, MAX_LISTED, Remains, SealPart, SignedInventory};

@@ -16,7 +16,7 @@ pub use berth::{Berth, SignedBerth};
 pub use choices::Choices;
 pub use consent::{Consent, ConsentError};
 pub use orders::{hold_of, is_move};
-pub use signed::{Recovery, Signatures};
+pub use signed::{Approval, Recovery, Signatures};
 
 use crate::{
     decree::{Decree, DecreeError, Decreed, RecoveryOrder},
@@ -49,6 +49,11 @@ pub enum PlanError {
     /// Nothing can be saved.
     #[error("no key version has enough shares in these sources")]
     Nothing,
+    /// The newest seal is lost, and the choices do not accept that.
+    #[error(
+        "no source has the whole seal of roster version {0}, so former operators would count again"
+    )]
+    LostSeal(u32),
     /// Nodes of the roster have no successor.
     #[error("no new identity is given for node {}", list(.0))]
     NoBerth(Vec<NodeIndex>),
@@ -134,6 +139,7 @@ pub struct Plan {
     /// The earlier orders that the new nodes take over, in an acceptable sequence.
     carried: Vec<SignedOrder>,
     seal: Seal,
+    berths: Vec<Berth>,
     roster: Roster,
     /// One for each key, which disables it.
     holds: Vec<Order>,
@@ -213,6 +219,13 @@ impl Plan {
         &self.roster
     }
 
+    /// Returns the new nodes, by index. Anybody can make a berth, so each signer must compare their
+    /// [codes](Berth::code) with what the nodes' administrators say.
+    #[must_use]
+    pub fn berths(&self) -> &[Berth] {
+        &self.berths
+    }
+
     /// Returns that roster's seal.
     #[must_use]
     pub fn seal(&self) -> &Seal {
@@ -233,6 +246,9 @@ impl Plan {
 
     fn derive(cluster: Cluster, remains: &Remains, choices: Choices) -> Result<Self, PlanError> {
         let survey = Survey::new(cluster, remains, &choices.adopted);
+        if survey.doubts().lacks_seal && !choices.accept_lost_seal {
+            return Err(PlanError::LostSeal(survey.cluster().sealing_roster().version));
+        }
         let fates = survey.fates(&choices);
         let mut saved: BTreeMap<&KeyName, Vec<_>> = BTreeMap::new();
         for (id, _) in fates.iter().filter(|(_, fate)| **fate == Fate::Saved) {
@@ -243,9 +259,11 @@ impl Plan {
         }
         let (carried, heads) = carried::select(&survey, saved.keys().copied());
         // A lost version stays out of the seal. That voids it, so clients stop encrypting to it.
-        let births = saved.values().flatten().map(|v| v.birth().record().certificate.hash());
+        // The newest epoch is in it, so that a second recovery would still know the committee.
+        let epochs = saved.values().flatten().flat_map(|v| [v.birth().epoch(), v.newest()]);
+        let epochs = epochs.map(|epoch| epoch.record().certificate.hash());
         let decrees = survey.papers().decrees().map(|decree| decree.hash());
-        let entries = carried.iter().map(|order| order.hash()).chain(births).chain(decrees);
+        let entries = carried.iter().map(|order| order.hash()).chain(epochs).chain(decrees);
         let seal = Seal::new(&entries.collect())?;
 
         let berths = berth::new_ones(survey.cluster(), remains);
@@ -270,7 +288,7 @@ impl Plan {
             ..Decree::new(survey.cluster(), choices.now, MAX_ORDER_LIFE, Decreed::Recovery(order))
         };
         let carried = carried.into_iter().map(VerifiedOrder::signed).cloned().collect();
-        Ok(Self { survey, choices, fates, carried, seal, roster, holds, moves, decree })
+        Ok(Self { survey, choices, fates, carried, seal, berths, roster, holds, moves, decree })
     }
 
     fn draft(&self) -> Draft {

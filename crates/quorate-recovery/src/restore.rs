@@ -8,6 +8,7 @@ mod conductor;
 mod delivery;
 mod epoch;
 mod pool;
+mod search;
 mod task;
 
 pub use conductor::{Conductor, Ending, Report, Suspect};

@@ -81,8 +81,8 @@ impl Survey {
         births.iter().for_each(|record| survey.add_birth(&judge, record));
         survey.versions.retain(|id, _| !survey.doubts.ambiguous.contains(id));
         later.iter().for_each(|record| survey.add_epoch(&judge, record));
-        remains.all().for_each(|public: EpochPublic| survey.add_public(public));
         remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
+        remains.all().for_each(|public: EpochPublic| survey.add_public(public));
         survey.add_papers(remains);
         remains.all().for_each(|inventory| survey.add_inventory(&inventory));
         remains.all().for_each(|parcel| survey.add_backup(parcel, adopted));
@@ -177,16 +177,20 @@ impl Survey {
         }
     }
 
-    /// Takes a later record. It decides the new committee, so it must be believed.
+    /// Takes a later record as a source. The newest believed one also decides the new committee.
     fn add_epoch(&mut self, judge: &Judge, record: &KeyRecord) {
         let public = &record.certificate.public;
-        self.add_public(public.clone());
         let Some(version) = self.versions.get_mut(&(public.key.clone(), public.version)) else {
             return;
         };
+        let id = epoch_id(public);
+        if version.sources.contains_key(&id) {
+            return;
+        }
+        let epoch = record.verify_epoch(&self.cluster).ok();
+        let Some(epoch) = epoch.filter(|epoch| version.birth().includes(epoch)) else { return };
+        version.sources.insert(id, Source::new(public.clone()));
         if public.epoch.number > version.newest.name().number
-            && let Ok(epoch) = record.verify_epoch(&self.cluster)
-            && version.birth().includes(&epoch)
             && judge.epoch(version.birth(), &epoch)
         {
             let order = Some(epoch.order().clone()).filter(|order| judge.order(order));
@@ -195,15 +199,21 @@ impl Survey {
         }
     }
 
-    /// Takes an epoch as a possible source. It needs no signature: shares that match commitments to
-    /// the version's public key are shares of the key.
+    /// Takes an epoch without a record as a source: shares that match commitments to the version's public
+    /// key are shares of the key. Operators must have ordered its committee, or one liar could invent
+    /// dealers and a lower threshold.
     fn add_public(&mut self, public: EpochPublic) {
+        let terms = self.orders.get(&public.order).and_then(|order| order.terms_of(public.version));
+        let is_ordered =
+            terms.is_some_and(|t| (t.name, t.committee) == (&public.key, &public.committee));
         let Some(version) = self.versions.get_mut(&(public.key.clone(), public.version)) else {
             return;
         };
         let birth = version.birth().public();
         if (birth.fingerprint, birth.suite) == (public.fingerprint, public.suite)
             && birth.public_key() == public.public_key()
+            && (is_ordered
+                || version.sources.values().any(|s| s.public.committee == public.committee))
         {
             version.sources.entry(epoch_id(&public)).or_insert_with(|| Source::new(public));
         }

@@ -1,7 +1,7 @@
 //! A berth: a new node's card, with the key to which dealers seal.
 
 use crate::{
-    authored::{Authored, read_sealing_key},
+    authored::{Authored, identifier, read_sealing_key},
     remains::Remains,
 };
 use quorate_crypto::{
@@ -18,6 +18,14 @@ pub struct Berth {
     /// Its receiving key. That is random, not derived from the identity, and erased after the recovery.
     /// So a later thief of the identity cannot open the parcels.
     pub key: SealingKey,
+}
+
+impl Berth {
+    /// Returns the hash by which people recognise the berth. They compare its first 16 digits.
+    #[must_use]
+    pub fn code(&self) -> Hash {
+        identifier(self)
+    }
 }
 
 /// A berth, signed by its identity.

@@ -2,7 +2,7 @@
 
 use crate::survey::Survey;
 use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, RotateKey, VerifiedOrder};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The end of a key's chain, which the recovery's orders continue.
 #[derive(Debug)]
@@ -23,7 +23,10 @@ pub(super) fn select<'a>(
     saved: impl Iterator<Item = &'a KeyName>,
 ) -> (Vec<&'a VerifiedOrder>, BTreeMap<&'a KeyName, Head>) {
     let general = || survey.orders().filter(|order| order.order().action.key().is_none());
-    let policy: Vec<_> = general().filter(|order| order.order().chain().is_some()).collect();
+    let fallen = fallen(general());
+    let stands =
+        |order: &&VerifiedOrder| order.order().chain().is_some() && !fallen.contains(&order.hash());
+    let policy: Vec<_> = general().filter(stands).collect();
     let mut chained = longest_chain(&policy);
     let mut others: Vec<_> = general().filter(|order| is_unchained(order)).collect();
     let mut heads = BTreeMap::new();
@@ -42,6 +45,15 @@ pub(super) fn select<'a>(
     (chained, heads)
 }
 
+/// Returns the orders that operators have discarded at the end of a fork.
+fn fallen<'a>(orders: impl Iterator<Item = &'a VerifiedOrder>) -> BTreeSet<Hash> {
+    let falls = |order: &VerifiedOrder| match &order.order().action {
+        Action::ResolveFork(fork) => Some(fork.falls),
+        _ => None,
+    };
+    orders.filter_map(falls).collect()
+}
+
 fn is_unchained(order: &VerifiedOrder) -> bool {
     order.order().chain().is_none()
         && !matches!(order.order().action, Action::SetKeyState(_) | Action::ResolveFork(_))
@@ -50,8 +62,13 @@ fn is_unchained(order: &VerifiedOrder) -> bool {
 /// Returns a key's two chains if they are whole. Otherwise the new nodes begin the key's chain with the
 /// recovery's own order, like any node that joins a committee.
 fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
+    let fallen = fallen(survey.orders_of(key));
     let of = |chain: ChainId| -> Vec<_> {
-        survey.orders_of(key).filter(|o| o.order().chain().as_ref() == Some(&chain)).collect()
+        survey
+            .orders_of(key)
+            .filter(|o| !fallen.contains(&o.hash()))
+            .filter(|o| o.order().chain().as_ref() == Some(&chain))
+            .collect()
     };
     let (own, schedules) = (of(ChainId::Key(key.clone())), of(ChainId::Rotation(key.clone())));
     let (whole, schedule) = (longest_chain(&own), longest_chain(&schedules));

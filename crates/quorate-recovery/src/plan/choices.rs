@@ -25,6 +25,9 @@ pub struct Choices {
     pub without: Vec<NodeIndex>,
     /// The coordinators of the new roster; none keeps the present ones.
     pub coordinators: Vec<CoordinatorEntry>,
+    /// Goes on although no source has the whole newest seal. Then what former operators signed counts
+    /// again, as before that seal.
+    pub accept_lost_seal: bool,
     /// Permits one provider or jurisdiction to hold `t` shares, also of keys whose orders did not.
     pub danger_concentrated: bool,
     /// Confirms that the loss of one jurisdiction may make keys unusable, likewise.
@@ -42,6 +45,7 @@ impl Choices {
             revived: Vec::new(),
             without: Vec::new(),
             coordinators: Vec::new(),
+            accept_lost_seal: false,
             danger_concentrated: false,
             acknowledge_fragile: false,
         }
@@ -56,6 +60,7 @@ impl Part for Choices {
         w.list(&self.revived);
         w.list(&self.without);
         w.list(&self.coordinators);
+        w.bool(self.accept_lost_seal);
         w.bool(self.danger_concentrated);
         w.bool(self.acknowledge_fragile);
     }
@@ -67,6 +72,7 @@ impl Part for Choices {
             revived: r.list(MAX_NAMED, "revived keys")?,
             without: r.list(MAX_NODES, "nodes without a successor")?,
             coordinators: r.list(MAX_COORDINATORS, "coordinators")?,
+            accept_lost_seal: r.bool("accept_lost_seal")?,
             danger_concentrated: r.bool("danger_concentrated")?,
             acknowledge_fragile: r.bool("acknowledge_fragile")?,
         })

@@ -1,15 +1,15 @@
 //! A recovery as a dealer sees it: an old disk's administrator, or a custodian.
 
-use super::{Berth, Draft, PlanError, berth, only, orders};
+use super::{Berth, Draft, PlanError, berth, orders};
 use crate::{
     backup::{Generation, Paper, Seed},
     decree::{DecreeError, RecoveryOrder, VerifiedDecree},
-    parcel::{Address, Header, Opener, Parcel, Share, Value, deal},
+    parcel::{Address, Header, Opener, Parcel, Share, ShareId, Value, deal, epoch_id},
     remains::Remains,
     survey::VersionId,
 };
-use quorate_crypto::{IdentityKey, PublicKey, ShareIndex};
-use quorate_types::{Action, Cluster, Hash, Millis, Order};
+use quorate_crypto::{IdentityKey, PublicKey, ShareIndex, hybrid::OpeningKey};
+use quorate_types::{Action, Cluster, EpochPublic, Hash, KeyRecord, Millis, Order};
 use rand_core::CryptoRng;
 use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
@@ -56,13 +56,23 @@ impl Consent {
     /// # Errors
     /// [`ConsentError::Plan`], [`ConsentError::Time`].
     pub fn read(files: &Remains, now: Millis) -> Result<Self, ConsentError> {
-        let draft: Draft = only(files).ok_or(PlanError::NoPlan)?;
-        let before = draft.follows(files).ok_or(PlanError::NoPlan)?;
-        let (cluster, decree) = draft.verify(&before, &draft.signatures(&before, files))?;
+        // Others add files to the folder, so whatever the signed order does not name is passed over.
+        let verify = |draft: Draft| {
+            let before = draft.follows(files).ok_or(PlanError::NoPlan)?;
+            Ok((draft.verify(&before, &draft.signatures(&before, files))?, before))
+        };
+        let drafts = files.all().map(verify).max_by_key(|signed: &Result<_, PlanError>| {
+            signed.as_ref().ok().map(|((cluster, _), _)| cluster.roster().version)
+        });
+        let ((cluster, decree), before) = drafts.ok_or(PlanError::NoPlan)??;
         decree.decree().check_fresh(now)?;
         let order = decree.recovery().ok_or(PlanError::NoPlan)?.clone();
-        let (berths, moves) =
-            (berth::new_ones(&before, files), files.all().collect::<Vec<Order>>());
+        let mut berths = berth::new_ones(&before, files);
+        berths.retain(|berth| cluster.roster().nodes.contains(&berth.entry));
+        let moves: Vec<Order> = files
+            .all()
+            .filter(|order: &Order| order.roster_hash == cluster.roster_hash())
+            .collect();
         // Shares go to new identities only, and to the very keys that the operators have signed for.
         if !berths.iter().map(|berth| &berth.entry).eq(&cluster.roster().nodes)
             || berth::digest(&berths) != order.berths
@@ -137,7 +147,9 @@ impl Consent {
         let value = |share: &Share| {
             let (public_key, to) =
                 self.moves.get(&(share.public.key.clone(), share.public.version))?;
-            share.to_value(&node.public(), to).filter(|_| public_key == share.public.public_key())
+            let fits =
+                public_key == share.public.public_key() && keeps_threshold(&share.public, to);
+            share.to_value(&node.public(), to).filter(|_| fits)
         };
         let values: Vec<_> = shares.iter().filter_map(value).collect();
         Ok(self.deal(node, None, &values, now, rng))
@@ -157,63 +169,81 @@ impl Consent {
         now: Millis,
         rng: &mut impl CryptoRng,
     ) -> Result<(Vec<Parcel>, BTreeSet<PublicKey>), ConsentError> {
-        let (generation, index) = self.generation_of(seed, files)?;
-        let (occasion, key) = (generation.hash(), seed.opening_key());
-        let is_backup = |parcel: &Parcel| {
-            parcel.body().header.occasion == occasion
-                && parcel.belongs_to(&self.cluster)
-                && self.cluster.entry_of(parcel.author()).is_some()
-        };
-        let (mut values, mut faulty) = (BTreeMap::new(), BTreeSet::new());
-        let mut refusal = ConsentError::NoBackup(generation.number());
-        for parcel in files.all().filter(is_backup) {
-            // The capsule binds the header, so nobody can make a parcel look older than it is.
-            let Header { roster_version, roster_hash, .. } = parcel.body().header;
-            if self.cluster.roster_at(roster_version).map(|(_, hash)| hash) != Some(roster_hash) {
-                refusal = ConsentError::OtherRosters(roster_version);
-                continue;
-            }
-            let opener = Opener::from_parcel(&parcel, index, &key);
-            for piece in &parcel.body().pieces {
-                let share = piece.share.clone();
-                let Some((_, to)) = self.moves.get(&(share.key.clone(), share.version)) else {
-                    continue;
-                };
-                // A node can name another's share, and must not displace that node's own piece.
-                let id = (share.clone(), *parcel.author());
-                match opener.open_piece(piece, generation.threshold()) {
-                    Some(secret) => {
-                        drop(values.insert(id, Value { share, suite: piece.suite, secret, to }))
-                    }
-                    None => drop(faulty.insert(*parcel.author())),
-                }
-            }
-        }
-        if values.is_empty() && faulty.is_empty() {
-            return Err(refusal);
-        }
-        let values: Vec<_> = values.into_values().collect();
-        Ok((self.deal(&seed.signing_key(), Some((occasion, index)), &values, now, rng), faulty))
-    }
-
-    fn generation_of(
-        &self,
-        seed: &Seed,
-        files: &Remains,
-    ) -> Result<(Generation, ShareIndex), ConsentError> {
         let generation = |paper| match paper {
             Paper::Decree(signed) => {
                 VerifiedDecree::verify(&self.cluster, &signed).ok()?.backup()?.generation.clone()
             }
             Paper::Note(_) => None,
         };
-        let generations: Vec<Generation> = files.all().filter_map(generation).collect();
-        let dealt: BTreeSet<Hash> = files.all().map(|p: Parcel| p.body().header.occasion).collect();
-        let own = generations.iter().filter_map(|g| Some((g.clone(), g.index_of(&seed.public())?)));
-        own.max_by_key(|(g, _)| (dealt.contains(&g.hash()), g.number())).ok_or_else(|| {
-            let numbers: BTreeSet<u32> = generations.iter().map(Generation::number).collect();
-            ConsentError::OtherSeed(numbers.into_iter().collect())
-        })
+        let generations: BTreeMap<Hash, Generation> =
+            files.all().filter_map(generation).map(|g| (g.hash(), g)).collect();
+        let numbers: BTreeSet<u32> = generations.values().map(Generation::number).collect();
+        let mut refusal = ConsentError::OtherSeed(numbers.into_iter().collect());
+        let records = files.all().map(|record: KeyRecord| record.certificate.public);
+        let epochs = files.all().chain(records).map(|public| (epoch_id(&public), public)).collect();
+        let (mut parcels, mut faulty) = (Vec::new(), BTreeSet::new());
+        // Former operators can order another generation with the same cards, so each is dealt.
+        for (hash, generation) in &generations {
+            let Some(index) = generation.index_of(&seed.public()) else { continue };
+            let held = Held { generation, index, key: seed.opening_key(), epochs: &epochs };
+            match self.open_backup(&held, files, &mut faulty) {
+                Ok(values) => {
+                    let custodian = Some((*hash, index));
+                    parcels.extend(self.deal(&seed.signing_key(), custodian, &values, now, rng));
+                }
+                Err(error) => refusal = error,
+            }
+        }
+        if parcels.is_empty() && faulty.is_empty() { Err(refusal) } else { Ok((parcels, faulty)) }
+    }
+
+    /// Opens a custodian's values of the ordered versions.
+    fn open_backup(
+        &self,
+        held: &Held<'_>,
+        files: &Remains,
+        faulty: &mut BTreeSet<PublicKey>,
+    ) -> Result<Vec<Value<'_>>, ConsentError> {
+        let occasion = held.generation.hash();
+        let is_backup = |parcel: &Parcel| {
+            parcel.body().header.occasion == occasion && parcel.belongs_to(&self.cluster)
+        };
+        let mut values = BTreeMap::new();
+        let mut refusal = ConsentError::NoBackup(held.generation.number());
+        for parcel in files.all().filter(is_backup) {
+            // The capsule binds the header, so nobody can make a parcel look older than it is.
+            let Header { roster_version, roster_hash, dealer, .. } = parcel.body().header;
+            if self.cluster.roster_at(roster_version).map(|(_, hash)| hash) != Some(roster_hash) {
+                refusal = ConsentError::OtherRosters(roster_version);
+                continue;
+            }
+            let opener = Opener::from_parcel(&parcel, held.index, &held.key);
+            for piece in &parcel.body().pieces {
+                let share = piece.share.clone();
+                let Some(to) = self.address(&share, &dealer, held.epochs) else { continue };
+                let Some(secret) = opener.open_piece(piece, held.generation.threshold()) else {
+                    faulty.insert(dealer);
+                    continue;
+                };
+                // Whoever steals a node's identity can sign a second polynomial, so all are dealt.
+                let id = (share.clone(), piece.commitments.clone());
+                values.insert(id, Value { share, suite: piece.suite, secret, to });
+            }
+        }
+        if values.is_empty() { Err(refusal) } else { Ok(values.into_values().collect()) }
+    }
+
+    /// Returns where a node's share goes, if it is that node's and its version is ordered.
+    fn address(
+        &self,
+        share: &ShareId,
+        node: &PublicKey,
+        epochs: &BTreeMap<Hash, EpochPublic>,
+    ) -> Option<&Address> {
+        let (public_key, to) = self.moves.get(&(share.key.clone(), share.version))?;
+        let public = epochs.get(&share.epoch)?;
+        let is_own = public.committee.member(share.member)?.identity == *node;
+        (is_own && public_key == public.public_key() && keeps_threshold(public, to)).then_some(to)
     }
 
     fn deal(
@@ -229,4 +259,19 @@ impl Consent {
             Header::new(&self.cluster, self.decree.hash(), dealer.public(), custodian, now);
         deal(&header, dealer, &keys, values, rng)
     }
+}
+
+/// A custodian in one generation.
+struct Held<'a> {
+    generation: &'a Generation,
+    index: ShareIndex,
+    key: OpeningKey,
+    /// The epochs in the files, by their hashes, which the sealed values bind.
+    epochs: &'a BTreeMap<Hash, EpochPublic>,
+}
+
+/// Returns whether the new committee needs as many members as the old one. A plan's author could lower
+/// the threshold by leaving out the records that raised it.
+fn keeps_threshold(from: &EpochPublic, to: &Address) -> bool {
+    to.threshold >= from.committee.threshold()
 }

@@ -20,6 +20,13 @@ pub(super) fn next(
         let rule = format!("node {index} is to be left out, but is unknown or has a new identity");
         return Err(PlanError::Rule(rule));
     }
+    // A source must not be able to add nodes of its own.
+    if let Some(berth) = berths.iter().find(|berth| before.node(berth.entry.index).is_none()) {
+        let (name, index) = (&berth.entry.name, berth.entry.index);
+        return Err(PlanError::Rule(format!(
+            "{name} would be node {index}, which the roster does not have"
+        )));
+    }
     // A forgotten file must not shrink the cluster.
     let missing = before.nodes.iter().map(|node| node.index);
     let missing: Vec<_> =

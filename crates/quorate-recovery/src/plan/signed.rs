@@ -2,7 +2,7 @@
 
 use super::{Draft, Plan, PlanError};
 use crate::{
-    authored::identifier,
+    authored::{Authored, identifier},
     decree::{SignedDecree, VerifiedDecree},
     remains::Remains,
     volume::MAX_FRAME,
@@ -14,37 +14,39 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// One operator's signatures on everything in a plan.
+/// One operator's signatures on everything in a plan. They are signed as a whole too, so that nobody
+/// can make a second copy in which some are wrong.
+pub type Signatures = Authored<Approval>;
+
+/// The content of [`Signatures`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Signatures {
+pub struct Approval {
     recovery: Hash,
-    operator: PublicKey,
     roster: Signature,
     decree: Signature,
     /// On the holds, then on the moves.
     orders: Vec<Signature>,
 }
 
-impl Part for Signatures {
+impl Part for Approval {
     fn write(&self, w: &mut Writer) {
         self.recovery.write(w);
-        self.operator.write(w);
         self.roster.write(w);
         self.decree.write(w);
         w.bytes(&self.orders.iter().flat_map(|signature| signature.0).collect::<Vec<u8>>());
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
-        let (recovery, operator) = (Part::read(r)?, Part::read(r)?);
+        let recovery = Part::read(r)?;
         let (roster, decree) = (Part::read(r)?, Part::read(r)?);
         let (orders, []) = r.bytes(MAX_FRAME, "signatures")?.as_chunks::<64>() else {
             return Err(CodecError::invalid("signatures", "have 64 bytes each"));
         };
         let orders = orders.iter().copied().map(Signature).collect();
-        Ok(Self { recovery, operator, roster, decree, orders })
+        Ok(Self { recovery, roster, decree, orders })
     }
 }
 
-impl Format for Signatures {
+impl Format for Approval {
     const KIND: &'static str = "QSGS";
 }
 
@@ -54,13 +56,13 @@ impl Plan {
     pub fn sign(&self, operator: &IdentityKey) -> Signatures {
         let cluster = self.decree.fingerprint.as_bytes();
         let sign = |label, bytes: Vec<u8>| operator.sign(label, cluster, &bytes);
-        Signatures {
+        let approval = Approval {
             recovery: identifier(&self.decree),
-            operator: operator.public(),
             roster: sign(Label::SIG_ROSTER, self.roster.to_bytes()),
             decree: sign(Label::SIG_DECREE, self.decree.to_bytes()),
             orders: self.orders().map(|order| sign(Label::SIG_ORDER, order.to_bytes())).collect(),
-        }
+        };
+        Authored::sign(approval, operator)
     }
 
     /// Returns the operators whose signatures are among `files`.
@@ -98,23 +100,23 @@ impl Draft {
         &self,
         before: &Cluster,
         files: &Remains,
-    ) -> BTreeMap<PublicKey, Signatures> {
+    ) -> BTreeMap<PublicKey, Approval> {
         let (recovery, cluster) = (identifier(&self.decree), before.fingerprint().as_bytes());
         let (roster, decree) = (self.roster.to_bytes(), self.decree.to_bytes());
-        let is_valid = |s: &Signatures| {
-            s.recovery == recovery
-                && before.roster().is_operator(&s.operator)
-                && s.operator.verify(Label::SIG_ROSTER, cluster, &roster, &s.roster).is_ok()
-                && s.operator.verify(Label::SIG_DECREE, cluster, &decree, &s.decree).is_ok()
+        let is_valid = |(operator, all): &(PublicKey, Approval)| {
+            all.recovery == recovery
+                && before.roster().is_operator(operator)
+                && operator.verify(Label::SIG_ROSTER, cluster, &roster, &all.roster).is_ok()
+                && operator.verify(Label::SIG_DECREE, cluster, &decree, &all.decree).is_ok()
         };
-        files.all().filter(is_valid).map(|s: Signatures| (s.operator, s)).collect()
+        files.all().map(|s: Signatures| (*s.author(), s.body().clone())).filter(is_valid).collect()
     }
 
     /// Returns the chain with the new roster, and the decree.
     pub(super) fn verify(
         &self,
         before: &Cluster,
-        signatures: &BTreeMap<PublicKey, Signatures>,
+        signatures: &BTreeMap<PublicKey, Approval>,
     ) -> Result<(Cluster, VerifiedDecree), PlanError> {
         let needed = before.roster().quorum;
         if signatures.len() < usize::from(needed) {
@@ -133,8 +135,8 @@ impl Draft {
 
 fn join(
     body: &impl Format,
-    signatures: &BTreeMap<PublicKey, Signatures>,
-    select: impl Fn(&Signatures) -> Option<Signature>,
+    signatures: &BTreeMap<PublicKey, Approval>,
+    select: impl Fn(&Approval) -> Option<Signature>,
 ) -> Signed {
     let mut signed = Signed::unsigned(body.to_bytes());
     for (key, all) in signatures {

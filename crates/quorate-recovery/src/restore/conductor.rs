@@ -4,13 +4,15 @@
 
 use super::{
     Delivery, Pool,
-    task::{Accusers, Outcomes, Stage, Task},
+    search::Accusers,
+    task::{Outcomes, Stage, Task},
 };
 use crate::{
+    authored::Authored,
     call::{Activation, Call, MAX_ITEMS, Outcome, Reply, Retirement},
     survey::VersionId,
 };
-use quorate_crypto::PublicKey;
+use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_types::{Hash, KeyName, KeyRecord, NodeIndex, VerifiedOrder};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,6 +61,7 @@ pub struct Conductor<'a> {
     waiting: &'a [VerifiedOrder],
     holds: BTreeMap<&'a KeyName, Hash>,
     allow_absent: usize,
+    operator: IdentityKey,
     batch: Vec<Task<'a>>,
     /// For each node, the positions in the batch of its call's items.
     asked: BTreeMap<NodeIndex, Vec<usize>>,
@@ -70,13 +73,19 @@ impl<'a> Conductor<'a> {
     /// Prepares some of the recovery's moves. Each may go on without `allow_absent` members, as long as
     /// its order's `q` remain.
     #[must_use]
-    pub fn new(pool: &'a Pool<'a>, moves: &'a [VerifiedOrder], allow_absent: usize) -> Self {
+    pub fn new(
+        pool: &'a Pool<'a>,
+        moves: &'a [VerifiedOrder],
+        allow_absent: usize,
+        operator: &IdentityKey,
+    ) -> Self {
         let holds = pool.recovery.holds().iter();
         Self {
             pool,
             waiting: moves,
             holds: holds.filter_map(|hold| Some((&hold.key_state()?.name, hold.hash()))).collect(),
             allow_absent,
+            operator: operator.clone(),
             batch: Vec::new(),
             asked: BTreeMap::new(),
             accusers: Accusers::new(),
@@ -88,21 +97,15 @@ impl<'a> Conductor<'a> {
     pub fn calls(&mut self) -> BTreeMap<NodeIndex, Call> {
         self.refill();
         self.asked.clear();
-        let mut calls = BTreeMap::new();
         // The earliest stage goes first, so the batch stays together and each call has one kind.
         let earliest = self.batch.iter().map(|task| rank(&task.stage)).min();
         for (at, task) in self.batch.iter().enumerate() {
-            if Some(rank(&task.stage)) != earliest {
-                continue;
-            }
-            let hold = self.holds.get(&task.to.name).copied().unwrap_or_default();
-            for node in task.to.committee.indices() {
-                let call = calls.entry(node).or_insert_with(|| empty_call(&task.stage));
-                add_item(call, task, node, hold);
+            for node in task.to.committee.indices().filter(|_| Some(rank(&task.stage)) == earliest)
+            {
                 self.asked.entry(node).or_default().push(at);
             }
         }
-        calls
+        self.asked.iter().map(|(node, tasks)| (*node, self.call(*node, tasks))).collect()
     }
 
     /// Takes each node's reply to its last call, or the reason why there is none.
@@ -139,6 +142,40 @@ impl<'a> Conductor<'a> {
         Report { endings: self.endings, suspects: self.accusers.into_iter().map(suspect).collect() }
     }
 
+    /// Returns one node's call for tasks of one stage.
+    fn call(&self, node: NodeIndex, tasks: &[usize]) -> Call {
+        let (mut delivery, mut activations, mut retirements) =
+            (Delivery::default(), vec![], vec![]);
+        for task in tasks.iter().map(|at| &self.batch[*at]) {
+            let birth = task.birth.record();
+            match &task.stage {
+                Stage::ExpectReceipts(pieces, public) => {
+                    let hold = self.holds.get(&task.to.name).copied().unwrap_or_default();
+                    delivery.push(
+                        node,
+                        (task.order.hash(), hold, birth),
+                        public.epoch.number,
+                        pieces,
+                    );
+                }
+                Stage::ExpectActives(certificate) => {
+                    let order = task.order.signed().clone();
+                    activations.push(Activation { order, certificate: (**certificate).clone() });
+                }
+                Stage::ExpectStored(record) => {
+                    retirements
+                        .push(Retirement { record: (**record).clone(), birth: birth.clone() });
+                }
+                Stage::Over(_) => {}
+            }
+        }
+        match (delivery.items.is_empty(), activations.is_empty()) {
+            (false, _) => Call::Receive(Authored::sign(delivery, &self.operator)),
+            (true, false) => Call::Activate(activations),
+            (true, true) => Call::Retire(retirements),
+        }
+    }
+
     fn refill(&mut self) {
         while self.batch.is_empty() && !self.waiting.is_empty() {
             let mut bytes = 0;
@@ -169,31 +206,6 @@ fn rank(stage: &Stage<'_>) -> u8 {
         Stage::ExpectActives(_) => 1,
         Stage::ExpectStored(_) => 2,
         Stage::Over(_) => 3,
-    }
-}
-
-fn empty_call(stage: &Stage<'_>) -> Call {
-    match stage {
-        Stage::ExpectReceipts(..) => Call::Receive(Delivery::default()),
-        Stage::ExpectActives(_) => Call::Activate(Vec::new()),
-        Stage::ExpectStored(_) | Stage::Over(_) => Call::Retire(Vec::new()),
-    }
-}
-
-fn add_item(call: &mut Call, task: &Task<'_>, node: NodeIndex, hold: Hash) {
-    let birth = task.birth.record();
-    match (call, &task.stage) {
-        (Call::Receive(delivery), Stage::ExpectReceipts(pieces, public)) => {
-            delivery.push(node, (task.order.hash(), hold, birth), public.epoch.number, pieces);
-        }
-        (Call::Activate(items), Stage::ExpectActives(certificate)) => {
-            let order = task.order.signed().clone();
-            items.push(Activation { order, certificate: (**certificate).clone() });
-        }
-        (Call::Retire(items), Stage::ExpectStored(record)) => {
-            items.push(Retirement { record: (**record).clone(), birth: birth.clone() });
-        }
-        _ => {}
     }
 }
 

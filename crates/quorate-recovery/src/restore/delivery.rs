@@ -15,8 +15,8 @@ use quorate_crypto::{
     sharing::Commitments,
 };
 use quorate_types::{
-    CodecError, EpochPublic, Hash, KeyRecord, NodeIndex, Part, Reader, VerifiedKey, VerifiedOrder,
-    Writer,
+    CodecError, EpochPublic, Format, Hash, KeyRecord, NodeIndex, Part, Reader, VerifiedKey,
+    VerifiedOrder, Writer,
 };
 use std::cell::OnceCell;
 use thiserror::Error;
@@ -195,6 +195,10 @@ impl Part for Delivery {
             items: r.list(MAX_ITEMS, "items")?,
         })
     }
+}
+
+impl Format for Delivery {
+    const KIND: &'static str = "QDLV";
 }
 
 impl Part for Envelope {

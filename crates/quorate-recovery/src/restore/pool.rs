@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A piece whose first commitment is right.
 #[derive(Debug)]
 pub(super) struct Offered<'a> {
+    /// Identifies it in the pool.
+    pub(super) number: usize,
     pub(super) parcel: &'a Parcel,
     pub(super) piece: &'a Piece,
     pub(super) commitments: Commitments,
@@ -29,11 +31,12 @@ impl Offered<'_> {
     }
 }
 
-/// The pieces for one old share: from its disk, and from the custodians of each generation.
+/// The pieces for one old share: from its disk, and from the custodians of each generation, by the
+/// polynomial that they hold parts of.
 #[derive(Debug, Default)]
 struct Ways<'a> {
     disk: Option<Offered<'a>>,
-    custodians: BTreeMap<Hash, BTreeMap<ShareIndex, Offered<'a>>>,
+    custodians: BTreeMap<(Hash, usize), BTreeMap<ShareIndex, Offered<'a>>>,
 }
 
 type Members<'a> = BTreeMap<NodeIndex, Ways<'a>>;
@@ -54,6 +57,7 @@ pub struct Pool<'a> {
     pub(super) recovery: &'a Recovery,
     /// By version, then by source epoch.
     pieces: BTreeMap<VersionId, BTreeMap<Hash, Members<'a>>>,
+    count: usize,
     dealers: BTreeSet<PublicKey>,
     unusable: BTreeSet<(PublicKey, Unusable)>,
 }
@@ -65,6 +69,7 @@ impl<'a> Pool<'a> {
         let mut pool = Self {
             recovery,
             pieces: BTreeMap::new(),
+            count: 0,
             dealers: BTreeSet::new(),
             unusable: BTreeSet::new(),
         };
@@ -102,56 +107,42 @@ impl<'a> Pool<'a> {
     /// Returns whether enough dealers have dealt a version.
     #[must_use]
     pub fn suffices(&self, version: &VersionId) -> bool {
-        self.choose(version, &|_| 0).is_some()
+        self.choose(version, &|_| Some(0)).is_some()
     }
 
-    /// Returns the pieces of `t` shares of one epoch with the least doubt, ascending by origin. Equal
-    /// inputs give the same choice, so that a repeated run finds the nodes' receipts again.
-    pub(super) fn choose(
-        &self,
-        version: &VersionId,
-        doubt: &dyn Fn(&Offered<'_>) -> u64,
-    ) -> Option<Vec<&Offered<'a>>> {
-        let total = |pieces: &Vec<&Offered<'a>>| pieces.iter().map(|p| doubt(p)).sum::<u64>();
+    /// Returns the pieces of `t` shares of one epoch with the least doubt, ascending by origin, and that
+    /// doubt. Pieces without a figure are left out. Equal inputs give the same choice, so that a repeated
+    /// run finds the nodes' receipts again.
+    pub(super) fn choose(&self, version: &VersionId, doubt: Doubt<'_>) -> Option<Choice<'_, 'a>> {
         let sources = self.recovery.plan().survey().versions().get(version)?.sources();
         let choices = self.pieces.get(version)?.iter().filter_map(|(epoch, members)| {
             let source = sources.get(epoch)?;
-            let best =
-                |ways| self.ways(ways, doubt).min_by_key(|pieces| (total(pieces), pieces.len()));
-            let mut members: Vec<_> = members.values().filter_map(best).collect();
-            members.sort_by_key(|pieces| (total(pieces), pieces.len()));
-            let mut pieces = members.get(..source.threshold())?.concat();
+            let members = members.values().filter_map(|ways| self.best_way(ways, doubt));
+            let (doubt, mut pieces) = least(members.collect(), source.threshold())?;
             pieces.sort_by_key(|piece| piece.origin());
-            Some((std::cmp::Reverse(source.public.epoch), pieces))
+            Some(((doubt, std::cmp::Reverse(source.public.epoch)), pieces))
         });
-        choices.min_by_key(|(epoch, pieces)| (total(pieces), *epoch)).map(|(_, pieces)| pieces)
+        choices.min_by_key(|(rank, _)| *rank).map(|((doubt, _), pieces)| (doubt, pieces))
     }
 
-    /// Returns the sets of pieces that each make one old share.
-    fn ways<'p>(
-        &self,
-        ways: &'p Ways<'a>,
-        doubt: &dyn Fn(&Offered<'_>) -> u64,
-    ) -> impl Iterator<Item = Vec<&'p Offered<'a>>> {
+    /// Returns the best set of pieces that makes one old share.
+    fn best_way<'p>(&self, ways: &'p Ways<'a>, doubt: Doubt<'_>) -> Option<Choice<'p, 'a>> {
         let papers = self.recovery.plan().survey().papers();
-        let by_custodians = ways.custodians.iter().filter_map(move |(generation, pieces)| {
+        let alone = |piece: &'p Offered<'a>| Some((doubt(piece)?, vec![piece]));
+        let by_custodians = ways.custodians.iter().filter_map(|((generation, _), pieces)| {
             let k = papers.generation(generation)?.generation.threshold().as_usize();
-            let mut pieces: Vec<_> = pieces.values().collect();
-            pieces.sort_by_key(|piece| doubt(piece));
-            Some(pieces.get(..k)?.to_vec())
+            least(pieces.values().filter_map(alone).collect(), k)
         });
-        ways.disk.iter().map(|piece| vec![piece]).chain(by_custodians)
+        ways.disk.iter().filter_map(alone).chain(by_custodians).min_by_key(cost)
     }
 
     fn add(&mut self, parcel: &'a Parcel, piece: &'a Piece, to: &Reshare) {
         let (header, share) = (&parcel.body().header, &piece.share);
         // A disk may have an epoch that it did not list when the plan was written.
         let Some(source) = self.recovery.plan().survey().source(share) else { return };
-        let commitments =
-            piece.decode(to.committee.threshold()).filter(|_| piece.suite == to.suite);
-        let Some(commitments) =
-            commitments.filter(|dealt| self.is_due(parcel, piece, source, dealt))
-        else {
+        let dealt = piece.decode(to.committee.threshold()).filter(|_| piece.suite == to.suite);
+        let due = dealt.as_ref().map(|dealt| self.due(parcel, piece, source, dealt));
+        let (Some(commitments), Some(due @ [_, ..])) = (dealt, due.as_deref()) else {
             // A custodian deals what a node has sent it, which may have been no share.
             if header.custodian.is_none() {
                 self.unusable.insert((header.dealer, Unusable::NotItsShare));
@@ -160,30 +151,61 @@ impl<'a> Pool<'a> {
         };
         let epochs = self.pieces.entry((share.key.clone(), share.version)).or_default();
         let ways = epochs.entry(share.epoch).or_default().entry(share.member).or_default();
-        let offered = Offered { parcel, piece, commitments };
-        match header.custodian {
-            None => drop(ways.disk.get_or_insert(offered)),
-            Some((generation, index)) => {
-                ways.custodians.entry(generation).or_default().entry(index).or_insert(offered);
-            }
+        for polynomial in due {
+            self.count += 1;
+            let offered =
+                Offered { number: self.count, parcel, piece, commitments: commitments.clone() };
+            match header.custodian {
+                None => ways.disk.get_or_insert(offered),
+                Some((generation, index)) => (ways.custodians.entry((generation, *polynomial)))
+                    .or_default()
+                    .entry(index)
+                    .or_insert(offered),
+            };
         }
     }
 
-    /// Returns whether a piece deals the value that its dealer holds: `C_0 = Y_d` for a disk, and for a
-    /// custodian the backup's polynomial at its index.
-    fn is_due(&self, parcel: &Parcel, piece: &Piece, source: &Source, dealt: &Commitments) -> bool {
+    /// Returns the positions of the polynomials whose value at its dealer a piece deals. For a disk that
+    /// is the epoch's, `C_0 = Y_d`; for a custodian, any that the member has signed in a backup.
+    fn due(
+        &self,
+        parcel: &Parcel,
+        piece: &Piece,
+        source: &Source,
+        dealt: &Commitments,
+    ) -> Vec<usize> {
         let (header, member) = (&parcel.body().header, piece.share.member);
-        let expected = match header.custodian {
+        let expected: Vec<_> = match header.custodian {
             None => (source.public.committee.member(member))
                 .filter(|member| member.identity == header.dealer)
                 .and_then(|_| source.public.decode_commitments().ok())
-                .map(|epoch| epoch.verifying_key(member)),
+                .map(|epoch| epoch.verifying_key(member))
+                .into_iter()
+                .collect(),
             Some((generation, index)) => (self.recovery.plan().survey().papers())
                 .generation(&generation)
                 .filter(|account| account.generation.index_of(&header.dealer) == Some(index))
-                .and_then(|_| source.backed.get(&generation)?.get(&member))
-                .map(|backup| backup.verifying_key(index)),
+                .into_iter()
+                .flat_map(|_| source.polynomials(&generation, member))
+                .map(|backup| backup.verifying_key(index))
+                .collect(),
         };
-        expected == Some(dealt.constant())
+        (0..expected.len()).filter(|at| expected[*at] == dealt.constant()).collect()
     }
+}
+
+/// Rates a piece; `None` rules it out.
+type Doubt<'d> = &'d dyn Fn(&Offered<'_>) -> Option<u64>;
+/// Pieces, with the sum of their doubts.
+type Choice<'p, 'a> = (u64, Vec<&'p Offered<'a>>);
+
+fn cost((doubt, pieces): &Choice<'_, '_>) -> (u64, usize) {
+    (*doubt, pieces.len())
+}
+
+/// Joins the `count` best choices.
+fn least<'p, 'a>(mut choices: Vec<Choice<'p, 'a>>, count: usize) -> Option<Choice<'p, 'a>> {
+    choices.sort_by_key(cost);
+    let (doubts, pieces): (Vec<u64>, Vec<_>) = choices.get(..count)?.iter().cloned().unzip();
+    Some((doubts.iter().sum(), pieces.concat()))
 }

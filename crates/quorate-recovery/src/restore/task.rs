@@ -4,11 +4,11 @@ use super::{
     conductor::Ending,
     epoch,
     pool::{Offered, Pool},
+    search::{Accusers, Search},
 };
 use crate::{call::Outcome, survey::VersionId};
-use quorate_crypto::PublicKey;
 use quorate_types::{
-    Certificate, EpochPublic, Hash, KeyRecord, NodeIndex, NodeSignature, Reshare, VerifiedKey,
+    Certificate, EpochPublic, KeyRecord, NodeIndex, NodeSignature, Reshare, VerifiedKey,
     VerifiedOrder,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,13 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most attempts of a version in one run. Each has other pieces, or skips a used number.
 const MAX_ATTEMPTS: u64 = 64;
 /// The attempts after which a certified one is good enough, although a member still objects.
-const PATIENCE: u64 = 8;
+const PATIENCE: u64 = 4;
 
 /// Each member's outcome. Silence counts as a refusal.
 pub(super) type Outcomes = BTreeMap<NodeIndex, Outcome>;
-/// The nodes that have rejected any value of a dealer.
-pub(super) type Accusers = BTreeMap<PublicKey, BTreeSet<NodeIndex>>;
-type PieceId = (Hash, NodeIndex, PublicKey);
 
 pub(super) enum Stage<'a> {
     ExpectReceipts(Vec<&'a Offered<'a>>, Box<EpochPublic>),
@@ -40,8 +37,7 @@ pub(super) struct Task<'a> {
     /// The members that must take each step.
     needed: usize,
     attempts: u64,
-    rejected: BTreeMap<PieceId, BTreeSet<NodeIndex>>,
-    tried: BTreeSet<Vec<PieceId>>,
+    search: Search<'a>,
     /// The certified attempt with the most receipts.
     best: Option<Certificate>,
 }
@@ -64,11 +60,10 @@ impl<'a> Task<'a> {
             stage: Stage::Over(Ending::AwaitsDealers),
             needed: to.committee.size().saturating_sub(allow_absent).max(to.q.into()),
             attempts: 0,
-            rejected: BTreeMap::new(),
-            tried: BTreeSet::new(),
+            search: Search::new(pool, (to.name.clone(), to.version)),
             best: None,
         };
-        if let Some(stage) = task.choose(accusers).and_then(|pieces| task.attempt(pieces)) {
+        if let Some(stage) = task.attempt_other(accusers) {
             task.stage = stage;
         }
         Some(task)
@@ -133,15 +128,18 @@ impl<'a> Task<'a> {
             let Outcome::Rejects(positions) = outcome else { continue };
             for piece in positions.iter().filter_map(|at| pieces.get(usize::from(*at))) {
                 is_rejected = true;
-                self.rejected.entry(id(piece)).or_default().insert(*node);
+                self.search.reject(piece, *node);
                 accusers.entry(*piece.dealer()).or_default().insert(*node);
             }
         }
         let limit = if self.best.is_some() { PATIENCE } else { MAX_ATTEMPTS };
-        let is_new = |next: &Vec<_>| !self.tried.contains(&ids(next));
-        let other = self.choose(accusers).filter(|next| is_rejected && is_new(next));
-        let next = other.or_else(|| is_used.then(|| pieces.to_vec()));
-        let next = next.filter(|_| self.attempts < limit).and_then(|next| self.attempt(next));
+        let next = match (is_rejected, is_used) {
+            _ if self.attempts >= limit => None,
+            // A used number says nothing about the pieces, and one liar could report it for ever.
+            (_, true) if self.best.is_none() && !is_rejected => self.attempt(pieces.to_vec()),
+            (true, _) => self.attempt_other(accusers),
+            (false, _) => None,
+        };
         next.unwrap_or_else(|| match self.best.take() {
             Some(certificate) => Stage::ExpectActives(Box::new(certificate)),
             None => self.fail(outcomes, &signers),
@@ -157,24 +155,24 @@ impl<'a> Task<'a> {
         Stage::ExpectStored(Box::new(KeyRecord { order, certificate, actives }))
     }
 
-    /// Prefers the pieces that the fewest members have rejected. A rejection proves nothing, so it
-    /// rules no piece out: otherwise one lying member could rule out all.
-    fn choose(&self, accusers: &Accusers) -> Option<Vec<&'a Offered<'a>>> {
-        let count = |nodes: Option<&BTreeSet<NodeIndex>>| nodes.map_or(0, |n| n.len() as u64);
-        let doubt = |piece: &Offered<'_>| {
-            (count(self.rejected.get(&id(piece))) << 24) + count(accusers.get(piece.dealer()))
-        };
-        self.pool.choose(&self.id(), &doubt)
+    /// Begins an attempt with the next set that makes an epoch. A dealer that has seen the others'
+    /// commitments can cancel them, and then some do not.
+    fn attempt_other(&mut self, accusers: &Accusers) -> Option<Stage<'a>> {
+        loop {
+            let pieces = self.search.next(accusers)?;
+            if let Some(stage) = self.attempt(pieces) {
+                return Some(stage);
+            }
+        }
     }
 
     fn attempt(&mut self, pieces: Vec<&'a Offered<'a>>) -> Option<Stage<'a>> {
         let number = self.to.first_number + self.attempts;
-        self.attempts += 1;
-        self.tried.insert(ids(&pieces));
         let parts: Vec<_> =
             pieces.iter().map(|piece| (piece.origin(), &piece.commitments)).collect();
         let source = pieces.first()?.piece.share.epoch;
         let public = epoch::public(self.order, self.birth, number, &source, &parts)?;
+        self.attempts += 1;
         Some(Stage::ExpectReceipts(pieces, Box::new(public)))
     }
 
@@ -200,12 +198,4 @@ fn signatures(
         _ => None,
     });
     signed.filter(is_valid).collect()
-}
-
-fn id(offered: &Offered<'_>) -> PieceId {
-    (offered.piece.share.epoch, offered.piece.share.member, *offered.dealer())
-}
-
-fn ids(pieces: &[&Offered<'_>]) -> Vec<PieceId> {
-    pieces.iter().map(|piece| id(piece)).collect()
 }

@@ -40,12 +40,10 @@ impl Survey {
             for piece in &parcel.body().pieces {
                 let share = &piece.share;
                 let epochs = opened.entry((share.key.clone(), share.version)).or_default();
-                let backed = self.source(share).and_then(|source| source.backed.get(&generation));
-                let Some(known) = backed.and_then(|backed| backed.get(&share.member)) else {
-                    continue;
-                };
-                // An honest node deals one polynomial however often it is asked.
-                if known.bytes() == piece.commitments
+                let Some(source) = self.source(share) else { continue };
+                if source
+                    .polynomials(&generation, share.member)
+                    .any(|c| c.bytes() == piece.commitments)
                     && opener.open_piece(piece, account.generation.threshold()).is_some()
                 {
                     epochs.entry(share.epoch).or_default().insert(share.member);

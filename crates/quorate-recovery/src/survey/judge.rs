@@ -31,7 +31,8 @@ impl Judge {
     }
 
     pub(super) fn order(&self, order: &VerifiedOrder) -> bool {
-        order.order().action.key().is_some_and(|key| self.adopted.contains(key))
+        // Adopting a key gives nobody access to it.
+        order.order().chain().is_some_and(|c| c.key().is_some_and(|key| self.adopted.contains(key)))
             || self.any(|belief| belief.order(order))
     }
 

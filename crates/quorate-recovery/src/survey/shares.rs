@@ -63,7 +63,7 @@ impl Survey {
                 self.doubts.faulty_dealers.insert(header.dealer);
                 continue;
             };
-            source.backed.entry(header.occasion).or_default().entry(member).or_insert(commitments);
+            source.add_polynomial(header.occasion, member, commitments);
             if !has_ended || adopted.contains(&piece.share.key) {
                 source.restorable.insert(member);
             }

@@ -3,9 +3,9 @@
 use crate::parcel::epoch_id;
 use quorate_crypto::sharing::Commitments;
 use quorate_types::{
-    EpochPublic, Hash, KeyName, KeyVersion, NodeIndex, VerifiedEpoch, VerifiedKey,
+    Committee, EpochPublic, Hash, KeyName, KeyVersion, NodeIndex, VerifiedEpoch, VerifiedKey,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 /// A key and one of its versions.
 pub type VersionId = (KeyName, KeyVersion);
@@ -50,6 +50,16 @@ impl Version {
         })
     }
 
+    /// Returns the committee that a recovery repeats: the newest one, unless only epochs with a higher
+    /// threshold can be saved. Dealers do not lower theirs.
+    #[must_use]
+    pub fn committee(&self) -> &Committee {
+        let newest = &self.newest.public().committee;
+        let saved = self.sources.values().filter(|source| source.spare() >= 0);
+        let lowest = saved.map(|source| &source.public.committee).min_by_key(|c| c.threshold());
+        lowest.filter(|lowest| lowest.threshold() > newest.threshold()).unwrap_or(newest)
+    }
+
     /// Returns whether `t` shares of one epoch are on disks or in backups.
     #[must_use]
     pub fn is_recoverable(&self) -> bool {
@@ -77,13 +87,47 @@ pub struct Source {
     pub held: BTreeSet<NodeIndex>,
     /// For each generation, the members that dealt their share to it, with the commitments.
     pub backed: BTreeMap<Hash, BTreeMap<NodeIndex, Commitments>>,
+    /// Further polynomials that a member has signed for one generation. An honest node deals one, but
+    /// whoever steals its identity later must not displace that.
+    others: BTreeMap<(Hash, NodeIndex), Vec<Commitments>>,
     /// The members whose share is in the backup of a generation that has not ended.
     pub(super) restorable: BTreeSet<NodeIndex>,
 }
 
 impl Source {
     pub(super) fn new(public: EpochPublic) -> Self {
-        Self { public, held: BTreeSet::new(), backed: BTreeMap::new(), restorable: BTreeSet::new() }
+        Self {
+            public,
+            held: BTreeSet::new(),
+            backed: BTreeMap::new(),
+            others: BTreeMap::new(),
+            restorable: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn add_polynomial(
+        &mut self,
+        generation: Hash,
+        member: NodeIndex,
+        dealt: Commitments,
+    ) {
+        if self.polynomials(&generation, member).any(|known| *known == dealt) {
+            return;
+        }
+        match self.backed.entry(generation).or_default().entry(member) {
+            Entry::Vacant(first) => drop(first.insert(dealt)),
+            Entry::Occupied(_) => self.others.entry((generation, member)).or_default().push(dealt),
+        }
+    }
+
+    /// Iterates over the commitments with which a member has dealt its share to a generation.
+    pub(crate) fn polynomials(
+        &self,
+        generation: &Hash,
+        member: NodeIndex,
+    ) -> impl Iterator<Item = &Commitments> + use<'_> {
+        let first = self.backed.get(generation).and_then(|members| members.get(&member));
+        first.into_iter().chain(self.others.get(&(*generation, member)).into_iter().flatten())
     }
 
     /// Returns the epoch's `t`.
