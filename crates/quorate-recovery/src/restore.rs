@@ -4,6 +4,7 @@
 //! they have dealt. A share that comes from custodians is redistributed twice: `k` parts make a
 //! dealing of one old share, and `t` such dealings make the new polynomial.
 
+mod choice;
 mod conductor;
 mod delivery;
 mod epoch;

@@ -4,14 +4,15 @@
 
 use super::{
     Delivery, Pool,
-    task::{Accusers, Outcomes, Stage, Task},
+    choice::Accusers,
+    task::{Outcomes, Stage, Task},
 };
 use crate::{
     call::{Activation, Call, MAX_ITEMS, Outcome, Reply, Retirement},
     survey::VersionId,
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{Hash, KeyName, KeyRecord, NodeIndex, VerifiedOrder};
+use quorate_types::{Format, Hash, KeyName, KeyRecord, NodeIndex, VerifiedOrder};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The bytes that a batch may take in one call, which has at most 1 MiB.
@@ -144,9 +145,11 @@ impl<'a> Conductor<'a> {
             let mut bytes = 0;
             while let Some((order, rest)) = self.waiting.split_first()
                 && self.batch.len() < MAX_ITEMS
-                && (bytes == 0 || bytes + weight(order) <= CALL_BYTES)
             {
-                bytes += weight(order);
+                bytes += weight(self.pool, order);
+                if bytes > CALL_BYTES && !self.batch.is_empty() {
+                    break;
+                }
                 self.batch.extend(Task::begin(self.pool, order, self.allow_absent, &self.accusers));
                 self.waiting = rest;
             }
@@ -197,9 +200,12 @@ fn add_item(call: &mut Call, task: &Task<'_>, node: NodeIndex, hold: Hash) {
     }
 }
 
-/// Estimates an item's bytes from above: two records, or one with the parts of sixteen custodians.
-fn weight(order: &VerifiedOrder) -> usize {
+/// Estimates an item's bytes from above: the birth certificate, whose order may have many grants, the
+/// move's record, and the parts of sixteen custodians.
+fn weight(pool: &Pool<'_>, order: &VerifiedOrder) -> usize {
     let Some(to) = order.reshare() else { return 0 };
+    let version = pool.recovery.plan().survey().versions().get(&(to.name.clone(), to.version));
+    let birth = version.map_or(0, |version| version.birth().record().to_bytes().len());
     let (n, t) = (to.committee.size(), to.committee.threshold().as_usize());
-    2 * (1024 + 256 * n) + 16 * t * (33 * t + 64)
+    birth + order.signed().to_bytes().len() + 1024 + 256 * n + 16 * t * (33 * t + 64)
 }

@@ -1,28 +1,25 @@
 //! One version's way through a recovery: attempts until one is certified, then its activation.
 
 use super::{
+    choice::{Accusers, Chooser},
     conductor::Ending,
     epoch,
     pool::{Offered, Pool},
 };
 use crate::{call::Outcome, survey::VersionId};
-use quorate_crypto::PublicKey;
 use quorate_types::{
-    Certificate, EpochPublic, Hash, KeyRecord, NodeIndex, NodeSignature, Reshare, VerifiedKey,
-    VerifiedOrder,
+    Certificate, EpochPublic, KeyRecord, NodeIndex, NodeSignature, Reshare, VerifiedKey,
+    VerifiedOrder, order::NUMBERS_PER_ORDER,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most attempts of a version in one run. Each has other pieces, or skips a used number.
+/// The most attempts of a version in one run. Numbers that earlier runs have used do not count.
 const MAX_ATTEMPTS: u64 = 64;
 /// The attempts after which a certified one is good enough, although a member still objects.
 const PATIENCE: u64 = 8;
 
 /// Each member's outcome. Silence counts as a refusal.
 pub(super) type Outcomes = BTreeMap<NodeIndex, Outcome>;
-/// The nodes that have rejected any value of a dealer.
-pub(super) type Accusers = BTreeMap<PublicKey, BTreeSet<NodeIndex>>;
-type PieceId = (Hash, NodeIndex, PublicKey);
 
 pub(super) enum Stage<'a> {
     ExpectReceipts(Vec<&'a Offered<'a>>, Box<EpochPublic>),
@@ -40,8 +37,9 @@ pub(super) struct Task<'a> {
     /// The members that must take each step.
     needed: usize,
     attempts: u64,
-    rejected: BTreeMap<PieceId, BTreeSet<NodeIndex>>,
-    tried: BTreeSet<Vec<PieceId>>,
+    /// The epoch numbers that this run has passed: one for each attempt, and those that it skipped.
+    numbers: u64,
+    chooser: Chooser<'a>,
     /// The certified attempt with the most receipts.
     best: Option<Certificate>,
 }
@@ -64,11 +62,11 @@ impl<'a> Task<'a> {
             stage: Stage::Over(Ending::AwaitsDealers),
             needed: to.committee.size().saturating_sub(allow_absent).max(to.q.into()),
             attempts: 0,
-            rejected: BTreeMap::new(),
-            tried: BTreeSet::new(),
+            numbers: 0,
+            chooser: Chooser::new(pool, (to.name.clone(), to.version)),
             best: None,
         };
-        if let Some(stage) = task.choose(accusers).and_then(|pieces| task.attempt(pieces)) {
+        if let Some(stage) = task.attempt_other(accusers) {
             task.stage = stage;
         }
         Some(task)
@@ -127,21 +125,7 @@ impl<'a> Task<'a> {
         if receipts.len() > most {
             self.best = Some(Certificate { public, receipts });
         }
-        let (mut is_rejected, mut is_used) = (false, false);
-        for (node, outcome) in outcomes {
-            is_used |= *outcome == Outcome::Used;
-            let Outcome::Rejects(positions) = outcome else { continue };
-            for piece in positions.iter().filter_map(|at| pieces.get(usize::from(*at))) {
-                is_rejected = true;
-                self.rejected.entry(id(piece)).or_default().insert(*node);
-                accusers.entry(*piece.dealer()).or_default().insert(*node);
-            }
-        }
-        let limit = if self.best.is_some() { PATIENCE } else { MAX_ATTEMPTS };
-        let is_new = |next: &Vec<_>| !self.tried.contains(&ids(next));
-        let other = self.choose(accusers).filter(|next| is_rejected && is_new(next));
-        let next = other.or_else(|| is_used.then(|| pieces.to_vec()));
-        let next = next.filter(|_| self.attempts < limit).and_then(|next| self.attempt(next));
+        let next = self.next_attempt(pieces, outcomes, accusers);
         next.unwrap_or_else(|| match self.best.take() {
             Some(certificate) => Stage::ExpectActives(Box::new(certificate)),
             None => self.fail(outcomes, &signers),
@@ -157,24 +141,51 @@ impl<'a> Task<'a> {
         Stage::ExpectStored(Box::new(KeyRecord { order, certificate, actives }))
     }
 
-    /// Prefers the pieces that the fewest members have rejected. A rejection proves nothing, so it
-    /// rules no piece out: otherwise one lying member could rule out all.
-    fn choose(&self, accusers: &Accusers) -> Option<Vec<&'a Offered<'a>>> {
-        let count = |nodes: Option<&BTreeSet<NodeIndex>>| nodes.map_or(0, |n| n.len() as u64);
-        let doubt = |piece: &Offered<'_>| {
-            (count(self.rejected.get(&id(piece))) << 24) + count(accusers.get(piece.dealer()))
-        };
-        self.pool.choose(&self.id(), &doubt)
+    /// Begins another attempt if a member objects, and one may help.
+    fn next_attempt(
+        &mut self,
+        pieces: &[&'a Offered<'a>],
+        outcomes: &Outcomes,
+        accusers: &mut Accusers,
+    ) -> Option<Stage<'a>> {
+        let used = outcomes.values().filter(|outcome| **outcome == Outcome::Used).count();
+        // One of `t` members is honest, so an earlier run has used the number. If that counted as an
+        // attempt, a run that a liar drove to its limit would make every later run fail.
+        if used >= self.to.committee.threshold().as_usize() {
+            return self.attempt(pieces.to_vec());
+        }
+        self.attempts += 1;
+        let is_rejected = self.chooser.take(pieces, outcomes, accusers);
+        if self.attempts >= if self.best.is_some() { PATIENCE } else { MAX_ATTEMPTS } {
+            return None;
+        }
+        let other = if is_rejected { self.attempt_other(accusers) } else { None };
+        other.or_else(|| if used > 0 { self.attempt(pieces.to_vec()) } else { None })
     }
 
+    /// Begins an attempt with pieces that were not tried together.
+    fn attempt_other(&mut self, accusers: &Accusers) -> Option<Stage<'a>> {
+        for _ in 0..MAX_ATTEMPTS {
+            let pieces = self.chooser.choose(accusers)?;
+            match self.attempt(pieces.clone()) {
+                Some(stage) => return Some(stage),
+                None => self.chooser.distrust(&pieces),
+            }
+        }
+        None
+    }
+
+    /// Returns `None` if the order has no number left, or if a coefficient of the pieces cancels out.
     fn attempt(&mut self, pieces: Vec<&'a Offered<'a>>) -> Option<Stage<'a>> {
-        let number = self.to.first_number + self.attempts;
-        self.attempts += 1;
-        self.tried.insert(ids(&pieces));
+        if self.numbers >= NUMBERS_PER_ORDER {
+            return None;
+        }
+        let number = self.to.first_number + self.numbers;
         let parts: Vec<_> =
             pieces.iter().map(|piece| (piece.origin(), &piece.commitments)).collect();
         let source = pieces.first()?.piece.share.epoch;
         let public = epoch::public(self.order, self.birth, number, &source, &parts)?;
+        self.numbers += 1;
         Some(Stage::ExpectReceipts(pieces, Box::new(public)))
     }
 
@@ -200,12 +211,4 @@ fn signatures(
         _ => None,
     });
     signed.filter(is_valid).collect()
-}
-
-fn id(offered: &Offered<'_>) -> PieceId {
-    (offered.piece.share.epoch, offered.piece.share.member, *offered.dealer())
-}
-
-fn ids(pieces: &[&Offered<'_>]) -> Vec<PieceId> {
-    pieces.iter().map(|piece| id(piece)).collect()
 }
