@@ -186,7 +186,10 @@ impl Plan {
             return Err(stale());
         }
         let plan = Self::derive(cluster, file, choices)?;
-        if plan.draft() == draft { Ok(plan) } else { Err(PlanError::Differs) }
+        // Dealers take the moves from the file, and would refuse others after everybody has signed.
+        let listed = orders::digest(&file.all().collect::<Vec<Order>>());
+        let is_same = plan.draft() == draft && listed == orders::digest(&plan.moves);
+        if is_same { Ok(plan) } else { Err(PlanError::Differs) }
     }
 
     /// Returns the verified sources.

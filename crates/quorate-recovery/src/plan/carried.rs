@@ -1,8 +1,8 @@
 //! Selects the earlier orders that the new nodes take over.
 
 use crate::survey::Survey;
-use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, RotateKey, VerifiedOrder};
-use std::collections::BTreeMap;
+use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, RotateKey, VerifiedOrder, fork};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The end of a key's chain, which the recovery's orders continue.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(super) fn select<'a>(
     saved: impl Iterator<Item = &'a KeyName>,
 ) -> (Vec<&'a VerifiedOrder>, BTreeMap<&'a KeyName, Head>) {
     let general = || survey.orders().filter(|order| order.order().action.key().is_none());
-    let policy: Vec<_> = general().filter(|order| order.order().chain().is_some()).collect();
+    let policy = members(&general().collect::<Vec<_>>(), &ChainId::Policy);
     let mut chained = longest_chain(&policy);
     let mut others: Vec<_> = general().filter(|order| is_unchained(order)).collect();
     let mut heads = BTreeMap::new();
@@ -50,16 +50,15 @@ fn is_unchained(order: &VerifiedOrder) -> bool {
 /// Returns a key's two chains if they are whole. Otherwise the new nodes begin the key's chain with the
 /// recovery's own order, like any node that joins a committee.
 fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
-    let of = |chain: ChainId| -> Vec<_> {
-        survey.orders_of(key).filter(|o| o.order().chain().as_ref() == Some(&chain)).collect()
-    };
+    let orders: Vec<_> = survey.orders_of(key).collect();
+    let of = |chain: ChainId| members(&orders, &chain);
     let (own, schedules) = (of(ChainId::Key(key.clone())), of(ChainId::Rotation(key.clone())));
     let (whole, schedule) = (longest_chain(&own), longest_chain(&schedules));
     let versions = survey.versions().range((key.clone(), KeyVersion::FIRST)..);
     let born = versions.take_while(|((name, _), _)| name == key).map(|((_, version), _)| *version);
     let stated = own.iter().filter_map(|order| Some(order.terms()?.newest));
     let Some(newest) = born.chain(stated).max() else { return (Vec::new(), None) };
-    let last_number = own.iter().filter_map(|o| Some(*o.terms()?.numbers().end())).max();
+    let last_number = orders.iter().filter_map(|o| Some(*o.terms()?.numbers().end())).max();
 
     let ordered = whole.last().and_then(|head| head.terms()).map_or(0, |terms| terms.newest.get());
     let scheduled = schedule.last().and_then(|head| head.rotation()).map_or(0, RotateKey::last);
@@ -68,6 +67,18 @@ fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>,
     let order = head.map(VerifiedOrder::hash).unwrap_or_default();
     let chains = if is_whole { interleave(&whole, &schedule) } else { Vec::new() };
     (chains, Some(Head { order, newest, last_number: last_number.unwrap_or(0) }))
+}
+
+/// Returns the orders of one chain, without the branches that operators have dropped at a fork.
+fn members<'a>(orders: &[&'a VerifiedOrder], chain: &ChainId) -> Vec<&'a VerifiedOrder> {
+    let fallen = match orders.iter().any(|order| order.resolves().is_some()) {
+        true => fork::fallen(&orders.iter().copied().cloned().collect::<Vec<_>>()),
+        false => BTreeSet::new(),
+    };
+    let is_member = |order: &&VerifiedOrder| {
+        order.order().chain().as_ref() == Some(chain) && !fallen.contains(&order.hash())
+    };
+    orders.iter().copied().filter(is_member).collect()
 }
 
 /// Returns the longest sequence from a first order on in which each names the one before it.
