@@ -28,8 +28,13 @@ const TABLE: &[Row] = &[
     Row { crate_name: "quorate-crypto", may: &[], never: &["quorate-*", "tokio", "tonic", "sled"] },
     Row { crate_name: "quorate-types", may: &["quorate-crypto"], never: IMPURE },
     Row {
-        crate_name: "quorate-ceremony",
+        crate_name: "quorate-recovery",
         may: &["quorate-types", "quorate-crypto"],
+        never: IMPURE,
+    },
+    Row {
+        crate_name: "quorate-ceremony",
+        may: &["quorate-recovery", "quorate-types", "quorate-crypto"],
         never: IMPURE,
     },
     // Leaves are bytes: the log does not know what it logs.
@@ -67,6 +72,7 @@ const TABLE: &[Row] = &[
         crate_name: "quorate-quorum",
         may: &[
             "quorate-host",
+            "quorate-recovery",
             "quorate-witness",
             "quorate-audit",
             "quorate-rpc",
@@ -79,6 +85,7 @@ const TABLE: &[Row] = &[
         crate_name: "quorate-node",
         may: &[
             "quorate-commit",
+            "quorate-recovery",
             "quorate-witness",
             "quorate-rpc",
             "quorate-store",
@@ -95,6 +102,7 @@ const TABLE: &[Row] = &[
         crate_name: "quorate-coordinator",
         may: &[
             "quorate-commit",
+            "quorate-recovery",
             "quorate-witness",
             "quorate-quorum",
             "quorate-rpc",
@@ -109,6 +117,7 @@ const TABLE: &[Row] = &[
     Row {
         crate_name: "quorate-client",
         may: &[
+            "quorate-recovery",
             "quorate-witness",
             "quorate-quorum",
             "quorate-rpc",

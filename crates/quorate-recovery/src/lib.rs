@@ -3,7 +3,8 @@
 //!
 //! In a *backup*, nodes deal their shares to custodians. In a *recovery*, old disks and custodians
 //! deal what they have to nodes with new identities. Both travel as [`Parcel`]s in files, and nobody
-//! holds a key on the way. The crate is pure: time and randomness are arguments.
+//! holds a key on the way. The crate is pure: time and randomness are arguments. Its formats are
+//! stable and its Rust items are not; programs use the SDK.
 //!
 //! | step | who | type |
 //! | --- | --- | --- |
@@ -24,27 +25,47 @@ mod plan;
 mod remains;
 mod restore;
 mod survey;
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod volume;
 
+/// Not a stable interface.
+#[doc(hidden)]
 pub use authored::{Authored, identifier};
+/// Not a stable interface.
+#[doc(hidden)]
 pub use backup::{
     BackupOrder, Coverage, Custodian, CustodianCard, Finding, Generation, GenerationAccount,
     MAX_CUSTODIANS, Note, Paper, Papers, Pattern, Seed, SignedNote,
 };
+/// Not a stable interface.
+#[doc(hidden)]
 pub use call::{
     Activation, Call, Finish, MAX_FETCHED, MAX_ITEMS, MAX_PAPERS, Outcome, Register, Reply,
     Retirement,
 };
+/// Not a stable interface.
+#[doc(hidden)]
 pub use decree::{Decree, DecreeError, Decreed, RecoveryOrder, SignedDecree, VerifiedDecree};
+/// Not a stable interface.
+#[doc(hidden)]
 pub use parcel::{
     Addressed, Contents, Header, MAX_PIECES, Parcel, Piece, Share, ShareId, epoch_id,
 };
+/// Not a stable interface.
+#[doc(hidden)]
 pub use plan::{
     Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
     SignedBerth, hold_of, is_move,
 };
+/// Not a stable interface.
+#[doc(hidden)]
 pub use remains::{Disk, Inventory, MAX_LISTED, Remains, SealPart, SignedInventory};
+/// Not a stable interface.
+#[doc(hidden)]
 pub use restore::{
     Conductor, Delivery, Ending, Item, Opened, Pool, Refusal, Report, Suspect, Unusable,
 };
+/// Not a stable interface.
+#[doc(hidden)]
 pub use survey::{Check, Doubts, Source, Survey, Version, VersionId};
