@@ -1,0 +1,14 @@
+//! Backups and recoveries from end to end, with a trusted dealer for the past and model nodes.
+
+#![allow(clippy::unwrap_used)] // clippy.toml spares test functions, not their fixtures
+
+mod backups;
+mod formats;
+mod history;
+mod liars;
+mod nodes;
+mod parcels;
+mod plans;
+mod runs;
+mod secrecy;
+mod world;
