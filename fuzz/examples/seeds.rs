@@ -7,7 +7,7 @@ use std::{fs, io, path::Path};
 fn main() -> io::Result<()> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut formats = Vec::new();
-    for of in ["types", "ceremony"] {
+    for of in ["types", "ceremony", "recovery"] {
         let snapshots = here.join(format!("../crates/quorate-{of}/tests/snapshots"));
         for entry in fs::read_dir(snapshots)? {
             formats.push(bytes(&fs::read_to_string(entry?.path())?)?);

@@ -45,3 +45,19 @@ impl Part for EarlyPermit {
 impl Format for EarlyPermit {
     const KIND: &'static str = "QSEP";
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::Hash;
+
+    #[test]
+    fn a_permit_has_its_pinned_bytes() {
+        let epoch = EpochName { number: 2, bundle: Hash([0xb0; 32]) };
+        let permit = EarlyPermit { epoch, at: Millis(3) };
+        let pinned: [&[u8]; 4] =
+            [b"QSEP\0\x01", &2u64.to_be_bytes(), &[0xb0; 32], &3u64.to_be_bytes()];
+        assert_eq!(permit.to_bytes(), pinned.concat());
+        assert_eq!(EarlyPermit::from_bytes(&pinned.concat()), Ok(permit));
+    }
+}

@@ -7,6 +7,7 @@ use quorate_types::{
     custody::{KeyView, challenge, digest},
     share_age::{AgeQuery, AgeReport, DatedShare},
     share_proof::{Presence, ShareId, ShareQuery, ShareReport},
+    share_repair::{LossEvidence, MendRequest},
     *,
 };
 
@@ -91,11 +92,14 @@ fn custody_formats_are_pinned() {
     );
     pinned_format(
         "share-query-list",
-        &ShareQuery::List { nonce: NONCE, only: None, after: Some(share) },
+        &ShareQuery::List { nonce: NONCE, only: None, after: Some(share.clone()) },
     );
     let shares = vec![Presence::Held, Presence::Missing, Presence::Deleted];
     let proofs = [[1; 64], [2; 64]].map(KnowledgeProof);
-    pinned_format("share-report-proved", &attest(1, b"?", ShareReport::Proved { shares, proofs }));
+    let report = attest(1, b"?", ShareReport::Proved { shares, proofs });
+    pinned_format("share-report-proved", &report);
+    pinned_format("mend-request", &MendRequest { nonce: NONCE });
+    pinned_format("loss-evidence", &LossEvidence { nonce: NONCE, share, report });
     let listed = ShareReport::Listed { records: vec![record(&cluster())], has_more: true };
     pinned_format("share-report-listed", &attest(1, b"?", listed));
 }
