@@ -5,7 +5,7 @@
 //! of its pieces (Lawler 1972), so every set comes up in the end.
 
 use super::pool::{Offered, Pool};
-use crate::survey::VersionId;
+use crate::{call::Outcome, survey::VersionId};
 use quorate_crypto::PublicKey;
 use quorate_types::NodeIndex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,8 +32,23 @@ impl<'a> Search<'a> {
         Self { pool, version, open: [BTreeSet::new()].into(), visits: 0, tried, rejected }
     }
 
-    pub(super) fn reject(&mut self, piece: &Offered<'_>, by: NodeIndex) {
-        self.rejected.entry(piece.number).or_default().insert(by);
+    /// Notes the members' outcomes of an attempt, and returns whether any rejects a piece.
+    pub(super) fn take(
+        &mut self,
+        pieces: &[&Offered<'_>],
+        outcomes: &BTreeMap<NodeIndex, Outcome>,
+        accusers: &mut Accusers,
+    ) -> bool {
+        let mut is_rejected = false;
+        for (node, outcome) in outcomes {
+            let Outcome::Rejects(positions) = outcome else { continue };
+            for piece in positions.iter().filter_map(|at| pieces.get(usize::from(*at))) {
+                is_rejected = true;
+                self.rejected.entry(piece.number).or_default().insert(*node);
+                accusers.entry(*piece.dealer()).or_default().insert(*node);
+            }
+        }
+        is_rejected
     }
 
     /// Returns the untried set that the fewest members have rejected. Among equals it prefers the

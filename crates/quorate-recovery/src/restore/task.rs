@@ -1,19 +1,19 @@
 //! One version's way through a recovery: attempts until one is certified, then its activation.
 
 use super::{
+    search::{Accusers, Search},
     conductor::Ending,
     epoch,
     pool::{Offered, Pool},
-    search::{Accusers, Search},
 };
 use crate::{call::Outcome, survey::VersionId};
 use quorate_types::{
     Certificate, EpochPublic, KeyRecord, NodeIndex, NodeSignature, Reshare, VerifiedKey,
-    VerifiedOrder,
+    VerifiedOrder, order::NUMBERS_PER_ORDER,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most attempts of a version in one run. Each has other pieces, or skips a used number.
+/// The most attempts of a version in one run. Numbers that earlier runs have used do not count.
 const MAX_ATTEMPTS: u64 = 64;
 /// The attempts after which a certified one is good enough, although a member still objects.
 const PATIENCE: u64 = 4;
@@ -37,6 +37,8 @@ pub(super) struct Task<'a> {
     /// The members that must take each step.
     needed: usize,
     attempts: u64,
+    /// The epoch numbers that this run has passed: one for each attempt, and those that it skipped.
+    numbers: u64,
     search: Search<'a>,
     /// The certified attempt with the most receipts.
     best: Option<Certificate>,
@@ -60,6 +62,7 @@ impl<'a> Task<'a> {
             stage: Stage::Over(Ending::AwaitsDealers),
             needed: to.committee.size().saturating_sub(allow_absent).max(to.q.into()),
             attempts: 0,
+            numbers: 0,
             search: Search::new(pool, (to.name.clone(), to.version)),
             best: None,
         };
@@ -122,24 +125,7 @@ impl<'a> Task<'a> {
         if receipts.len() > most {
             self.best = Some(Certificate { public, receipts });
         }
-        let (mut is_rejected, mut is_used) = (false, false);
-        for (node, outcome) in outcomes {
-            is_used |= *outcome == Outcome::Used;
-            let Outcome::Rejects(positions) = outcome else { continue };
-            for piece in positions.iter().filter_map(|at| pieces.get(usize::from(*at))) {
-                is_rejected = true;
-                self.search.reject(piece, *node);
-                accusers.entry(*piece.dealer()).or_default().insert(*node);
-            }
-        }
-        let limit = if self.best.is_some() { PATIENCE } else { MAX_ATTEMPTS };
-        let next = match (is_rejected, is_used) {
-            _ if self.attempts >= limit => None,
-            // A used number says nothing about the pieces, and one liar could report it for ever.
-            (_, true) if self.best.is_none() && !is_rejected => self.attempt(pieces.to_vec()),
-            (true, _) => self.attempt_other(accusers),
-            (false, _) => None,
-        };
+        let next = self.next_attempt(pieces, outcomes, accusers);
         next.unwrap_or_else(|| match self.best.take() {
             Some(certificate) => Stage::ExpectActives(Box::new(certificate)),
             None => self.fail(outcomes, &signers),
@@ -155,6 +141,28 @@ impl<'a> Task<'a> {
         Stage::ExpectStored(Box::new(KeyRecord { order, certificate, actives }))
     }
 
+    /// Begins another attempt if a member objects, and one may help.
+    fn next_attempt(
+        &mut self,
+        pieces: &[&'a Offered<'a>],
+        outcomes: &Outcomes,
+        accusers: &mut Accusers,
+    ) -> Option<Stage<'a>> {
+        let used = outcomes.values().filter(|outcome| **outcome == Outcome::Used).count();
+        // One of `t` members is honest, so an earlier run has used the number. If that counted as an
+        // attempt, a run that a liar drove to its limit would make every later run fail.
+        if used >= self.to.committee.threshold().as_usize() {
+            return self.attempt(pieces.to_vec());
+        }
+        self.attempts += 1;
+        let is_rejected = self.search.take(pieces, outcomes, accusers);
+        if self.attempts >= if self.best.is_some() { PATIENCE } else { MAX_ATTEMPTS } {
+            return None;
+        }
+        let other = if is_rejected { self.attempt_other(accusers) } else { None };
+        other.or_else(|| if used > 0 { self.attempt(pieces.to_vec()) } else { None })
+    }
+
     /// Begins an attempt with the next set that makes an epoch. A dealer that has seen the others'
     /// commitments can cancel them, and then some do not.
     fn attempt_other(&mut self, accusers: &Accusers) -> Option<Stage<'a>> {
@@ -166,13 +174,17 @@ impl<'a> Task<'a> {
         }
     }
 
+    /// Returns `None` if the order has no number left, or if a coefficient of the pieces cancels out.
     fn attempt(&mut self, pieces: Vec<&'a Offered<'a>>) -> Option<Stage<'a>> {
-        let number = self.to.first_number + self.attempts;
+        if self.numbers >= NUMBERS_PER_ORDER {
+            return None;
+        }
+        let number = self.to.first_number + self.numbers;
         let parts: Vec<_> =
             pieces.iter().map(|piece| (piece.origin(), &piece.commitments)).collect();
         let source = pieces.first()?.piece.share.epoch;
         let public = epoch::public(self.order, self.birth, number, &source, &parts)?;
-        self.attempts += 1;
+        self.numbers += 1;
         Some(Stage::ExpectReceipts(pieces, Box::new(public)))
     }
 
