@@ -111,13 +111,10 @@ fn restored_backup_names_the_pin() {
     assert_has(&all, "pin is ahead of the nodes");
     assert!(!status.contains("KEY LOST") && !all.contains("KEY LOST"), "{status}{all}");
     for advice in [status, ends(&cluster.decrypt(&sealed), NO_QUORUM), stderr(&sign(&cluster))] {
-        let file = advice.split_once("the pin is the cause: remove ");
-        let file = file.and_then(|(_, rest)| rest.split_once(" and start again"));
-        fs::remove_file(file.unwrap_or_else(|| panic!("{advice}")).0).expect("the pin exists");
+        assert_has(&advice, "is pinned here");
+        assert_has(&advice, "`quorate recovery plan` (docs/recovery.md)");
+        assert!(!advice.contains("pins/"), "{advice}");
     }
-    assert_eq!(ok(&cluster.decrypt(&sealed)).as_bytes(), PLAINTEXT);
-    assert!(sign(&cluster).status.success());
-    ok(&operator(&cluster, "share status demo --check"));
 }
 
 #[test]

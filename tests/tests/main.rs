@@ -51,6 +51,7 @@ mod running;
 mod scale;
 mod schedules;
 mod sign;
+mod strangers;
 mod transfer;
 mod unborn;
 mod upgrade;

@@ -201,9 +201,12 @@ impl Context {
 /// Starts a coordinator in this process and connects the operator to it.
 fn direct(home: &Home, passphrase: Option<&[u8]>) -> Result<Operator, Failure> {
     let identity = home.identity(passphrase).map_err(|e| Failure::from(Error::from(e)))?;
-    let cluster = home.cluster().clone();
+    let scout = Client::builder().home(home.dir()).identity(identity.clone()).direct().build()?;
     let key = identity.public();
     let started = async {
+        // With a roster from before a recovery, the coordinator could authenticate no node.
+        scout.follow_strangers().await;
+        let cluster = scout.cluster().as_ref().clone();
         let conducts = cluster.roster().is_operator(&key);
         let coordinator = Coordinator::start_direct(cluster, &identity).await?;
         // Only an operator may deliver the sightings that end a quarantine.

@@ -6,6 +6,7 @@ mod import;
 pub(crate) mod kind;
 mod pin;
 pub(crate) mod refusal;
+mod replaced;
 
 pub use self::{ciphertext::CiphertextError, home::HomeError, import::ImportError, pin::PinError};
 
@@ -285,7 +286,8 @@ impl Error {
             0 | 1 => format!("{party}, the only coordinator that was asked"),
             n => format!("none of {n} coordinators answers"),
         };
-        let message = format!("{}; {WITHOUT_COORDINATOR}", fault.message);
+        let message =
+            format!("{}; {WITHOUT_COORDINATOR}. {}", fault.message, replaced::ROSTER_ADVICE);
         Self::Party { party, fault: Fault { message, ..fault } }
     }
 

@@ -143,6 +143,25 @@ impl Operator {
     where
         F: Future<Output = Result<T, Error>>,
     {
+        let known = self.cluster();
+        let result = match self.ask_parties_once(&mut ask).await {
+            Err(error) if self.were_replaced(&known, &error).await => {
+                self.ask_parties_once(ask).await
+            }
+            other => other,
+        };
+        result.map_err(|error| self.explain_outage(error))
+    }
+
+    /// Returns whether strangers have answered, and a newer roster names them.
+    async fn were_replaced(&self, known: &Cluster, error: &Error) -> bool {
+        error.met_stranger() && self.client.0.find_parties(known, error).await
+    }
+
+    async fn ask_parties_once<T, F>(&self, mut ask: impl FnMut(OrdersApi) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         let links = self.links();
         let detour = &links.detour;
         let ask = |(position, party)| {
@@ -150,20 +169,26 @@ impl Operator {
             async move { asked.await.inspect(|_| detour.note_success(position)) }
         };
         let parties = detour.in_turn(&links.orders);
-        first_success(parties, |_| true, ask).await.map_err(|error| self.explain_outage(error))
+        first_success(parties, |_| true, ask).await
     }
 
     /// Asks the coordinators of the newest roster in turn, until one succeeds.
     async fn ask_coordinators<T, F>(
         &self,
-        ask: impl FnMut(Arc<CoordinatorTransport>) -> F,
+        mut ask: impl FnMut(Arc<CoordinatorTransport>) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         self.try_newer_roster().await;
-        let coordinators = self.links().coordinators.clone();
-        first_success(coordinators, |_| true, ask).await.map_err(|error| self.explain_outage(error))
+        let (known, coordinators) = (self.cluster(), || self.links().coordinators.clone());
+        let result = match first_success(coordinators(), |_| true, &mut ask).await {
+            Err(error) if self.were_replaced(&known, &error).await => {
+                first_success(coordinators(), |_| true, ask).await
+            }
+            other => other,
+        };
+        result.map_err(|error| self.explain_outage(error))
     }
 
     /// Adopts the newest roster, if this operator has not asked for it yet.

@@ -105,16 +105,23 @@ impl Client {
     /// Performs `work` like [`Client::work`], without waiting in the client's queue.
     pub(crate) async fn work_now<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
         let known = self.cluster();
-        match self.work_through_any(key, work).await {
+        let result = match self.work_through_any(key, work).await {
             // A search would delay the refusal, and add connections to the overload.
             Err(Failed::Error(error))
                 if error.overload_pause().is_some() && self.0.queue.was_served_lately() =>
             {
-                Err(error.into())
+                return Err(error.into());
             }
-            // Operators may have replaced every coordinator since this process started.
-            Err(Failed::Error(Error::Party { .. })) if self.0.find_coordinators(&known).await => {
+            // Operators may have replaced every party since this process started.
+            Err(Failed::Error(error)) if self.0.find_parties(&known, &error).await => {
                 self.work_through_any(key, work).await
+            }
+            other => other,
+        };
+        match result {
+            // Nobody is at fault for not serving a version that a recovery has lost.
+            Err(Failed::Error(_)) if self.is_void(key) => {
+                Err(Error::void_version(key.name(), key.version()).into())
             }
             other => other,
         }
@@ -159,17 +166,35 @@ impl Client {
             };
             // The nodes' replies are only a hint. A verified record must prove the new epoch.
             let newer = match self.0.moved_key(transport, &key).await {
-                Ok(newer) => newer,
+                Ok(newer) if newer.public().epoch != key.public().epoch => newer,
+                // Under the newer roster, the replies of new nodes accuse nobody.
+                _ if self.has_missed_roster(transport, &cluster, &error).await => continue,
+                // The hint was false or the record is withheld. Repeating the work would not help.
+                Ok(_) => return Err(Failed::Moved(self.explain_pin(transport, &key, error).await)),
                 Err(fault) => return Err(Failed::Moved(more_informative(error, fault))),
             };
-            // The hint was false or the record is withheld. Repeating the work would not help.
-            if newer.public().epoch == key.public().epoch {
-                return Err(Failed::Moved(self.explain_pin(transport, &key, error).await));
+            // A void version was created again. A ciphertext shows which key it is under, but a
+            // signature or a derived secret would silently be another key's.
+            let is_checked = matches!(work.operation(), Operation::Decrypt | Operation::Wrap);
+            if newer.public_key() != key.public_key() && !is_checked {
+                return Err(Error::void_version(key.name(), key.version()).into());
             }
             tracing::debug!(epoch = newer.public().epoch.number, "the shares have moved");
             key = newer;
         }
         Err(Error::Invalid(kind::SHARES_KEEP_MOVING.into()).into())
+    }
+
+    /// Returns whether `error` accuses somebody by a roster whose nodes have changed since.
+    async fn has_missed_roster(
+        &self,
+        transport: &dyn Transport,
+        known: &Cluster,
+        error: &Error,
+    ) -> bool {
+        matches!(error, Error::Verification { .. })
+            && self.0.refresh_roster_from(transport).await.is_ok()
+            && self.cluster().roster().nodes != known.roster().nodes
     }
 }
 

@@ -73,9 +73,9 @@ pub(crate) const SHARE_PROOF_TIMEOUT: Duration = Duration::from_secs(50);
 /// The longest time for which a data key may be cached, and so escape a revocation.
 pub(crate) const MAX_DATA_KEY_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
-// The search for new coordinators, after all known ones have failed.
+// The search for new parties, after all known ones have failed.
 
-/// The limit for asking the nodes for a newer roster. It delays the error of an offline client.
+/// The limit for asking all known addresses for a newer roster. It delays the error of an offline client.
 pub(crate) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The least time between two searches, so that an outage does not double the clients' calls.

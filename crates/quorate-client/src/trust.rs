@@ -5,6 +5,7 @@ pub(crate) mod access;
 mod ahead;
 mod belief;
 pub(crate) mod key_state;
+mod recovered;
 pub(crate) mod state;
 
 use crate::{
@@ -95,30 +96,13 @@ impl Inner {
     ) -> BoxFuture<'a, Result<Key, Error>> {
         Box::pin(async move {
             self.ask_roster_once().await?;
-            let known = self.cluster();
-            match self.fetch_key_from_any(name, version, fresh).await {
-                // A process that only encrypts has no other chance to find new coordinators, and with
-                // them new versions of its keys.
-                Err(error) if error.is_outage() && self.find_coordinators(&known).await => {
-                    self.fetch_key_from_any(name, version, fresh).await
-                }
-                other => other,
-            }
+            self.ask_routes(|route| async move {
+                let key = self.fetch_key_from(route.transport(), name, version, fresh).await?;
+                self.routes.prefer(&route);
+                Ok(key)
+            })
+            .await
         })
-    }
-
-    async fn fetch_key_from_any(
-        &self,
-        name: &KeyName,
-        version: Option<KeyVersion>,
-        fresh: bool,
-    ) -> Result<Key, Error> {
-        self.ask_routes(|route| async move {
-            let key = self.fetch_key_from(route.transport(), name, version, fresh).await?;
-            self.routes.prefer(&route);
-            Ok(key)
-        })
-        .await
     }
 
     /// Verifies the key by its order and its certificate ([`KeyRecord::verify`]) and pins the result.
@@ -132,10 +116,13 @@ impl Inner {
         let party = transport.party();
         let deadline = Deadline::after(self.timeout);
         let records = transport.key(name.clone(), version, fresh, deadline).await;
-        let records = records.map_err(|fault| match fault.kind {
-            FaultKind::NotFound => Error::UnknownKey { name: name.clone(), version },
-            _ => Error::party(&party, fault),
-        })?;
+        let records = match records {
+            Err(fault) if fault.kind == FaultKind::NotFound => {
+                self.review_missing_key(transport, name).await;
+                return Err(Error::UnknownKey { name: name.clone(), version });
+            }
+            other => other.map_err(|fault| Error::party(&party, fault))?,
+        };
         let mut best: Option<Key> = None;
         let mut failures = Failures::default();
         // Without a coordinator several nodes answer. The newest valid record wins, so one that
@@ -148,14 +135,12 @@ impl Inner {
             }
         }
         // A pin that contradicts the answer gives way only if the seal proves it void.
-        if self.cluster().sealing_roster().version > 1 {
-            for version in
-                self.pins.newest(name)?.into_iter().chain(best.as_ref().map(Key::version))
-            {
-                if let Some(pinned) = self.read_pin(name, version)? {
-                    self.believes(transport, Judged::Key(&pinned)).await?;
-                }
-            }
+        self.judge_newest_pins(transport, name).await?;
+        if self.cluster().sealing_roster().version > 1
+            && let Some(version) = best.as_ref().map(Key::version)
+            && let Some(pinned) = self.read_pin(name, version)?
+        {
+            self.believes(transport, Judged::Key(&pinned)).await?;
         }
         match (best, failures.into_option()) {
             // Only a request for the newest version can reveal a rollback of versions.
@@ -293,7 +278,9 @@ impl Inner {
         let mut keys = sync::lock(&self.trusted.keys);
         let id = (key.name().clone(), key.version());
         // A concurrent call may have followed a reshare since this key was read.
-        if let Some(known) = keys.get(&id).filter(|known| rank(known) > rank(&key)) {
+        let is_newer =
+            |known: &&Key| known.public_key() == key.public_key() && rank(known) > rank(&key);
+        if let Some(known) = keys.get(&id).filter(is_newer) {
             return known.clone();
         }
         if keys.len() >= MAX_KEYS {
@@ -327,8 +314,8 @@ impl Inner {
             |route| async move { self.refresh_roster_from(route.transport()).await },
         );
         match fetched.await {
-            // Finding other coordinators means that the nodes have supplied the newer chain.
-            Err(Error::Party { .. }) if self.find_coordinators(&known).await => Ok(()),
+            // Finding other parties means that one of them has supplied the newer chain.
+            Err(error) if self.find_parties(&known, &error).await => Ok(()),
             result => result.map_err(|error| self.explain_outage(error)),
         }
     }

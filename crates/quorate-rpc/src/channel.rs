@@ -153,6 +153,16 @@ impl Dialer {
     /// # Errors
     /// [`EndpointError`].
     pub fn channel(&self, endpoint: &str, expected: PublicKey) -> Result<Channel, EndpointError> {
+        self.danger_channel(endpoint, Some(expected))
+    }
+
+    /// Creates a channel that, without `expected`, talks to anybody. Such a channel must not leave
+    /// this crate.
+    pub(crate) fn danger_channel(
+        &self,
+        endpoint: &str,
+        expected: Option<PublicKey>,
+    ) -> Result<Channel, EndpointError> {
         let target = Target::parse(endpoint)?;
         let origin = format!("https://{}", target.authority());
         let dialled = Endpoint::from_shared(origin)
@@ -170,7 +180,7 @@ impl Dialer {
             // accepts.
             .concurrency_limit(usize::try_from(MAX_STREAMS).unwrap_or(usize::MAX));
 
-        let config = Arc::new(self.identity.client_config(expected)?);
+        let config = Arc::new(self.identity.danger_client_config(expected)?);
         let DialOptions { connect_timeout: within, unacknowledged, .. } = self.options;
         let dial = Arc::new(Dial { target, expected, within, unacknowledged, config });
         // tonic's own connector would verify names, not the roster's key.
@@ -191,7 +201,7 @@ const ANSWER_HEADER_BYTES: u32 = 16 * 1024;
 
 struct Dial {
     target: Target,
-    expected: PublicKey,
+    expected: Option<PublicKey>,
     within: Duration,
     unacknowledged: Duration,
     config: Arc<ClientConfig>,
@@ -261,9 +271,9 @@ impl Dial {
         let endpoint = self.target.authority();
         // tokio-rustls wraps the errors of TLS in an I/O error.
         let tls = error.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
-        match tls {
-            Some(error @ rustls::Error::InvalidCertificate(_)) => {
-                DialError::WrongPeer { endpoint, expected: self.expected, error: error.clone() }
+        match (tls, self.expected) {
+            (Some(error @ rustls::Error::InvalidCertificate(_)), Some(expected)) => {
+                DialError::WrongPeer { endpoint, expected, error: error.clone() }
             }
             // A full server closes the connection, which rustls reports as "tls handshake eof".
             _ if error.kind() == io::ErrorKind::UnexpectedEof => {

@@ -37,6 +37,7 @@ mod reservation;
 mod server;
 mod statements;
 mod status;
+mod stranger;
 mod suites;
 mod timing;
 mod tls;

@@ -90,6 +90,14 @@ impl TlsIdentity {
     /// # Errors
     /// [`TlsError`]: our bug or a broken build.
     pub fn client_config(&self, expected: PublicKey) -> Result<ClientConfig, TlsError> {
+        self.danger_client_config(Some(expected))
+    }
+
+    /// Returns a client configuration that, without `expected`, accepts any server.
+    pub(crate) fn danger_client_config(
+        &self,
+        expected: Option<PublicKey>,
+    ) -> Result<ClientConfig, TlsError> {
         let verifier = ExpectKey { expected, provider: Arc::clone(&self.provider) };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&rustls::version::TLS13])?

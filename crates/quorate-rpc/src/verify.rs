@@ -79,7 +79,8 @@ pub(crate) fn key_of(
 /// Accepts exactly one key: that of the roster entry that is dialled.
 #[derive(Debug)]
 pub(crate) struct ExpectKey {
-    pub(crate) expected: PublicKey,
+    /// `None` accepts any key, and serves only to fetch rosters (`stranger.rs`).
+    pub(crate) expected: Option<PublicKey>,
     pub(crate) provider: Arc<CryptoProvider>,
 }
 
@@ -93,8 +94,8 @@ impl ServerCertVerifier for ExpectKey {
         _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let key = key_of(end_entity, intermediates)?;
-        if key != self.expected {
-            return Err(PeerError::WrongKey { expected: self.expected, got: key }.into());
+        if let Some(expected) = self.expected.filter(|expected| *expected != key) {
+            return Err(PeerError::WrongKey { expected, got: key }.into());
         }
         // Anyone can copy a certificate. rustls checks possession next, in
         // `verify_tls13_signature`.

@@ -15,13 +15,13 @@ PAGE = 960 * 1024
 MAX_BYTES = 32 * 1024 * 1024
 
 
-def fetch_chain(link: Link, timeout: float) -> list[bytes]:
-    """The encoded rosters that a coordinator knows, genesis first. Nothing of them is verified."""
+def fetch_chain(link: Link, timeout: float, *, after: int = 0, most: int = MAX_BYTES) -> list[bytes]:
+    """The encoded rosters that a coordinator knows after a version, oldest first, and unverified."""
     chain: list[bytes] = []
     end, size = time.monotonic() + timeout, 0
     while True:
         version = types_pb2.ProtocolVersion(major=1, minor=0)
-        request = client_pb2.GetRosterRequest(version=version, after=len(chain))
+        request = client_pb2.GetRosterRequest(version=version, after=after + len(chain))
         answer = link.call("GetRoster", request, client_pb2.GetRosterResponse, end - time.monotonic())
         if answer.HasField("version") and answer.version.major != 1:
             raise PartyError(link.party, f"speaks version {answer.version.major} of the protocol, expected 1")
@@ -32,8 +32,8 @@ def fetch_chain(link: Link, timeout: float) -> list[bytes]:
         chain += page
         length = sum(map(len, page))
         size += length
-        if size > MAX_BYTES:
-            raise PartyError(link.party, f"sends a roster chain of more than {MAX_BYTES} bytes")
+        if size > most:
+            raise PartyError(link.party, f"sends a roster chain of more than {most} bytes")
         # No roster fills half a page, so only the last page can be this short.
         if length < PAGE // 2 or len(chain) >= MAX_CHAIN:
             return chain

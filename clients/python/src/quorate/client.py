@@ -5,6 +5,7 @@ It trusts no coordinator and no single node. It names a lying node and asks anot
 
 from __future__ import annotations
 
+import contextlib
 import io
 import os
 import secrets
@@ -36,6 +37,7 @@ from .errors import (
     UnknownKeyError,
     UnknownRosterError,
     VerificationError,
+    VoidVersionError,
     heaviest,
 )
 from .frost import MAX_NONCES
@@ -46,11 +48,12 @@ from .request import MAX_HEAD, EncryptedHead, Head, encode_context, encode_heade
 from .roster import Cluster, parse_signed_roster
 from .signing import check_lengths, draw_ahead, in_requests, sign
 from .states import KeyState, Shown, States
+from .strangers import ADVICE, Strangers
 from .transport import Coordinator
 from .v1 import client_pb2
 from .verdicts import Verdict, Verdicts
 from .voprf import Batch, private_input
-from .wire import check_key_name
+from .wire import Signed, check_key_name
 from .wrap import MAX_WRAP, OneTimeKey, draw_nonce, split_wrapped
 from .wrapping import Asked, Committed, one_time_keys, unwrap
 
@@ -87,8 +90,9 @@ class Client:
         self._given = links is not None
         self._links: list[Link] = list(links) if links is not None else self._coordinators()
         self._keys: dict[tuple[str, int], Key] = {}
-        self._states = States(home, lambda: self._cluster, self._refresh_roster_from)
+        self._states = States(home, lambda: self._cluster, self._refresh_roster_from, self._was_saved)
         self._verdicts = Verdicts(home, lambda: self._cluster, self._refresh_roster_from)
+        self._strangers = Strangers(home.identity, self._adopt)
         self._roster_asked = False
 
     @classmethod
@@ -141,6 +145,24 @@ class Client:
     # --- what is believed, and how it comes to be ----------------------------------------------
 
     def _each(self, work: Callable[[Link], T]) -> T:
+        """Runs a call through the coordinators, and once more if a newer roster explains its failure."""
+        known, links = self._cluster, self._links
+        try:
+            return self._first(work)
+        except QuorateError as error:
+            if error.elsewhere:
+                self._strangers.search(links, known)
+            if isinstance(error, VerificationError):
+                # An answer that contradicts a pin or a committee may be honest under a newer roster.
+                with contextlib.suppress(PartyError, VerificationError):
+                    self._first(self._refresh_roster_from)
+            if not (error.elsewhere and _has_other_parties(known, self._cluster)):
+                if isinstance(error, PartyError) and error.silent and not self._given:
+                    error.args = (f"{error}. {ADVICE}",)
+                raise
+        return self._first(work)
+
+    def _first(self, work: Callable[[Link], T]) -> T:
         """Runs a call through one coordinator, and tries the next if that one fails or cheats."""
         failures: list[QuorateError] = []
         for link in list(self._links):
@@ -166,13 +188,17 @@ class Client:
         rosters = fetch_chain(link, self._timeout)
         if not rosters:
             return
+        try:
+            self._adopt([parse_signed_roster(data) for data in rosters], link)
+        except (CodecError, RosterError) as error:
+            raise VerificationError(
+                link.party, f"sent a roster chain that does not verify: {error}"
+            ) from None
+
+    def _adopt(self, chain: list[Signed], link: Link | None = None) -> None:
+        """Verifies a chain, and keeps it if it extends the known one. `link` supplies the seal."""
         with self._home.lock:
-            try:
-                newer = self._cluster.extended([parse_signed_roster(data) for data in rosters])
-            except (CodecError, RosterError) as error:
-                raise VerificationError(
-                    link.party, f"sent a roster chain that does not verify: {error}"
-                ) from None
+            newer = self._cluster.extended(chain)
             if newer is not None:
                 self._home.write_roster(newer)
                 self._cluster = newer
@@ -182,8 +208,12 @@ class Client:
                     for named, key in self._keys.items()
                     if self._verdicts.judge(key) is Verdict.BELIEVED
                 }
-        # Also for a known chain: the home may have got it without the seal.
-        self._verdicts.prefetch(link, self._timeout)
+        if link is None:
+            # A stranger is asked for nothing else, so the next look-up fetches the seal.
+            self._roster_asked = self._roster_asked and newer is None
+        else:
+            # Also for a known chain: the home may have got it without the seal.
+            self._verdicts.prefetch(link, self._timeout)
         if newer is not None and not self._given:
             self.close()
             self._links = self._coordinators()
@@ -253,7 +283,7 @@ class Client:
             answer = link.call("GetKey", request, client_pb2.GetKeyResponse, self._timeout)
         except PartyError as error:
             if error.not_found:
-                raise UnknownKeyError(name, version) from None
+                raise self._missing(link, name, version) from None
             raise
         try:
             birth = KeyRecord.parse(answer.record)
@@ -274,6 +304,26 @@ class Client:
             )
         self._verdicts.require(link, key, f"a record of key {name} version {key.version}", self._timeout)
         return self._pin(link, key, is_newest=version is None)
+
+    def _missing(self, link: Link, name: str, version: int | None) -> UnknownKeyError:
+        """Explains a key that a coordinator does not know. A recovery may have lost a pinned one."""
+        lost = [pinned for pinned in self._home.pinned_versions(name) if version in (None, pinned)]
+        with contextlib.suppress(PartyError, VerificationError):
+            if lost:
+                # The pins would otherwise serve encryption in the next outage.
+                self._refresh_roster_from(link)
+                if all(self._is_void(name, pinned, link) for pinned in lost):
+                    return VoidVersionError(name, lost[0])
+        return UnknownKeyError(name, version)
+
+    def _was_saved(self, name: str, link: Link | None) -> bool:
+        """Returns whether a version from before the newest recovery is pinned, and not proved void."""
+        return any(
+            (pin := self._home.pin(name, version)) is not None
+            and self._verdicts.predates_recovery(pin.birth.order)
+            and not self._is_void(name, version, link)
+            for version in self._home.pinned_versions(name)
+        )
 
     def _pin(self, link: Link, key: Key, *, is_newest: bool) -> Key:
         """Pins a key. Its public key never changes, and its newest version and epoch never go back.
@@ -613,6 +663,8 @@ class Client:
         """Returns the key that a ciphertext names. Its purpose must match the ciphertext's format."""
         try:
             key = self._version(head.key, head.version)  # ciphertexts never name aliases
+        except VoidVersionError as lost:
+            raise CiphertextError(str(lost)) from None
         except UnknownKeyError:
             raise CiphertextError(
                 f"the ciphertext names key {head.key} version {head.version}, which the cluster does not "
@@ -821,7 +873,13 @@ class Client:
     # --- asking a quorum -----------------------------------------------------------------------
 
     def _work(self, key: Key, attempt: Callable[[Asking], T]) -> T:
-        return self._each(lambda link: self._work_through(link, key, attempt))
+        try:
+            return self._each(lambda link: self._work_through(link, key, attempt))
+        except QuorateError:
+            # Nobody is at fault for not serving a version that a recovery has lost.
+            if self._verdicts.judge(key.birth) is Verdict.VOID:
+                raise VoidVersionError(key.name, key.version) from None
+            raise
 
     def _work_through(self, link: Link, key: Key, attempt: Callable[[Asking], T]) -> T:
         """Runs an operation through one coordinator. Follows the shares if they have moved."""
@@ -837,12 +895,20 @@ class Client:
                 raise (fault if fault.weight > error.weight else error) from None
             if newer.epoch == key.epoch:
                 raise error
+            # A void version was created again. A ciphertext shows which key it is under, but a signature or a
+            # derived secret would silently be another key's.
+            if newer.public_key != key.public_key and key.purpose not in ("decrypt", "wrap"):
+                raise VoidVersionError(key.name, key.version)
             key = newer
         raise InvalidError("the shares of the key keep moving; try again")
 
     def _asker(self) -> Asker:
         home, answers = self._home, self._answers
         return Asker(self._cluster, home.identity, answers, self._timeout, self._clock, self._memberships)
+
+
+def _has_other_parties(before: Cluster, now: Cluster) -> bool:
+    return (before.roster.nodes, before.roster.coordinators) != (now.roster.nodes, now.roster.coordinators)
 
 
 def _split(front: bytes, fingerprint: bytes) -> Sealed:

@@ -109,6 +109,18 @@ class UnknownKeyError(QuorateError):
         self.name, self.version = name, version
 
 
+class VoidVersionError(UnknownKeyError):
+    """The newest seal proves a key version void, as it does one that a recovery could not save."""
+
+    def __init__(self, name: str, version: int):
+        super().__init__(name, version)
+        text = (
+            f"the version is lost: key {name} version {version} is not among those that operators kept when "
+            "they recovered or sealed the cluster; look the key up again for its newest version"
+        )
+        self.args = (text,)
+
+
 class WrongPurposeError(QuorateError):
     """The key is for something else; every node would refuse."""
 

@@ -8,6 +8,7 @@ that it is not.
 from __future__ import annotations
 
 from bisect import bisect_right
+from itertools import pairwise
 
 from .errors import CodecError
 from .hashing import H32
@@ -24,10 +25,23 @@ SUMMARY = 0
 
 def sealing_roster(cluster: Cluster) -> Roster | None:
     """Returns the newest roster that carries a seal, if there is one."""
-    rosters = cluster.rosters
+    return next((r for r in reversed(cluster.rosters) if _seals(cluster, r)), None)
+
+
+def newest_recovery(cluster: Cluster) -> int:
+    """Returns the version of the newest sealed roster that keeps no node of the one before, or 0."""
+    versions = (
+        after.version
+        for before, after in pairwise(cluster.rosters)
+        if _seals(cluster, after)
+        and {node.identity for node in before.nodes}.isdisjoint(node.identity for node in after.nodes)
+    )
+    return max(versions, default=0)
+
+
+def _seals(cluster: Cluster, roster: Roster) -> bool:
     # Rosters without a seal repeat the first one's nonce, which may be marked too.
-    sealing = (r for r in reversed(rosters) if r.nonce.startswith(MARKER) and r.nonce != rosters[0].nonce)
-    return next(sealing, None)
+    return roster.nonce.startswith(MARKER) and roster.nonce != cluster.rosters[0].nonce
 
 
 class Seal:

@@ -182,7 +182,15 @@ class Shown:
 class States:
     """The verified states of keys, which are pinned in the home."""
 
-    def __init__(self, home: Home, cluster: Callable[[], Cluster], refresh_roster: Callable[[Link], None]):
+    def __init__(
+        self,
+        home: Home,
+        cluster: Callable[[], Cluster],
+        refresh_roster: Callable[[Link], None],
+        was_saved: Callable[[str, Link | None], bool],
+    ):
+        #: Tells whether a key has a pinned version that the newest recovery may have saved.
+        self._was_saved = was_saved
         self._home, self._cluster, self._refresh_roster = home, cluster, refresh_roster
         self._verdicts = Verdicts(home, cluster, refresh_roster)
 
@@ -222,7 +230,12 @@ class States:
         return pin.state.name if pin and self._verdicts.judge(pin.signed) is Verdict.BELIEVED else None
 
     def _alias_pin(self, alias: str) -> StateOrder | None:
-        return self._again(self._home.alias_pin(alias), f"{alias} as an alias")
+        order = self._again(self._home.alias_pin(alias), f"{alias} as an alias")
+        return None if order is None or self._has_lapsed(order, None) else order
+
+    def _has_lapsed(self, order: StateOrder, link: Link | None) -> bool:
+        """Returns whether a pinned order is about a key that a recovery has lost. It still verifies."""
+        return self._verdicts.predates_recovery(order.signed) and not self._was_saved(order.state.name, link)
 
     def shown_by(self, link: Link, name: str, timeout: float) -> Shown:
         """Fetches and verifies the newest order of each key with this name or alias, and the receipts.
@@ -241,11 +254,17 @@ class States:
         for data in shown[:MAX_STATES]:
             order = self._verify(link, data)
             self._verdicts.require(link, order.signed, f"a state of key {order.state.name}", timeout)
+            if self._verdicts.predates_recovery(order.signed):
+                continue  # a recovery states every saved key anew, so an earlier state is a replay
             known = orders.get(order.state.name)
             if known is None or known.state.rank < order.state.rank:
                 orders[order.state.name] = order
         orders = {key: self._never_back(link, order, timeout) for key, order in orders.items()}
         seen = None if name in orders else self._pinned(link, name, timeout)
+        if seen is not None and self._verdicts.predates_recovery(seen.signed):
+            raise PartyError(
+                link.party, f"key {name} is not back yet; operators finish `quorate recovery run`"
+            )
         if seen is not None:
             raise VerificationError(
                 link.party,
@@ -296,7 +315,7 @@ class States:
     def _pinned(self, link: Link, name: str, timeout: float) -> StateOrder | None:
         """Returns the pinned order about a key's state, unless the seal proves it void."""
         order = self._again(self._home.state_pin(name), f"the state of key {name}")
-        if order is None or order.state.name != name:
+        if order is None or order.state.name != name or self._has_lapsed(order, link):
             return None
         return order if self._verdicts.believes(link, order.signed, timeout) else None
 

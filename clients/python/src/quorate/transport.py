@@ -44,6 +44,8 @@ if TYPE_CHECKING:
 M = TypeVar("M", bound="Message")
 T = TypeVar("T")
 Headers = list[tuple[str, str]]
+#: The keys that a peer may prove. `None` accepts any, and serves only `DangerRosterSource`.
+Keys = Mapping[bytes, str] | None
 
 #: The largest answer that is read.
 MAX_MESSAGE = 16 * 1024 * 1024
@@ -68,6 +70,10 @@ class PeerError(Exception):
 
 class UntakenError(PeerError):
     """The peer has certainly not processed the call."""
+
+
+class StrangerError(PeerError):
+    """The peer proves another key than the roster's."""
 
 
 class LateError(PeerError):
@@ -106,7 +112,7 @@ def key_in(certificate: x509.Certificate) -> bytes | None:
 class TlsStream:
     """A TLS connection on which every wait ends at a deadline."""
 
-    def __init__(self, address: str, allowed: Mapping[bytes, str], identity: Identity, deadline: float):
+    def __init__(self, address: str, allowed: Keys, identity: Identity, deadline: float):
         host, _, port = address.rpartition(":")
         self._mismatch: str | None = None
         context = SSL.Context(SSL.TLS_CLIENT_METHOD)
@@ -130,7 +136,7 @@ class TlsStream:
                 chain = self._tls.get_peer_cert_chain(as_cryptography=True) or []
             except ValueError:
                 chain = []
-            if len(chain) != 1 or key_in(chain[0]) not in allowed:
+            if len(chain) != 1 or not _is_allowed(key_in(chain[0]), allowed):
                 raise PeerError(self._mismatch or "the peer does not prove one Ed25519 key of the roster")
             if self._tls.get_alpn_proto_negotiated() != b"h2":
                 raise PeerError("the peer does not speak HTTP/2")
@@ -138,9 +144,7 @@ class TlsStream:
             self.close()
             raise
 
-    def _check(
-        self, allowed: Mapping[bytes, str]
-    ) -> Callable[[SSL.Connection, crypto.X509, int, int, int], bool]:
+    def _check(self, allowed: Keys) -> Callable[[SSL.Connection, crypto.X509, int, int, int], bool]:
         """Checks the peer's key during the handshake, before the client sends its own certificate.
 
         Issuer, names and dates are ignored, as at the nodes. OpenSSL always verifies the handshake's
@@ -152,9 +156,9 @@ class TlsStream:
                 key = key_in(certificate.to_cryptography())
             except ValueError:
                 key = None
-            if depth == 0 and key in allowed:
+            if depth == 0 and _is_allowed(key, allowed):
                 return True
-            wanted = " or ".join(k.hex() for k in allowed)
+            wanted = " or ".join(k.hex() for k in allowed or ())
             got = key.hex() if key else "no Ed25519 key"
             self._mismatch = f"the peer proves {got}, expected {wanted}: check the roster and the address"
             return False
@@ -170,7 +174,9 @@ class TlsStream:
             except SSL.WantWriteError:
                 ready = self._ready(select.POLLOUT, deadline)
             except (SSL.Error, OSError) as error:
-                raise PeerError(self._mismatch or f"the connection failed ({type(error).__name__})") from None
+                if self._mismatch:
+                    raise StrangerError(self._mismatch) from None
+                raise PeerError(f"the connection failed ({type(error).__name__})") from None
             if not ready:
                 raise LateError
 
@@ -194,6 +200,10 @@ class TlsStream:
         self._socket.close()
 
 
+def _is_allowed(key: bytes | None, allowed: Keys) -> bool:
+    return key is not None and (allowed is None or key in allowed)
+
+
 def _left(deadline: float) -> float:
     left = deadline - time.monotonic()
     if left <= 0:
@@ -204,7 +214,7 @@ def _left(deadline: float) -> float:
 class _Connection:
     """One HTTP/2 connection; one call at a time."""
 
-    def __init__(self, address: str, allowed: Mapping[bytes, str], identity: Identity, deadline: float):
+    def __init__(self, address: str, allowed: Keys, identity: Identity, deadline: float):
         self._stream = TlsStream(address, allowed, identity, deadline)
         self._address, self._goodbye, self._is_cut = address, Goodbye(), False
         config = h2.config.H2Configuration(client_side=True)
@@ -324,7 +334,10 @@ class Coordinator:
         statements: Callable[[], list[bytes]] = list,
     ):
         self.party, self.address, self._statements = party, address, statements
-        self._allowed, self._identity = dict(allowed), identity
+        self._allowed: Keys = dict(allowed)
+        self._identity = identity
+        #: Whether another key answered at the last call.
+        self.met_stranger = False
         self._connection: _Connection | None = None
         self._lock = threading.Lock()
 
@@ -349,10 +362,11 @@ class Coordinator:
         stated = [] if method == "Evaluate" else self._statements()
         more = [("quorate-statement-bin", b64encode(statement).decode()) for statement in stated]
         with self._lock:
+            self.met_stranger = False
             try:
                 status, text, body = self._try(path, data, more, deadline)
             except PeerError as error:
-                late = isinstance(error, LateError)
+                late, self.met_stranger = isinstance(error, LateError), isinstance(error, StrangerError)
                 raise PartyError(self.party, str(error), late=late, silent=True) from None
         if status != 0:
             what = STATUS.get(status, f"failed (gRPC status {status})")
@@ -391,3 +405,24 @@ class Coordinator:
                 self._drop()
             return answer
         raise AssertionError("the last try returns or raises")
+
+
+class DangerRosterSource:
+    """Whoever listens at an address, with any key. It can be asked for rosters and nothing else.
+
+    It gets no statement. It learns the client's public key, since coordinators show rosters only to callers
+    that they know.
+    """
+
+    def __init__(self, address: str, identity: Identity):
+        self.party = f"the party at {address}"
+        self._peer = Coordinator(self.party, address, {}, identity)
+        self._peer._allowed = None
+
+    def call(self, method: str, request: Message, answer: type[M], timeout: float) -> M:
+        if method != "GetRoster":
+            raise PartyError(self.party, "is not authenticated, and is asked only for rosters")
+        return self._peer.call(method, request, answer, timeout)
+
+    def close(self) -> None:
+        self._peer.close()

@@ -11,9 +11,11 @@ from .asking import Link
 from .belief import Belief, Judged
 from .errors import CodecError, HomeError, PartyError, VerificationError
 from .home import Home
+from .orders import Front
 from .roster import Cluster
-from .seal import Seal, sealing_roster
+from .seal import Seal, newest_recovery, sealing_roster
 from .v1 import authority_pb2
+from .wire import Reader, Signed
 
 #: The most parts of a seal that are fetched ahead of need, so that pins work in an outage: 256 KiB, or about
 #: two thousand keys.
@@ -71,6 +73,10 @@ class Verdicts:
             raise failure or _void(link.party, what)
         if not self.believes(link, judged, timeout):
             raise _void(link.party, what)
+
+    def predates_recovery(self, order: Signed) -> bool:
+        """Returns whether an order was given before the newest recovery."""
+        return Front.read(Reader(order.body)).roster_version < newest_recovery(self._cluster())
 
     def prefetch(self, link: Link, timeout: float) -> None:
         """Fetches all of a small seal. A failure is harmless, since each part is fetched when needed."""

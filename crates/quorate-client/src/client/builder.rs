@@ -189,7 +189,7 @@ impl ClientBuilder {
         }
         if self.direct {
             let nodes = NodesTransport::new(identity, cluster.roster())?;
-            return Ok(Routes::fixed(vec![Arc::new(nodes.with_statements(statements))]));
+            return Ok(Routes::nodes(nodes.with_statements(statements)));
         }
         // The builder's addresses override the home's, which override the roster's.
         let mut endpoints = std::mem::take(&mut self.coordinators);

@@ -134,12 +134,6 @@ impl Pins {
         self.read(&format!("{}@{version}", file_name(name)))
     }
 
-    /// Returns the file that has the pin of a key version, if it is in one.
-    pub(crate) fn path(&self, name: &KeyName, version: KeyVersion) -> Option<PathBuf> {
-        let file = format!("{}@{version}", file_name(name));
-        self.dirs.iter().map(|dir| dir.join(&file)).find(|path| path.exists())
-    }
-
     pub(crate) fn put(&self, pin: &Pin) -> Result<(), PinError> {
         let public = &pin.record.certificate.public;
         let file = format!("{}@{}", file_name(&public.key), public.version);

@@ -29,7 +29,7 @@ pub enum CiphertextError {
     /// The ciphertext names a key that the cluster does not have.
     #[error(
         "the ciphertext names key {name} version {version}, which the cluster does not have: it \
-         was changed, or the key is gone"
+         was changed, or the key is gone (deleted, or lost before a recovery)"
     )]
     UnknownKey {
         /// The key that the ciphertext names.

@@ -137,6 +137,7 @@ impl ErrorKind {
             SHARES_KEEP_MOVING | SIGNERS_KEEP_FAILING | TOO_FEW_NONCES => Self::Unavailable,
             NO_COORDINATOR => Self::Setup,
             _ if message.starts_with(NO_HOME) => Self::Setup,
+            _ if message.starts_with(VOID_VERSION) => Self::UnknownKey,
             _ if message.starts_with(INTERNAL) => Self::Internal,
             _ => Self::InvalidInput,
         }
@@ -209,4 +210,5 @@ pub(crate) const SIGNERS_KEEP_FAILING: &str =
 pub(crate) const TOO_FEW_NONCES: &str = "the nodes drew nonces, but no t of them enough; try again";
 pub(crate) const NO_COORDINATOR: &str = "no coordinator is known: the roster names none";
 pub(crate) const NO_HOME: &str = "a client needs a home directory";
+pub(super) const VOID_VERSION: &str = "the version is lost: ";
 const INTERNAL: &str = "internal error: ";

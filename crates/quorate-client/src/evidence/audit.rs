@@ -158,10 +158,8 @@ impl Client {
     /// Fetches the newest roster, so that no log is overlooked. The first read reports an outage.
     async fn learn_nodes(&self) -> Result<(), Error> {
         match self.refresh_roster().await {
-            Err(Error::Party { .. }) => {
-                self.0.find_coordinators(&self.cluster()).await;
-                Ok(())
-            }
+            // The refresh has also searched for other parties.
+            Err(Error::Party { .. }) => Ok(()),
             other => other,
         }
     }

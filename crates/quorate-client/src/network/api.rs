@@ -7,6 +7,7 @@ mod nodes;
 mod orders;
 mod reading;
 mod rosters;
+mod search;
 mod status;
 mod uses;
 
@@ -17,6 +18,7 @@ pub use listed::{KeySummary, KeysPage, ListedKey, ListedPage, VersionSummary};
 pub use nodes::NodesTransport;
 pub(crate) use orders::{Ended, OrdersApi, Owner};
 pub use orders::{Heads, Progress, SealedShares};
+pub(crate) use search::Search;
 pub use status::{ClusterStatus, NodeStatus};
 
 use crate::{

@@ -3,7 +3,10 @@
 use crate::{
     disk::statements::Statements,
     error::Error,
-    network::{api::CoordinatorTransport, transport::Transport},
+    network::{
+        api::{CoordinatorTransport, NodesTransport},
+        transport::Transport,
+    },
 };
 use quorate_crypto::IdentityKey;
 use quorate_host::sync;
@@ -24,10 +27,12 @@ pub(crate) struct Routes {
     /// The configured addresses of coordinators: empty for the roster's, and `None` if the client
     /// uses no coordinators.
     coordinators: Option<Vec<Endpoint>>,
+    /// Whether the transports lead to the roster's parties, and not to ones that the caller gave.
+    dials_roster: bool,
     statements: Arc<Statements>,
-    /// The time at which the nodes were last asked for new coordinators. The lock is held during
-    /// that request, so that concurrent calls share its result.
-    pub(crate) nodes_asked: tokio::sync::Mutex<Option<Instant>>,
+    /// The time of the last search for new parties. The lock is held during a search, so that
+    /// concurrent calls share its result.
+    pub(crate) searched: tokio::sync::Mutex<Option<Instant>>,
 }
 
 /// A transport with its position among the client's transports.
@@ -50,8 +55,14 @@ impl Routes {
             preferred: AtomicUsize::new(0),
             coordinators: None,
             statements: Arc::default(),
-            nodes_asked: tokio::sync::Mutex::default(),
+            dials_roster: false,
+            searched: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Uses the nodes of a roster, without a coordinator.
+    pub(crate) fn nodes(nodes: NodesTransport) -> Self {
+        Self { dials_roster: true, ..Self::fixed(vec![Arc::new(nodes)]) }
     }
 
     /// Uses the coordinators of a roster, at `endpoints` if any are given.
@@ -63,7 +74,8 @@ impl Routes {
     ) -> Result<Self, Error> {
         let transports = coordinator_transports(identity, roster, &endpoints, statements)?;
         let statements = Arc::clone(statements);
-        Ok(Self { coordinators: Some(endpoints), statements, ..Self::fixed(transports) })
+        let coordinators = Some(endpoints);
+        Ok(Self { coordinators, dials_roster: true, statements, ..Self::fixed(transports) })
     }
 
     /// Returns all transports, the preferred one first.
@@ -80,6 +92,10 @@ impl Routes {
     /// Returns the configured addresses that replace the roster's.
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         self.coordinators.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn dials_roster(&self) -> bool {
+        self.dials_roster
     }
 
     /// Returns whether the client asks the nodes without a coordinator.

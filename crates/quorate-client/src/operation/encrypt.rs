@@ -61,6 +61,7 @@ impl Client {
         context: &EncryptionContext,
     ) -> Result<(Vec<Vec<u8>>, Report), Error> {
         if key.public().purpose != Purpose::Wrap {
+            self.0.require_believed(key).await?;
             // `Key::encrypt` refuses keys that sign or derive.
             let ciphertexts = plaintexts.iter().map(|p| key.encrypt(p.as_ref(), context));
             return Ok((ciphertexts.collect::<Result<_, _>>()?, Report::default()));
@@ -189,6 +190,7 @@ impl Client {
         context: &EncryptionContext,
     ) -> Result<(Vec<u8>, Sealer, Report), Error> {
         if key.public().purpose != Purpose::Wrap {
+            self.0.require_believed(key).await?;
             let (head, sealer) = key.encapsulate(context)?;
             return Ok((head, sealer, Report::default()));
         }

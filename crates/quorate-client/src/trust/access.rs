@@ -6,7 +6,7 @@ use crate::{
     error::Error,
     network::transport::Transport,
     timing::GRANT_CHECK_TIMEOUT,
-    trust::belief::Judged,
+    trust::belief::{Judged, Verdict},
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Deadline, FaultKind};
@@ -177,6 +177,9 @@ impl Inner {
         // A pin gives way to a lower revision only if the seal proves it void.
         if let Some(pinned) = self.pinned_access(name)? {
             self.believes(transport, Judged::Order(&pinned)).await?;
+            if self.predates_recovery(&pinned) {
+                self.believes(transport, Judged::Carried(&pinned)).await?;
+            }
         }
         // Nodes may be at different revisions. Keep the highest for the key and for each group.
         let mut newest: BTreeMap<Revised, (u64, VerifiedOrder)> = BTreeMap::new();
@@ -224,10 +227,21 @@ impl Inner {
         if received == seen_at {
             return Ok(seen);
         }
-        if let Some(order) = &shown {
+        if let Some(order) = &shown
+            && !self.would_erase_withdrawal(name, order)?
+        {
             self.pins.put_access(name, &StatePin { order: order.signed().clone() })?;
         }
         Ok(shown)
+    }
+
+    /// Returns whether the pin is a later order than `shown`, and a recovery has lost it. It may be the
+    /// last copy of a withdrawal, so it stays until operators order the key's grants again.
+    fn would_erase_withdrawal(&self, name: &KeyName, shown: &VerifiedOrder) -> Result<bool, Error> {
+        let Some(pin) = self.pins.access(name)? else { return Ok(false) };
+        let pinned = VerifiedOrder::verify(&self.cluster(), &pin.order).ok();
+        let pinned = pinned.filter(|order| self.judge(Judged::Order(order)) == Verdict::Believed);
+        Ok(self.predates_recovery(shown) && revision(pinned.as_ref()) > revision(Some(shown)))
     }
 
     pub(crate) fn pinned_access(&self, name: &KeyName) -> Result<Option<VerifiedOrder>, Error> {

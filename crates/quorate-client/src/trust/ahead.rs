@@ -1,6 +1,7 @@
 //! Explains a pin that is ahead of the nodes, as after they were all restored from a backup.
 //!
-//! The client never goes back by itself: to it a restore looks like thieves with old disks.
+//! The client never goes back by itself: to it a restore looks like thieves with old disks. It
+//! follows only a recovery that operators have signed.
 
 use crate::{
     client::{Client, Inner},
@@ -22,14 +23,10 @@ impl Client {
         let pinned = key.public().epoch.number;
         // A refresh after the restore can take the pinned number again.
         let other = if known.number == pinned { "another " } else { "" };
-        let remedy = match self.0.pins.path(key.name(), key.version()) {
-            Some(path) => format!("remove {} and start again", path.display()),
-            None => "restart this program".to_owned(),
-        };
         format!(
             "epoch {pinned} is pinned here, and the nodes that answer know only {other}epoch {}. \
-             If operators have restored all nodes from a backup, the pin is the cause: {remedy}. \
-             If not, keep it and start the other nodes",
+             If nodes are down, start them. If all were started from old copies, operators run \
+             `quorate recovery plan` (docs/recovery.md), and this home follows by itself",
             known.number
         )
     }

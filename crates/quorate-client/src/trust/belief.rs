@@ -30,6 +30,8 @@ pub(crate) enum Verdict {
 #[derive(Clone, Copy)]
 pub(crate) enum Judged<'a> {
     Order(&'a VerifiedOrder),
+    /// An order from before a recovery, which binds the new nodes only if the seal has it.
+    Carried(&'a VerifiedOrder),
     Birth(&'a Key),
     /// The birth and the newest epoch.
     Key(&'a Key),
@@ -47,6 +49,7 @@ impl Judged<'_> {
     fn is_believed(self, belief: Belief<'_>) -> bool {
         match self {
             Self::Order(order) => belief.order(order),
+            Self::Carried(order) => belief.is_sealed(&order.hash()),
             Self::Birth(key) => belief.birth(key.verified()),
             Self::Key(key) => {
                 belief.birth(key.verified()) && belief.epoch(key.verified(), key.epoch())
@@ -56,7 +59,7 @@ impl Judged<'_> {
 
     fn entries(self) -> Vec<Hash> {
         match self {
-            Self::Order(order) => vec![order.hash()],
+            Self::Order(order) | Self::Carried(order) => vec![order.hash()],
             Self::Birth(key) => belief::entries(key.verified().epoch()).to_vec(),
             Self::Key(key) => [key.verified().epoch(), key.epoch()].map(belief::entries).concat(),
         }
@@ -107,10 +110,14 @@ impl Inner {
 
     /// Returns whether an order is believed. Any route may supply the seal.
     pub(crate) async fn believes_order(&self, order: &VerifiedOrder) -> Result<bool, Error> {
-        match self.judge(Judged::Order(order)) {
+        self.believes_by_any(Judged::Order(order)).await
+    }
+
+    pub(super) async fn believes_by_any(&self, judged: Judged<'_>) -> Result<bool, Error> {
+        match self.judge(judged) {
             Verdict::Unknown => {
                 let ask = |route: crate::network::routes::Route| async move {
-                    self.believes(route.transport(), Judged::Order(order)).await
+                    self.believes(route.transport(), judged).await
                 };
                 self.ask_routes(ask).await
             }

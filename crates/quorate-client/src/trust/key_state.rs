@@ -14,7 +14,7 @@ use crate::{
     },
     trust::belief::{Judged, Verdict, void},
 };
-use quorate_rpc::{Deadline, FaultKind};
+use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{
     Destroyed, DestroyedReceipt, Format, Hash, KeyName, NodeIndex, OrderError, SetKeyState,
     SignedOrder, VerifiedOrder,
@@ -145,9 +145,10 @@ impl Inner {
         Ok(order.as_ref().and_then(|o| o.key_state()).map(|state| state.name.clone()))
     }
 
-    /// Verifies a pinned order again. It counts until the seal proves it void.
+    /// Verifies a pinned order again. It counts until a seal proves it void, or a recovery ends it.
     pub(crate) fn pinned_order(&self, pin: &StatePin) -> Result<Option<VerifiedOrder>, Error> {
         match VerifiedOrder::verify(&self.cluster(), &pin.order) {
+            Ok(order) if self.has_lapsed(&order)? => Ok(None),
             Ok(order) => Ok((self.judge(Judged::Order(&order)) != Verdict::Void).then_some(order)),
             // The order's roster was on the discarded branch of a fork, so the pin is void.
             Err(OrderError::Roster(_)) => Ok(None),
@@ -189,6 +190,10 @@ impl Inner {
                 }
                 continue;
             };
+            // A recovery states every saved key anew, so an earlier state is a replay.
+            if self.predates_recovery(&order) {
+                continue;
+            }
             // Nodes may be at different revisions, and the highest rank counts.
             let known = orders.get(&state.name).and_then(|o| o.key_state());
             if known.is_none_or(|k| k.rank() < state.rank()) {
@@ -199,6 +204,9 @@ impl Inner {
         for name in orders.keys().chain([name]) {
             if let Some(pinned) = self.pinned_state(name)? {
                 self.believes(transport, Judged::Order(&pinned)).await?;
+                if self.predates_recovery(&pinned) {
+                    self.judge_newest_pins(transport, name).await?;
+                }
             }
         }
         // From here on the pinned order counts, which differs if both have the same revision.
@@ -207,20 +215,33 @@ impl Inner {
             // Another process may have written this pin, so the cache is dropped in any case.
             self.demands.forget(name);
         }
+        // The demands of a lost key must not pass to a new key of its name.
+        self.demands.forget(name);
         // Withholding the order is a rollback too: the key would appear in its initial state.
         if !orders.contains_key(name)
             && let Some(seen) = self.pinned_state(name)?
         {
-            let revision = revision(&seen);
-            let offence =
-                format!("shows no state of key {name}, of which revision {revision} was seen");
-            return Err(Error::coordinator(&party, offence));
+            return Err(self.missing_state(&party, name, &seen));
         }
         // Callers count receipts, so a repeated report must not pass for several nodes.
         let mut reported = BTreeSet::new();
         let reports = nodes.into_iter().filter(|report| reported.insert(report.node));
         let nodes = reports.map(|report| self.node_state(name, report)).collect();
         Ok(VerifiedStates { orders, nodes })
+    }
+
+    /// Explains why a party shows no state of a key, although `seen` is pinned.
+    fn missing_state(&self, party: &str, name: &KeyName, seen: &VerifiedOrder) -> Error {
+        if self.predates_recovery(seen) {
+            let text =
+                format!("key {name} is not back yet; operators finish `quorate recovery run`");
+            // Not an outage, for which the advice would be to bypass the coordinator.
+            return Error::party(party, Fault::new(FaultKind::FailedPrecondition, text));
+        }
+        let revision = revision(seen);
+        let offence =
+            format!("shows no state of key {name}, of which revision {revision} was seen");
+        Error::coordinator(party, offence)
     }
 
     /// Verifies the orders of a response. Without a coordinator they come from several nodes, and

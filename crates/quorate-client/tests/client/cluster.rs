@@ -212,7 +212,11 @@ fn reshare(cluster: &Cluster, born: &VerifiedOrder, public: &EpochPublic) -> Sig
     SignedOrder(signed)
 }
 
-fn epoch(order: &VerifiedOrder, secret: &SecretScalar, parent: Option<EpochName>) -> Epoch {
+pub(crate) fn epoch(
+    order: &VerifiedOrder,
+    secret: &SecretScalar,
+    parent: Option<EpochName>,
+) -> Epoch {
     let create = order.terms().unwrap();
     let number = create.first_number;
     let t = Threshold::new(create.committee.threshold().get(), 5).unwrap();

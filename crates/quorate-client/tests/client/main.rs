@@ -22,6 +22,7 @@ mod node;
 mod operation;
 mod patience;
 mod quorum;
+mod recovered;
 mod released;
 mod sign;
 mod spawn;

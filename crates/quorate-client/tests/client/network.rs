@@ -1,7 +1,7 @@
 //! Over the wire: the same fake nodes and coordinator behind real TLS and gRPC.
 
 use crate::{
-    cluster::{CLIENT, Coordinator, Fake, NOW, context, extend, fake_of, genesis, key},
+    cluster::{CLIENT, Coordinator, Fake, NOW, cluster_of, context, extend, fake_of, genesis, key},
     node::Behaviour,
 };
 use quorate_client::{
@@ -19,7 +19,10 @@ use quorate_rpc::{
     },
 };
 use quorate_types::*;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 use tokio::net::{TcpListener, TcpSocket};
 use tonic::{Request, Response, Status, async_trait};
 
@@ -326,12 +329,13 @@ async fn served_after(coordinator: u8, change: impl FnOnce(&mut Roster)) -> Arc<
         *endpoint = listener.local_addr().unwrap().to_string().parse().unwrap();
         listeners.push(listener);
     }
-    let now = roster.coordinators.clone();
+    let (now, nodes) = (roster.coordinators.clone(), roster.nodes.clone());
     change(&mut roster);
-    let fake = fake_of(&roster);
+    // The keys' committees have the nodes of `genesis`, so other nodes can hold no key.
+    let fake = if nodes == roster.nodes { fake_of(&roster) } else { keyless(&roster) };
     let newest = match now == roster.coordinators {
         true => fake.cluster.clone(),
-        false => extend(&fake.cluster, |roster| roster.coordinators = now),
+        false => extend(&fake.cluster, |roster| (roster.coordinators, roster.nodes) = (now, nodes)),
     };
     let class = class();
     serve(&key(coordinator), listeners.pop().unwrap(), |s| {
@@ -347,6 +351,12 @@ async fn served_after(coordinator: u8, change: impl FnOnce(&mut Roster)) -> Arc<
         });
     }
     fake
+}
+
+fn keyless(roster: &Roster) -> Arc<Fake> {
+    let (behaviours, quirks) = (Mutex::default(), Mutex::default());
+    let (cluster, keys) = (cluster_of(roster), Arc::default());
+    Arc::new(Fake { cluster, keys, nodes: Vec::new(), behaviours, quirks })
 }
 
 fn class() -> Class {
@@ -445,6 +455,28 @@ async fn an_impostor_at_the_coordinators_address_is_told() {
     let client = builder(&fake).timeout(Duration::from_secs(5)).build().unwrap();
     let error = client.key("demo").await.unwrap_err();
     assert!(error.to_string().contains("does not prove the key"), "{error}");
+}
+
+/// The client knows a roster in which every address has another key than now.
+#[tokio::test]
+async fn strangers_supply_the_roster_that_names_them() {
+    let fake = served_after(120, |roster| {
+        roster.coordinators[0].tls_key = key(119).public();
+        for node in &mut roster.nodes {
+            node.identity = key(10 + node.index.get() as u8).public();
+        }
+    })
+    .await;
+    for builder in [builder(&fake), builder(&fake).direct()] {
+        let client = builder.build().unwrap();
+        client.refresh_roster().await.unwrap();
+        assert_eq!(client.cluster().roster().version, 2);
+    }
+
+    fake.quirks.lock().unwrap().padded_chains = usize::MAX;
+    let error = builder(&fake).build().unwrap().refresh_roster().await.unwrap_err();
+    assert_eq!(error.exit_code(), 1, "a stranger's false chain accuses nobody: {error}");
+    assert!(error.to_string().contains("may need a newer roster.json"), "{error}");
 }
 
 /// An address in place of the roster's: any coordinator's key may answer there, no other.

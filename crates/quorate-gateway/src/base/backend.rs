@@ -77,9 +77,15 @@ impl Backend {
 
     /// Returns the newest version of a key as of the last refresh.
     pub(crate) async fn key(&self, name: &str) -> Result<Key, Failure> {
-        if let Some(cached) = self.cache().get_mut(name) {
+        let cached = self.cache().get_mut(name).map(|cached| {
             cached.last_used = Instant::now();
-            return Ok(cached.newest.clone());
+            cached.newest.clone()
+        });
+        match cached {
+            // A recovery has lost this version, and the key's newest one is now an earlier one.
+            Some(key) if self.client.is_void(&key) => drop(self.cache().remove(name)),
+            Some(key) => return Ok(key),
+            None => {}
         }
         self.look_up(name, Self::fetch_key, |backend, name| backend.cache_pin(name).map(Ok)).await
     }
@@ -323,7 +329,9 @@ impl Backend {
         let mut cache = self.cache();
         if let Some(cached) = cache.get_mut(&name) {
             // A slow lookup must not undo a rotation that a faster one has seen.
-            if cached.newest.name() != key.name() || cached.newest.version() <= key.version() {
+            let is_later =
+                cached.newest.name() == key.name() && cached.newest.version() > key.version();
+            if !is_later || self.client.is_void(&cached.newest) {
                 cached.newest = key;
             }
             return Ok(cached.newest.clone());

@@ -103,7 +103,7 @@ impl NodesTransport {
 }
 
 /// Fetches a node's roster chain, oldest roster first.
-async fn fetch_chain(channel: Channel, reading: Reading) -> Result<Vec<Vec<u8>>, Fault> {
+pub(super) async fn fetch_chain(channel: Channel, reading: Reading) -> Result<Vec<Vec<u8>>, Fault> {
     let mut node = bounded!(OrdersClient::new(channel), MAX_CEREMONY_BYTES);
     let mut chain = Vec::new();
     loop {
@@ -392,8 +392,8 @@ fn reason(fault: &Fault) -> &'static str {
 /// Picks a decision if any node made one: "not found" explains more than "unreachable".
 fn most_informative(failures: Vec<(NodeIndex, Fault)>) -> Fault {
     let mut faults: Vec<Fault> = failures.into_iter().map(|(_, fault)| fault).collect();
-    // `false` sorts first, so decisions come before outages.
-    faults.sort_by_key(|f| !f.kind.is_decision());
+    // `false` sorts first, so decisions come before outages. Another key may mean a newer roster.
+    faults.sort_by_key(|f| (!f.kind.is_decision(), f.kind != FaultKind::WrongPeer));
     faults
         .into_iter()
         .next()
