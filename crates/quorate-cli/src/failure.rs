@@ -139,6 +139,14 @@ fn help(error: &Error) -> Option<&'static str> {
              command ends that: quorate --direct cluster status",
         );
     }
+    if let Error::NoQuorum { missing, got: 0, .. } = error
+        && missing.iter().all(|node| matches!(&*node.reason, "unreachable" | "wrong peer"))
+    {
+        return Some(
+            "no node answers as the roster names it; if the nodes have moved or were recovered, \
+             the coordinator or this home may need a newer roster.json",
+        );
+    }
     let lacks_canary = match error {
         Error::NoQuorum { missing, .. } => {
             missing.iter().any(|node| node.reason.contains("canary"))

@@ -15,10 +15,10 @@ PAGE = 960 * 1024
 MAX_BYTES = 32 * 1024 * 1024
 
 
-def fetch_chain(link: Link, timeout: float, *, after: int = 0, most: int = MAX_BYTES) -> list[bytes]:
+def fetch_chain(link: Link, timeout: float, *, after: int = 0, most: int | None = None) -> list[bytes]:
     """The encoded rosters that a coordinator knows after a version, oldest first, and unverified."""
     chain: list[bytes] = []
-    end, size = time.monotonic() + timeout, 0
+    end, size, most = time.monotonic() + timeout, 0, most or MAX_BYTES
     while True:
         version = types_pb2.ProtocolVersion(major=1, minor=0)
         request = client_pb2.GetRosterRequest(version=version, after=after + len(chain))

@@ -1,6 +1,6 @@
 //! The errors of a client whose parties or keys were replaced, as in a recovery.
 
-use super::{Error, Missing, is_silence, kind};
+use super::{Error, is_silence, kind};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{KeyName, KeyVersion};
 
@@ -12,25 +12,22 @@ impl Error {
     pub(crate) fn met_stranger(&self) -> bool {
         match self {
             Self::Party { fault, .. } => fault.kind == FaultKind::WrongPeer,
-            Self::NoQuorum { missing, .. } => missing.iter().any(|m| has(m, FaultKind::WrongPeer)),
+            Self::NoQuorum { missing, .. } => {
+                missing.iter().any(|node| node.reason == FaultKind::WrongPeer.as_str())
+            }
             _ => false,
         }
     }
 
     /// Adds advice to the error of a direct call, if it has reached no node of the roster.
-    pub(crate) fn with_roster_advice(mut self) -> Self {
-        let is_gone = |m: &Missing| has(m, FaultKind::WrongPeer) || has(m, FaultKind::Unavailable);
-        let text = match &mut self {
-            Self::Party { fault: Fault { kind, message, .. }, .. } if is_silence(*kind) => message,
-            Self::NoQuorum { missing, got: 0, .. } if missing.iter().all(is_gone) => {
-                // The error has no field for advice, and its text ends with this reason.
-                let Some(last) = missing.last_mut() else { return self };
-                &mut last.reason
+    pub(crate) fn with_roster_advice(self) -> Self {
+        match self {
+            Self::Party { party, fault } if is_silence(fault.kind) => {
+                let message = format!("{}. {ROSTER_ADVICE}", fault.message);
+                Self::Party { party, fault: Fault { message, ..fault } }
             }
-            _ => return self,
-        };
-        *text = format!("{text}. {ROSTER_ADVICE}");
-        self
+            other => other,
+        }
     }
 
     /// Creates the error for a key version whose birth the newest seal voids.
@@ -41,8 +38,4 @@ impl Error {
             kind::VOID_VERSION
         ))
     }
-}
-
-fn has(missing: &Missing, kind: FaultKind) -> bool {
-    missing.reason.starts_with(kind.as_str())
 }
