@@ -25,6 +25,7 @@
 //! and [`crypto`].
 
 pub mod admin;
+pub mod backup;
 mod ciphertext;
 mod client;
 mod compat;

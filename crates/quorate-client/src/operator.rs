@@ -4,6 +4,7 @@
 
 mod arrivals;
 mod authority;
+mod backups;
 mod branches;
 mod clients;
 mod coordinators;

@@ -1,5 +1,6 @@
 //! The gRPC calls, and the conversions from their generated protobuf types.
 
+mod backups;
 mod coordinator;
 mod history;
 mod listed;
@@ -10,6 +11,7 @@ mod rosters;
 mod status;
 mod uses;
 
+pub use backups::BackupStatus;
 pub use coordinator::{CoordinatorTransport, Surveyed};
 pub(crate) use history::Arrived;
 pub(crate) use listed::summaries;
