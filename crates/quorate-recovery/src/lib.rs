@@ -41,7 +41,7 @@ pub use parcel::{
 };
 pub use plan::{
     Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
-    SignedBerth, hold_of, is_move,
+    SignedBerth, hold_of, is_hold, is_hold_revision, is_move, recovery_between,
 };
 pub use remains::{Disk, Inventory, MAX_LISTED, Remains, SealPart, SignedInventory};
 pub use restore::{

@@ -32,6 +32,30 @@ pub fn hold_of(order: &Order) -> Option<&[u8]> {
     is_move(order).then(|| &order.nonce[MARKER.len()..])
 }
 
+/// Returns whether an order has the form of a hold. It decides only how the order is worded.
+#[must_use]
+pub fn is_hold(order: &Order) -> bool {
+    let Action::SetKeyState(state) = &order.action else { return false };
+    order.nonce[0] == 0
+        && state.revision == u64::from(order.roster_version) * REVISIONS_PER_ROSTER
+        && state.disabled == Disabled::All
+        && state.deletion.is_none()
+}
+
+/// Returns whether a key's state has the revision of a hold, so that no order has followed it.
+#[must_use]
+pub fn is_hold_revision(revision: u64) -> bool {
+    revision > 0 && revision.is_multiple_of(REVISIONS_PER_ROSTER)
+}
+
+/// Returns the roster version of the newest recovery between two epoch numbers of a key version.
+/// Later epochs count on from a move's, so no party can hide a recovery by withholding its orders.
+#[must_use]
+pub fn recovery_between(earlier: u64, later: u64) -> Option<u32> {
+    let roster = later / EPOCHS_PER_ROSTER;
+    u32::try_from(roster).ok().filter(|_| earlier / EPOCHS_PER_ROSTER < roster)
+}
+
 /// Returns the hash by which a decree names its moves, in any sequence.
 pub(super) fn digest(moves: &[Order]) -> Hash {
     let mut hashes: Vec<[u8; 32]> = moves.iter().map(|order| hash(order).0).collect();
