@@ -47,6 +47,7 @@
 //! predecessor, so submit one order about a key before you draft the next.
 
 mod access;
+mod backups;
 mod batch;
 mod cancellations;
 mod chain;
@@ -99,13 +100,14 @@ pub use versions::{NewVersion, Rotation};
 pub mod internal {
     pub use super::{
         access::withdraw,
+        backups::{Backups, KeyBackups},
         batch::run_batch,
         chain::{Chain, first_number},
         clients::{end_of_grants, find_client, grants},
         committee::{committee, receipts},
         findings::{
-            Known, about_keys, age, findings, logs::findings as log_findings,
-            of_keys as key_findings, schedules as schedule_finding,
+            Known, about_keys, age, backups::findings as backup_findings, findings,
+            logs::findings as log_findings, of_keys as key_findings, schedules as schedule_finding,
         },
         refreshes::{cannot_list, is_gap},
         rosters::{CheckedRoster, hash_prefix},

@@ -124,6 +124,12 @@ pub(crate) fn now() -> Millis {
     Millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
+/// The limit for one call of a report about backups. A node that hangs delays the report this long.
+pub(crate) const ACCOUNT_CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The limit for all those calls, so that a node cannot prolong them by listing further papers.
+pub(crate) const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The time in which nodes must find their oldest share. They read one small record for each key.
 pub(crate) const SHARE_AGE_TIMEOUT: Duration = Duration::from_secs(10);
 

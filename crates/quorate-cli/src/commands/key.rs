@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod age;
+pub(crate) mod backups;
 mod claims;
 pub(crate) mod copies;
 pub(crate) mod create;

@@ -62,7 +62,7 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
     // The cluster has answered, so add the details and what the logs show.
     let history = History::read(&client, &custody, args.uses.into()).await;
     if let Some(file) = &args.statement {
-        write_statement(&client, &custody, &history, file)?;
+        write_statement(&client, &custody, &owners, &history, file)?;
         let file = file.display();
         eprintln!("wrote {file}; to check it: quorate who-owns --verify FILE --fingerprint HEX");
     }
@@ -98,18 +98,21 @@ impl Render for CustodyReport {
 
     fn json(&self) -> Value {
         let owners = self.owners.json();
-        match &self.details {
+        let mut report = match &self.details {
             Ok((custody, history)) => {
                 joined([owners, json::details(custody, now()), history.json(custody)])
             }
             Err(error) => joined([owners, json!({ "unknown": error.to_string() })]),
-        }
+        };
+        self.owners.custodians().count_in(&mut report);
+        report
     }
 }
 
 fn write_statement(
     client: &Client,
     custody: &KeyCustody,
+    owners: &Owners,
     history: &History,
     file: &Path,
 ) -> Result<(), Failure> {
@@ -117,8 +120,18 @@ fn write_statement(
     if file.as_os_str() == crate::io::destination::STANDARD_STREAM {
         return Err(Failure::usage("--statement needs the name of a file"));
     }
-    let statement =
-        client.sign_custody(custody, &history.use_lines(custody), &history.legal_lines(custody));
+    // The page's wording is fixed by its format, and its verdict counts only nodes.
+    if let Some(holder) = owners.custodians().concentrated().first()
+        && sections::reassures(custody)
+    {
+        return Err(Failure::new(format!(
+            "the statement's headline would be false: {holder} alone reaches enough custodians; \
+             name others with `quorate backup start`, and have the old seeds destroyed"
+        )));
+    }
+    // The format has no evidence of backups, so the issuer states them, before the logged uses.
+    let uses = [owners.unlogged_lines(), history.use_lines(custody)].concat();
+    let statement = client.sign_custody(custody, &uses, &history.legal_lines(custody));
     // Verify as a recipient will, so that no page is written that would fail there.
     let verified =
         statement.verify(custody.cluster.fingerprint()).map_err(|error| match error {
@@ -153,13 +166,17 @@ fn verify(cx: &Context, args: &WhoOwns, file: &Path) -> Result<StatementReport, 
     Ok(StatementReport(verified))
 }
 
+/// The limit of a statement's verdict, which its page cannot state.
+const OMITTED: &str = "That counts only its nodes. Custodians of backups and the disks left by a \
+                       recovery appear among the last uses, by the issuer's word alone.";
+
 struct StatementReport(VerifiedStatement);
 
 impl Render for StatementReport {
     fn text(&self) -> String {
         let verified = &self.0;
         format!(
-            "Verified: the custody of {} as of {}.\n{}{}",
+            "Verified: the custody of {} as of {}.\n{}\n{OMITTED}{}",
             verified.custody.name(),
             verified.at,
             sections::verdict(&verified.custody),

@@ -3,10 +3,15 @@
 use super::{sources::Sources, uses};
 use crate::{
     io::output::joined,
-    render::{self, key_state::state_json},
+    render::{
+        self,
+        backups::{Recovered, least_threshold},
+        key_state::state_json,
+    },
     time::now,
 };
-use quorate_client::{Error, audit::UseFilter, custody::KeyCustody};
+use quorate_client::{Error, admin::internal::Backups, audit::UseFilter, custody::KeyCustody};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::{
     Cluster, Exposure, Grantee, KeyGrant, KeyName, Member, PartyName, VerifiedEpoch, VerifiedKey,
 };
@@ -16,11 +21,12 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
     let client = sources.operator.client();
     let mut filter = UseFilter::default();
     filter.key = Some(name.clone());
-    // The three lookups are independent, so they run concurrently.
-    let (custody, state, last) = tokio::join!(
+    // The lookups are independent, so they run concurrently.
+    let (custody, state, last, backups) = tokio::join!(
         client.custody(name.as_str()),
         client.key_state(name.as_str()),
         client.last_uses(&filter, LAST_USES),
+        Box::pin(Backups::read_signed(&sources.operator, &Obstacles::NONE)),
     );
     let (custody, state) = (custody?, state?);
     let cluster = client.cluster();
@@ -46,8 +52,21 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         "grants": custody.access().grants.iter().map(|g| grant(g, &custody)).collect::<Vec<_>>(),
         "decided_by": custody.decided_by().iter().map(PartyName::as_str).collect::<Vec<_>>(),
         "versions": custody.versions.iter().rev().map(version).collect::<Vec<_>>(),
-        "uses": last,
+        "uses": last, "backup": backup(&backups, &custody),
     }))
+}
+
+/// Returns the sentences of `who-owns` and `key show` about custodians and recoveries.
+fn backup(backups: &Backups, custody: &KeyCustody) -> Value {
+    let versions = || custody.versions.iter().map(|(birth, epoch)| (birth, epoch));
+    let account = backups.about(custody.name(), least_threshold(versions()));
+    let recovered = Recovered::find(&custody.cluster, versions());
+    let cautions = [account.headline(), account.unknown_line(), recovered.map(|r| r.sentence())];
+    json!({
+        "cautions": cautions.into_iter().flatten().collect::<Vec<_>>(),
+        "coalitions": account.coalition_sentences(), "deletion": account.deletion_lines(),
+        "generations": account.json()["generations"],
+    })
 }
 
 /// Finds the holder by identity, since a replacement inherits the index but not the share.

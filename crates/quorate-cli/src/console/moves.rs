@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use quorate_ceremony::SurveyAnswer;
 use quorate_client::{Error, ListedKey, Operator, admin::hint::Hint};
 use quorate_quorum::holders::Obstacles;
+use quorate_recovery::is_move;
 use quorate_types::{Action, Format, Millis, NodeIndex, Order, Reshare};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -72,7 +73,8 @@ impl<'a> Move<'a> {
         json!({
             "key": name.as_str(), "version": version.get(), "ordered": self.order.issued_at.0,
             "threshold": committee.threshold().get(), "epoch": self.epoch,
-            "scheduled": self.reshare.repeat.is_some(), "in_force": self.is_in_force(),
+            "scheduled": self.reshare.repeat.is_some(), "recovery": is_move(self.order),
+            "in_force": self.is_in_force(),
             "done": self.is_done(), "unsettled": self.unsettled,
             "members": committee.indices().map(member).collect::<Vec<_>>(),
         })

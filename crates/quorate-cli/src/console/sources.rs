@@ -8,7 +8,11 @@ use super::{
     uses::{Follower, Window},
 };
 use crate::timing::{CONSOLE_BRISK, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW};
-use quorate_client::{Error, ListedKey, NodeStatus, Operator, custody::Canaries};
+use quorate_client::{
+    Error, ListedKey, NodeStatus, Operator,
+    admin::{hint, internal::Backups},
+    custody::Canaries,
+};
 use quorate_types::PartyName;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -24,6 +28,7 @@ pub(super) struct Sources {
     pub(super) keys: Feed<Vec<ListedKey>>,
     pub(super) uses: Feed<Window>,
     pub(super) canaries: Feed<Canaries>,
+    pub(super) backups: Feed<Backups>,
     pub(super) orders: Feed<Orders>,
     pub(super) moves: Feed<Value>,
     pub(super) logs: Feed<Value>,
@@ -40,6 +45,7 @@ impl Sources {
             keys: Feed::new(),
             uses: Feed::new(),
             canaries: Feed::new(),
+            backups: Feed::new(),
             orders: Feed::new(),
             moves: Feed::new(),
             logs: Feed::new(),
@@ -61,6 +67,7 @@ impl Sources {
             self.repeat(&self.silent_coordinators, CONSOLE_SLOW, || operator.silent_coordinators()),
             self.repeat(&self.keys, CONSOLE_BRISK, || operator.listed_keys()),
             self.repeat(&self.canaries, CONSOLE_SLOW, || operator.client().canaries()),
+            self.repeat(&self.backups, CONSOLE_SLOW, || self.fetch_backups()),
             self.follow_uses(),
             self.poll_as_operator(),
         );
@@ -84,6 +91,12 @@ impl Sources {
             self.operator.client().refresh_roster().await?;
         }
         Ok(status.nodes)
+    }
+
+    /// Never fails: the result itself says what is unknown.
+    async fn fetch_backups(&self) -> Result<Backups, Error> {
+        let obstacles = hint::obstacles(&self.nodes.value().unwrap_or_default());
+        Ok(Backups::read(&self.operator, None, &obstacles).await)
     }
 
     async fn repeat<T, F>(&self, feed: &Feed<T>, interval: Duration, fetch: impl Fn() -> F)

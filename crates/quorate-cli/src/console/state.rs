@@ -6,11 +6,12 @@ use quorate_client::{
     ListedKey, NodeStatus,
     admin::{
         Finding, hint,
-        internal::{Known, findings, notice_horizon},
+        internal::{Known, backup_findings, findings, notice_horizon},
     },
 };
 use quorate_types::{NodeEntry, Roster};
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 
 pub(super) fn json(sources: &Sources) -> Value {
     let cluster = sources.operator.cluster();
@@ -22,7 +23,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         .partition(|schedule| schedule.waits);
     // Each version of a key has a refresh schedule of its own.
     ended.dedup_by_key(|schedule| (schedule.key, schedule.kind));
-    let found = findings(Known {
+    let mut found = findings(Known {
         nodes: &sources.nodes.value().unwrap_or_default(),
         keys: &keys,
         silent: &sources.silent_coordinators.value().unwrap_or_default(),
@@ -30,12 +31,16 @@ pub(super) fn json(sources: &Sources) -> Value {
         now: now(),
         ..Known::from_roster(roster)
     });
+    let backups = sources.backups.value().unwrap_or_default();
+    found.extend(backup_findings(&backups, &cluster, &keys, now()));
+    found.sort_by_key(|finding| Reverse(finding.severity));
     // Every role gets these feeds. Operators get three more.
     let feeds = json!({
         "nodes": sources.nodes.json(|nodes| nodes.iter().map(health).collect()),
         "keys": sources.keys.json(|keys| json!(keys.iter().filter(|k| !k.is_destroyed()).count())),
         "uses": sources.uses.json(|window| window.json(Some(&orders))),
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
+        "backups": sources.backups.json(|b| joined([b.json(), json!({ "line": b.line(now()) })])),
     });
     let operator_feeds = sources.is_operator.then(|| {
         json!({

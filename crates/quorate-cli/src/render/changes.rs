@@ -5,6 +5,7 @@ use super::{
     past::Past,
     times::{span, time},
 };
+use quorate_recovery::{is_hold, is_move};
 use quorate_types::{
     Action, Cluster, Committee, CreateKey, Disabled, GroupMember, KeyVersion, Member, Order,
     Reshare, SetAccess, SetGroup, SetKeyState,
@@ -45,8 +46,13 @@ pub(crate) fn phrases(order: &Order, past: &Past, cluster: &Cluster) -> Vec<Stri
     };
     let revision = |action: &Action| action.revises().map(|(_, revision)| revision);
     let compared = before.and_then(revision).unwrap_or(0);
-    // Some of these changes may be the work of other signers.
-    if revision(&order.action).is_some_and(|revision| revision.saturating_sub(1) > compared) {
+    if is_hold(order) {
+        // A recovery skips revisions on purpose.
+        phrases.retain(|phrase| phrase != NOTHING);
+        phrases.push("keeps it out of use until `quorate recovery confirm`".into());
+    } else if revision(&order.action).is_some_and(|revision| revision.saturating_sub(1) > compared)
+    {
+        // Some of these changes may be the work of other signers.
         phrases.push(format!("compared with revision {compared}, since none between is known"));
     }
     phrases
@@ -133,6 +139,8 @@ fn creation(order: &Order, create: &CreateKey, past: &Past, cluster: &Cluster) -
 fn reshare(order: &Order, to: &Reshare, past: &Past, cluster: &Cluster) -> Vec<String> {
     let before = past.terms_before(order, to.version);
     let mut phrases = match &before {
+        // Every member is new, often under its predecessor's name.
+        _ if is_move(order) => vec![format!("recovers it to {}", placed(&to.committee, cluster))],
         Some(terms) => committee(terms.committee, &to.committee, cluster),
         None => vec![placed(&to.committee, cluster)],
     };
@@ -193,5 +201,7 @@ fn listed(verb: &str, items: Vec<String>) -> Option<String> {
 }
 
 fn or_nothing(phrases: Vec<String>) -> Vec<String> {
-    if phrases.is_empty() { vec!["nothing".into()] } else { phrases }
+    if phrases.is_empty() { vec![NOTHING.into()] } else { phrases }
 }
+
+const NOTHING: &str = "nothing";

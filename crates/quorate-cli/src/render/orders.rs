@@ -4,10 +4,11 @@ use super::{
     access,
     key_state::state_json,
     moves::{self, Before, bounds, coalitions},
-    parties::{node, warnings},
+    parties::{holder, warnings},
     times::{span, time, until},
 };
 use crate::{io::output::joined, time::now};
+use quorate_recovery::{is_hold, is_move};
 use quorate_types::{
     Action, ChainId, Cluster, CreateKey, Disabled, ExportKey, ExportStep, ImportKey, KeyVersion,
     Millis, NodeEntry, Order, Ownership, Purpose, ResolveFork, Roster, RotateKey, SetKeyState,
@@ -59,6 +60,11 @@ fn describe_order(
         Action::SetAccess(set) => access::order(set, now()),
         Action::SetGroup(group) => access::group_order(group),
     };
+    // The lines below the headline stay, because whoever drafts an order can give it this form.
+    let is_recovery = is_move(order) || is_hold(order);
+    if let Some(headline) = lines.first_mut().filter(|_| is_recovery) {
+        *headline = format!("RECOVERY: {headline}");
+    }
     // Every order ends with the same lines: where and when it is valid, and what it follows.
     lines.extend([
         format!("  cluster       {} ({})", roster.cluster, order.fingerprint),
@@ -74,6 +80,7 @@ fn describe_order(
         "issued_at": order.issued_at.0,
         "expires_at": order.expires_at.0,
         "predecessor": order.predecessor.to_string(),
+        "recovery": is_recovery,
     });
     (lines, joined([action, json]))
 }
@@ -177,7 +184,7 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
     lines.extend(bounds(action));
     // Each party's full key is printed below its name, for operators to compare.
     for m in create.committee.members() {
-        lines.push(format!("  node {:<9}{}", m.index.get(), node(roster, m.index)));
+        lines.push(format!("  node {:<9}{}", m.index.get(), holder(roster, m)));
         lines.push(format!("                {}", m.identity));
     }
     for g in &create.grants {

@@ -72,13 +72,19 @@ pub fn ownership(roster: &Roster, committee: &Committee) -> (Vec<String>, Value)
 }
 
 /// Like [`ownership`], but counts the coalitions and the bearable losses instead of listing them.
-pub(crate) fn ownership_in_brief(roster: &Roster, committee: &Committee) -> (Vec<String>, Value) {
+/// `others` are sentences about coalitions that need no node.
+pub(crate) fn ownership_in_brief(
+    roster: &Roster,
+    committee: &Committee,
+    others: &[String],
+) -> (Vec<String>, Value) {
     let exposure = Exposure::new(roster, committee);
-    let summary = vec![
+    let mut summary = vec![
         "Smallest coalitions of holders that could use it:".into(),
         format!("  {}", exposure.coalition_sentence()),
-        exposure.loss_sentence(),
     ];
+    summary.extend(others.iter().map(|sentence| format!("  {sentence}")));
+    summary.push(exposure.loss_sentence());
     describe(roster, committee, summary)
 }
 
@@ -126,7 +132,8 @@ fn is_in_roster(roster: &Roster, member: &Member) -> bool {
     roster.node(member.index).is_some_and(|n| n.identity == member.identity)
 }
 
-fn holder(roster: &Roster, member: &Member) -> String {
+/// Names a member by its identity, since a successor may have its index.
+pub(super) fn holder(roster: &Roster, member: &Member) -> String {
     let index = member.index;
     match roster.node(index) {
         Some(_) if is_in_roster(roster, member) => node(roster, index),

@@ -2,6 +2,7 @@
 //! Only `age` and `seal` ask the cluster itself.
 
 pub mod age;
+pub(super) mod backups;
 pub(super) mod canaries;
 mod keys;
 pub(super) mod logs;

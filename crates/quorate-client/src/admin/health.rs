@@ -2,7 +2,8 @@
 
 use super::{
     Admin, Finding,
-    findings::{Known, age, canaries, findings, logs, seal},
+    backups::Backups,
+    findings::{Known, age, backups, canaries, findings, logs, seal},
     hint,
     refreshes::cannot_list,
 };
@@ -35,10 +36,13 @@ pub struct Health {
     pub canaries: Canaries,
     /// The share that has gone longest without a refresh, if the nodes tell.
     pub oldest_share: Option<DatedShare>,
+    /// The facts about backups. Not a stable interface.
+    #[doc(hidden)]
+    pub backups: Backups,
 }
 
 impl Admin<'_> {
-    /// Examines nodes, coordinators, keys, schedules, seal, canaries and logs. It also works during
+    /// Examines nodes, coordinators, keys, schedules, seal, canaries, logs and backups. It also works during
     /// an outage, and then lists what it could not check.
     pub async fn health(&self) -> Health {
         self.health_with(self.operator.status().await.map(|status| status.nodes)).await
@@ -51,7 +55,7 @@ impl Admin<'_> {
         let no_filter = KeyFilter::default();
         let obstacles = hint::obstacles(nodes.as_deref().unwrap_or_default());
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (alarms, canaries, silent, listed, ended, standings, oldest) = tokio::join!(
+        let (alarms, canaries, silent, listed, ended, standings, oldest, backups) = tokio::join!(
             operator.log_alarms(),
             operator.client().canaries(),
             operator.silent_coordinators(),
@@ -59,6 +63,7 @@ impl Admin<'_> {
             self.names_of_gaps(ScheduleScope::FirstGaps),
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
+            Box::pin(Backups::read(operator, None, &obstacles)),
         );
         let mut omitted = Vec::new();
         let mut unchecked = Vec::new();
@@ -97,11 +102,22 @@ impl Admin<'_> {
         found.extend(canaries::findings(&canaries, roster, now));
         found.extend(seal::findings(&cluster, &standings));
         found.extend(oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now)));
+        found.extend(backups::findings(&backups, &cluster, &keys, now));
         // Only operators may ask the witnesses.
         found.extend(alarms.map(|all| logs::findings(roster, &all)).unwrap_or_default());
         // The sort is stable, so equally severe ones keep their sequence.
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-        Health { findings: found, unchecked, omitted, cluster, nodes, keys, canaries, oldest_share }
+        Health {
+            findings: found,
+            unchecked,
+            omitted,
+            cluster,
+            nodes,
+            keys,
+            canaries,
+            oldest_share,
+            backups,
+        }
     }
 }
 

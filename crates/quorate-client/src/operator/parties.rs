@@ -140,6 +140,11 @@ impl Parties {
         matches!(self.selection, Selection::Node(_))
     }
 
+    /// Returns whether calls go to nodes, which relay nothing.
+    pub(crate) fn is_direct(&self) -> bool {
+        matches!(self.selection, Selection::Node(_) | Selection::AnyNode)
+    }
+
     /// Returns the configured addresses that replace the roster's.
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         match &self.selection {

@@ -19,10 +19,15 @@ impl Operator {
         Ok(Registers::read(&self.cluster(), Papers::default(), rand::random(), call).await)
     }
 
+    /// Returns whether this operator uses no coordinator.
+    pub(crate) fn is_direct(&self) -> bool {
+        self.parties.is_direct()
+    }
+
     /// Makes one call to one node, through each coordinator in turn. The fault is unsigned.
     pub(crate) async fn call_node(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
         let call = call.to_bytes();
-        if self.is_single_node() {
+        if self.is_direct() {
             let pool = self.own_pool().map_err(|error| Fault::invalid(error.to_string()))?;
             return parse(&pool.call_node(node, call, Deadline::after(CALL_TIMEOUT)).await?);
         }

@@ -63,6 +63,7 @@ impl Render for StatusReport {
         let mut lines =
             vec![format!("coordinator {} {}", self.coordinator, self.software), table(&rows)];
         lines.extend(summary(nodes, &health.keys, self.threshold));
+        lines.push(format!("backups: {}", health.backups.line(now())));
         for node in nodes.iter().filter(|n| !n.detail.is_empty()) {
             lines.push(format!("{}: {}", node.name, node.detail));
         }
@@ -82,6 +83,7 @@ impl Render for StatusReport {
             "canaries": render::canaries::all_json(&health.canaries, health.cluster.roster(), now()),
             "threshold": self.threshold,
             "oldest_share": health.oldest_share.as_ref().map(|oldest| age::json(oldest, now())),
+            "backups": health.backups.json(),
             "unchecked": health.unchecked,
             "findings": health.findings.iter().map(Finding::json).collect::<Vec<_>>(),
             "nodes": nodes.iter().map(|n| json!({

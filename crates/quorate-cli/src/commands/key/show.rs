@@ -2,7 +2,7 @@
 
 use super::{
     access::{self, Checked},
-    age,
+    age, backups,
     copies::{Exports, imported_line, is_imported},
     rights, version,
 };
@@ -22,7 +22,13 @@ use crate::{
     time::now,
 };
 use clap::Args;
-use quorate_client::{Client, Error, Key, KeyState, VerifyingKey, minisign, operator::NEVER};
+use quorate_client::{
+    Client, Error, Key, KeyState, VerifyingKey,
+    admin::internal::{Backups, KeyBackups},
+    minisign,
+    operator::NEVER,
+};
+use quorate_quorum::holders::Obstacles;
 use quorate_types::{Cluster, Grantee, KeyGrant, KeyVersion, Revised, SetAccess};
 use serde_json::{Value, json};
 use std::{io::Write, sync::Arc};
@@ -142,6 +148,7 @@ struct ShowReport {
     versions: Vec<Key>,
     /// `None` with `--version`.
     history: Option<History>,
+    backups: Backups,
 }
 
 /// The grants of the newest access order, or else of the order that created the version.
@@ -171,7 +178,12 @@ impl ShowReport {
     ) -> Result<Self, Failure> {
         let client = &reader.client;
         let grants = Grants::read(reader, &key).await?;
-        let state = State::read(reader, &key).await?;
+        let asker = client.chain_reader()?;
+        let (state, backups) = tokio::join!(
+            State::read(reader, &key),
+            Box::pin(Backups::read(&asker, Some(key.name()), &Obstacles::NONE)),
+        );
+        let state = state?;
         // Pins keep the epoch of a version's last use, and operators want to see today's.
         if let Some(operator) = reader.operator.as_ref().filter(|_| key.version().get() > 1) {
             drop(operator.versions_in_force(key.name()).await);
@@ -191,7 +203,22 @@ impl ShowReport {
             let rotation = read_rotation(cx, &key).await;
             history = Some(History { rotation, exports: Exports::read(client, &versions).await });
         }
-        Ok(Self { cluster: client.cluster(), key, grants, state, versions, history })
+        Ok(Self { cluster: client.cluster(), key, grants, state, versions, history, backups })
+    }
+
+    fn backups(&self) -> KeyBackups<'_> {
+        self.backups.about(self.key.name(), backups::least_threshold(&self.versions))
+    }
+
+    fn is_deleted(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.reported.state.deletion.is_some())
+    }
+
+    fn backup_lines(&self) -> Vec<String> {
+        let backups = self.backups();
+        let lines =
+            if self.is_deleted() { backups.deletion_lines() } else { backups.status_lines() };
+        lines.iter().map(|line| format!("backup      {line}")).collect()
     }
 
     fn standing(&self, version: &Key) -> &'static str {
@@ -237,6 +264,7 @@ impl Render for ShowReport {
             lines.extend(reported_lines(reported, self.cluster.roster()));
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
         }
+        lines.extend(self.backup_lines());
         lines.extend(rights::lines(&self.versions));
         if let Some(History { rotation, exports }) = &self.history {
             // The lines above already describe an only version, and mark the newest if imported.
@@ -244,7 +272,7 @@ impl Render for ShowReport {
                 lines.extend(self.versions.iter().map(|version| self.version_line(version)));
             }
             lines.extend(rotation.iter().flat_map(RotationStatus::lines));
-            if self.state.as_ref().is_some_and(|state| state.reported.state.deletion.is_some()) {
+            if self.is_deleted() {
                 lines.extend(rotation.as_ref().and_then(RotationStatus::pause_line));
             }
             let older =
@@ -273,7 +301,7 @@ impl Render for ShowReport {
             version::json(key.verified(), key.epoch()),
             self.grants.json(key),
             state.into(),
-            json!({ "rights": rights::json(&self.versions) }),
+            json!({ "rights": rights::json(&self.versions), "backup": self.backups().json() }),
             history,
             rotation.map(|rotation| json!({ "schedule": rotation.json() })).into(),
         ])

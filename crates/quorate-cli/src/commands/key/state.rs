@@ -3,6 +3,7 @@
 //! Each order contains the key's whole state, so every command reads it, edits it and orders the
 //! next revision.
 
+use super::backups::deletion_warnings;
 use crate::{
     context::Context,
     failure::Failure,
@@ -264,10 +265,14 @@ pub(crate) async fn schedule_deletion(
         Some(seconds) => u64::from(seconds) * 1000,
         None => u64::from(args.days) * Millis::DAY,
     };
+    // Printed even with `--yes`, so that a script's log records what remains.
+    let warnings = deletion_warnings(&key.operator, &key.before.name).await;
+    warnings.iter().for_each(tell);
     if !args.yes {
+        let unless = if warnings.is_empty() { "" } else { ", except from a backup" };
         eprintln!(
             "From now on {} refuses every use, and in {} every node destroys its shares of all \
-             versions.\nWhat was encrypted under it can then never be decrypted by anybody.",
+             versions.\nWhat was encrypted under it can then never be decrypted by anybody{unless}.",
             args.name,
             render::span(u32::try_from(wait / 1000).unwrap_or(u32::MAX)),
         );

@@ -5,6 +5,7 @@ use crate::{
     io::output::{count, joined},
     render,
 };
+use quorate_recovery::is_move;
 use quorate_types::{Cluster, NodeIndex, VerifiedEpoch, VerifiedKey};
 use serde_json::{Value, json};
 
@@ -34,8 +35,9 @@ pub(super) fn lines(cluster: &Cluster, key: &VerifiedKey, epoch: &VerifiedEpoch)
     }
     // The two orders differ once the shares have moved.
     if epoch.order() != key.order() {
+        let verb = if is_move(epoch.order().order()) { "recovered" } else { "moved" };
         lines.push(format!(
-            "moved       by order {} of {}",
+            "{verb:<12}by order {} of {}",
             epoch.order().hash().short(),
             render::time(epoch.order().order().issued_at)
         ));

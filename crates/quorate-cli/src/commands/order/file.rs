@@ -2,7 +2,10 @@
 
 use super::{before, history};
 use crate::{
-    commands::{key::access, share::single::describe_move},
+    commands::{
+        key::{access, backups::deletion_warnings},
+        share::single::describe_move,
+    },
     context::{Context, require_operator},
     failure::Failure,
     io::{
@@ -232,7 +235,14 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
         true => access::against(&operator, &order, &hash).await,
         false => Vec::new(),
     };
-    let lines = Review { order, cluster: Arc::clone(cluster), before, changes, access }.lines();
+    let warnings = match &order.action {
+        Action::SetKeyState(state) if state.deletion.is_some() => {
+            deletion_warnings(&operator, &state.name).await
+        }
+        _ => Vec::new(),
+    };
+    let review = Review { order, cluster: Arc::clone(cluster), before, changes, access };
+    let lines = [review.lines(), warnings].concat();
     // Printed even with `--yes`, so that a script's log records what it signed.
     eprintln!("{}", lines.join("\n"));
     if !args.yes && !confirmed("Sign this order? [y/N] ")? {

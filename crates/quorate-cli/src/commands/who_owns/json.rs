@@ -49,6 +49,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Value {
         "key": custody.name().as_str(),
         "imported": custody.versions.iter().any(|(birth, _)| birth.order().import().is_some()),
         "exports": custody.orders.iter().filter_map(export_json).collect::<Value>(),
+        "omits": ["backup", "recovered"],
         // Uses and legal processes rest on the issuer's word alone, so they are nested under it.
         "issuer": {
             "key": verified.issuer.to_string(), "uses": verified.uses, "legal": verified.legal,

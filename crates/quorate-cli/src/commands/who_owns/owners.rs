@@ -1,12 +1,18 @@
-//! The part of a key's custody that its certificates alone show.
+//! The part of a key's custody that needs no grant: its certificates, and the backup orders.
 
 use crate::{
-    commands::key::copies::{Exports, imported_line, is_imported},
+    commands::key::{
+        backups,
+        copies::{Exports, imported_line, is_imported},
+    },
     failure::Failure,
     io::output::{Render, joined},
-    render,
+    render::{self, backups::Recovered},
 };
-use quorate_client::{Client, Key};
+use quorate_client::{
+    Client, Key,
+    admin::internal::{Backups, KeyBackups},
+};
 use quorate_types::Cluster;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -17,6 +23,7 @@ pub(crate) struct Owners {
     /// Older versions count too, because they still open their ciphertexts.
     versions: Vec<Key>,
     exports: Exports,
+    backups: Backups,
 }
 
 impl Owners {
@@ -24,28 +31,52 @@ impl Owners {
         let key = client.key(name).await?;
         let cluster = client.cluster();
         let versions = client.versions(&key).await?;
-        let exports = Exports::read(client, &versions).await;
-        Ok(Self { cluster, key, versions, exports })
+        let (exports, backups) =
+            tokio::join!(Exports::read(client, &versions), Box::pin(backups::read_signed(client)));
+        Ok(Self { cluster, key, versions, exports, backups: backups? })
+    }
+
+    pub(super) fn custodians(&self) -> KeyBackups<'_> {
+        self.backups.about(self.key.name(), backups::least_threshold(&self.versions))
+    }
+
+    fn recovered(&self) -> Option<Recovered> {
+        backups::recovery(&self.cluster, &self.versions)
+    }
+
+    /// Returns what a statement's evidence cannot show: the ways to use the key that leave no log.
+    pub(super) fn unlogged_lines(&self) -> Vec<String> {
+        let custodians = self.custodians();
+        let mut lines = custodians.coalition_sentences();
+        lines.extend(custodians.custodian_lines());
+        lines.extend(custodians.unknown_line());
+        lines.extend(self.recovered().as_ref().map(Recovered::sentence));
+        lines
     }
 
     fn holders(&self) -> (Vec<String>, Value) {
-        render::ownership_in_brief(self.cluster.roster(), &self.key.public().committee)
+        let custodians = self.custodians().coalition_sentences();
+        render::ownership_in_brief(self.cluster.roster(), &self.key.public().committee, &custodians)
     }
 }
 
 impl Render for Owners {
     fn text(&self) -> String {
         let name = self.key.name();
+        let custodians = self.custodians();
         let imported = self.versions.iter().filter(|version| is_imported(version));
         let mut outside = self.exports.lines();
         outside.extend(imported.map(|version| imported_line(&self.key, version)));
         let mut lines = vec![match outside[..] {
-            [] => format!("Nobody alone owns {name}."),
+            [] => custodians.headline().unwrap_or_else(|| format!("Nobody alone owns {name}.")),
             _ => format!("Whoever has {name} outside of its nodes can use it alone, unseen:"),
         }];
         // The warnings go directly below the headline, before the reassuring details.
         lines.extend(outside.into_iter().rev());
+        lines.extend(custodians.unknown_line());
+        lines.extend(self.recovered().as_ref().map(Recovered::sentence));
         lines.extend(self.holders().0);
+        lines.extend(custodians.custodian_lines());
         lines.join("\n")
     }
 
@@ -54,6 +85,8 @@ impl Render for Owners {
             "key": self.key.name().as_str(),
             "imported": self.versions.iter().any(is_imported),
             "exports": self.exports.json(),
+            "backup": self.custodians().json(),
+            "recovered": self.recovered().as_ref().map(Recovered::json),
         });
         joined([self.holders().1, copies])
     }

@@ -39,20 +39,27 @@ pub(super) fn text(sections: &[Section]) -> String {
 /// Answers the question in one sentence.
 pub(super) fn verdict(custody: &KeyCustody) -> String {
     let name = custody.name();
-    let roster = custody.cluster.roster();
-    // Every version counts, since an older one still opens its ciphertexts.
-    let is_concentrated = custody.versions.iter().any(|(_, epoch)| {
-        let exposure = Exposure::new(roster, &epoch.public().committee);
-        exposure.providers.smallest == 1 || exposure.jurisdictions.smallest == 1
-    });
     // A copy outside the nodes outweighs any distribution of the shares.
     if !copies(custody).is_empty() {
         format!("Whoever has {name} outside of its nodes can use it alone, unseen.")
-    } else if is_concentrated {
+    } else if is_concentrated(custody) {
         format!("One provider or jurisdiction alone could use {name}.")
     } else {
         format!("No provider and no jurisdiction alone can use {name}.")
     }
+}
+
+/// Returns whether the [`verdict`] is that no provider and no jurisdiction alone can use the key.
+pub(super) fn reassures(custody: &KeyCustody) -> bool {
+    copies(custody).is_empty() && !is_concentrated(custody)
+}
+
+fn is_concentrated(custody: &KeyCustody) -> bool {
+    // Every version counts, since an older one still opens its ciphertexts.
+    custody.versions.iter().any(|(_, epoch)| {
+        let exposure = Exposure::new(custody.cluster.roster(), &epoch.public().committee);
+        exposure.providers.smallest == 1 || exposure.jurisdictions.smallest == 1
+    })
 }
 
 /// Returns all sections of a statement.

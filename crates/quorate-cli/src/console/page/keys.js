@@ -3,8 +3,8 @@
 import { h } from "./dom.js";
 import { unreadLogs, usesTable } from "./evidence.js";
 import {
-  card, count, empty, heading, isCurrent, keyLink, lag, note, number, pairs, place, reported, status, table, time,
-  utc, verified,
+  card, count, custodians, empty, heading, isCurrent, keyLink, lag, note, number, pairs, place, reported, status,
+  table, time, utc, verified,
 } from "./parts.js";
 
 export function keys(_state, feed, parameters) {
@@ -89,15 +89,17 @@ export function key(state, feed, parameters) {
   ];
 }
 
-function cautions({ state, confirmed, destroyed, exported, versions }) {
+function cautions({ state, confirmed, destroyed, exported, versions, backup }) {
   const outside = "Whoever has that copy can use the key alone, and no node logs it.";
   return [
     !confirmed && "Too few nodes confirm that these records are the newest. A later change may be missing.",
     destroyed && "This key is destroyed.",
     !destroyed && state.deletion && ["This key is deleted for good ", time(state.deletion), "."],
+    ...(state.deletion ? backup.deletion.map((line) => `Backup: ${line}.`) : []),
     state.disabled === "all" && "This key is disabled.",
     versions.some((version) => version.imported) && `This key was imported. ${outside}`,
     exported && `This key was exported. ${outside}`,
+    ...backup.cautions,
   ].filter(Boolean);
 }
 
@@ -111,10 +113,13 @@ function holders(key, roster) {
   const sentences = [
     `Any ${key.threshold} of these ${count(key.holders.length, "node")} use it together.`,
     key.coalitions,
+    ...key.backup.coalitions,
     key.losses,
     `An order by ${roster.quorum} of ${count(roster.operators, "operator")} can move its shares.`,
   ];
-  return [h("p.prose", sentences.join(" ")), h("ul.list", key.holders.map(item))];
+  const generations = key.backup.generations.filter(({ ended }) => !ended);
+  const items = [key.holders.map(item), generations.map((generation) => h("li", custodians(generation)))];
+  return [h("p.prose", sentences.join(" ")), h("ul.list", items)];
 }
 
 function about({ purpose, suite, state }) {

@@ -4,8 +4,8 @@ import { h } from "./dom.js";
 import { alarms, usesTable, warnings } from "./evidence.js";
 import { map } from "./map.js";
 import {
-  card, count, empty, heading, isCurrent, keyLink, nodeName, note, number, place, reported, status, time,
-  verified,
+  card, count, custodians, empty, heading, isCurrent, keyLink, nodeName, note, number, place, reported, status,
+  time, verified,
 } from "./parts.js";
 
 export function overview(state) {
@@ -32,6 +32,7 @@ export function overview(state) {
       h("div.atlas", map(nodes), h("ul.list", { tabindex: nodes.length > 6 && 0 }, nodes.map(nodeItem))),
     ),
     h("div.columns", findingsCard(feeds, findings), endingsCard(state), feeds.moves && movesCard(state)),
+    backupsCard(feeds.backups),
     card(
       { id: "latest", title: "Latest uses", trust: verified(), feeds: [feeds.uses] },
       uses && usesTable(state, "latest", uses.recent.slice(0, 5)),
@@ -77,11 +78,27 @@ const SEVERITY_TONES = { critical: "bad", warning: "warn", notice: "plain" };
 function findingsCard(feeds, findings) {
   const item = ({ severity, text, mend }) =>
     h("li", h("div", status(SEVERITY_TONES[severity], severity), " · ", text, note(mend)));
-  const sources = [feeds.nodes, feeds.keys, feeds.uses, feeds.canaries, feeds.logs].filter(Boolean);
+  const sources = [feeds.nodes, feeds.keys, feeds.uses, feeds.canaries, feeds.backups, feeds.logs].filter(Boolean);
   return card(
     { id: "findings", title: "Findings", trust: reported(), feeds: sources },
     h("ul.list", findings.map(item)),
     findings.length === 0 && sources.every(isCurrent) && empty("Nothing needs attention."),
+  );
+}
+
+function backupsCard(feed) {
+  const item = (generation) => {
+    const isNewest = generation.generation === feed.data.generation;
+    const state = isNewest ? status("plain", "current") : status("warn", "seeds still exist");
+    return h("li", custodians(generation), h("div.end", state, note("due ", time(generation.due_at))));
+  };
+  const content = ({ line, generations }) => [
+    h("p.prose", `Backups: ${line}.`),
+    h("ul.list", generations.filter(({ ended }) => !ended).map(item)),
+  ];
+  return card(
+    { id: "backups", title: "Backups", trust: [verified("Custodians verified"), reported("Age reported")], feeds: [feed] },
+    feed.data && content(feed.data),
   );
 }
 
@@ -129,7 +146,8 @@ function moveItem(roster, move) {
     ? `Waits for ${names(slowest)} to ${STEPS[least]}`
     : move.unsettled.length > 0 && `Old shares remain at ${names(move.unsettled)}`;
   const sum = steps.reduce((sum, step) => sum + step);
-  const terms = `Version ${move.version}, ${move.scheduled ? "scheduled" : "ordered"} `;
+  const kind = move.recovery ? "recovery ordered" : move.scheduled ? "scheduled" : "ordered";
+  const terms = `Version ${move.version}, ${kind} `;
   return h(
     "li",
     h(

@@ -29,6 +29,14 @@ export function place({ location, home }) {
   return country(location) + (home === location ? "" : ` and ${country(home)}`);
 }
 
+/** The custodians of a generation of backups. */
+export function custodians({ generation, threshold, custodians }) {
+  const named = ({ name, jurisdiction, destroyed_at: destroyed }) =>
+    `${name} (${country(jurisdiction)}${destroyed === null ? "" : "; says the seed is destroyed"})`;
+  const title = `Generation ${generation}: any ${threshold} of ${count(custodians.length, "custodian")}`;
+  return h("div", h("strong", title), note(custodians.map(named).join(", ")));
+}
+
 const UNITS = [[86_400, "day"], [3600, "hour"], [60, "minute"], [1, "second"]];
 
 /** A time relative to now, with the exact one in its title. */

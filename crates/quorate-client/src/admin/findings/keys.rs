@@ -106,7 +106,12 @@ fn earlier(known: Option<u64>, at: u64) -> Option<u64> {
     Some(known.map_or(at, |known| known.min(at)))
 }
 
-fn finding(names: &[&str], severity: Severity, problem: String, mend: String) -> Option<Finding> {
+pub(super) fn finding(
+    names: &[&str],
+    severity: Severity,
+    problem: String,
+    mend: String,
+) -> Option<Finding> {
     let text = match names.len() {
         0 => return None,
         1 => format!("key {}: {problem}", names[0]),

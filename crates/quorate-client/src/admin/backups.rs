@@ -1,0 +1,149 @@
+//! The facts about backups from which status, `key show` and `who-owns` give their accounts.
+//! Not a stable interface.
+
+mod coalition;
+mod key;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+pub use key::KeyBackups;
+
+use crate::{
+    network::api::BackupStatus,
+    operator::Operator,
+    timing::{ACCOUNT_CALL_TIMEOUT, ACCOUNT_TIMEOUT},
+};
+use quorate_quorum::{
+    holders::{Obstacle, Obstacles},
+    recovery::Registers,
+};
+use quorate_recovery::{GenerationAccount, Papers, Register};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_types::{Hash, KeyName, NodeIndex};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// What the nodes have signed about backups, and what a coordinator reports about its folder.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Backups {
+    pub(super) papers: Papers,
+    pub(super) registers: BTreeMap<NodeIndex, Register>,
+    /// The nodes without a register, each with the unsigned reason.
+    pub(super) silent: BTreeMap<NodeIndex, FaultKind>,
+    /// The number of papers that most answering nodes list, and that none has delivered.
+    pub(super) withheld: usize,
+    /// A coordinator's word, if one has answered.
+    pub(super) folder: Option<BackupStatus>,
+}
+
+/// Whether nodes deal to custodians.
+#[derive(Clone, Copy)]
+pub(super) enum State<'a> {
+    /// No order is known, or the newest ends backups.
+    Off,
+    /// The newest order names this generation, but most nodes do not obey it.
+    Paused(&'a GenerationAccount),
+    /// Most nodes deal to this generation.
+    On(&'a GenerationAccount),
+}
+
+impl Backups {
+    /// Asks a coordinator and the nodes at once, except those that are known to be silent. With `key`,
+    /// the coordinator counts only that key's versions. What does not arrive in time is unknown.
+    pub async fn read(operator: &Operator, key: Option<&KeyName>, obstacles: &Obstacles) -> Self {
+        let folder = async {
+            let status = timeout(ACCOUNT_CALL_TIMEOUT, operator.backup_status(false, key));
+            if operator.is_direct() { None } else { status.await.ok()?.ok() }
+        };
+        let (signed, folder) = tokio::join!(Self::read_signed(operator, obstacles), folder);
+        Self { folder, ..signed }
+    }
+
+    /// Asks only the nodes, under the roster that the operator already has.
+    pub async fn read_signed(operator: &Operator, obstacles: &Obstacles) -> Self {
+        let end = Instant::now() + ACCOUNT_TIMEOUT;
+        let call = |node: NodeIndex, call| async move {
+            let silence = || Fault::unavailable("no answer in time");
+            if obstacles.get(node.get().into()) == Some(Obstacle::Silent) {
+                return Err(silence());
+            }
+            let limit = end.min(Instant::now() + ACCOUNT_CALL_TIMEOUT);
+            let reply = timeout_at(limit, Box::pin(operator.call_node(node, &call))).await;
+            reply.unwrap_or_else(|_| Err(silence()))
+        };
+        let cluster = operator.cluster();
+        let read = Registers::read(&cluster, Papers::default(), rand::random(), call).await;
+        Self {
+            papers: read.papers,
+            registers: read.by.into_iter().map(|(node, signed)| (node, signed.body)).collect(),
+            silent: read.silent.into_iter().map(|(node, fault)| (node, fault.kind)).collect(),
+            withheld: read.withheld,
+            folder: None,
+        }
+    }
+
+    /// Returns why a backup order could be missing here, although `t` nodes have dealt under it.
+    fn gap(&self, t: usize) -> Option<String> {
+        let (signed, silent) = (self.registers.len(), self.silent.len());
+        if signed <= silent || silent >= t {
+            let is_older = self.silent.values().all(|kind| *kind == FaultKind::Unimplemented);
+            // That reason is unsigned, so it is only quoted.
+            let reason = if is_older { " (an earlier release, reportedly)" } else { "" };
+            let nodes = signed + silent;
+            return Some(format!("{signed} of {nodes} nodes have signed an answer{reason}"));
+        }
+        // A coordinator could silence some holders of an order, and withhold it from the others.
+        let known: BTreeSet<Hash> = self.papers.to_list().iter().map(|(hash, _)| *hash).collect();
+        let mut holders = BTreeMap::<&Hash, usize>::new();
+        for hash in self.registers.values().flat_map(|register| &register.papers) {
+            *holders.entry(hash).or_default() += usize::from(!known.contains(hash));
+        }
+        let is_hidden = holders.values().any(|holders| holders + silent >= t);
+        (self.withheld > 0 || is_hidden)
+            .then(|| "nodes list backup orders or notes that were not delivered".into())
+    }
+
+    /// Returns why the account of the whole cluster may be incomplete.
+    pub(super) fn cluster_gap(&self) -> Option<String> {
+        self.gap((self.registers.len() + self.silent.len()) / 2 + 1)
+    }
+
+    pub(super) fn state(&self) -> State<'_> {
+        let ordered = self.papers.newest_backup().and_then(|decree| {
+            let generation = decree.backup()?.generation.as_ref()?;
+            Some((decree.hash(), self.papers.generation(&generation.hash())?))
+        });
+        let Some((order, account)) = ordered else { return State::Off };
+        let obeying = self.registers.values().filter(|r| r.obeys == Some(order)).count();
+        if 2 * obeying > self.registers.len() { State::On(account) } else { State::Paused(account) }
+    }
+
+    /// Returns the coordinator's report, if it is about the newest order.
+    pub(super) fn current_folder(&self) -> Option<&BackupStatus> {
+        let newest = self.papers.newest_backup()?.hash();
+        self.folder.as_ref().filter(|folder| folder.order == Some(newest))
+    }
+}
+
+impl<'a> State<'a> {
+    /// Returns the generation of the newest order.
+    pub(super) fn account(self) -> Option<&'a GenerationAccount> {
+        match self {
+            Self::Off => None,
+            Self::Paused(account) | Self::On(account) => Some(account),
+        }
+    }
+}
+
+/// Says for how long a generation can bring keys back, as the end of a sentence.
+pub(super) fn until_destroyed(account: &GenerationAccount) -> String {
+    let generation = &account.generation;
+    let needed = generation.seeds_to_destroy();
+    let destroy =
+        if needed == 1 { "has destroyed their seed" } else { "have destroyed their seeds" };
+    let done = account.destroyed.len();
+    let have = if done == 1 { "has" } else { "have" };
+    format!("until {needed} of them {destroy} ({done} {have}; due {})", generation.ends_at())
+}
