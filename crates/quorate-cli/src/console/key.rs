@@ -11,7 +11,6 @@ use crate::{
     time::now,
 };
 use quorate_client::{Error, admin::internal::Backups, audit::UseFilter, custody::KeyCustody};
-use quorate_quorum::holders::Obstacles;
 use quorate_types::{
     Cluster, Exposure, Grantee, KeyGrant, KeyName, Member, PartyName, VerifiedEpoch, VerifiedKey,
 };
@@ -26,7 +25,7 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         client.custody(name.as_str()),
         client.key_state(name.as_str()),
         client.last_uses(&filter, LAST_USES),
-        Box::pin(Backups::read_signed(&sources.operator, &Obstacles::NONE)),
+        Box::pin(Backups::read_signed(&sources.operator, &[])),
     );
     let (custody, state) = (custody?, state?);
     let cluster = client.cluster();

@@ -9,9 +9,7 @@ use super::{
 };
 use crate::timing::{CONSOLE_BRISK, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW};
 use quorate_client::{
-    Error, ListedKey, NodeStatus, Operator,
-    admin::{hint, internal::Backups},
-    custody::Canaries,
+    Error, ListedKey, NodeStatus, Operator, admin::internal::Backups, custody::Canaries,
 };
 use quorate_types::PartyName;
 use serde_json::Value;
@@ -95,8 +93,8 @@ impl Sources {
 
     /// Never fails: the result itself says what is unknown.
     async fn fetch_backups(&self) -> Result<Backups, Error> {
-        let obstacles = hint::obstacles(&self.nodes.value().unwrap_or_default());
-        Ok(Backups::read(&self.operator, None, &obstacles).await)
+        let status = self.nodes.value().unwrap_or_default();
+        Ok(Backups::read(&self.operator, None, &status).await)
     }
 
     async fn repeat<T, F>(&self, feed: &Feed<T>, interval: Duration, fetch: impl Fn() -> F)

@@ -5,13 +5,16 @@ use quorate_recovery::{is_move, recovery_between};
 use quorate_types::{Cluster, Millis, VerifiedEpoch, VerifiedKey};
 use serde_json::{Value, json};
 
+/// No key has a lower threshold.
+pub(crate) const LOWEST_THRESHOLD: usize = 2;
+
 /// The first and the current epoch of a key version.
 type Version<'a> = (&'a VerifiedKey, &'a VerifiedEpoch);
 
 /// Returns the lowest threshold in these records; without any, the lowest that exists.
 pub(crate) fn least_threshold<'a>(versions: impl Iterator<Item = Version<'a>>) -> usize {
     let epochs = versions.flat_map(|(birth, current)| [birth.public(), current.public()]);
-    epochs.map(|public| public.committee.threshold().as_usize()).min().unwrap_or(2)
+    epochs.map(|public| public.committee.threshold().as_usize()).min().unwrap_or(LOWEST_THRESHOLD)
 }
 
 /// The newest recovery that a key has gone through.

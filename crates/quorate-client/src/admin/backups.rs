@@ -10,14 +10,11 @@ mod tests;
 pub use key::KeyBackups;
 
 use crate::{
-    network::api::BackupStatus,
+    network::api::{BackupStatus, NodeStatus},
     operator::Operator,
     timing::{ACCOUNT_CALL_TIMEOUT, ACCOUNT_TIMEOUT},
 };
-use quorate_quorum::{
-    holders::{Obstacle, Obstacles},
-    recovery::Registers,
-};
+use quorate_quorum::recovery::Registers;
 use quorate_recovery::{GenerationAccount, Papers, Register};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Hash, KeyName, NodeIndex};
@@ -50,23 +47,23 @@ pub(super) enum State<'a> {
 }
 
 impl Backups {
-    /// Asks a coordinator and the nodes at once, except those that are known to be silent. With `key`,
-    /// the coordinator counts only that key's versions. What does not arrive in time is unknown.
-    pub async fn read(operator: &Operator, key: Option<&KeyName>, obstacles: &Obstacles) -> Self {
+    /// Asks a coordinator and the nodes at once, except those that `status` has as unreachable. With
+    /// `key`, the coordinator counts only that key's versions. What does not arrive in time is unknown.
+    pub async fn read(operator: &Operator, key: Option<&KeyName>, status: &[NodeStatus]) -> Self {
         let folder = async {
-            let status = timeout(ACCOUNT_CALL_TIMEOUT, operator.backup_status(false, key));
-            if operator.is_direct() { None } else { status.await.ok()?.ok() }
+            let report = timeout(ACCOUNT_CALL_TIMEOUT, operator.backup_status(false, key));
+            if operator.is_direct() { None } else { report.await.ok()?.ok() }
         };
-        let (signed, folder) = tokio::join!(Self::read_signed(operator, obstacles), folder);
+        let (signed, folder) = tokio::join!(Self::read_signed(operator, status), folder);
         Self { folder, ..signed }
     }
 
     /// Asks only the nodes, under the roster that the operator already has.
-    pub async fn read_signed(operator: &Operator, obstacles: &Obstacles) -> Self {
+    pub async fn read_signed(operator: &Operator, status: &[NodeStatus]) -> Self {
         let end = Instant::now() + ACCOUNT_TIMEOUT;
         let call = |node: NodeIndex, call| async move {
             let silence = || Fault::unavailable("no answer in time");
-            if obstacles.get(node.get().into()) == Some(Obstacle::Silent) {
+            if status.iter().any(|n| n.node == u32::from(node.get()) && !n.reachable) {
                 return Err(silence());
             }
             let limit = end.min(Instant::now() + ACCOUNT_CALL_TIMEOUT);

@@ -53,7 +53,8 @@ impl Admin<'_> {
     pub async fn health_with(&self, nodes: Result<Vec<NodeStatus>, Error>) -> Health {
         let operator = self.operator;
         let no_filter = KeyFilter::default();
-        let obstacles = hint::obstacles(nodes.as_deref().unwrap_or_default());
+        let status = nodes.as_deref().unwrap_or_default();
+        let obstacles = hint::obstacles(status);
         // Concurrently, so that the timeouts of an outage do not add up.
         let (alarms, canaries, silent, listed, ended, standings, oldest, backups) = tokio::join!(
             operator.log_alarms(),
@@ -63,7 +64,7 @@ impl Admin<'_> {
             self.names_of_gaps(ScheduleScope::FirstGaps),
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
-            Box::pin(Backups::read(operator, None, &obstacles)),
+            Box::pin(Backups::read(operator, None, status)),
         );
         let mut omitted = Vec::new();
         let mut unchecked = Vec::new();

@@ -1,16 +1,19 @@
-//! What backups and recoveries leave of a key outside its nodes, for the commands that show or delete it.
+//! What backups and recoveries leave of a key outside its nodes, for those who read about it or
+//! delete it.
 
 use crate::{
     failure::Failure,
-    render::{self, backups::Recovered},
+    render::{
+        self,
+        backups::{LOWEST_THRESHOLD, Recovered},
+    },
 };
 use quorate_client::{Client, Key, Operator, admin::internal::Backups};
-use quorate_quorum::holders::Obstacles;
-use quorate_types::{Cluster, KeyName};
+use quorate_types::{Action, Cluster, KeyName, Order};
 
 /// Asks the nodes for their backup orders, with a client's identity or an operator's.
 pub(crate) async fn read_signed(client: &Client) -> Result<Backups, Failure> {
-    Ok(Backups::read_signed(&client.chain_reader()?, &Obstacles::NONE).await)
+    Ok(Backups::read_signed(&client.chain_reader()?, &[]).await)
 }
 
 /// Returns the fewest nodes that could have dealt any of these versions to custodians.
@@ -18,18 +21,31 @@ pub(crate) fn least_threshold(versions: &[Key]) -> usize {
     render::backups::least_threshold(versions.iter().map(|key| (key.verified(), key.epoch())))
 }
 
-/// Warns the signers of a deletion that it does not reach backups. Empty if the key is in none.
-pub(crate) async fn deletion_warnings(operator: &Operator, name: &KeyName) -> Vec<String> {
-    let (backups, key) = tokio::join!(
-        Backups::read_signed(operator, &Obstacles::NONE),
-        operator.client().key(name.as_str())
-    );
-    let account = backups.about(name, least_threshold(key.ok().as_slice()));
-    if account.is_unrecoverable() {
+/// Returns the keys whose deletion these orders schedule.
+pub(crate) fn deleted<'a>(orders: impl IntoIterator<Item = &'a Order>) -> Vec<KeyName> {
+    let name = |order: &Order| match &order.action {
+        Action::SetKeyState(state) => state.deletion.map(|_| state.name.clone()),
+        _ => None,
+    };
+    orders.into_iter().filter_map(name).collect()
+}
+
+/// Warns the signers of deletions that those do not reach backups. Empty if no key is in one.
+pub(crate) async fn deletion_warnings(operator: &Operator, names: &[KeyName]) -> Vec<String> {
+    if names.is_empty() {
         return Vec::new();
     }
-    let warning = |line| format!("warning: a deletion does not reach backups of {name}; {line}");
-    account.deletion_lines().into_iter().map(warning).collect()
+    let backups = Box::pin(Backups::read_signed(operator, &[])).await;
+    let mut warnings = Vec::new();
+    for name in names {
+        // Assuming the lowest threshold saves a look-up of each key, and errs towards a warning.
+        let account = backups.about(name, LOWEST_THRESHOLD);
+        let lines = account.deletion_lines().into_iter().filter(|_| !account.is_unrecoverable());
+        warnings.extend(
+            lines.map(|line| format!("warning: no deletion reaches a backup of {name}; {line}")),
+        );
+    }
+    warnings
 }
 
 /// Finds the newest recovery of any of these versions.

@@ -28,7 +28,6 @@ use quorate_client::{
     minisign,
     operator::NEVER,
 };
-use quorate_quorum::holders::Obstacles;
 use quorate_types::{Cluster, Grantee, KeyGrant, KeyVersion, Revised, SetAccess};
 use serde_json::{Value, json};
 use std::{io::Write, sync::Arc};
@@ -181,7 +180,7 @@ impl ShowReport {
         let asker = client.chain_reader()?;
         let (state, backups) = tokio::join!(
             State::read(reader, &key),
-            Box::pin(Backups::read(&asker, Some(key.name()), &Obstacles::NONE)),
+            Box::pin(Backups::read(&asker, Some(key.name()), &[])),
         );
         let state = state?;
         // Pins keep the epoch of a version's last use, and operators want to see today's.

@@ -266,7 +266,7 @@ pub(crate) async fn schedule_deletion(
         None => u64::from(args.days) * Millis::DAY,
     };
     // Printed even with `--yes`, so that a script's log records what remains.
-    let warnings = deletion_warnings(&key.operator, &key.before.name).await;
+    let warnings = deletion_warnings(&key.operator, std::slice::from_ref(&key.before.name)).await;
     warnings.iter().for_each(tell);
     if !args.yes {
         let unless = if warnings.is_empty() { "" } else { ", except from a backup" };

@@ -8,11 +8,11 @@ use super::{
     file::{OrderShow, OrderSign},
 };
 use crate::{
-    commands::pipeline,
+    commands::{key::backups, pipeline},
     context::{Context, require_operator},
     failure::Failure,
     io::{
-        output::{Render, count, joined},
+        output::{Render, count, joined, tell},
         prompt::confirmed,
     },
     ordering::{self, checks::fault},
@@ -127,6 +127,8 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
     let past = past(&operator, &batch).await;
     let summary = Summary::new(&batch, &known, past.as_ref(), Arc::clone(&cluster));
     eprintln!("{}", summary.text());
+    let deleted = backups::deleted(batch.iter().map(|file| &file.order));
+    backups::deletion_warnings(&operator, &deleted).await.iter().for_each(tell);
     let orders = count(batch.len(), "order", "orders");
     if !args.yes && !confirmed(&format!("Sign {orders}? [y/N] "))? {
         return Err(Failure::new("nothing is signed"));

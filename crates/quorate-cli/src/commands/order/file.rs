@@ -3,7 +3,7 @@
 use super::{before, history};
 use crate::{
     commands::{
-        key::{access, backups::deletion_warnings},
+        key::{access, backups},
         share::single::describe_move,
     },
     context::{Context, require_operator},
@@ -235,12 +235,7 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
         true => access::against(&operator, &order, &hash).await,
         false => Vec::new(),
     };
-    let warnings = match &order.action {
-        Action::SetKeyState(state) if state.deletion.is_some() => {
-            deletion_warnings(&operator, &state.name).await
-        }
-        _ => Vec::new(),
-    };
+    let warnings = backups::deletion_warnings(&operator, &backups::deleted([&order])).await;
     let review = Review { order, cluster: Arc::clone(cluster), before, changes, access };
     let lines = [review.lines(), warnings].concat();
     // Printed even with `--yes`, so that a script's log records what it signed.
