@@ -56,7 +56,7 @@ pub use parcel::{
 #[doc(hidden)]
 pub use plan::{
     Approval, Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
-    SignedBerth, hold_of, is_move,
+    SignedBerth, hold_of, is_hold, is_hold_revision, is_move, recovery_between,
 };
 /// Not a stable interface.
 #[doc(hidden)]

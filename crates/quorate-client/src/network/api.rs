@@ -1,5 +1,6 @@
 //! The gRPC calls, and the conversions from their generated protobuf types.
 
+mod backups;
 mod coordinator;
 mod history;
 mod listed;
@@ -11,6 +12,7 @@ mod search;
 mod status;
 mod uses;
 
+pub use backups::BackupStatus;
 pub use coordinator::{CoordinatorTransport, Surveyed};
 pub(crate) use history::Arrived;
 pub(crate) use listed::summaries;

@@ -1,10 +1,10 @@
 //! One version's way through a recovery: attempts until one is certified, then its activation.
 
 use super::{
-    search::{Accusers, Search},
     conductor::Ending,
     epoch,
     pool::{Offered, Pool},
+    search::{Accusers, Search},
 };
 use crate::{call::Outcome, survey::VersionId};
 use quorate_types::{

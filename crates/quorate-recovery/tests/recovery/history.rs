@@ -61,7 +61,10 @@ fn a_lost_seal_voids_no_key() {
     let (mut world, _, payroll) = handed_over();
     assert!(!world.survey().doubts().lacks_seal);
     world.files.remove::<SealPart>();
-    let ordered = world.recover();
+    assert_eq!(world.plan(choices()).unwrap_err(), PlanError::LostSeal(2));
+    let mut choices = choices();
+    choices.accept_lost_seal = true;
+    let ordered = world.recover_with(choices);
     assert!(ordered.recovery.plan().survey().doubts().lacks_seal);
     Nodes::new(&ordered).recover(&ordered.disks(&[1, 2, 3], &[&payroll]), 0, &[&payroll]);
 }

@@ -181,7 +181,7 @@ fn a_node_refuses_an_item_outside_its_order() {
     let parcels = ordered.disks(&[1, 2, 3], &[&payroll]);
     let (_, transcript) = Nodes::new(&ordered).run_for(1, &parcels, 0);
     let Call::Receive(delivery) = &transcript[0].0 else { panic!("{transcript:?}") };
-    let receiving_key = receiving_key(&key(11).public());
+    let (delivery, receiving_key) = (delivery.body(), receiving_key(&key(11).public()));
     let open = delivery.open(index(1), &receiving_key);
     let [to_other, to_payroll] = ordered.recovery.moves() else { panic!("two keys move") };
     let birth = |epoch: &Epoch| epoch.record.verify(&world.cluster).unwrap();

@@ -11,4 +11,5 @@ mod parcels;
 mod plans;
 mod runs;
 mod secrecy;
+mod sources;
 mod world;

@@ -54,7 +54,12 @@ impl<'a> Nodes<'a> {
         allow_absent: usize,
     ) -> (Report, Vec<(Call, Reply)>) {
         let pool = Pool::new(self.recovery, parcels);
-        let mut conductor = Conductor::new(&pool, self.recovery.moves(), allow_absent);
+        let mut conductor = Conductor::new(
+            &pool,
+            self.recovery.moves(),
+            allow_absent,
+            &IdentityKey::from_seed(&[9; 32]),
+        );
         let mut transcript = Vec::new();
         for _ in 0..rounds {
             let calls = conductor.calls();
@@ -126,7 +131,7 @@ impl Node<'_> {
             return Err("it is down".into());
         }
         let outcomes = match Call::from_bytes(&bytes).unwrap() {
-            Call::Receive(delivery) => self.receive(&delivery),
+            Call::Receive(delivery) => self.receive(delivery.body()),
             Call::Activate(items) => items.iter().map(|item| self.activate(item)).collect(),
             Call::Retire(items) => items.into_iter().map(|item| self.retire(item)).collect(),
             other => panic!("no conductor sends {other:?}"),

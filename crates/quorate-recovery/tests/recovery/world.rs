@@ -273,6 +273,10 @@ impl World {
 
     /// Refreshes an epoch. No file has the order or the record yet.
     pub(crate) fn refresh(&mut self, parent: &Epoch) -> Epoch {
+        self.reshare(parent, parent.public().committee.clone())
+    }
+
+    pub(crate) fn reshare(&mut self, parent: &Epoch, committee: Committee) -> Epoch {
         let before = parent.public();
         let number = before.epoch.number + NUMBERS_PER_ORDER;
         let reshare = Reshare {
@@ -282,7 +286,7 @@ impl World {
             suite: before.suite,
             purpose: before.purpose,
             public_key: *before.public_key(),
-            committee: before.committee.clone(),
+            committee: committee.clone(),
             q: 5,
             first_number: number,
             grace: 0,
@@ -292,7 +296,7 @@ impl World {
         };
         let order = self.sign(before.order, Action::Reshare(reshare));
         let epoch = EpochName { number, bundle: order.hash() };
-        let public = EpochPublic { epoch, parent: Some(before.epoch), ..before.clone() };
+        let public = EpochPublic { epoch, parent: Some(before.epoch), committee, ..before.clone() };
         Epoch::new(&order, public, parent.secret.clone())
     }
 
