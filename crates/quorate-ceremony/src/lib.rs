@@ -35,6 +35,7 @@ mod deal;
 mod member;
 mod prepare;
 mod receive;
+mod recover;
 mod retire;
 mod survey;
 mod timing;
@@ -53,6 +54,8 @@ pub use message::{
 };
 pub use prepare_list::{ListFault, PrepareList};
 pub use quorate_types::AttemptId;
+#[doc(hidden)]
+pub use recover::{Move, recover};
 #[doc(hidden)]
 pub use state::Standing;
 pub use state::{
