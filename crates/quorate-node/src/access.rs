@@ -17,15 +17,15 @@ pub(crate) use denial::{Denial, bad_item};
 use crate::{
     lifecycle::states,
     local::Local,
-    records::{self, Read, RecordError, Scan, tag, tagged, values},
+    records::{Read, RecordError, Scan, tag, tagged, values},
 };
 use clients::Clients;
 use groups::{Groups, Vouched};
-use quorate_rpc::{Fault, FaultKind};
+use quorate_rpc::Fault;
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    Action, ChainId, Claims, Grantee, GroupName, KeyGrant, KeyName, RefusalReason, RequestHead,
-    SetAccess, SetGroup, VerifiedOrder, Why, access::NotCovered,
+    Action, Claims, Grantee, GroupName, KeyGrant, KeyName, RefusalReason, RequestHead, SetAccess,
+    SetGroup, VerifiedOrder, Why, access::NotCovered,
 };
 use revisions::Newest;
 use std::{collections::BTreeSet, sync::Arc};
@@ -94,11 +94,7 @@ pub(crate) fn is_applied(local: &Local, order: &VerifiedOrder) -> Result<bool, F
             if states::tombstone(store, name).map_err(failed)?.is_some() {
                 return Err(states::gone(name));
             }
-            // Grants for an unused name would take effect on any key that later gets that name.
-            if records::head(store, &ChainId::Key(name.clone())).map_err(failed)?.is_none() {
-                let text = format!("no order has made key {name} here; bring that first");
-                return Err(Fault::new(FaultKind::FailedPrecondition, text));
-            }
+
             revisions::holds(local, &access_key(name), action, &format!("who may use key {name}"))
         }
         Action::SetGroup(group) => {

@@ -11,6 +11,7 @@ mod evaluate;
 mod history;
 mod log;
 mod lookups;
+mod recovery;
 mod rounds;
 mod schedules;
 mod shown;

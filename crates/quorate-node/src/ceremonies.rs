@@ -12,7 +12,7 @@ use crate::{
     entropy,
     keys::{ecdsa, holding::Holding},
     lifecycle::{exports, states},
-    local::locks::Subject as Lock,
+    local::{Local, locks::Subject as Lock},
     log::{AuditLog, repeats, unlogged},
     orders::{self, Orders, forks},
     quarantine, records, repairs,
@@ -35,10 +35,10 @@ const AWAITS_POLICY: &str =
     "it has not been shown that it holds its dealers' grants and revocations";
 
 /// An item of an RPC, with its position.
-struct Item {
-    at: usize,
-    subject: Subject,
-    request: Request,
+pub(crate) struct Item<R = Request> {
+    pub(crate) at: usize,
+    pub(crate) subject: Subject,
+    pub(crate) request: R,
 }
 
 /// Performs one step for all items, and returns their results in the same order. Blocks.
@@ -54,21 +54,27 @@ pub(crate) fn run(
         return Ok(items.iter().map(|_| refused(&StepFault::NotMember)).collect());
     }
     // Only new ceremonies are refused. Running ones may use the remaining space to finish.
-    if kind == StepKind::Prepare
-        && let space = local.store.space()
-        && !space.allows_ceremonies()
-    {
-        let (free, needed) = (space.free >> 20, space.soft >> 20);
-        let text = format!(
-            "its disk is too full for new shares: {free} MiB are free, and {needed} must be"
-        );
-        // Coordinators quote a refusal to the operator, but not an outage.
-        return Err(Fault::new(FaultKind::FailedPrecondition, text));
+    if kind == StepKind::Prepare {
+        check_space(local)?;
     }
+    let parsed = items.iter().map(|bytes| Request::parse(kind, bytes)).collect();
+    drive(core, parsed, |items| {
+        let (items, refusals) = admitted(core, items)?;
+        Ok((perform_all(&core.authority, items)?, refusals))
+    })
+}
+
+/// Locks the items' keys, and takes the items through rounds. `perform` computes a round's steps and
+/// refusals, and writes nothing. Returns the results in the order of the items.
+pub(crate) fn drive<R>(
+    core: &Core,
+    items: Vec<Result<(Subject, R), StepFault>>,
+    perform: impl Fn(Vec<Item<R>>) -> Result<(Vec<Performed>, Vec<Answered>), Fault>,
+) -> Result<Vec<v1::StepResult>, Fault> {
     let mut results: Vec<Option<v1::StepResult>> = Vec::new();
     let mut waiting = VecDeque::new();
-    for (at, bytes) in items.iter().enumerate() {
-        match Request::parse(kind, bytes) {
+    for (at, item) in items.into_iter().enumerate() {
+        match item {
             Ok((subject, request)) => {
                 waiting.push_back(Item { at, subject, request });
                 results.push(None);
@@ -80,9 +86,10 @@ pub(crate) fn run(
     let keys = waiting.iter().map(|i| Lock::Key(i.subject.key.clone())).collect();
     // Hold the keys from loading to committing, so that two conductors cannot act on the same
     // state.
-    let _held = local.locks.hold(keys);
+    let _held = core.local.locks.hold(keys);
     while !waiting.is_empty() {
-        for (at, result) in round(core, take_round(&mut waiting))? {
+        let (steps, refusals) = perform(take_round(&mut waiting))?;
+        for (at, result) in complete(core, steps)?.into_iter().chain(refusals) {
             results[at] = Some(result);
         }
     }
@@ -90,6 +97,19 @@ pub(crate) fn run(
         .into_iter()
         .map(|result| result.unwrap_or_else(|| failed("the step was not done")))
         .collect())
+}
+
+/// Refuses new shares on a disk that is nearly full.
+pub(crate) fn check_space(local: &Local) -> Result<(), Fault> {
+    let space = local.store.space();
+    if space.allows_ceremonies() {
+        return Ok(());
+    }
+    let (free, needed) = (space.free >> 20, space.soft >> 20);
+    let text =
+        format!("its disk is too full for new shares: {free} MiB are free, and {needed} must be");
+    // Coordinators quote a refusal to the operator, but not an outage.
+    Err(Fault::new(FaultKind::FailedPrecondition, text))
 }
 
 /// Applies orders, and returns their results in the same order. Blocks.
@@ -121,19 +141,16 @@ pub(crate) fn check_count(items: &[Vec<u8>]) -> Result<(), Fault> {
 
 /// Removes and returns the next item of each key. A second item of the same key waits for the next
 /// round, because it must see the state that the first one commits.
-fn take_round(waiting: &mut VecDeque<Item>) -> Vec<Item> {
+fn take_round<R>(waiting: &mut VecDeque<Item<R>>) -> Vec<Item<R>> {
     let mut keys = BTreeSet::new();
-    let (now, later): (VecDeque<Item>, VecDeque<Item>) =
+    let (now, later): (VecDeque<_>, VecDeque<_>) =
         waiting.drain(..).partition(|item| keys.insert(item.subject.key.clone()));
     *waiting = later;
     now.into()
 }
 
-/// Performs, persists and logs items of distinct keys.
-fn round(core: &Core, items: Vec<Item>) -> Result<Vec<Answered>, Fault> {
-    let (items, mut results) = admitted(core, items)?;
-    // The steps only compute here. Their changes reach the store in `persist`.
-    let steps = perform_all(&core.authority, items)?;
+/// Persists and logs the steps of distinct keys, and returns their answers.
+fn complete(core: &Core, steps: Vec<Performed>) -> Result<Vec<Answered>, Fault> {
     // A repeated step logs its events again, but an order that it carries is applied only once. If
     // an earlier attempt failed to log such an order, log it now.
     unlogged::settle(&core.log)?;
@@ -143,14 +160,13 @@ fn round(core: &Core, items: Vec<Item>) -> Result<Vec<Answered>, Fault> {
     unlogged::log(&core.log, events)?;
     repeated.logged(&core.log);
     // The answers may leave now: everything that they promise is durable.
-    results.extend(steps.into_iter().map(|(at, _, step)| (at, result(step))));
-    Ok(results)
+    Ok(steps.into_iter().map(|(at, _, step)| (at, result(step))).collect())
 }
 
 /// An item's position, the key version's holding before and after the step, and the step.
-type Performed = (usize, [Holding; 2], Step);
+pub(crate) type Performed = (usize, [Holding; 2], Step);
 type Loaded = (Item, VersionState);
-type Answered = (usize, v1::StepResult);
+pub(crate) type Answered = (usize, v1::StepResult);
 
 /// Loads the state for each item that may proceed. Also returns refusals for the items that a
 /// deletion, an alias, the quarantine or an open export blocks.
@@ -262,8 +278,14 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
     result.map_err(|e| core.local.store_fault(&e))?;
     // An order that a step carries bypasses `orders::apply`, which registers grantees otherwise.
     for change in steps.iter().flat_map(|(_, _, step)| &step.persist.list) {
-        if let Change::Head(order) = change {
-            grantees::know(&core.access.clients, &order.order().action);
+        match change {
+            Change::Head(order) => grantees::know(&core.access.clients, &order.order().action),
+            // A node that joins a key's committee may never get the order that created the key.
+            Change::Record(birth) => {
+                let order = records::parse_order(&birth.order).map_err(|e| e.fault(&core.local))?;
+                grantees::know(&core.access.clients, &order.action);
+            }
+            _ => {}
         }
     }
     Ok(())

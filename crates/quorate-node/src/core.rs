@@ -15,10 +15,11 @@ use crate::{
     local::{Local, permits::Permits},
     log::AuditLog,
     orders::Orders,
+    papers::Shelf,
     quarantine::{self, Quarantine, life::Life},
     records,
     requests::{Requests, replay::ReplayLimits},
-    setup::enrol::Place,
+    setup::{enrol::Place, receiving::ReceivingKey},
 };
 use quorate_crypto::IdentityKey;
 use quorate_store::Store;
@@ -55,6 +56,8 @@ pub(crate) struct Core {
     pub(crate) deletion: Arc<Deletion>,
     pub(crate) orders: Arc<Orders>,
     pub(crate) requests: Arc<Requests>,
+    pub(crate) papers: Shelf,
+    pub(crate) receiving: ReceivingKey,
     draining: AtomicBool,
 }
 
@@ -105,6 +108,8 @@ impl Core {
             deletion,
             orders,
             requests,
+            papers: Shelf::default(),
+            receiving: ReceivingKey::default(),
             draining: AtomicBool::new(false),
         })
     }

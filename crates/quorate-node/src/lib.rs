@@ -33,8 +33,11 @@ mod local;
 mod log;
 pub mod node;
 mod orders;
+mod papers;
 mod quarantine;
 mod records;
+#[doc(hidden)]
+pub mod recovery;
 mod repairs;
 mod requests;
 mod setup;

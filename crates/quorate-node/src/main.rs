@@ -2,6 +2,8 @@
 //!
 //! Exit codes: see [`EXIT_CODES`]. A panic ends it with SIGABRT.
 
+mod recovery_commands;
+
 use clap::{Args, Parser, Subcommand};
 use quorate_crypto::PublicKey;
 use quorate_host::TRY_AGAIN;
@@ -64,6 +66,9 @@ enum Command {
     /// Prints the state, number of keys and version of the running node.
     #[command(after_help = examples::STATUS)]
     Status(HomeArgs),
+    /// Brings keys back from old disks or custodians, on a node with a new identity.
+    #[command(subcommand)]
+    Recovery(recovery_commands::Command),
     /// Prints every setting of node.toml with its description and default.
     #[command(after_help = examples::CONFIG)]
     Config,
@@ -187,6 +192,7 @@ fn main() -> ExitCode {
         Command::Run(args) => return run(args),
         Command::Healthcheck(args) => probe_node(&args.home, false),
         Command::Status(args) => probe_node(&args.home, true),
+        Command::Recovery(command) => recovery_commands::run(command),
         Command::Config => {
             print!("{}", Config::MANUAL);
             Ok(ExitCode::SUCCESS)

@@ -30,6 +30,7 @@ use crate::{
         founding,
         home::HomeError,
         kek::{self, KekError},
+        receiving::ReceivingKey,
     },
     sync,
     timing::STORE_RELEASE_POLL,
@@ -201,6 +202,7 @@ fn prepare(
     let kek = kek::unlock(&config.kek, &config.identity)?;
     let (identity, membership) = kek::open(&config.identity, &kek)?;
     let place = enrol::find_place(config, home, &identity, membership)?;
+    let receiving = ReceivingKey::load(home, &kek);
     let on_poison = {
         let failed = failed.clone();
         Box::new(move |cause: &str| {
@@ -221,7 +223,7 @@ fn prepare(
     let dynamic: Arc<dyn Store> = Arc::clone(&store) as Arc<dyn Store>;
     let clock = Arc::new(SystemClock::start());
     let core = Core::new(place, identity, dynamic, clock, evaluator, limits, failed);
-    let core = core.map_err(|error| match error {
+    let mut core = core.map_err(|error| match error {
         // The start is counted before anything is done, which a full disk refuses.
         RecordError::Store(error @ (StoreError::Corrupt { .. } | StoreError::Full { .. })) => {
             StartError::Enrol(error.into())
@@ -229,6 +231,7 @@ fn prepare(
         RecordError::Store(error) => StartError::Load(Fault::unavailable(error.to_string())),
         damaged => StartError::Load(Fault::new(FaultKind::DataLoss, damaged.to_string())),
     })?;
+    core.receiving = receiving;
     // Rosters come before orders, which are verified against them.
     match rosters::load(&core.orders) {
         Ok(()) => {}

@@ -10,6 +10,7 @@ mod effects;
 pub(crate) mod export;
 pub(crate) mod forks;
 mod list;
+pub(crate) mod recovered;
 mod revised;
 pub(crate) mod rosters;
 pub(crate) mod sweep;
@@ -112,6 +113,10 @@ pub(crate) fn submit(orders: &Orders, bytes: &[u8]) -> Result<(Applied, Hash), F
 pub(crate) fn submit_verified(orders: &Orders, order: &VerifiedOrder) -> Result<Applied, Fault> {
     // The lock lasts from check to commit, so two orders cannot both follow one head.
     let _held = orders.local.locks.hold(subjects(order).collect());
+    submit_locked(orders, order)
+}
+
+fn submit_locked(orders: &Orders, order: &VerifiedOrder) -> Result<Applied, Fault> {
     if is_settled(&orders.log, order)? {
         return Ok(Applied::Before);
     }
@@ -168,12 +173,12 @@ pub(crate) fn submit_all(orders: &Orders, items: &[Vec<u8>]) -> Vec<Result<(), F
 struct CommitGroup<'a>(Vec<(usize, &'a VerifiedOrder)>);
 
 impl<'a> CommitGroup<'a> {
-    /// Returns whether an order can join. Only chained orders of different keys are independent;
-    /// any other order may change how the next one is checked.
+    /// Returns whether an order can join. Only orders about different keys and aliases are
+    /// independent; any other order may change how the next one is checked.
     fn takes(&self, order: &VerifiedOrder) -> bool {
-        let of_key =
-            |o: &VerifiedOrder| o.order().chain().is_some_and(|chain| chain.key().is_some());
-        let apart = |o: &VerifiedOrder| of_key(o) && subject(o) != subject(order);
+        let of_key = |o: &VerifiedOrder| o.order().action.key().is_some() && o.resolves().is_none();
+        let own: Vec<Subject> = subjects(order).collect();
+        let apart = |o: &VerifiedOrder| of_key(o) && subjects(o).all(|s| !own.contains(&s));
         self.0.is_empty() || (of_key(order) && self.0.iter().all(|(_, o)| apart(o)))
     }
 
@@ -224,12 +229,13 @@ fn is_settled(log: &AuditLog, order: &VerifiedOrder) -> Result<bool, Fault> {
 /// Refuses an order that sets no value and may not be applied. Returns false if it changes nothing.
 fn may_apply(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fault> {
     admission::check(authority, order)?;
-    Ok(!fits(&authority.local, order)?)
+    Ok(!fits(authority, order)?)
 }
 
 /// Checks an order of acceptable age against the stored state. Returns `true` if it would change
 /// nothing, and `false` if it may be applied.
-pub(crate) fn fits(local: &Local, order: &VerifiedOrder) -> Result<bool, Fault> {
+pub(crate) fn fits(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fault> {
+    let local = &*authority.local;
     if let Some(chain) = order.order().chain() {
         in_sequence(local, &chain, order)?;
         // This comes after the check of the sequence, so that a further fork still leaves its
@@ -239,8 +245,26 @@ pub(crate) fn fits(local: &Local, order: &VerifiedOrder) -> Result<bool, Fault> 
         }
     }
     check_public_key(local, order)?;
-    exports::may_apply(local, order)?;
+    if !recovered::is_handed_over(authority, order) {
+        exports::may_apply(local, order)?;
+        check_key_exists(local, order)?;
+    }
     Ok(states::is_applied(local, order)? || access::is_applied(local, order)?)
+}
+
+/// Refuses a state or grants for an unused name. They would act on any key that later gets the name.
+fn check_key_exists(local: &Local, order: &VerifiedOrder) -> Result<(), Fault> {
+    let action = &order.order().action;
+    let Some(name) = action.key().filter(|_| action.revises().is_some()) else { return Ok(()) };
+    let head = records::head(&*local.store, &ChainId::Key(name.clone()));
+    // A destroyed key has a refusal of its own.
+    if head.map_err(|e| e.fault(local))?.is_some()
+        || states::tombstone(&*local.store, name).map_err(|e| e.fault(local))?.is_some()
+    {
+        return Ok(());
+    }
+    let text = format!("no order has made key {name} here; bring that first");
+    Err(Fault::new(FaultKind::FailedPrecondition, text))
 }
 
 /// Refuses a reshare that names the wrong public key. It would move nothing, and block the next

@@ -9,7 +9,7 @@
 //! A node that is found to be behind remains in quarantine **permanently**, across restarts. It
 //! cannot know which dealings, receipts and activations it has signed since the image, nor which
 //! epoch numbers it has used. The remedy is a new identity (`quorate cluster replace`), which costs
-//! one reshare.
+//! one reshare. If too few nodes are left for that, a recovery takes the shares from their disks.
 //!
 //! [`Quarantine`] owns the count of starts, the findings of peers about this process, and the
 //! records of how far each peer has come.
@@ -199,7 +199,8 @@ pub(crate) fn describe(local: &Local, status: &QuarantineStatus) -> String {
     };
     format!(
         "in quarantine for good: {cause}: the store is at {} (log {}) in its start {}, {by} has \
-         seen {} (log {}) in start {}. Do not use it any more: quorate cluster replace {}",
+         seen {} (log {}) in start {}. Do not use it any more: quorate cluster replace {} (if too \
+         few nodes serve for that, keep this disk: quorate-node recovery prepare)",
         own.extent.sequence,
         own.extent.length,
         own.boots,

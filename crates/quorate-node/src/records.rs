@@ -17,8 +17,8 @@ pub(crate) mod values;
 mod versions;
 
 pub(crate) use attempts::{
-    attempt, attempts, erase_attempt, load_for_step, load_state, put_changes, readable_share,
-    share, stored_share,
+    attempt, attempts, erase_attempt, load_for_step, load_public, load_state, put_changes,
+    readable_share, share, stored_share,
 };
 pub(crate) use buckets::{FEW_BUCKETS, listed_in_buckets};
 pub(crate) use clients::{ClientStatus, client, clients, delete_client, put_client};

@@ -10,3 +10,4 @@ pub mod home;
 pub mod init;
 pub mod kek;
 pub mod probe;
+pub(crate) mod receiving;

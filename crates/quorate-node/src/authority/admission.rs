@@ -142,6 +142,11 @@ pub(crate) fn threshold(keys: &Keys, key: Option<&KeyName>) -> Read<usize> {
     Ok(threshold.map_or(nodes / 2 + 1, |t| t.as_usize()).min(nodes - 1))
 }
 
+/// Returns [`threshold`] for a statement about the whole cluster.
+pub(crate) fn peers_needed(authority: &Authority) -> Result<usize, Fault> {
+    threshold(&authority.keys, None).map_err(|e| e.fault(&authority.local))
+}
+
 pub(crate) fn order_fault(error: &OrderError) -> Fault {
     let kind = match error {
         OrderError::Codec(_) | OrderError::Rule(_) => FaultKind::InvalidArgument,

@@ -116,11 +116,7 @@ pub(crate) fn is_applied(local: &Local, order: &VerifiedOrder) -> Result<bool, F
             None => Err(gone(name)),
         };
     }
-    // A state for an unused name would take effect on any key that later gets that name.
-    if records::head(store, &ChainId::Key(name.clone())).map_err(failed)?.is_none() {
-        let text = format!("no order has made key {name} here; bring that first");
-        return Err(Fault::new(FaultKind::FailedPrecondition, text));
-    }
+
     if let Some(held) = held(store, name).map_err(failed)? {
         // Compare the content instead of the hash: operators may have signed the same state twice.
         if held.state == *state {

@@ -113,6 +113,11 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
             "Unix time at which its canary lapses; 0 without one",
             canaries::expiry_seconds(&core.custody),
         ),
+        (
+            "receiving_key",
+            "1 while the node has the receiving key of a recovery",
+            core.receiving.is_present().into(),
+        ),
         ("keys_with_ending_grants", "Keys with a grant that ends within 30 days", outlook.ending),
         ("keys_without_access", "Keys with a version that has no valid grant left", outlook.closed),
         (

@@ -13,8 +13,9 @@ use quorate_rpc::{
         cosigning_server::CosigningServer, custody_server::CustodyServer,
         epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer,
         lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
-        readers_server::ReadersServer, rounds_server::RoundsServer,
-        schedules_server::SchedulesServer, shares_server::SharesServer, uses_server::UsesServer,
+        readers_server::ReadersServer, recovery_server::RecoveryServer,
+        rounds_server::RoundsServer, schedules_server::SchedulesServer,
+        shares_server::SharesServer, uses_server::UsesServer,
     },
 };
 use std::sync::Arc;
@@ -80,6 +81,7 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(SchedulesServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(ceremony, bounded!(RecoveryServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(
             searches,
             UsesServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),

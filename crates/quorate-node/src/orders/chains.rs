@@ -130,7 +130,7 @@ pub(crate) fn follow_verified(
     }
     // The page joins the stored chain. It came newest first, and is applied oldest first.
     let missed: Vec<&VerifiedOrder> = missed.iter().rev().collect();
-    let (fitting, refused) = fitting(local, &missed)?;
+    let (fitting, refused) = fitting(orders, &missed)?;
     // Apply the valid beginning even if a later order is refused, so that the node makes progress.
     orders::apply(orders, fitting)?;
     // After a refusal the promise is kept, so that the page can be sent again.
@@ -176,14 +176,15 @@ fn until_held<'a>(local: &Local, page: &'a [VerifiedOrder]) -> Result<&'a [Verif
 /// Returns the orders, oldest first, that continue the stored chain, and the reason why the next
 /// one does not.
 fn fitting<'a, 'b>(
-    local: &Local,
+    orders: &Orders,
     run: &'a [&'b VerifiedOrder],
 ) -> Result<(&'a [&'b VerifiedOrder], Option<Fault>), Fault> {
+    let local = &*orders.local;
     let Some(first) = run.first() else { return Ok((run, None)) };
     // Only the oldest order follows a stored one, so only it can be checked against the store.
     let fits = match forks::fell(local, &first.hash())? {
         Some(fault) => Err(fault),
-        None => orders::fits(local, first),
+        None => orders::fits(&orders.authority, first),
     };
     match fits {
         Ok(false) => {}

@@ -47,6 +47,22 @@ pub(super) fn submit(
     Ok(applied)
 }
 
+/// Returns whether an order is the first about its subject here, and is taken whole. Such an order
+/// needs nothing but [`super::apply`], and so can share a commit.
+pub(super) fn is_first(
+    orders: &Orders,
+    subject: &Revised,
+    order: &VerifiedOrder,
+) -> Result<bool, Fault> {
+    let local = &*orders.local;
+    let failed = |e: RecordError| e.fault(local);
+    Ok(read(&*local.store, subject).map_err(failed)? == Value::default()
+        && admission::decide(&orders.authority, order)? == Admission::Whole
+        && with_link(&*local.store, subject, &link(order), true).map_err(failed)?.1
+            == Outcome::Applied
+        && matches!(super::fits(&orders.authority, order), Ok(false)))
+}
+
 fn take(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<Applied, Fault> {
     let local = &*orders.local;
     let failed = |e: RecordError| e.fault(local);
@@ -63,7 +79,7 @@ fn take(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<App
         return Ok(Applied::Before);
     }
     // This names a conflict of revisions, a missing key and a taken alias.
-    let fits = super::fits(local, order);
+    let fits = super::fits(&orders.authority, order);
     match (outcome, fits) {
         (_, Ok(true)) => Ok(Applied::Before),
         (Outcome::Applied, Ok(false)) => super::apply(orders, &[order]).map(|()| Applied::Now),

@@ -56,7 +56,8 @@ fn load_for_kind(store: &dyn Store, subject: &Subject, request: &Request) -> Rea
     }
 }
 
-fn load_public(store: &dyn Store, subject: &Subject) -> Read<VersionState> {
+/// Loads the state of a key version without any secret.
+pub(crate) fn load_public(store: &dyn Store, subject: &Subject) -> Read<VersionState> {
     let name = &subject.key;
     let version = subject.version;
     let epochs = epochs(store, name, version)?;

@@ -54,6 +54,12 @@ tags! {
     /// `subject` → the `Narrowing` orders of its value, while there are any.
     NARROWING = 52,
 
+    // Backups
+    /// `paper hash` → the `Paper`: an order about backups or a recovery, or a custodian's note.
+    PAPER = 54,
+    /// The tag alone → the hash of the backup order that the node took in time, or on its peers' word.
+    OBEYED = 55,
+
     // Forks
     /// `order hash` → a `SignedOrder` whose place another order has, as evidence.
     REFUSED_ORDER = b'x',

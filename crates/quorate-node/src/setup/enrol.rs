@@ -106,10 +106,17 @@ pub(crate) fn find_place(
     let me = match membership {
         Membership::New => cluster.roster().node_by_identity(&public),
         Membership::Joined => cluster.entry_of(&public),
+        Membership::Retired => return Err(retired(&config.identity).into()),
     };
     let me = me.cloned();
     let me = me.ok_or_else(|| EnrolError::NotInRoster(public.to_string()[..16].to_owned()))?;
     Ok(Place { cluster, me })
+}
+
+fn retired(identity: &Path) -> HomeError {
+    let text = "this node's shares were dealt in a recovery, so it never serves again; start the new \
+                home that `quorate-node recovery deal` was given";
+    HomeError::Io { path: identity.to_owned(), action: "use", error: std::io::Error::other(text) }
 }
 
 /// Opens the node's store. The first start creates it, marks the identity as joined, and pins the
@@ -143,7 +150,7 @@ pub(crate) fn open_store(
     };
     // After a crash here the next start opens the store and marks the identity.
     if new {
-        kek::note_joined(&config.identity, identity, &identity_kek)?;
+        kek::mark(&config.identity, identity, &identity_kek, Membership::Joined)?;
     }
     // After a crash here the next start writes the pin. Until then the store binds the cluster.
     if !pinned {

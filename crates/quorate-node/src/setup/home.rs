@@ -48,7 +48,7 @@ pub enum HomeError {
 }
 
 impl HomeError {
-    fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |error| Self::Io { path: path.to_owned(), action, error }
     }
 

@@ -84,6 +84,9 @@ pub(crate) enum Membership {
     New,
     /// The node has joined its cluster.
     Joined,
+    /// The node's shares were dealt in a recovery. Earlier releases cannot open such an identity, so
+    /// they do not start it either.
+    Retired,
 }
 
 impl Membership {
@@ -92,6 +95,7 @@ impl Membership {
         match self {
             Self::New => b"quorate node identity key, of a node that has not joined",
             Self::Joined => b"quorate node identity key",
+            Self::Retired => b"quorate node identity key, retired by a recovery",
         }
     }
 }
@@ -179,20 +183,43 @@ pub(crate) fn seal_identity(
     cost: &Cost,
     membership: Membership,
 ) -> Result<String, EnvelopeError> {
-    let secret = keyfile::plain_bytes(identity);
-    let mut rng = UnwrapErr(SysRng);
     // The context binds the sealed key to the node's membership.
-    let context = membership.context();
-    let sealed = match kek {
-        Kek::Key(key) => envelope::seal_with_key(key, context, &secret, &mut rng)?,
-        Kek::Passphrase(p) => envelope::seal_with_passphrase(p, context, &secret, cost, &mut rng)?,
-    };
+    let sealed = seal(kek, membership.context(), &keyfile::plain_bytes(identity), cost)?;
     Ok(armor::encode(Title::SEALED_IDENTITY, &sealed))
 }
 
-/// Marks an identity file as joined, atomically and durably.
-pub(crate) fn note_joined(path: &Path, identity: &IdentityKey, kek: &Kek) -> Result<(), KekError> {
-    let sealed = seal_identity(identity, kek, &Cost::DEFAULT, Membership::Joined)
+pub(super) fn seal(
+    kek: &Kek,
+    context: &[u8],
+    secret: &[u8],
+    cost: &Cost,
+) -> Result<Vec<u8>, EnvelopeError> {
+    let mut rng = UnwrapErr(SysRng);
+    match kek {
+        Kek::Key(key) => envelope::seal_with_key(key, context, secret, &mut rng),
+        Kek::Passphrase(p) => envelope::seal_with_passphrase(p, context, secret, cost, &mut rng),
+    }
+}
+
+pub(super) fn unseal(
+    kek: &Kek,
+    context: &[u8],
+    sealed: &[u8],
+) -> Result<Zeroizing<Vec<u8>>, EnvelopeError> {
+    match kek {
+        Kek::Key(key) => envelope::open_with_key(key, context, sealed),
+        Kek::Passphrase(p) => envelope::open_with_passphrase(p, context, sealed, &Cost::FLOOR),
+    }
+}
+
+/// Changes the mark of an identity file, atomically and durably.
+pub(crate) fn mark(
+    path: &Path,
+    identity: &IdentityKey,
+    kek: &Kek,
+    membership: Membership,
+) -> Result<(), KekError> {
+    let sealed = seal_identity(identity, kek, &Cost::DEFAULT, membership)
         .map_err(|error| KekError::Envelope { path: path.to_owned(), error })?;
     Ok(home::replace(path, sealed.as_bytes(), 0o600)?)
 }
@@ -211,21 +238,14 @@ pub(crate) fn open(path: &Path, kek: &Kek) -> Result<(IdentityKey, Membership), 
     let text = home::read_text(path, MAX_IDENTITY)?;
     let sealed = armor::decode(Title::SEALED_IDENTITY, &text)
         .map_err(|error| KekError::Armor { path: path.to_owned(), error })?;
-    let opened = |membership: Membership| match kek {
-        Kek::Key(key) => envelope::open_with_key(key, membership.context(), &sealed),
-        Kek::Passphrase(p) => {
-            envelope::open_with_passphrase(p, membership.context(), &sealed, &Cost::FLOOR)
-        }
-    };
-    // The mark is only the seal's context, so try both. The usual case comes first, since each
+    let opened = |mark: Membership| unseal(kek, mark.context(), &sealed).map(|key| (key, mark));
+    // The mark is only the seal's context, so try each. The usual case comes first, since each
     // attempt with a passphrase runs Argon2id.
-    let (secret, membership): (Zeroizing<Vec<u8>>, _) = match opened(Membership::Joined) {
-        Ok(secret) => (secret, Membership::Joined),
-        Err(error) => match opened(Membership::New) {
-            Ok(secret) => (secret, Membership::New),
-            Err(_) => return Err(KekError::Envelope { path: path.to_owned(), error }),
-        },
-    };
+    let (secret, membership) = opened(Membership::Joined)
+        .or_else(|error| {
+            opened(Membership::New).or_else(|_| opened(Membership::Retired)).map_err(|_| error)
+        })
+        .map_err(|error| KekError::Envelope { path: path.to_owned(), error })?;
     // The key file's parser takes armored text. That copy of the secret is wiped too.
     let plain = Zeroizing::new(armor::encode(Title::IDENTITY, &secret));
     keyfile::read(&plain, None, &Cost::FLOOR)

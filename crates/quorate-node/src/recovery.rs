@@ -1,0 +1,21 @@
+//! A node's part in backups and recoveries (`docs/protocol/recovery.md`).
+//!
+//! A running node answers the calls of `Recovery.Call`. On a stopped node's machine, [`prepare`] makes
+//! a new home and an offer, and [`Dealing`] deals the old disks. Both work through [`disk`].
+//!
+//! Not a stable interface.
+
+mod back;
+mod calls;
+mod deal;
+pub mod disk;
+mod error;
+mod old_home;
+mod prepare;
+mod steps;
+
+pub(crate) use calls::call;
+pub use deal::{Dealing, Dealt, DealtDisk, MIN_CONSENT};
+pub use error::RecoveryError;
+pub use old_home::DiskSummary;
+pub use prepare::{NewHome, Offer, prepare};

@@ -1,0 +1,86 @@
+//! The errors of `quorate-node recovery`.
+
+use crate::setup::{
+    config::ConfigError, enrol::EnrolError, home::HomeError, init::InitError, kek::KekError,
+};
+use quorate_recovery::ConsentError;
+use quorate_store::StoreError;
+use std::path::PathBuf;
+use thiserror::Error;
+
+/// The reason for which a home is not prepared, or a disk not dealt.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum RecoveryError {
+    /// A home's configuration cannot be read.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A key-encryption key or an identity cannot be loaded.
+    #[error(transparent)]
+    Kek(#[from] KekError),
+    /// A file cannot be read or written.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// The new home cannot be created.
+    #[error(transparent)]
+    Init(#[from] InitError),
+    /// A pin or a card is damaged.
+    #[error(transparent)]
+    Enrol(#[from] EnrolError),
+    /// An old store cannot be opened.
+    #[error("{0}")]
+    Store(Box<StoreError>),
+    /// The node of an old home is running.
+    #[error("the node of {0} is running: stop it first")]
+    Running(PathBuf),
+    /// An old home has no roster that names its identity.
+    #[error("{0} has no roster with its node; copy the cluster's roster.json into it")]
+    NoRoster(PathBuf),
+    /// A setting of the new node is neither given nor inherited.
+    #[error("the new node needs --{0}, or an old home to take it from: --from")]
+    Missing(&'static str),
+    /// The new home exists with another setting.
+    #[error(
+        "{0} is already prepared with another --{1}; leave the option out, or name another home"
+    )]
+    Differs(PathBuf, &'static str),
+    /// The new home has been a node before.
+    #[error(
+        "{0} is the home of a node that has served; name it with --from, and a new folder with --home"
+    )]
+    NotNew(PathBuf),
+    /// A home that should be dealt is a node of the recovery itself.
+    #[error("{0} is a new node of this recovery; --from names the homes from before it")]
+    NotOld(PathBuf),
+    /// Neither a new home nor an old one is named.
+    #[error("name a new home with --home, or old ones with --from")]
+    Nothing,
+    /// The folder has no signed recovery that is valid now, or an old home is not of its cluster.
+    #[error("{0}: {1}")]
+    Refused(PathBuf, ConsentError),
+    /// The plan does not give the new home a place.
+    #[error(
+        "the plan does not have the new node in {0}: give the operators its offer \
+         (`quorate-node recovery prepare`), and have them plan again"
+    )]
+    NotPlanned(PathBuf),
+    /// The administrator has not named this recovery.
+    #[error(
+        "nothing was dealt: that needs the first 12 or more digits of this recovery. Ask an operator \
+         whom you know for them, and type them here or pass --consent"
+    )]
+    NoConsent,
+}
+
+impl RecoveryError {
+    /// Returns the program's exit code for this error.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Store(error) => u8::try_from(error.exit_code()).unwrap_or(78),
+            Self::Running(_) => quorate_host::TRY_AGAIN,
+            Self::Missing(_) | Self::Nothing | Self::NoConsent => 64,
+            _ => 78,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The home of a stopped node, opened to read what is left in it.
+
+use super::{RecoveryError, disk};
+use crate::setup::{
+    config::Config,
+    enrol::{self, MAX_ROSTER},
+    home,
+    kek::{self, KekError, Membership},
+};
+use quorate_crypto::IdentityKey;
+use quorate_recovery::Share;
+use quorate_store::{Kek, Limits, Opening, SalvagedStore, SledStore, Store, StoreError};
+use quorate_types::{Cluster, NodeEntry, NodeIndex, RosterChain, cluster_bundle};
+use std::path::{Path, PathBuf};
+
+/// What an old home holds.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DiskSummary {
+    /// The home.
+    pub home: PathBuf,
+    /// Its node.
+    pub node: NodeEntry,
+    /// The number of shares that match their commitments.
+    pub shares: usize,
+    /// The length of its audit log; 0 if that is unknown.
+    pub log_length: u64,
+}
+
+pub(super) struct OldHome {
+    pub(super) path: PathBuf,
+    pub(super) config: Config,
+    pub(super) identity: IdentityKey,
+    pub(super) entry: NodeEntry,
+    pub(super) cluster: Cluster,
+    pub(super) store: SalvagedStore,
+    kek: Kek,
+    membership: Membership,
+}
+
+impl OldHome {
+    /// Opens a home without changing it, whatever its node's state.
+    pub(super) fn open(path: &Path) -> Result<Self, RecoveryError> {
+        let config = Config::load(path)?;
+        let kek = kek::unlock(&config.kek, &config.identity)?;
+        let (identity, membership) = kek::open(&config.identity, &kek)?;
+        let no_roster = || RecoveryError::NoRoster(path.to_owned());
+        let bundle = path.join(cluster_bundle::FILE);
+        let file = read_chain(&config.roster).or_else(|| read_chain(&bundle));
+        let fingerprint = match &file {
+            Some(cluster) => *cluster.fingerprint(),
+            None => enrol::pin(path)?.ok_or_else(no_roster)?,
+        };
+        let opening = |node| Opening {
+            node,
+            cluster: *fingerprint.as_bytes(),
+            identity: identity.clone(),
+            kek: kek.clone(),
+            limits: Limits::default(),
+            on_poison: None,
+        };
+        let listed = file.as_ref().and_then(|cluster| cluster.entry_of(&identity.public()));
+        let index = listed.map(|entry| entry.index).or(NodeIndex::new(1).ok());
+        let store = salvage(&config.store, index.ok_or_else(no_roster)?, opening);
+        let store = store.map_err(|error| match error {
+            StoreError::InUse { .. } => RecoveryError::Running(path.to_owned()),
+            error => RecoveryError::Store(Box::new(error)),
+        })?;
+        let cluster = newest(disk::rosters(&store), file).ok_or_else(no_roster)?;
+        let entry = cluster.entry_of(&identity.public()).ok_or_else(no_roster)?.clone();
+        Ok(Self { path: path.to_owned(), config, identity, entry, cluster, store, kek, membership })
+    }
+
+    pub(super) fn shares(&self) -> Vec<Share> {
+        disk::shares(&self.store, &self.identity)
+    }
+
+    pub(super) fn summary(&self, shares: usize) -> DiskSummary {
+        let (log_length, _) = self.store.audit_head();
+        DiskSummary { home: self.path.clone(), node: self.entry.clone(), shares, log_length }
+    }
+
+    /// Marks the identity, so that the home never starts again. Its store stays as it is.
+    pub(super) fn retire(&self) -> Result<(), KekError> {
+        if self.membership == Membership::Retired {
+            return Ok(());
+        }
+        kek::mark(&self.config.identity, &self.identity, &self.kek, Membership::Retired)
+    }
+}
+
+/// Returns the chain in a roster file or a bundle, if that is intact.
+pub(super) fn read_chain(path: &Path) -> Option<Cluster> {
+    let chain = RosterChain::from_text(&home::read_text(path, MAX_ROSTER).ok()?).ok()?;
+    Cluster::from_genesis(&chain.0).ok()
+}
+
+fn salvage(
+    dir: &Path,
+    index: NodeIndex,
+    opening: impl Fn(NodeIndex) -> Opening,
+) -> Result<SalvagedStore, StoreError> {
+    SledStore::salvage(dir, opening(index)).or_else(|error| {
+        // Without a roster file only the store knows its index. It still checks the identity.
+        let StoreError::OtherNode { got, .. } = &error else { return Err(error) };
+        let Ok(own) = NodeIndex::new(*got) else { return Err(error) };
+        SledStore::salvage(dir, opening(own))
+    })
+}
+
+/// Returns the longer chain. If the two have forked, the stored one counts, as it does at a start.
+fn newest(stored: Option<Cluster>, file: Option<Cluster>) -> Option<Cluster> {
+    match (stored, file) {
+        (Some(stored), Some(file)) => stored.extended(file.chain()).ok().flatten().or(Some(stored)),
+        (stored, file) => stored.or(file),
+    }
+}

@@ -1,0 +1,213 @@
+//! Makes the home of a node's successor, and the offer from which operators plan a recovery.
+
+use super::{DiskSummary, RecoveryError, disk, old_home::OldHome};
+use crate::setup::{
+    config::{self, Config, KekSource},
+    enrol::{EnrolError, MAX_ROSTER},
+    home::{self, HomeError},
+    init::{CARD, InitOptions, init},
+    kek::{self, Membership},
+    receiving,
+};
+use quorate_recovery::{Berth, Remains, SignedBerth};
+use quorate_types::{
+    Endpoint, Format, Jurisdiction, NodeCard, NodeEntry, NodeIndex, PartyName, ProviderName,
+    armor::{self, Title},
+};
+use std::{
+    net::SocketAddr,
+    path::{self, Path, PathBuf},
+};
+
+/// The settings of `node.toml` that belong to one home, or that [`init`] writes.
+const OWN_SETTINGS: [&str; 7] =
+    ["identity", "kek", "roster", "orders", "store", "listen", "metrics_listen"];
+
+/// The new home. A setting that is `None` is taken from the first old home.
+#[derive(Clone, Debug, Default)]
+pub struct NewHome {
+    /// The directory.
+    pub home: PathBuf,
+    /// The node's name in the roster.
+    pub name: Option<PartyName>,
+    /// The index of the node that it succeeds.
+    pub index: Option<NodeIndex>,
+    /// The address that others dial.
+    pub endpoint: Option<Endpoint>,
+    /// The company that runs the machine.
+    pub provider: Option<ProviderName>,
+    /// The country in which the provider is based.
+    pub home_jurisdiction: Option<Jurisdiction>,
+    /// The country in which the machine is located.
+    pub location: Option<Jurisdiction>,
+    /// The listen address. It is inherited only together with the endpoint.
+    pub listen: Option<SocketAddr>,
+    /// The address for metrics.
+    pub metrics_listen: Option<SocketAddr>,
+    /// The key-encryption key. It is inherited only if it lies outside the old home.
+    pub kek: Option<KekSource>,
+}
+
+/// What [`prepare`] has written.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Offer {
+    /// The new node.
+    pub node: Option<NodeEntry>,
+    /// The old homes.
+    pub disks: Vec<DiskSummary>,
+    /// What the administrator should know.
+    pub warnings: Vec<String>,
+}
+
+/// Prepares a new home unless it is prepared, and writes to `out` its berth and what the old homes
+/// hold. The old homes stay unchanged.
+///
+/// # Errors
+/// [`RecoveryError`]. If an old home cannot be opened, nothing is written.
+pub fn prepare(
+    new: Option<&NewHome>,
+    from: &[PathBuf],
+    out: &Path,
+) -> Result<Offer, RecoveryError> {
+    if new.is_none() && from.is_empty() {
+        return Err(RecoveryError::Nothing);
+    }
+    check_replaceable(out)?;
+    let old = from.iter().map(|path| OldHome::open(path)).collect::<Result<Vec<_>, _>>()?;
+    let mut offer = Offer { node: None, disks: Vec::new(), warnings: Vec::new() };
+    let mut remains = Remains::default();
+    if let Some(new) = new {
+        if !new.home.join(config::FILE).exists() {
+            create(new, old.first(), &mut offer.warnings)?;
+        }
+        let berth = berth(new, &old)?;
+        offer.node = Some(berth.body().entry.clone());
+        remains.add(&berth);
+    }
+    for old in &old {
+        let shares = old.shares();
+        remains.append(disk::list(&old.store, &old.identity, &old.cluster, &shares));
+        offer.disks.push(old.summary(shares.len()));
+    }
+    home::replace(out, &remains.to_volume(), 0o644)?;
+    Ok(offer)
+}
+
+/// Refuses to overwrite anything but a volume, so that a mistyped path costs no key file.
+fn check_replaceable(out: &Path) -> Result<(), HomeError> {
+    let is_volume = out.extension().is_some_and(|extension| extension == "qvol");
+    if is_volume { Ok(()) } else { home::must_be_free(out) }
+}
+
+fn create(
+    new: &NewHome,
+    old: Option<&OldHome>,
+    warnings: &mut Vec<String>,
+) -> Result<(), RecoveryError> {
+    init(&options(new, old)?)?;
+    let Some(old) = old else { return Ok(()) };
+    if old.path.join("archive.toml").exists() {
+        warnings.push(format!(
+            "archive.toml was not copied: the new node begins a new log, which needs a place of its \
+             own. Write {} with another folder or command",
+            new.home.join("archive.toml").display()
+        ));
+    }
+    Ok(inherit_settings(&old.path, &new.home)?)
+}
+
+fn options(new: &NewHome, old: Option<&OldHome>) -> Result<InitOptions, RecoveryError> {
+    fn choose<T: Clone>(
+        given: Option<&T>,
+        inherited: Option<&T>,
+        option: &'static str,
+    ) -> Result<T, RecoveryError> {
+        given.or(inherited).cloned().ok_or(RecoveryError::Missing(option))
+    }
+    let (entry, config) = (old.map(|old| &old.entry), old.map(|old| &old.config));
+    let defaults = InitOptions::new(
+        new.home.clone(),
+        choose(new.name.as_ref(), entry.map(|e| &e.name), "name")?,
+        choose(new.endpoint.as_ref(), entry.map(|e| &e.endpoint), "endpoint")?,
+        choose(new.provider.as_ref(), entry.map(|e| &e.provider), "provider")?,
+        choose(new.home_jurisdiction.as_ref(), entry.map(|e| &e.home), "home-jurisdiction")?,
+        choose(new.location.as_ref(), entry.map(|e| &e.location), "location")?,
+    );
+    let has_same_endpoint = entry.is_some_and(|entry| entry.endpoint == defaults.endpoint);
+    Ok(InitOptions {
+        index: choose(new.index.as_ref(), entry.map(|e| &e.index), "index")?,
+        listen: new.listen.or(config.filter(|_| has_same_endpoint).map(|config| config.listen)),
+        metrics_listen: new.metrics_listen.or(config.and_then(|config| config.metrics_listen)),
+        kek: new.kek.clone().or_else(|| outside_kek(old?)).unwrap_or_else(|| defaults.kek.clone()),
+        ..defaults
+    })
+}
+
+/// Returns the old KEK if it lies outside its home. A new one beside the store would protect less.
+fn outside_kek(old: &OldHome) -> Option<KekSource> {
+    let outside = |file: &Path| {
+        let is_inside = file.canonicalize().ok().zip(old.path.canonicalize().ok());
+        let is_inside = is_inside.is_some_and(|(file, home)| file.starts_with(home));
+        path::absolute(file).ok().filter(|_| !is_inside)
+    };
+    match &old.config.kek {
+        KekSource::File(file) => outside(file).map(KekSource::File),
+        KekSource::PassphraseFile(file) => outside(file).map(KekSource::PassphraseFile),
+        KekSource::Credential(name) => Some(KekSource::Credential(name.clone())),
+    }
+}
+
+/// Copies the limits and the settings of logging.
+fn inherit_settings(old: &Path, new: &Path) -> Result<(), HomeError> {
+    let read = |home: &Path| home::read_text(&home.join(config::FILE), MAX_ROSTER);
+    // `Config::load` has parsed the same text.
+    let settings: toml::Table = toml::from_str(&read(old)?).unwrap_or_default();
+    let mut text = read(new)?;
+    for (key, value) in settings.iter().filter(|(key, _)| !OWN_SETTINGS.contains(&key.as_str())) {
+        text.push_str(&format!("{key} = {value}\n"));
+    }
+    home::replace(&new.join(config::FILE), text.as_bytes(), 0o600)
+}
+
+/// Signs the berth of a home, and draws its receiving key if it has none yet.
+fn berth(new: &NewHome, old: &[OldHome]) -> Result<SignedBerth, RecoveryError> {
+    let config = Config::load(&new.home)?;
+    let kek = kek::unlock(&config.kek, &config.identity)?;
+    let (identity, membership) = kek::open(&config.identity, &kek)?;
+    let is_old = old.iter().any(|old| old.identity.public() == identity.public());
+    let key = match (receiving::read(&new.home, &kek)?, membership) {
+        (Some(key), Membership::New | Membership::Joined) if !is_old => key,
+        (None, Membership::New) if !is_old => receiving::create(&new.home, &kek)?,
+        _ => return Err(RecoveryError::NotNew(new.home.clone())),
+    };
+    let entry = NodeEntry { identity: identity.public(), ..read_card(&new.home)? };
+    check_options(new, &entry)?;
+    Ok(SignedBerth::sign(Berth { entry, key: key.public() }, &identity))
+}
+
+fn read_card(home: &Path) -> Result<NodeEntry, EnrolError> {
+    let path = home.join(CARD);
+    let bytes = armor::decode(Title::NODE, &home::read_text(&path, MAX_ROSTER)?);
+    let card = bytes.and_then(|bytes| NodeCard::from_bytes(&bytes));
+    Ok(card.map_err(|error| EnrolError::Codec { path, error })?.entry)
+}
+
+/// Refuses options that a prepared home would silently ignore.
+fn check_options(new: &NewHome, entry: &NodeEntry) -> Result<(), RecoveryError> {
+    fn differs<T: PartialEq>(given: Option<&T>, kept: &T) -> bool {
+        given.is_some_and(|given| given != kept)
+    }
+    let options = [
+        ("name", differs(new.name.as_ref(), &entry.name)),
+        ("index", differs(new.index.as_ref(), &entry.index)),
+        ("endpoint", differs(new.endpoint.as_ref(), &entry.endpoint)),
+        ("provider", differs(new.provider.as_ref(), &entry.provider)),
+        ("home-jurisdiction", differs(new.home_jurisdiction.as_ref(), &entry.home)),
+        ("location", differs(new.location.as_ref(), &entry.location)),
+    ];
+    match options.into_iter().find(|(_, differs)| *differs) {
+        Some((option, _)) => Err(RecoveryError::Differs(new.home.clone(), option)),
+        None => Ok(()),
+    }
+}
