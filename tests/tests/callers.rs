@@ -181,6 +181,11 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
             let state = node.key_state(v1::KeyStateRequest { name }).await?.into_inner();
             !state.nodes.is_empty()
         }
+        "Recovery.Call" => {
+            let call = quorate_types::Format::to_bytes(&quorate_recovery::Call::Read([0; 32]));
+            let mut recovery = v1::recovery_client::RecoveryClient::new(channel);
+            recovery.call(v1::RecoveryRequest { node: 0, call }).await.map(|_| true)?
+        }
         "Node.Status" => node.status(v1::NodeStatusRequest {}).await.map(|_| true)?,
         "Node.Checkpoint" => {
             node.checkpoint(v1::CheckpointRequest::default()).await.map(|_| true)?
@@ -392,6 +397,7 @@ async fn each_caller_sees_what_the_tables_say() {
         &[
             "Node",
             "Readers",
+            "Recovery",
             "Chains",
             "Cosigning",
             "Rounds",

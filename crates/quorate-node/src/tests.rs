@@ -2,6 +2,7 @@
 
 mod access;
 mod authority;
+mod backups;
 mod batches;
 mod budgets;
 mod canaries;
@@ -25,6 +26,7 @@ mod orders;
 mod power;
 mod quarantine;
 mod readers;
+mod recovery;
 mod refusals;
 mod repairs;
 mod replays;
@@ -32,6 +34,7 @@ mod reshares;
 mod roster_forks;
 mod rosters;
 mod rotations;
+mod salvage;
 mod share_proofs;
 mod sign;
 mod sim;

@@ -32,7 +32,11 @@ use quorate_types::{
 use std::sync::Arc;
 
 /// Gives all nodes the next roster, which has these entries in its seal.
-fn change_roster(world: &mut World, sealed: Option<&[Hash]>, change: impl FnOnce(&mut Roster)) {
+pub(super) fn change_roster(
+    world: &mut World,
+    sealed: Option<&[Hash]>,
+    change: impl FnOnce(&mut Roster),
+) {
     let mut roster = Roster {
         version: 2,
         previous: world.cluster.roster_hash(),
