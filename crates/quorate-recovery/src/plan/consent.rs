@@ -4,7 +4,7 @@ use super::{Berth, Draft, PlanError, berth, orders};
 use crate::{
     backup::{Generation, Paper, Seed},
     decree::{DecreeError, RecoveryOrder, VerifiedDecree},
-    parcel::{Address, Header, Opener, Parcel, Share, ShareId, Value, deal, epoch_id},
+    parcel::{Address, Header, Opener, Parcel, Share, Value, deal, epoch_id},
     remains::Remains,
     survey::VersionId,
 };
@@ -144,13 +144,7 @@ impl Consent {
         rng: &mut impl CryptoRng,
     ) -> Result<Vec<Parcel>, ConsentError> {
         self.check_follows(known)?;
-        let value = |share: &Share| {
-            let (public_key, to) =
-                self.moves.get(&(share.public.key.clone(), share.public.version))?;
-            let fits =
-                public_key == share.public.public_key() && keeps_threshold(&share.public, to);
-            share.to_value(&node.public(), to).filter(|_| fits)
-        };
+        let value = |share: &Share| share.to_value(&node.public(), self.address(&share.public)?);
         let values: Vec<_> = shares.iter().filter_map(value).collect();
         Ok(self.deal(node, None, &values, now, rng))
     }
@@ -220,8 +214,12 @@ impl Consent {
             let opener = Opener::from_parcel(&parcel, held.index, &held.key);
             for piece in &parcel.body().pieces {
                 let share = piece.share.clone();
-                let Some(to) = self.address(&share, &dealer, held.epochs) else { continue };
-                let Some(secret) = opener.open_piece(piece, held.generation.threshold()) else {
+                let Some(public) = held.epochs.get(&share.epoch) else { continue };
+                let Some(to) = self.address(public) else { continue };
+                let is_own = (&public.key, public.version) == (&share.key, share.version)
+                    && public.committee.member(share.member).is_some_and(|m| m.identity == dealer);
+                let secret = opener.open_piece(piece, held.generation.threshold());
+                let Some(secret) = secret.filter(|_| is_own) else {
                     faulty.insert(dealer);
                     continue;
                 };
@@ -233,17 +231,12 @@ impl Consent {
         if values.is_empty() { Err(refusal) } else { Ok(values.into_values().collect()) }
     }
 
-    /// Returns where a node's share goes, if it is that node's and its version is ordered.
-    fn address(
-        &self,
-        share: &ShareId,
-        node: &PublicKey,
-        epochs: &BTreeMap<Hash, EpochPublic>,
-    ) -> Option<&Address> {
-        let (public_key, to) = self.moves.get(&(share.key.clone(), share.version))?;
-        let public = epochs.get(&share.epoch)?;
-        let is_own = public.committee.member(share.member)?.identity == *node;
-        (is_own && public_key == public.public_key() && keeps_threshold(public, to)).then_some(to)
+    /// Returns where the shares of an epoch go, if its version is ordered.
+    fn address(&self, public: &EpochPublic) -> Option<&Address> {
+        let (public_key, to) = self.moves.get(&(public.key.clone(), public.version))?;
+        // A plan's author could lower the threshold by leaving out the records that raised it.
+        let keeps_threshold = to.threshold >= public.committee.threshold();
+        (public_key == public.public_key() && keeps_threshold).then_some(to)
     }
 
     fn deal(
@@ -268,10 +261,4 @@ struct Held<'a> {
     key: OpeningKey,
     /// The epochs in the files, by their hashes, which the sealed values bind.
     epochs: &'a BTreeMap<Hash, EpochPublic>,
-}
-
-/// Returns whether the new committee needs as many members as the old one. A plan's author could lower
-/// the threshold by leaving out the records that raised it.
-fn keeps_threshold(from: &EpochPublic, to: &Address) -> bool {
-    to.threshold >= from.committee.threshold()
 }
