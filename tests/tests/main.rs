@@ -10,6 +10,7 @@ mod assurance;
 mod attestations;
 mod audit;
 mod authority;
+mod backup;
 mod budgets;
 mod callers;
 mod cluster;

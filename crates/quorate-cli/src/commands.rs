@@ -5,9 +5,11 @@
 //! `Default`, which must therefore mean that the option is absent.
 
 pub(crate) mod audit;
+pub(crate) mod backup;
 pub(crate) mod canary;
 pub(crate) mod check;
 pub(crate) mod cluster;
+pub(crate) mod custodian;
 pub(crate) mod data;
 pub(crate) mod key;
 mod legal;

@@ -78,6 +78,9 @@ pub(crate) const CONSOLE_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Wait after a failed accept. Without descriptors, accepting again at once would spin.
 pub(crate) const CONSOLE_ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
+/// Interval at which a progress line shows that a long computation goes on.
+pub(crate) const WORKING_TICK: Duration = Duration::from_secs(1);
+
 /// Time that `bench` runs before it measures, so that connections and sessions are established.
 pub(crate) const BENCH_WARM_UP: Duration = Duration::from_secs(1);
 

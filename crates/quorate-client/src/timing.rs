@@ -127,6 +127,30 @@ pub(crate) fn now() -> Millis {
 /// The time in which nodes must find their oldest share. They read one small record for each key.
 pub(crate) const SHARE_AGE_TIMEOUT: Duration = Duration::from_secs(10);
 
+// Backups.
+
+/// The default time after which a generation's seeds are due, and so how long a deleted key stays
+/// in a backup.
+pub(crate) const GENERATION_LIFE: Duration = Duration::from_secs(365 * 86_400);
+
+/// The notice that is given before that. Custodians must make seeds, and operators sign.
+pub(crate) const GENERATION_NOTICE: Duration = Duration::from_secs(30 * 86_400);
+
+/// The age at which a coordinator's last complete pass causes a warning. A weekend's outage does.
+pub(crate) const BACKUP_STALE_AFTER: Duration = Duration::from_secs(2 * 86_400);
+
+/// The time between two questions about a running pass.
+pub(crate) const BACKUP_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The longest wait for a pass that backs up no further version. It also reads every order.
+pub(crate) const BACKUP_STALL: Duration = Duration::from_secs(300);
+
+/// The longest wait for a pass that advances, so that a scheduled fetch always ends.
+pub(crate) const BACKUP_WAIT: Duration = Duration::from_secs(2 * 3600);
+
+/// The limit for copying one file of a backup. It allows for megabytes over a slow line.
+pub(crate) const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(300);
+
 // Findings.
 
 /// The notice that is given before a grant expires. Several operators may have to sign the

@@ -12,7 +12,10 @@ use self::{
     history::OrderList,
     resolve::OrderResolve,
 };
-use super::running::{Running, boxed};
+use super::{
+    backup::file as backup,
+    running::{Running, boxed},
+};
 use crate::context::Context;
 use clap::Subcommand;
 
@@ -42,6 +45,14 @@ impl Order {
             Self::Show(args) if args.file.is_dir() => boxed(directory::show(cx, args)),
             Self::Sign(args) if args.file.is_dir() => boxed(directory::sign(cx, args)),
             Self::Submit(args) if args.file.is_dir() => boxed(submit_directory::run(cx, args)),
+            // A backup order has another format, which people should not have to know.
+            Self::Show(args) if backup::is_order(&args.file) => boxed(backup::show(cx, &args.file)),
+            Self::Sign(args) if backup::is_order(&args.file) => {
+                boxed(backup::sign(cx, &args.file, args.yes))
+            }
+            Self::Submit(args) if backup::is_order(&args.file) => {
+                boxed(backup::submit(cx, std::slice::from_ref(&args.file), false))
+            }
             Self::Show(args) => boxed(file::show(cx, args)),
             Self::Sign(args) => boxed(file::sign(cx, args)),
             Self::Submit(args) => boxed(file::submit_file(cx, args)),

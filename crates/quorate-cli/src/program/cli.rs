@@ -5,8 +5,10 @@ use crate::{
     commands::{
         self,
         audit::Audit,
+        backup::Backup,
         canary::CanaryCommand,
         cluster::Cluster,
+        custodian::CustodianCommand,
         data::{
             crypt::{Decrypt, Encrypt, Reencrypt},
             datakey::DataKey,
@@ -86,6 +88,12 @@ pub(crate) enum Command {
     /// Review, sign and submit orders: operators' signed instructions to the nodes
     #[command(subcommand)]
     Order(Order),
+    /// Back up keys to offline custodians, and copy and verify the files
+    #[command(subcommand)]
+    Backup(Backup),
+    /// Keep a seed of a backup on paper; needs no home and no network
+    #[command(subcommand)]
+    Custodian(CustodianCommand),
     /// Encrypt stdin or a file; only a wrap key needs nodes for this
     Encrypt(Encrypt),
     /// Decrypt stdin or a file; needs a quorum of nodes
@@ -150,6 +158,8 @@ impl Command {
             Self::Key(command) => command.start(cx),
             Self::Share(command) => command.start(cx),
             Self::Order(command) => command.start(cx),
+            Self::Backup(command) => command.start(cx),
+            Self::Custodian(command) => command.start(),
             Self::Encrypt(args) => boxed(commands::data::crypt::encrypt(cx, args)),
             Self::Decrypt(args) => boxed(commands::data::crypt::decrypt(cx, args)),
             Self::Reencrypt(args) => boxed(commands::data::crypt::reencrypt(cx, args)),

@@ -4,7 +4,11 @@ use super::keygen::{self, Keygen, KeygenReport};
 use crate::{
     context::{self, Context},
     failure::Failure,
-    io::{output::Render, text_file},
+    io::{
+        output::Render,
+        page::{PAGE, numbered_lines, push_lines, typed_lines},
+        text_file,
+    },
     render,
     time::now,
 };
@@ -14,7 +18,7 @@ use quorate_crypto::IdentityKey;
 use quorate_types::{Cluster, paper};
 use serde_json::{Value, json};
 use std::{
-    io::{BufRead, IsTerminal, Write},
+    io::{IsTerminal, Write},
     path::{Path, PathBuf},
 };
 use zeroize::Zeroizing;
@@ -127,12 +131,7 @@ fn page(home: &Home, key: &IdentityKey) -> Zeroizing<String> {
         key.public(),
         render::time(now()),
     ));
-    for (at, line) in (1..).zip(paper::write(key)) {
-        page.push_str(&format!("    {at}  "));
-        // Appended directly, since `format!` would make a copy that nobody wipes.
-        page.push_str(&line);
-        page.push('\n');
-    }
+    push_lines(&mut page, &paper::write(key));
     page.push_str(&format!(
         "\nTo use it again: quorate {} restore --dir DIR --name NAME --roster FILE\n(any home's \
          roster.json; the fingerprint must be the one above)\n",
@@ -140,9 +139,6 @@ fn page(home: &Home, key: &IdentityKey) -> Zeroizing<String> {
     ));
     page
 }
-
-/// Longer than any page, so that no copy of the key is left behind in a smaller buffer.
-const PAGE: usize = 4096;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Restore {
@@ -161,7 +157,7 @@ pub(crate) struct Restore {
 pub(crate) fn restore(args: &Restore, role: Role) -> Result<KeygenReport, Failure> {
     let (lines, role) = match &args.page {
         Some(path) => read_page(path, role)?,
-        None => (read_typed_lines()?, role),
+        None => (typed_lines()?, role),
     };
     let key = paper::read(&lines).map_err(Failure::usage)?;
     let mut report = keygen::restore(&args.home, role, &key)?;
@@ -200,43 +196,5 @@ fn read_page(path: &Path, role: Role) -> Result<(Vec<Zeroizing<String>>, Role), 
     let mut roles = [Role::Operator, Role::Client].into_iter();
     // The page's own title overrides the role that the command assumes.
     let stated = roles.find(|role| text.contains(title(*role)));
-    let lines = (1..=paper::LINES)
-        .map(|number| numbered_line(path, &text, number))
-        .collect::<Result<_, _>>()?;
-    Ok((lines, stated.unwrap_or(role)))
-}
-
-fn numbered_line(path: &Path, text: &str, number: usize) -> Result<Zeroizing<String>, Failure> {
-    let line = text.lines().find_map(|line| {
-        line.trim_start().strip_prefix(&number.to_string())?.strip_prefix(char::is_whitespace)
-    });
-    line.map(|line| Zeroizing::new(line.trim().to_owned()))
-        .ok_or_else(|| Failure::usage(format!("{} has no line {number}", path.display())))
-}
-
-/// Reads the key's lines from stdin. On a terminal it asks again after a typing error.
-fn read_typed_lines() -> Result<Vec<Zeroizing<String>>, Failure> {
-    let terminal = std::io::stdin().is_terminal();
-    let mut lines = Vec::with_capacity(paper::LINES);
-    while lines.len() < paper::LINES {
-        if terminal {
-            eprint!("line {}: ", lines.len() + 1);
-        }
-        // Allocated once, so that growth leaves no copy of the line in freed memory.
-        let mut line = Zeroizing::new(String::with_capacity(PAGE));
-        let read = std::io::stdin().lock().read_line(&mut line);
-        if read.map_err(|e| Failure::io("stdin", &e))? == 0 {
-            let typed = lines.len();
-            return Err(Failure::usage(format!("a key has {} lines, got {typed}", paper::LINES)));
-        }
-        match paper::check_line(lines.len(), &line) {
-            // A person can retype the line. A pipe's next line would pass for the correction.
-            Err(error) if terminal => eprintln!("{error}"),
-            checked => {
-                checked.map_err(Failure::usage)?;
-                lines.push(line);
-            }
-        }
-    }
-    Ok(lines)
+    Ok((numbered_lines(path, &text)?, stated.unwrap_or(role)))
 }

@@ -69,6 +69,35 @@ impl CoordinatorTransport {
         let response = response.map_err(|fault| Error::party(self.party(), fault))?;
         Ok(BackupStatus::new(self.party(), response))
     }
+
+    /// Fetches the untrusted names and lengths of the files that follow `after`.
+    pub(crate) async fn backup_files(
+        &self,
+        after: &str,
+        deadline: Deadline,
+    ) -> Result<Vec<(String, u64)>, Error> {
+        let call = |channel| async move {
+            let request = deadline.request(v1::BackupListRequest { after: after.to_owned() })?;
+            Ok(backups(channel).list(request).await?.into_inner().files)
+        };
+        let files = self.failover.call(deadline, call).await;
+        let files = files.map_err(|fault| Error::party(self.party(), fault))?;
+        Ok(files.into_iter().map(|file| (file.name, file.length)).collect())
+    }
+
+    /// Fetches a part of a file, which is empty at the end.
+    pub(crate) async fn read_backup(
+        &self,
+        name: &str,
+        offset: u64,
+        deadline: Deadline,
+    ) -> Result<Vec<u8>, Error> {
+        let call = |channel| async move {
+            let request = v1::BackupReadRequest { name: name.to_owned(), offset };
+            Ok(backups(channel).read(deadline.request(request)?).await?.into_inner().content)
+        };
+        self.failover.call(deadline, call).await.map_err(|fault| Error::party(self.party(), fault))
+    }
 }
 
 fn backups(channel: Channel) -> BackupsClient<Channel> {

@@ -1,0 +1,60 @@
+//! Reads a custodian's seed, and writes what it signs.
+
+use crate::{
+    commands::backup::verify,
+    failure::Failure,
+    io::{
+        page::{numbered_lines, typed_lines},
+        text_file,
+    },
+};
+use clap::Args;
+use quorate_client::backup::{Expected, Folder, Note, Seed, SignedNote};
+use quorate_types::{Fingerprint, armor};
+use std::{
+    fs,
+    io::IsTerminal,
+    path::{Path, PathBuf},
+};
+
+/// The source of a seed. It is never an argument, which other users and the shell's history see.
+#[derive(Debug, Default, Args)]
+pub(crate) struct SeedSource {
+    /// A file with the page that `keygen` printed (default: ask for its lines)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) paper: Option<PathBuf>,
+}
+
+impl SeedSource {
+    /// # Errors
+    /// Fails with the place of a typing error.
+    pub(super) fn read(&self) -> Result<Seed, Failure> {
+        let lines = match &self.paper {
+            Some(path) => numbered_lines(path, &text_file::read(path)?)?,
+            None => {
+                if std::io::stdin().is_terminal() {
+                    eprintln!("Type the four lines of the seed, without their numbers.");
+                }
+                typed_lines()?
+            }
+        };
+        Seed::from_paper(&lines).map_err(Failure::usage)
+    }
+
+    /// Writes a note, unless that would replace the page by a slip.
+    pub(super) fn write_note(&self, path: &Path, note: &SignedNote) -> Result<(), Failure> {
+        let page = self.paper.as_ref().and_then(|page| fs::canonicalize(page).ok());
+        if page.is_some() && page == fs::canonicalize(path).ok() {
+            return Err(Failure::usage(format!(
+                "{} is the page: name another --out",
+                path.display()
+            )));
+        }
+        text_file::write(path, &armor::write(Note::TITLE, note))
+    }
+}
+
+/// Reads a backup, before anybody has typed a seed in vain.
+pub(super) fn open(dir: &Path, fingerprint: Option<&Fingerprint>) -> Result<Folder, Failure> {
+    verify::open(dir, fingerprint.map_or(Expected::Any, Expected::Fingerprint))
+}

@@ -1,0 +1,246 @@
+//! Copies the coordinators' files into a folder. Their names, lengths and contents are untrusted.
+
+use super::{BackupError, BackupStatus};
+use crate::{
+    error::Error,
+    network::{api::CoordinatorTransport, failover::Failures},
+    timing::{BACKUP_READ_TIMEOUT, CALL_TIMEOUT},
+};
+use quorate_crypto::hash::{Label, hash32};
+use quorate_host::durable;
+use quorate_recovery::volume;
+use quorate_rpc::Deadline;
+use quorate_types::{Hash, text::one_line};
+use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
+
+/// The most files of one coordinator: twenty generations of half a million versions.
+const MAX_FILES: usize = 1_000_000;
+/// The largest file, in bytes. It is held in memory until it is found intact.
+const MAX_FILE: u64 = 128 << 20;
+/// The most bytes that one fetch takes from one coordinator, which could otherwise fill the disk.
+const MAX_TOTAL: u64 = 64 << 30;
+/// The longest name, in bytes.
+const MAX_NAME: usize = 128;
+/// The most refused files of one coordinator that are named.
+const MAX_REFUSED: usize = 16;
+
+/// What a fetch has copied.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Copied {
+    /// The number of files that were written.
+    pub files: usize,
+    /// The number of those that have replaced a damaged file.
+    pub repaired: usize,
+    /// Their size in bytes.
+    pub bytes: u64,
+    /// Coordinators that failed or left something out, and files that were not taken.
+    pub warnings: Vec<String>,
+}
+
+pub(super) struct Copier<'a> {
+    dir: &'a Path,
+    /// The names that are known to be intact in the folder.
+    intact: BTreeSet<String>,
+    copied: Copied,
+}
+
+impl<'a> Copier<'a> {
+    pub(super) fn new(dir: &'a Path) -> Self {
+        Self { dir, intact: BTreeSet::new(), copied: Copied::default() }
+    }
+
+    /// Warns of a pass that has left something out.
+    pub(super) fn note_pass(&mut self, pass: Result<BackupStatus, Error>, order: &Hash) {
+        self.copied.warnings.push(match pass {
+            Ok(status) if status.is_complete(order) => return,
+            Ok(BackupStatus { coordinator, problem, .. }) => {
+                let problem = problem.map_or_else(String::new, |problem| format!(": {problem}"));
+                format!("{coordinator} has not completed a pass{problem}")
+            }
+            Err(error) => format!("no pass was made: {error}"),
+        });
+    }
+
+    /// Copies from each coordinator in turn. One that fails costs only its own files.
+    pub(super) async fn run(
+        mut self,
+        coordinators: &[Arc<CoordinatorTransport>],
+        mut progress: impl FnMut(usize, usize),
+    ) -> Result<Copied, BackupError> {
+        let (mut failures, mut has_source) = (Failures::default(), false);
+        for coordinator in coordinators {
+            match self.copy_from(coordinator, &mut progress).await {
+                Ok(()) => has_source = true,
+                Err(BackupError::Call(error)) => {
+                    self.copied.warnings.push(error.to_string());
+                    failures.add(error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        if has_source { Ok(self.copied) } else { Err(failures.into_error().into()) }
+    }
+
+    async fn copy_from(
+        &mut self,
+        coordinator: &CoordinatorTransport,
+        progress: &mut impl FnMut(usize, usize),
+    ) -> Result<(), BackupError> {
+        let (party, files) = (coordinator.party(), list(coordinator).await?);
+        let (mut taken, mut refused) = (0, Vec::new());
+        for (done, (name, length)) in files.iter().enumerate() {
+            progress(done, files.len());
+            // The roster file comes from the operator's own verified chain.
+            if name == super::folder::ROSTER {
+                continue;
+            }
+            if !is_plain(name) || *length > MAX_FILE {
+                refused.push((name, "its name or size is not that of a backup's file".to_owned()));
+                continue;
+            }
+            if self.has(name) {
+                continue;
+            }
+            taken += length;
+            if taken > MAX_TOTAL {
+                return Err(Error::coordinator(party, "has over 64 GiB of new files").into());
+            }
+            let bytes = download(coordinator, name, *length).await?;
+            match fault(name, &bytes) {
+                Some(fault) => refused.push((name, fault)),
+                None => self.store(name, &bytes)?,
+            }
+        }
+        self.copied.warnings.extend(
+            refused.iter().take(MAX_REFUSED).map(|(name, fault)| {
+                format!("{} of {party} is not copied: {fault}", one_line(name))
+            }),
+        );
+        Ok(())
+    }
+
+    fn has(&mut self, name: &str) -> bool {
+        let read = || fs::read(self.dir.join(name));
+        let is_intact =
+            self.intact.contains(name) || read().is_ok_and(|bytes| fault(name, &bytes).is_none());
+        self.intact.extend(is_intact.then(|| name.to_owned()));
+        is_intact
+    }
+
+    /// A crash leaves the file as it was or whole, and perhaps `NAME.new`, which the next fetch removes.
+    fn store(&mut self, name: &str, bytes: &[u8]) -> Result<(), BackupError> {
+        let path = self.dir.join(name);
+        let folder = path.parent().unwrap_or(self.dir);
+        create_folder(folder).map_err(BackupError::at(folder))?;
+        let was_damaged = path.exists();
+        durable::replace(&path, bytes, 0o600).map_err(|e| BackupError::Io(e.path, e.error))?;
+        self.intact.insert(name.to_owned());
+        self.copied.files += 1;
+        self.copied.repaired += usize::from(was_damaged);
+        self.copied.bytes += bytes.len() as u64;
+        Ok(())
+    }
+}
+
+async fn list(coordinator: &CoordinatorTransport) -> Result<Vec<(String, u64)>, Error> {
+    let mut files: Vec<(String, u64)> = Vec::new();
+    loop {
+        let after = files.last().map_or("", |(name, _)| name);
+        let page = coordinator.backup_files(after, Deadline::after(CALL_TIMEOUT)).await?;
+        if page.is_empty() {
+            return Ok(files);
+        }
+        for file in page {
+            // Names that do not ascend could repeat a page endlessly.
+            let ascends = files.last().is_none_or(|last| last.0 < file.0);
+            if !ascends || file.0.len() > MAX_NAME || files.len() >= MAX_FILES {
+                let offence = "lists its backup out of order, or beyond the limits";
+                return Err(Error::coordinator(coordinator.party(), offence));
+            }
+            files.push(file);
+        }
+    }
+}
+
+/// Reads a file up to its listed length. One that ends early is found damaged afterwards.
+async fn download(from: &CoordinatorTransport, name: &str, length: u64) -> Result<Vec<u8>, Error> {
+    // One deadline for all parts, so that a trickle of bytes ends too.
+    let deadline = Deadline::after(BACKUP_READ_TIMEOUT);
+    let mut bytes = Vec::new();
+    while (bytes.len() as u64) < length {
+        let part = from.read_backup(name, bytes.len() as u64, deadline).await?;
+        if part.is_empty() {
+            break;
+        }
+        bytes.extend(part);
+    }
+    Ok(bytes)
+}
+
+/// Returns whether a name is `FOLDER/FILE.qvol`, and can mean no other place on any system.
+fn is_plain(name: &str) -> bool {
+    let is_part = |part: &str| {
+        part.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && part.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
+    };
+    name.split_once('/').is_some_and(|(folder, file)| {
+        is_part(folder) && !folder.contains('.') && is_part(file) && file.ends_with(".qvol")
+    })
+}
+
+/// Says why these bytes are not the intact file of this name.
+fn fault(name: &str, bytes: &[u8]) -> Option<String> {
+    if let (_, Some(damage)) = volume::read(bytes) {
+        return Some(damage.to_string());
+    }
+    // Otherwise one coordinator could take the names of another's files with empty volumes.
+    let named = name.rsplit('/').next().and_then(|file| file.split('.').next());
+    let hash = Hash(hash32(Label::RECOVERY_HASH, &[bytes])).to_string();
+    (named != Some(&hash)).then(|| "its content does not match its name".to_owned())
+}
+
+/// Creates a folder and its parents, with names that survive a power cut.
+fn create_folder(path: &Path) -> io::Result<()> {
+    if path.as_os_str().is_empty() || path.is_dir() {
+        return Ok(());
+    }
+    path.parent().map_or(Ok(()), create_folder)?;
+    fs::create_dir_all(path)?;
+    durable::sync_name(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_takes_only_its_own_content() {
+        let bytes = volume::Volume::default().finish();
+        let name = format!("state/{}.a.qvol", Hash(hash32(Label::RECOVERY_HASH, &[&bytes])));
+        assert_eq!(fault(&name, &bytes), None);
+        assert!(fault(&name, &bytes[..bytes.len() - 1]).unwrap().contains("cut short"));
+        let other = format!("state/{}.a.qvol", Hash([1; 32]));
+        assert!(fault(&other, &bytes).unwrap().contains("does not match"));
+    }
+
+    #[test]
+    fn names_cannot_leave_the_folder() {
+        assert!(is_plain("state/0f.a.qvol") && is_plain("generation-12/0f.qvol"));
+        for name in [
+            "../0f.qvol",
+            "/0f.qvol",
+            "/etc/0f.qvol",
+            "state/../../0f.qvol",
+            "state\\..\\a/0f.qvol",
+            "c:/0f.qvol",
+            "state/.qvol",
+            "state/0f.sh",
+            "roster.json/0f.qvol",
+            "0f.qvol",
+            "state/\x1b.qvol",
+        ] {
+            assert!(!is_plain(name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! A custodian's part in a restore: it deals what the backup holds for it to the new nodes.
+
+use super::{name_in, short_key};
+use crate::{
+    backup::{BackupError, proposal::signers},
+    disk::volumes::{EXTENSION, read_volumes},
+};
+use quorate_crypto::PublicKey;
+use quorate_host::durable;
+use quorate_recovery::{Consent, ConsentError, Paper, Parcel, Remains, Seed, VerifiedDecree};
+use quorate_types::{Hash, Millis, PartyName};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// The fewest digits of a consent. 48 bits are too many to search while a plan is being signed.
+const LEAST_DIGITS: usize = 12;
+
+/// The signed recovery in a folder, which waits for a custodian's consent.
+#[derive(Debug)]
+pub struct Restore {
+    dir: PathBuf,
+    files: Remains,
+    consent: Consent,
+    damaged: Vec<PathBuf>,
+}
+
+/// What a custodian has dealt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Dealt {
+    /// The custodian.
+    pub name: PartyName,
+    /// The file for the operators. Only the new nodes can open it.
+    pub file: PathBuf,
+    /// The number of key versions in it.
+    pub versions: usize,
+    /// The nodes whose values for this custodian are wrong, and were left out.
+    pub faulty: BTreeSet<PublicKey>,
+}
+
+impl Restore {
+    /// Reads a recovery's folder, and verifies the operators' signatures.
+    ///
+    /// # Errors
+    /// [`BackupError::Io`], [`BackupError::Recovery`].
+    pub fn read(dir: &Path, now: Millis) -> Result<Self, BackupError> {
+        let mut files = Remains::default();
+        let damaged = read_volumes(dir, &mut files).map_err(BackupError::at(dir))?;
+        let damaged: Vec<PathBuf> = damaged.into_iter().map(|file| file.path).collect();
+        match (Consent::read(&files, now), damaged.first()) {
+            (Ok(consent), _) => Ok(Self { dir: dir.to_owned(), files, consent, damaged }),
+            (Err(error @ ConsentError::Plan(_)), Some(file)) => {
+                Err(BackupError::Invalid(format!("{} is damaged, and {error}", file.display())))
+            }
+            (Err(error), _) => Err(error.into()),
+        }
+    }
+
+    /// Returns what is at stake. [`Consent::check_follows`] compares it with a trusted roster.
+    #[must_use]
+    pub fn consent(&self) -> &Consent {
+        &self.consent
+    }
+
+    /// Returns the operators who have signed.
+    #[must_use]
+    pub fn signers(&self) -> Vec<PartyName> {
+        signers(self.consent.decree().signed(), self.consent.cluster())
+    }
+
+    /// Returns the files that could not be read in full.
+    #[must_use]
+    pub fn damaged(&self) -> &[PathBuf] {
+        &self.damaged
+    }
+
+    /// Returns the 16 digits that name the recovery.
+    #[must_use]
+    pub fn digits(&self) -> String {
+        self.consent.decree().hash().to_string().chars().take(16).collect()
+    }
+
+    /// Checks that the digits which a custodian has heard from an operator name this recovery.
+    ///
+    /// # Errors
+    /// [`BackupError::Invalid`] for fewer than 12; [`BackupError::OtherRecovery`].
+    pub fn check_digits(&self, digits: &str) -> Result<(), BackupError> {
+        check_digits(&self.consent.decree().hash(), digits)
+    }
+
+    /// Deals to the new nodes of the recovery that `digits` name, and writes `NAME.dealt.qvol` into
+    /// the folder. Repeating the call is harmless.
+    ///
+    /// # Errors
+    /// Those of [`Self::check_digits`]; [`BackupError::OtherSeed`], [`BackupError::Recovery`],
+    /// [`BackupError::Io`].
+    pub fn deal(&self, seed: &Seed, digits: &str, now: Millis) -> Result<Dealt, BackupError> {
+        self.check_digits(digits)?;
+        let key = seed.public();
+        let name = self.name(&key)?;
+        let (parcels, faulty) =
+            self.consent.deal_backup(seed, &self.files, now, &mut rand::rng())?;
+        let file = self.dir.join(format!("{name}.dealt.{EXTENSION}"));
+        // One person may keep seeds of several generations, which share this file.
+        let mut earlier = Remains::default();
+        earlier.add_volume(&fs::read(&file).unwrap_or_default());
+        let mut volume = Remains::default();
+        earlier.all().filter(|p: &Parcel| *p.author() != key).for_each(|p| volume.add(&p));
+        parcels.iter().for_each(|parcel| volume.add(parcel));
+        // A crash leaves the earlier file or the new one. Both have the same polynomials.
+        durable::replace(&file, &volume.to_volume(), 0o644)
+            .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
+        let pieces = parcels.iter().flat_map(|parcel| &parcel.body().pieces);
+        let versions: BTreeSet<_> = pieces.map(|p| (&p.share.key, p.share.version)).collect();
+        Ok(Dealt { name, file, versions: versions.len(), faulty })
+    }
+
+    fn name(&self, key: &PublicKey) -> Result<PartyName, BackupError> {
+        let cluster = self.consent.cluster();
+        let generation = |paper| {
+            let Paper::Decree(signed) = paper else { return None };
+            VerifiedDecree::verify(cluster, &signed).ok()?.backup()?.generation.clone()
+        };
+        let generations: Vec<_> = self.files.all().filter_map(generation).collect();
+        if generations.is_empty() {
+            return Err(BackupError::NoBackup(self.dir.clone(), self.damaged.len()));
+        }
+        generations.iter().find_map(|generation| name_in(generation, key)).ok_or_else(|| {
+            let numbers: BTreeSet<u32> = generations.iter().map(|g| g.number()).collect();
+            BackupError::OtherSeed {
+                key: short_key(key),
+                cluster: cluster.roster().cluster.clone(),
+                generations: numbers.into_iter().collect(),
+            }
+        })
+    }
+}
+
+fn check_digits(recovery: &Hash, digits: &str) -> Result<(), BackupError> {
+    // People write down in groups what they hear.
+    let digits: String = digits.chars().filter(|c| !c.is_whitespace() && *c != '-').collect();
+    if digits.len() < LEAST_DIGITS || !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
+        let rule = format!("a consent is {LEAST_DIGITS} or more hexadecimal digits");
+        return Err(BackupError::Invalid(rule));
+    }
+    let is_named = recovery.to_string().starts_with(&digits.to_ascii_lowercase());
+    if is_named { Ok(()) } else { Err(BackupError::OtherRecovery) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn consent_needs_twelve_right_digits() {
+        let check = |digits| check_digits(&Hash([0xab; 32]), digits);
+        assert!(check("abababababab").is_ok() && check("ABAB-abab abab abab\n").is_ok());
+        for short in ["", "abababababa", "yes, I consent to it"] {
+            assert!(matches!(check(short), Err(BackupError::Invalid(_))), "{short}");
+        }
+        assert!(matches!(check("ababababababac"), Err(BackupError::OtherRecovery)));
+    }
+}

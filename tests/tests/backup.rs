@@ -1,0 +1,198 @@
+//! Backups to custodians, through the commands that operators and custodians type.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use quorate_tests::{Cluster, binary, json, ok, stderr};
+use serde_json::Value;
+use std::{
+    fs,
+    path::PathBuf,
+    process::{Command, Output},
+};
+
+const CUSTODIANS: [(&str, &str); 3] = [("carol", "CH"), ("dave", "CA"), ("erin", "JP")];
+
+/// A folder with the custodians' cards, pages and notes, and the backup in `backup`.
+struct Desk(tempfile::TempDir);
+
+impl Desk {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    /// Runs a command line in the folder, without a home.
+    fn offline(&self, line: &str) -> Output {
+        let mut command = Command::new(binary("quorate"));
+        command.env_remove("QUORATE_HOME").current_dir(self.0.path());
+        command.args(line.split(' ')).output().unwrap()
+    }
+
+    /// Makes three seeds with their pages, such as `carol1.page`, and returns the cards.
+    fn seeds(&self, generation: u32) -> Vec<String> {
+        let keygen = |(name, place): &(&str, &str)| {
+            let card = format!("{name}{generation}.card");
+            let line =
+                format!("custodian keygen --name {name} --jurisdiction {place} --out {card}");
+            let page = ok(&self.offline(&line));
+            fs::write(self.path(&format!("{name}{generation}.page")), page).unwrap();
+            self.path(&card)
+        };
+        CUSTODIANS.iter().map(keygen).collect()
+    }
+
+    /// Runs `custodian check` or `custodian destroy` with a page, and writes the note of that name.
+    fn custodian(&self, command: &str, page: &str) -> Output {
+        let files = format!("backup --paper {page}.page --out {page}.note");
+        self.offline(&format!("--output json custodian {command} {files}"))
+    }
+
+    /// Has the custodians of these pages run a command, and submits their notes.
+    fn notes(&self, cluster: &Cluster, command: &str, pages: [&str; 2]) {
+        let notes = pages.map(|page| {
+            ok(&self.custodian(command, page));
+            self.path(&format!("{page}.note"))
+        });
+        ok(&cluster.operator(&["backup", "submit", &notes[0], &notes[1]]));
+    }
+
+    fn fetch(&self, cluster: &Cluster) -> Value {
+        json(&cluster.operator(&["--output", "json", "backup", "fetch", &self.path("backup")]))
+    }
+
+    fn files(&self, folder: &str) -> Vec<PathBuf> {
+        let entries = fs::read_dir(self.path(&format!("backup/{folder}"))).unwrap();
+        entries.map(|entry| entry.unwrap().path()).collect()
+    }
+}
+
+fn start(cluster: &Cluster, cards: &[String], more: &[&str]) -> Output {
+    let mut args = vec!["backup", "start", "--threshold", "2", "--custodian"];
+    args.extend(cards.iter().map(String::as_str).chain(more.iter().copied()));
+    cluster.operator(&args)
+}
+
+fn status(cluster: &Cluster) -> Value {
+    json(&cluster.operator(&["--output", "json", "backup", "status"]))
+}
+
+fn truncate(file: &PathBuf) {
+    let bytes = fs::read(file).unwrap();
+    fs::write(file, &bytes[..20]).unwrap();
+}
+
+#[track_caller]
+fn fails(output: &Output, code: i32, text: &str) {
+    assert_eq!(output.status.code(), Some(code), "{}", stderr(output));
+    assert!(stderr(output).contains(text), "{}", stderr(output));
+}
+
+#[test]
+fn generations_are_started_checked_and_destroyed() {
+    let (cluster, desk) = (Cluster::of(5).threshold(3).start(), Desk::new());
+    cluster.key("payroll");
+    cluster.key("crm");
+    assert_eq!(status(&cluster)["state"], "off");
+
+    let first = desk.seeds(1);
+    let started = start(&cluster, &first, &[]);
+    assert!(ok(&started).contains("2 of 2 versions backed up"), "{}", ok(&started));
+    assert!(stderr(&started).contains("leave no entry in any log"), "{}", stderr(&started));
+    let now = status(&cluster);
+    assert_eq!(now["state"], "on", "{now}");
+    assert_eq!(now["generation"]["number"], 1, "{now}");
+    assert_eq!(now["obeying"].as_array().unwrap().len(), 5, "{now}");
+    // No custodian has checked it yet.
+    fails(&cluster.operator(&["backup", "status", "--check"]), 6, "attention");
+
+    assert_eq!(desk.fetch(&cluster)["generations"][0]["versions"], 2);
+    assert!(ok(&desk.offline("backup verify backup")).contains("compare it"));
+    let other = format!("backup verify backup --fingerprint {}", "0".repeat(64));
+    fails(&desk.offline(&other), 5, "another cluster");
+    damage_is_named_and_mended(&cluster, &desk);
+    wrong_seeds_are_explained(&desk);
+
+    assert_eq!(json(&desk.custodian("check", "erin1"))["good"], 2);
+    desk.notes(&cluster, "check", ["carol1", "dave1"]);
+    assert_eq!(status(&cluster)["generation"]["custodians"][0]["check"]["good"], 2);
+    ok(&cluster.operator(&["backup", "status", "--wait", "--check"]));
+
+    fails(&start(&cluster, &first, &[]), 2, "has a seed of generation 1");
+    let second = desk.seeds(2);
+    fails(&desk.custodian("check", "carol2"), 5, "have generation 1");
+    ok(&start(&cluster, &second, &[]));
+    desk.fetch(&cluster);
+    assert_eq!(json(&desk.custodian("check", "carol1"))["newer_generation"], 2);
+    fails(&desk.custodian("destroy", "carol1"), 1, "may be the last backup");
+
+    desk.notes(&cluster, "check", ["carol2", "erin2"]);
+    desk.fetch(&cluster);
+    assert_eq!(status(&cluster)["earlier"][0]["number"], 1);
+    fails(&desk.custodian("destroy", "carol2"), 1, "may be the last backup");
+    desk.notes(&cluster, "destroy", ["carol1", "dave1"]);
+    assert_eq!(status(&cluster)["earlier"], serde_json::json!([]));
+}
+
+fn damage_is_named_and_mended(cluster: &Cluster, desk: &Desk) {
+    let state = desk.files("state");
+    truncate(&state[0]);
+    let shown = ok(&desk.offline("backup verify backup"));
+    let name = state[0].file_name().unwrap().to_str().unwrap();
+    assert!(shown.contains(name) && shown.contains("nothing is lost"), "{shown}");
+    fails(&desk.offline("backup verify backup --check"), 6, "nothing is lost");
+
+    let dealt = desk.files("generation-1");
+    dealt.iter().for_each(truncate);
+    fails(&desk.offline("backup verify backup"), 5, "payroll@1 (0 of 3 dealers)");
+    fails(&desk.custodian("check", "carol1"), 5, "restore nothing");
+    assert_eq!(desk.fetch(cluster)["repaired"], dealt.len() + 1);
+    ok(&desk.offline("backup verify backup --check"));
+}
+
+fn wrong_seeds_are_explained(desk: &Desk) {
+    ok(&desk.offline("custodian check --paper carol1.page --card carol1.card"));
+    fails(&desk.offline("custodian check --paper dave1.page --card carol1.card"), 5, "carol (CH)");
+
+    let mut page = fs::read_to_string(desk.path("carol1.page")).unwrap();
+    let at = page.find("    3  ").unwrap() + "    3  ".len();
+    let slip = if page[at..].starts_with('A') { "B" } else { "A" };
+    page.replace_range(at..=at, slip);
+    fs::write(desk.path("slip.page"), page).unwrap();
+    fails(&desk.custodian("check", "slip"), 2, "line 3");
+}
+
+#[test]
+fn orders_need_signers_and_every_node() {
+    let (mut cluster, desk) = (Cluster::of(5).threshold(3).operators(3).start(), Desk::new());
+    let cards = desk.seeds(1);
+    let [order, rival, stop] = ["order", "rival", "stop"].map(|name| desk.path(name));
+    fails(&start(&cluster, &cards, &[]), 2, "2 operators must sign");
+    fails(&start(&cluster, &cards[..2], &["--order-out", &order]), 2, "--acknowledge-fragile");
+    ok(&start(&cluster, &cards, &["--order-out", &order]));
+    let mistyped = start(&cluster, &cards, &["--key", "payrol", "--order-out", &rival]);
+    assert!(stderr(&mistyped).contains("payrol matches no key"), "{}", stderr(&mistyped));
+    fails(&cluster.operator(&["backup", "submit", &order]), 1, "1 of the 2 operators");
+
+    // The order travels by mail, and is signed with the command for other orders.
+    let text = fs::read_to_string(&order).unwrap();
+    let quoted: String = text.lines().map(|line| format!("> {line}\r\n")).collect();
+    fs::write(&order, format!("\u{feff}Please sign:\r\n{quoted}")).unwrap();
+    assert!(ok(&cluster.operator(&["order", "show", &order])).contains("carol (CH)"));
+    ok(&cluster.quorate("operator-2", &["order", "sign", &order, "--yes"], &[]));
+    ok(&cluster.operator(&["backup", "submit", &order, "--no-wait"]));
+    ok(&cluster.operator(&["backup", "submit", &order, "--no-wait"]));
+    let late = cluster.quorate("operator-2", &["backup", "sign", &rival, "--yes"], &[]);
+    fails(&late, 1, "has overtaken this one");
+
+    ok(&cluster.operator(&["backup", "stop", "--order-out", &stop]));
+    ok(&cluster.quorate("operator-3", &["backup", "sign", &stop, "--yes"], &[]));
+    cluster.kill(5);
+    fails(&cluster.operator(&["backup", "submit", &stop]), 4, "missing: node-5");
+    let now = status(&cluster);
+    assert_eq!(now["state"], "off", "{now}");
+    assert_eq!(now["earlier"][0]["number"], 1, "{now}");
+    fails(&cluster.operator(&["backup", "submit", &order]), 1, "has overtaken this one");
+}
