@@ -19,6 +19,7 @@
 //! | show who holds a key | [`Client::custody`], [`Client::canaries`], [`Operator::prove_shares`] |
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | create, rotate, grant and reshare keys | [`admin`] |
+//! | back up keys to offline custodians | [`backup`] |
 //! | inspect a cluster as an operator | [`Operator`] |
 //!
 //! All types in signatures are exported here: the common ones at the root, the others in [`types`]

@@ -15,7 +15,9 @@ impl BackupStatus {
     /// Returns whether the coordinator reports that it has left out nothing of what this order covers.
     #[must_use]
     pub fn is_complete(&self, order: &Hash) -> bool {
-        self.order == Some(*order) && self.backed_up == self.covered && self.problem.is_none()
+        // Before its first pass has ended, a coordinator may not have counted every version.
+        let has_passed = self.complete_at.is_some() && self.problem.is_none();
+        has_passed && self.order == Some(*order) && self.backed_up == self.covered
     }
 }
 
@@ -34,8 +36,10 @@ impl Backups<'_> {
         // A pass that is running may have read the cluster before the caller's last order.
         let mut status = self.follow(false, end, &mut progress).await?;
         for _ in 0..PASSES {
+            let before = status.complete_at;
             status = self.follow(true, end, &mut progress).await?;
-            if status.is_complete(order) || status.running {
+            let has_stalled = status.running && status.complete_at <= before;
+            if status.is_complete(order) || has_stalled {
                 break;
             }
             sleep(BACKUP_POLL_INTERVAL).await;
@@ -54,7 +58,7 @@ impl Backups<'_> {
         let (complete_at, mut advanced) = (status.complete_at, Instant::now());
         // In a busy cluster the next pass may begin at once, so `running` alone would never end this.
         while status.running
-            && status.complete_at == complete_at
+            && status.complete_at <= complete_at
             && Instant::now() < end.min(advanced + BACKUP_STALL)
         {
             progress(&status);
@@ -66,5 +70,21 @@ impl Backups<'_> {
             status = next;
         }
         Ok(status)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::Millis;
+
+    #[test]
+    fn nothing_counted_is_not_complete() {
+        let order = Hash([1; 32]);
+        let begun = BackupStatus { order: Some(order), running: true, ..BackupStatus::default() };
+        assert!(!begun.is_complete(&order));
+        let passed = BackupStatus { complete_at: Some(Millis(1)), ..begun };
+        assert!(passed.is_complete(&order) && !passed.is_complete(&Hash([2; 32])));
+        assert!(!BackupStatus { covered: 1, ..passed }.is_complete(&order));
     }
 }

@@ -142,7 +142,10 @@ pub(crate) fn short(versions: &[ShortVersion]) -> String {
 }
 
 pub(crate) fn short_json(versions: &[ShortVersion]) -> Value {
-    let describe = |ShortVersion { id, dealers, needed, .. }: &ShortVersion| json!({ "version": version(id), "dealers": dealers, "needed": needed });
+    let describe = |short: &ShortVersion| {
+        let name = version(&short.id);
+        json!({ "version": name, "dealers": short.dealers, "needed": short.needed })
+    };
     versions.iter().map(describe).collect()
 }
 

@@ -109,6 +109,7 @@ impl Render for Verified {
 
     fn json(&self) -> Value {
         let cluster = self.folder.cluster();
+        let generations = self.inspection.generations.iter().map(generation_json);
         let damaged = self.inspection.damaged.iter().map(|Damaged { path, reason, is_loss, .. }| {
             json!({ "file": path.display().to_string(), "reason": reason, "loss": is_loss })
         });
@@ -118,7 +119,7 @@ impl Render for Verified {
             "roster_version": cluster.roster().version,
             "state_at": self.folder.survey().state_at().0,
             "whole": self.inspection.is_whole(),
-            "generations": self.inspection.generations.iter().map(generation_json).collect::<Vec<_>>(),
+            "generations": generations.collect::<Vec<_>>(),
             "damaged": damaged.collect::<Vec<_>>(),
             "faulty_dealers": self.faulty(),
             "warnings": self.doubts(),

@@ -63,8 +63,8 @@ impl Render for DestroyReport {
             )
         });
         format!(
-            "{}Now destroy every copy of the page with seed {} ({name}, generation {generation}), and \
-             no other page.\nThen send {} to an operator: quorate backup submit",
+            "{}Now destroy every copy of the page with seed {} ({name}, generation {generation}), \
+             and no other page.\nThen send {} to an operator: quorate backup submit",
             warning.unwrap_or_default(),
             short_key(note.author()),
             self.note.display()
