@@ -128,6 +128,10 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
     }
     offer.warnings.iter().for_each(warn);
     println!("Wrote {}. Give it to an operator for `quorate recovery plan`.", args.out.display());
+    if let Some(code) = offer.code {
+        let code = &code.to_string()[..16];
+        println!("code {code}: tell it to every operator yourself, not through the one who plans");
+    }
     Ok(())
 }
 

@@ -38,7 +38,12 @@ pub(crate) fn call(core: &Core, call: Call) -> Result<Reply, Fault> {
             let results = recovered::submit_all(&core.orders, &orders);
             Ok(Reply::Items(results.into_iter().map(outcome).collect()))
         }
-        Call::Receive(delivery) => steps::receive(core, &delivery).map(Reply::Items),
+        Call::Receive(delivery) if core.local.cluster().roster().is_operator(delivery.author()) => {
+            steps::receive(core, delivery.body()).map(Reply::Items)
+        }
+        Call::Receive(_) => {
+            Err(Fault::denied("only an operator of the newest roster delivers shares"))
+        }
         Call::Activate(epochs) => steps::activate(core, epochs).map(Reply::Items),
         Call::Retire(epochs) => steps::retire(core, epochs).map(Reply::Items),
         Call::Finish(statement) => finish(core, &statement).map(|()| Reply::Done),

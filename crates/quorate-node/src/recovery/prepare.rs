@@ -11,7 +11,7 @@ use crate::setup::{
 };
 use quorate_recovery::{Berth, Remains, SignedBerth};
 use quorate_types::{
-    Endpoint, Format, Jurisdiction, NodeCard, NodeEntry, NodeIndex, PartyName, ProviderName,
+    Endpoint, Format, Hash, Jurisdiction, NodeCard, NodeEntry, NodeIndex, PartyName, ProviderName,
     armor::{self, Title},
 };
 use std::{
@@ -54,6 +54,8 @@ pub struct NewHome {
 pub struct Offer {
     /// The new node.
     pub node: Option<NodeEntry>,
+    /// The code of its berth, which each operator enters before signing.
+    pub code: Option<Hash>,
     /// The old homes.
     pub disks: Vec<DiskSummary>,
     /// What the administrator should know.
@@ -75,7 +77,7 @@ pub fn prepare(
     }
     check_replaceable(out)?;
     let old = from.iter().map(|path| OldHome::open(path)).collect::<Result<Vec<_>, _>>()?;
-    let mut offer = Offer { node: None, disks: Vec::new(), warnings: Vec::new() };
+    let mut offer = Offer { node: None, code: None, disks: Vec::new(), warnings: Vec::new() };
     let mut remains = Remains::default();
     if let Some(new) = new {
         if !new.home.join(config::FILE).exists() {
@@ -83,6 +85,7 @@ pub fn prepare(
         }
         let berth = berth(new, &old)?;
         offer.node = Some(berth.body().entry.clone());
+        offer.code = Some(berth.body().code());
         remains.add(&berth);
     }
     for old in &old {

@@ -92,7 +92,7 @@ impl Rescue {
     fn run(&self) -> Vec<KeyRecord> {
         self.submit_all();
         let pool = Pool::new(&self.recovery, &self.parcels);
-        let mut conductor = Conductor::new(&pool, self.recovery.moves(), 0);
+        let mut conductor = Conductor::new(&pool, self.recovery.moves(), 0, &key(101));
         while let calls = conductor.calls()
             && !calls.is_empty()
         {
@@ -114,7 +114,7 @@ impl Rescue {
     fn deliver(&self) -> Outcome {
         let pool = Pool::new(&self.recovery, &self.parcels);
         let (_, delivery) =
-            Conductor::new(&pool, self.recovery.moves(), 0).calls().pop_first().unwrap();
+            Conductor::new(&pool, self.recovery.moves(), 0, &key(101)).calls().pop_first().unwrap();
         items(&self.world.nodes[0], delivery).remove(0)
     }
 
@@ -390,4 +390,16 @@ fn only_an_operator_erases_the_receiving_key() {
     assert!(
         matches!(rescue.deliver(), Outcome::Refused(text) if text.contains("no receiving key"))
     );
+}
+
+#[test]
+fn only_an_operator_delivers_shares() {
+    let rescue = Rescue::from_disks(&World::with_key(), |_| {});
+    rescue.submit_all();
+    let pool = Pool::new(&rescue.recovery, &rescue.parcels);
+    let mut conductor = Conductor::new(&pool, rescue.recovery.moves(), 0, &key(77));
+    let (_, delivery) = conductor.calls().pop_first().unwrap();
+    let refusal = call(&rescue.world.nodes[0].core, delivery).unwrap_err();
+    assert_eq!(refusal.kind, FaultKind::PermissionDenied);
+    assert!(matches!(rescue.deliver(), Outcome::Signed(_)));
 }

@@ -99,12 +99,12 @@ impl Generation {
         self.custodians.len() - self.threshold.as_usize() + 1
     }
 
-    /// Returns the number of custodians in each jurisdiction.
+    /// Returns the number of custodians in each country.
     #[must_use]
-    pub fn jurisdictions(&self) -> BTreeMap<&Jurisdiction, usize> {
+    pub fn jurisdictions(&self) -> BTreeMap<Jurisdiction, usize> {
         let mut counts = BTreeMap::new();
         for card in &self.custodians {
-            *counts.entry(&card.body().jurisdiction).or_default() += 1;
+            *counts.entry(card.body().jurisdiction.country()).or_default() += 1;
         }
         counts
     }

@@ -45,12 +45,12 @@ impl<'a> Coalition<'a> {
         let generation = &self.account.generation;
         let seeds_outside = |place: &Jurisdiction| {
             let kept = generation.custodians().iter().filter(|card| !self.is_destroyed(card));
-            kept.filter(|card| card.body().jurisdiction != *place).count()
+            kept.filter(|card| card.body().jurisdiction.country() != *place).count()
         };
         let places = generation.jurisdictions().into_keys();
         places
             .filter(|p| seeds_outside(p) < generation.threshold().as_usize())
-            .map(holder)
+            .map(|place| holder(&place))
             .collect()
     }
 
