@@ -111,3 +111,37 @@ groups:
         annotations:
           summary: A node cannot archive its audit log
           description: "The log outgrows its budget until the archive works again. The node's warnings name the cause."
+      - alert: QuorateBackupPaused
+        expr: quorate_coordinator_backup_paused == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Backups are paused
+          description: "Covered keys cannot be created or rotated. `quorate backup cover` renews the order's signatures."
+      - alert: QuorateBackupIncomplete
+        expr: quorate_coordinator_backup_missing > 0 or (time() - quorate_coordinator_backup_complete_seconds > 3 * 3600 and quorate_coordinator_backup_ordered == 1)
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A coordinator's backup lacks keys or is old
+          description: "`quorate backup status` names the keys and the cause."
+      - alert: QuorateBackupEnded
+        expr: quorate_coordinator_backup_ordered == 0 and quorate_coordinator_backup_ordered offset 1d == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Backups have ended
+          description: "An order or a recovery has ended them. `quorate backup start` orders them again."
+      - alert: QuorateBackupUnchecked
+        expr: time() - quorate_coordinator_backup_checked_seconds > 180 * 86400 and quorate_coordinator_backup_ordered == 1
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: Too few custodians have checked the backup lately
+          description: "Each runs `quorate custodian check`, and an operator submits the notes with `quorate backup submit`."
+      - alert: QuorateBackupGenerationEnds
+        expr: quorate_coordinator_backup_generation_ends_seconds - time() < 30 * 86400 and quorate_coordinator_backup_ordered == 1
+        labels: { severity: warning }
+        annotations:
+          summary: The custodians' seeds are due to be replaced
+          description: "Deleted keys stay recoverable until the old seeds are destroyed. `quorate backup start` begins a new generation."

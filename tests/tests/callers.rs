@@ -10,12 +10,13 @@ use quorate_rpc::{
     Channel, DialOptions, Dialer, MAX_CEREMONY_BYTES, bounded, present_pass,
     v1::{
         self, audit_client::AuditClient, authority_client::AuthorityClient,
-        ceremony_client::CeremonyClient, chains_client::ChainsClient,
-        cosigning_client::CosigningClient, custody_client::CustodyClient,
-        history_client::HistoryClient, keys_client::KeysClient, log_client::LogClient,
-        node_client::NodeClient, orders_client::OrdersClient, readers_client::ReadersClient,
-        rounds_client::RoundsClient, schedules_client::SchedulesClient,
-        shares_client::SharesClient, tls_client::TlsClient, witnesses_client::WitnessesClient,
+        backups_client::BackupsClient, ceremony_client::CeremonyClient,
+        chains_client::ChainsClient, cosigning_client::CosigningClient,
+        custody_client::CustodyClient, history_client::HistoryClient, keys_client::KeysClient,
+        log_client::LogClient, node_client::NodeClient, orders_client::OrdersClient,
+        readers_client::ReadersClient, rounds_client::RoundsClient,
+        schedules_client::SchedulesClient, shares_client::SharesClient, tls_client::TlsClient,
+        witnesses_client::WitnessesClient,
     },
 };
 use quorate_tests::{Cluster, stock};
@@ -152,6 +153,19 @@ async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, 
             witnesses.testify(v1::TestifyRequest::default()).await.map(|_| true)?
         }
         "Witnesses.Sweep" => witnesses.sweep(v1::SweepRequest::default()).await.map(|_| true)?,
+        "Backups.Status" => {
+            let request = v1::BackupStatusRequest { renew: false, key: name };
+            BackupsClient::new(channel).status(request).await.map(|_| true)?
+        }
+        "Backups.List" => BackupsClient::new(channel)
+            .list(v1::BackupListRequest::default())
+            .await
+            .map(|_| true)?,
+        "Backups.Read" => {
+            // The cluster has no backup, so an admitted caller finds no file.
+            let part = BackupsClient::new(channel).read(v1::BackupReadRequest::default()).await;
+            part.err().filter(|status| status.code() != Code::NotFound).map_or(Ok(true), Err)?
+        }
         "Tls.GetRoot" => {
             let mut tls = bounded!(TlsClient::new(channel), MAX_CEREMONY_BYTES);
             !tls.get_root(v1::GetTlsRootRequest {}).await?.into_inner().certificate.is_empty()
@@ -376,6 +390,7 @@ async fn each_caller_sees_what_the_tables_say() {
         &[
             "Keys",
             "Tls",
+            "Backups",
             "Witnesses",
             "History",
             "Orders",

@@ -9,7 +9,10 @@ use quorate_client::{
     Client, ClientBuilder, Error, Home, JOURNAL_VARIABLE, Operator,
     operator::{Beside, Via},
 };
-use quorate_coordinator::{Coordinator, StartError};
+use quorate_coordinator::{
+    Coordinator, StartError,
+    server::{BACKUP_DIR_VARIABLE, BACKUP_FOLDER},
+};
 use quorate_crypto::IdentityKey;
 use quorate_types::Endpoint;
 use std::path::PathBuf;
@@ -203,9 +206,12 @@ fn direct(home: &Home, passphrase: Option<&[u8]>) -> Result<Operator, Failure> {
     let identity = home.identity(passphrase).map_err(|e| Failure::from(Error::from(e)))?;
     let cluster = home.cluster().clone();
     let key = identity.public();
+    let named = std::env::var_os(BACKUP_DIR_VARIABLE).filter(|path| !path.is_empty());
+    let backup_dir = named.map_or_else(|| home.dir().join(BACKUP_FOLDER), PathBuf::from);
     let started = async {
         let conducts = cluster.roster().is_operator(&key);
-        let coordinator = Coordinator::start_direct(cluster, &identity).await?;
+        let coordinator =
+            Coordinator::start_direct_with_backup_dir(cluster, &identity, Some(backup_dir)).await?;
         // Only an operator may deliver the sightings that end a quarantine.
         if conducts {
             coordinator.settle().await;

@@ -1,11 +1,12 @@
 //! Conducts the ceremonies in which nodes create and move shares.
 
+mod births;
 pub(crate) mod conduct;
 mod imports;
 pub(crate) mod progress;
 mod refusals;
 
-use crate::{key::KeyDirectory, nodes::Nodes, order::NodeOrders};
+use crate::{backup::Backups, key::KeyDirectory, nodes::Nodes, order::NodeOrders};
 use imports::Imports;
 use std::{sync::Arc, time::Duration};
 
@@ -15,6 +16,7 @@ pub(crate) struct Ceremonies {
     nodes: Arc<Nodes>,
     orders: Arc<NodeOrders>,
     directory: Arc<KeyDirectory>,
+    backups: Arc<Backups>,
     /// The time for which a step waits for a silent node.
     step_patience: Duration,
     /// The dealings that imports wait for.
@@ -26,8 +28,9 @@ impl Ceremonies {
         nodes: Arc<Nodes>,
         orders: Arc<NodeOrders>,
         directory: Arc<KeyDirectory>,
+        backups: Arc<Backups>,
         step_patience: Duration,
     ) -> Self {
-        Self { nodes, orders, directory, step_patience, imports: Imports::default() }
+        Self { nodes, orders, directory, backups, step_patience, imports: Imports::default() }
     }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod reservations;
 
 use crate::{
+    backup::Backups,
     catch_up::CatchUp,
     ceremony::{
         Ceremonies,
@@ -29,6 +30,7 @@ pub(crate) struct Executor {
     pub(crate) orders: Arc<NodeOrders>,
     pub(crate) directory: Arc<KeyDirectory>,
     pub(crate) catch_up: Arc<CatchUp>,
+    pub(crate) backups: Arc<Backups>,
     pub(crate) ceremonies: Arc<Ceremonies>,
     pub(crate) schedules: Schedules,
     pub(crate) reservations: Arc<Reservations>,
@@ -70,6 +72,7 @@ impl Executor {
             self.reservations.release(order);
             return Err(delivery.most_useful_fault());
         }
+        self.backups.note_order();
         if order.rotation().is_some() {
             // The schedule is tried at once, which computes when its next version is due.
             self.schedules.note(order, now());

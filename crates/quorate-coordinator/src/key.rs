@@ -3,6 +3,7 @@
 pub(crate) mod census;
 mod exports;
 mod list;
+pub(crate) mod living;
 mod pages;
 pub mod records;
 pub(crate) mod state;

@@ -10,6 +10,7 @@
 //! state, and [`state::State`] puts the parts together.
 
 mod api;
+mod backup;
 mod catch_up;
 mod ceremony;
 mod clock;

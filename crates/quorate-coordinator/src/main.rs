@@ -7,7 +7,7 @@ use quorate_coordinator::{
     founding,
     healthcheck::probe,
     init::{Init, card_text, init},
-    server::read_key,
+    server::{BACKUP_DIR_VARIABLE, BACKUP_FOLDER, read_key},
     timing,
 };
 use quorate_crypto::PublicKey;
@@ -112,6 +112,9 @@ struct RunArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 86_400)]
     #[arg(env = "QUORATE_PROVE_SHARES_EVERY")]
     prove_shares_every: u64,
+    /// The folder for the backup, once operators order one (default: HOME/backup)
+    #[arg(long, value_name = "DIR", env = BACKUP_DIR_VARIABLE)]
+    backup_dir: Option<PathBuf>,
 }
 
 // Exit codes. A supervisor decides by them whether to restart the process.
@@ -206,7 +209,8 @@ fn run(args: RunArgs) -> CommandResult {
             _ = term.recv() => return Ok(()),
             _ = int.recv() => return Ok(()),
         }
-        let coordinator = Coordinator::start_with(settings).await.map_err(refused)?;
+        let backup_dir = args.backup_dir.unwrap_or_else(|| args.home.join(BACKUP_FOLDER));
+        let coordinator = Coordinator::start_with_backup_dir(settings, backup_dir).await.map_err(refused)?;
         coordinator.prove_shares_every(Duration::from_secs(args.prove_shares_every));
         tokio::select! {
             _ = term.recv() => {}

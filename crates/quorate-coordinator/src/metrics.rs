@@ -55,6 +55,22 @@ pub struct Metrics {
     ceremonies: Family<ByOutcome, Counter>,
     strangers: Counter,
     overdue: Gauge,
+    backup: [Gauge; 9],
+}
+
+/// The state of the backup. A time is zero if there is none.
+#[derive(Debug, Default)]
+pub(crate) struct BackupFigures {
+    pub(crate) is_ordered: bool,
+    pub(crate) is_paused: bool,
+    pub(crate) complete_at: Millis,
+    pub(crate) missing: u64,
+    pub(crate) uncovered: u64,
+    pub(crate) custodians_checked: usize,
+    pub(crate) custodians_needed: usize,
+    /// The oldest of the `k` newest good checks.
+    pub(crate) checked_at: Millis,
+    pub(crate) ends_at: Millis,
 }
 
 impl Default for Metrics {
@@ -86,6 +102,17 @@ impl Default for Metrics {
             ceremonies: table.add("ceremonies", "Ceremonies by outcome"),
             strangers: table.add("strangers", "Refused calls of unknown callers"),
             overdue: table.add("schedules_overdue", "Overdue refreshes and rotations"),
+            backup: [
+                table.add("backup_ordered", "1 while backups are ordered"),
+                table.add("backup_paused", "1 while nodes deal nothing under the backup order"),
+                table.add("backup_complete_seconds", "Unix time of the last complete pass"),
+                table.add("backup_missing", "Covered key versions without a backup"),
+                table.add("backup_uncovered", "Key versions that the backup order does not cover"),
+                table.add("backup_custodians_checked", "Custodians whose newest check is good"),
+                table.add("backup_custodians_needed", "Custodians that a restore needs"),
+                table.add("backup_checked_seconds", "Unix time since which enough have checked"),
+                table.add("backup_generation_ends_seconds", "Unix time at which seeds are due"),
+            ],
             registry: Arc::new(table.0),
         }
     }
@@ -168,6 +195,24 @@ impl Metrics {
     pub(crate) fn census(&self, out_of_reach: i64, without_spare: i64) {
         self.out_of_reach.set(out_of_reach);
         self.without_spare.set(without_spare);
+    }
+
+    /// Replaces the state of the backup.
+    pub(crate) fn backup(&self, figures: &BackupFigures) {
+        let values: [u64; 9] = [
+            figures.is_ordered.into(),
+            figures.is_paused.into(),
+            figures.complete_at.0 / 1000,
+            figures.missing,
+            figures.uncovered,
+            figures.custodians_checked as u64,
+            figures.custodians_needed as u64,
+            figures.checked_at.0 / 1000,
+            figures.ends_at.0 / 1000,
+        ];
+        for (gauge, value) in self.backup.iter().zip(values) {
+            gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+        }
     }
 
     /// Replaces the gauges of the nodes that have an administrator.

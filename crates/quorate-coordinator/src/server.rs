@@ -6,6 +6,7 @@ use crate::{
     api::{
         audit::AuditService,
         authority::AuthorityService,
+        backups::BackupsService,
         custody::CustodyService,
         history::HistoryService,
         keys::KeysService,
@@ -17,6 +18,7 @@ use crate::{
         uses::UsesService,
         witnesses::WitnessesService,
     },
+    backup,
     catch_up::{visits::visit_all, watch::watch},
     clock::millis,
     cosigning,
@@ -34,11 +36,13 @@ use quorate_rpc::{
     v1::{
         audit_server::AuditServer,
         authority_server::AuthorityServer,
+        backups_server::BackupsServer,
         custody_server::CustodyServer,
         history_server::HistoryServer,
         keys_server::{self, KeysServer},
         log_server::LogServer,
         orders_server::OrdersServer,
+        recovery_server::RecoveryServer,
         schedules_server::SchedulesServer,
         shares_server::SharesServer,
         tls_server::TlsServer,
@@ -49,7 +53,7 @@ use quorate_rpc::{
 use quorate_types::NodeIndex;
 use std::{
     net::SocketAddr,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -57,6 +61,11 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 pub use crate::home::start::{StartError, read_key, read_roster};
+
+/// The name of the backup folder in a home.
+pub const BACKUP_FOLDER: &str = "backup";
+/// The environment variable with which the programs name another backup folder.
+pub const BACKUP_DIR_VARIABLE: &str = "QUORATE_BACKUP_DIR";
 
 /// The descriptors that a coordinator needs besides those for clients, mainly to reach nodes.
 const OTHER_DESCRIPTORS: u64 = 512;
@@ -83,14 +92,26 @@ impl Coordinator {
             config.roster = roster.to_owned();
         }
         founding::wait_for_cluster(home, &mut config).await?;
-        Self::start_with(config).await
+        Self::start_with_backup_dir(config, home.join(BACKUP_FOLDER)).await
     }
 
-    /// Starts with a configuration that was read.
+    /// Starts with a configuration that was read. The backup folder lies beside the TLS key.
     ///
     /// # Errors
     /// [`StartError`].
     pub async fn start_with(config: Config) -> Result<Self, StartError> {
+        let backup_dir = config.tls_key.with_file_name(BACKUP_FOLDER);
+        Self::start_with_backup_dir(config, backup_dir).await
+    }
+
+    /// Starts with a configuration and a backup folder, which is created once backups are ordered.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub async fn start_with_backup_dir(
+        config: Config,
+        backup_dir: PathBuf,
+    ) -> Result<Self, StartError> {
         let identity = read_key(&config.tls_key)?;
         let configured = read_roster(&config.roster)?;
         let witnesses = cosigning::read_witnesses(&config.tls_key)?;
@@ -104,6 +125,7 @@ impl Coordinator {
         let patience = Duration::from_secs(config.step_seconds);
         let state = Arc::new(State::new(cluster, &identity, name, patience)?);
         state.nodes.saved_roster.beside(&config.tls_key);
+        state.backups.shelf.place(backup_dir);
 
         let stop = CancellationToken::new();
         let metrics = config.metrics.map(listen).transpose()?;
@@ -160,6 +182,12 @@ impl Coordinator {
         &self.state
     }
 
+    /// Returns the backup folder, which exists once backups were ordered.
+    #[must_use]
+    pub fn backup_dir(&self) -> Option<&Path> {
+        self.state.backups.shelf.path()
+    }
+
     /// Sets the interval at which the nodes prove their shares, a day by default. Zero means never.
     pub fn prove_shares_every(&self, interval: Duration) {
         self.state.custody.share_proof_interval.store(millis(interval), Ordering::Relaxed);
@@ -205,6 +233,7 @@ fn spawn_duties(
     tokio::spawn(
         stop.clone().run_until_cancelled_owned(watch_canaries(Arc::clone(&state.custody))),
     );
+    backup::spawn_tasks(&state.backups, true, stop);
     tokio::spawn(schedule::run(Arc::clone(&state.scheduler), stop.clone()));
 }
 
@@ -258,7 +287,7 @@ pub(crate) fn serve<'a>(
         let history = HistoryServer::new(HistoryService(Arc::clone(state)))
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
-        let builder = builder
+        let builder = add_backups(builder, state)
             .add_service(&status, log)
             .add_service(&orders, schedules)
             .add_service(&orders, history)
@@ -281,6 +310,20 @@ pub(crate) fn serve<'a>(
         health.report(true).await;
         Ok((builder.serve(listener, stop.clone().cancelled_owned())?, health))
     })
+}
+
+fn add_backups(port: ServerBuilder, state: &Arc<State>) -> ServerBuilder {
+    let current = Arc::clone(state);
+    // A reading of the registers asks every node of the largest roster at once.
+    let class = Class::new("backups", 512, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT)
+        .reserved_for(move |key| current.cluster().roster().is_operator(key));
+    let service = BackupsService(Arc::clone(state));
+    // Questions about the folder are short, but a part of a file is not.
+    let backups = BackupsServer::new(service.clone())
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_CEREMONY_BYTES);
+    port.add_service(&class, backups)
+        .add_service(&class, bounded!(RecoveryServer::new(service), MAX_CEREMONY_BYTES))
 }
 
 pub(crate) fn listen(addr: SocketAddr) -> Result<TcpListener, StartError> {

@@ -2,6 +2,7 @@
 //! again, and none of it is a share or a client's key.
 
 use crate::{
+    backup::Backups,
     catch_up::CatchUp,
     ceremony::Ceremonies,
     cosigning::Carrier,
@@ -54,6 +55,7 @@ pub struct State {
     pub(crate) directory: Arc<KeyDirectory>,
     pub(crate) relay: Arc<Relay>,
     pub(crate) catch_up: Arc<CatchUp>,
+    pub(crate) backups: Arc<Backups>,
     pub(crate) ceremonies: Arc<Ceremonies>,
     pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) executor: Arc<Executor>,
@@ -90,10 +92,17 @@ impl State {
         let directory =
             Arc::new(KeyDirectory::new(nodes.clone(), readers.clone(), records.clone()));
         let catch_up = Arc::new(CatchUp::new(nodes.clone(), orders.clone(), directory.clone()));
+        let backups = Arc::new(Backups::new(
+            nodes.clone(),
+            orders.clone(),
+            directory.clone(),
+            metrics.clone(),
+        ));
         let ceremonies = Arc::new(Ceremonies::new(
             nodes.clone(),
             orders.clone(),
             directory.clone(),
+            backups.clone(),
             step_patience,
         ));
         let scheduler = Arc::new(Scheduler::new(
@@ -109,6 +118,7 @@ impl State {
             orders: orders.clone(),
             directory: directory.clone(),
             catch_up: catch_up.clone(),
+            backups: backups.clone(),
             ceremonies: ceremonies.clone(),
             schedules: schedules.clone(),
             reservations,
@@ -131,6 +141,7 @@ impl State {
             orders,
             directory,
             catch_up,
+            backups,
             ceremonies,
             scheduler,
             executor,

@@ -1,5 +1,6 @@
 //! Tests of a coordinator's services against three mock nodes, one of which hangs or lies.
 
+pub(crate) mod dealers;
 pub(crate) mod estate;
 pub(crate) mod fixtures;
 mod lists;
@@ -7,7 +8,7 @@ pub(crate) mod mock;
 mod scale;
 
 use crate::{
-    api::{keys::KeysService, orders::OrdersService},
+    api::{backups::BackupsService, keys::KeysService, orders::OrdersService},
     timing,
 };
 use fixtures::*;
@@ -94,6 +95,53 @@ async fn refused_ceremony_is_counted_as_failed() {
     assert_eq!(progress.pop().unwrap().unwrap().step, "failed");
     let metrics = service.0.metrics.text();
     assert!(metrics.contains("ceremonies_total{outcome=\"Failed\"} 1"), "{metrics}");
+}
+
+#[tokio::test]
+async fn clients_only_read_through_the_relay() {
+    use quorate_recovery::Call;
+    use recovery_server::Recovery;
+    let service = BackupsService(dealers::Dealers::start().1);
+    let (read, back) = (Call::Read([1; 32]), Call::Back(Default::default(), Vec::new()));
+    for (caller, call, passes) in [
+        (CLIENT, &read, true),
+        (CLIENT, &back, false),
+        (COORDINATOR, &back, false),
+        (OPERATOR, &back, true),
+    ] {
+        let message = RecoveryRequest { node: 2, call: call.to_bytes() };
+        let refusal = service.call(request(caller, message)).await.err().map(|s| s.code());
+        assert_eq!(refusal, (!passes).then_some(tonic::Code::PermissionDenied));
+    }
+}
+
+#[tokio::test]
+async fn move_of_a_recovery_is_not_submitted() {
+    use quorate_types::{Action, Reshare};
+    let service = OrdersService(start(Behaviour::Honest));
+    let cluster = service.0.cluster();
+    let create = genesis(&cluster, 1).create_key().unwrap().clone();
+    let reshare = Reshare {
+        name: create.name,
+        version: create.version,
+        newest: create.version,
+        suite: create.suite,
+        purpose: create.purpose,
+        public_key: *dealers::Dealers::birth(&cluster).public().public_key(),
+        committee: create.committee,
+        q: 3,
+        first_number: 2_000_000_000,
+        grace: 0,
+        repeat: None,
+        danger_concentrated: true,
+        acknowledge_fragile: true,
+    };
+    let mut moved = order(&cluster, Action::Reshare(reshare));
+    moved.nonce[..4].copy_from_slice(b"QRCV");
+    moved.predecessor = genesis(&cluster, 1).hash();
+    let message = SubmitOrderRequest { order: sign(&moved).to_bytes(), deals: false };
+    let refusal = service.submit(request(OPERATOR, message)).await.unwrap_err();
+    assert!(refusal.message().contains("quorate recovery run"), "{refusal}");
 }
 
 #[tokio::test]

@@ -132,6 +132,29 @@ pub(crate) const SCHEDULE_SLACK_MILLIS: u64 = 10 * 60 * 1000;
 /// The difference from which a node's clock is reported: the window that nodes allow requests.
 pub(crate) const CLOCK_SLACK_MILLIS: u64 = 30_000;
 
+// Backups
+
+/// The time for a node's register, or for 64 of its papers. A status may be waiting.
+pub(crate) const REGISTER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause before a new key's member is asked for its register again, in case it restarts.
+pub(crate) const REGISTER_RETRY: Duration = Duration::from_millis(200);
+/// The interval between two readings of the registers and of new orders. It bounds the delay of those
+/// that another coordinator has taken.
+pub(crate) const PAPERS_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval of the look, in memory only, for a new roster or a node that has returned. The
+/// readings after such an event begin at this pace, and slow down.
+pub(crate) const PAPERS_TICK: Duration = Duration::from_secs(1);
+/// The shortest wait for further members once enough have answered.
+pub(crate) const BACKUP_LINGER: Duration = Duration::from_secs(2);
+/// The shortest pause after a complete pass, and the longest after an incomplete one.
+pub(crate) const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
+/// The first pause after an incomplete pass. A node may only have lacked the order.
+pub(crate) const FIRST_BACKUP_RETRY: Duration = Duration::from_secs(2);
+/// The pause between two copies of new orders, so that a run of orders shares files.
+pub(crate) const BACKUP_ORDERS_PAUSE: Duration = Duration::from_secs(2);
+/// The interval at which every file of the folder is read again, which finds rot.
+pub(crate) const BACKUP_REREAD: Duration = Duration::from_secs(24 * 60 * 60);
+
 // Visits to nodes
 
 /// The interval between visits to a serving node. It bounds the time until a restart is noticed.

@@ -54,6 +54,10 @@ impl Orders for OrdersService {
             order = VerifiedOrder::verify(&self.0.cluster(), &signed);
         }
         let order = order.map_err(|e| Fault::invalid(e.to_string()))?;
+        if quorate_recovery::is_move(order.order()) {
+            let text = "the order is part of a recovery, which `quorate recovery run` carries out";
+            return Err(Fault::new(FaultKind::FailedPrecondition, text).into());
+        }
         check_signers_are_current(&self.0.cluster(), &order)?;
         let (report, progress) = mpsc::channel(64);
         let report = Reporter::new(report, request.get_ref().deals);

@@ -4,11 +4,12 @@
 use super::Ceremonies;
 use crate::{
     ceremony::{
+        births::BirthGate,
         imports,
         progress::{Reporter, count},
         refusals::Refusals,
     },
-    clock::{millis, monotonic},
+    clock::millis,
     key::records::Known,
     nodes::{authority::hand_over, postman::StepAnswer},
     timing,
@@ -24,7 +25,8 @@ use quorate_rpc::{
     v1::{self, OrderProgress},
 };
 use quorate_types::{
-    Format, Hash, ImportKey, KeyName, KeyRecord, KeyVersion, NodeIndex, SignedOrder, VerifiedOrder,
+    Format, Hash, ImportKey, KeyName, KeyRecord, KeyVersion, Millis, NodeIndex, SignedOrder,
+    VerifiedOrder,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -184,9 +186,11 @@ impl Ceremonies {
         let mut under_way: JoinSet<(Ticket, StepAnswer)> = JoinSet::new();
         let mut reported: Option<Progress> = None;
         let mut reported_at = Instant::now();
+        let mut gate = BirthGate::new(self, order);
         loop {
             // The conductor gets monotonic time, so a jump of the wall clock ends no step early.
-            for send in conductor.poll(monotonic()) {
+            for send in conductor.poll(gate.now()) {
+                gate.pass(&send, deadline).await?;
                 // The owner of an imported key has no port, and is reached through the progress
                 // stream.
                 match order.import().filter(|_| send.ticket.node == NodeIndex::OWNER) {
@@ -226,7 +230,7 @@ impl Ceremonies {
                 Ok(Some(Ok((ticket, answer)))) => {
                     refusals.note(ticket.node, &answer);
                     self.note_gap(ticket.node, &answer);
-                    deliver(conductor, &ticket, answer);
+                    deliver(conductor, &ticket, answer, gate.now());
                 }
                 // A call that panicked counts as lost: the conductor asks again.
                 Ok(Some(Err(_))) | Err(_) => {}
@@ -453,15 +457,15 @@ impl ScheduleFailure {
     }
 }
 
-fn deliver(conductor: &mut Conductor, ticket: &Ticket, answer: StepAnswer) {
+fn deliver(conductor: &mut Conductor, ticket: &Ticket, answer: StepAnswer, now: Millis) {
     match answer {
-        StepAnswer::Done(bytes) => conductor.on_answer(ticket, Ok(&bytes), monotonic()),
+        StepAnswer::Done(bytes) => conductor.on_answer(ticket, Ok(&bytes), now),
         StepAnswer::Fault { code, message } => {
-            conductor.on_answer(ticket, Err(Failure::Fault { code, message }), monotonic());
+            conductor.on_answer(ticket, Err(Failure::Fault { code, message }), now);
         }
         StepAnswer::Unreachable(fault) => {
             tracing::debug!(node = %ticket.node, %fault, "a ceremony step got no answer");
-            conductor.on_answer(ticket, Err(Failure::Unreachable), monotonic());
+            conductor.on_answer(ticket, Err(Failure::Unreachable), now);
         }
     }
 }

@@ -18,6 +18,7 @@ const PAGE_KEYS: usize = 2048;
 /// Reads the schedules at intervals, until the future is dropped.
 pub(super) async fn run(scheduler: Arc<Scheduler>) {
     loop {
+        let sealing = scheduler.nodes.cluster().sealing_hash();
         // The count of orders decides how other tasks read them, and must not grow stale.
         scheduler
             .orders
@@ -32,7 +33,10 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
         };
         // A clock that was set back must not postpone the next reading.
         let last_read = now();
-        while (last_read..last_read.plus(pause)).contains(&now()) {
+        // A seal can void schedules, and a recovery can lose their keys.
+        while (last_read..last_read.plus(pause)).contains(&now())
+            && scheduler.nodes.cluster().sealing_hash() == sealing
+        {
             tokio::time::sleep(timing::SCHEDULE_TICK).await;
         }
     }

@@ -6,6 +6,7 @@
 //! delivers orders and rosters, and conducts ceremonies. It does not run schedules.
 
 use crate::{
+    backup,
     home::start::StartError,
     server::{Coordinator, listen, serve, spawn_visits},
     state::State,
@@ -17,6 +18,7 @@ use quorate_types::{Cluster, PartyName};
 use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
     sync::Arc,
 };
 use tokio::time::{Instant, sleep};
@@ -29,16 +31,33 @@ impl Coordinator {
     /// Starts a coordinator on a free loopback port that serves only the operator's own key. Nodes
     /// treat it as a coordinator only if the roster names that key as an operator.
     ///
+    /// It has no backup folder, so it creates no key that a backup order covers.
+    ///
     /// # Errors
     /// [`StartError`].
     pub async fn start_direct(
         cluster: Cluster,
         operator: &IdentityKey,
     ) -> Result<Self, StartError> {
+        Self::start_direct_with_backup_dir(cluster, operator, None).await
+    }
+
+    /// Starts like [`Self::start_direct`], with a folder for the backups that the command causes.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub async fn start_direct_with_backup_dir(
+        cluster: Cluster,
+        operator: &IdentityKey,
+        backup_dir: Option<PathBuf>,
+    ) -> Result<Self, StartError> {
         let public = operator.public();
         let name = name(&cluster, &public);
         let conducts = cluster.roster().is_operator(&public);
         let state = Arc::new(State::new(cluster, operator, name, timing::DEFAULT_STEP_TIMEOUT)?);
+        if let Some(path) = backup_dir {
+            state.backups.shelf.place(path);
+        }
         let stop = CancellationToken::new();
         // Other users of this machine can reach the port, and must not act as the operator.
         let only_own = Arc::new(move |key: &PublicKey| *key == public);
@@ -48,6 +67,7 @@ impl Coordinator {
         // Nodes refuse visits from any other key, for which this coordinator only relays.
         if conducts {
             spawn_visits(&state, &stop);
+            backup::spawn_tasks(&state.backups, false, &stop);
         }
         Ok(Self { server, health, state, stop })
     }

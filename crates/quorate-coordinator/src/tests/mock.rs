@@ -1,7 +1,7 @@
 //! Nodes on loopback with canned answers about one key, `payroll`.
 
-use super::estate::Estate;
 use super::fixtures::{COORDINATOR, cluster, genesis, key, node, record};
+use super::{dealers::Dealers, estate::Estate};
 use crate::{state::State, timing};
 use quorate_rpc::{
     Class, MAX_REQUEST_BYTES, Server,
@@ -30,6 +30,8 @@ pub(crate) enum Behaviour {
     DropsOrders,
     /// Is one of many nodes with many keys.
     Among(&'static Estate),
+    /// Keeps papers, and deals its share to custodians.
+    Deals(&'static Dealers),
 }
 
 /// Starts three nodes and returns a coordinator's state for them. Nodes 2 and 3 are honest.
@@ -39,10 +41,18 @@ pub(crate) fn start(first: Behaviour) -> Arc<State> {
 
 /// Starts nodes that list these sorted names. Clients may read those without `hidden` in them.
 pub(super) fn start_with_keys(first: Behaviour, names: &[String]) -> Arc<State> {
+    start_all([first, Behaviour::Honest, Behaviour::Honest], names)
+}
+
+/// Starts three nodes that take part in backups.
+pub(super) fn start_dealers(dealers: &'static Dealers) -> Arc<State> {
+    start_all([Behaviour::Deals(dealers); 3], &[])
+}
+
+fn start_all(behaviours: [Behaviour; 3], names: &[String]) -> Arc<State> {
     let listeners = [(); 3].map(|()| quorate_rpc::listen(([127, 0, 0, 1], 0).into()).unwrap());
     let cluster = cluster(listeners.each_ref().map(|port| port.local_addr().unwrap().port()));
-    for (index, listener) in (1..).zip(listeners) {
-        let behaviour = if index == 1 { first } else { Behaviour::Honest };
+    for ((index, listener), behaviour) in (1..).zip(listeners).zip(behaviours) {
         let mock = Mock { index, behaviour, cluster: cluster.clone(), names: names.to_vec() };
         serve(mock, listener);
     }
@@ -66,7 +76,11 @@ fn serve(mock: Mock, listener: TcpListener) {
             .unwrap()
             .add_service(&class, epochs_server::EpochsServer::new(mock.clone()))
             .add_service(&class, lookups_server::LookupsServer::new(mock.clone())),
-        // The others lack that service, like nodes of an earlier release.
+        Behaviour::Deals(_) => Server::builder(&key(mock.index))
+            .unwrap()
+            .add_service(&class, recovery_server::RecoveryServer::new(mock.clone()))
+            .add_service(&class, history_server::HistoryServer::new(mock.clone())),
+        // The others lack those services, like nodes of an earlier release.
         _ => Server::builder(&key(mock.index)).unwrap(),
     };
     server
@@ -92,6 +106,13 @@ impl Mock {
     fn estate(&self) -> Option<&Estate> {
         match self.behaviour {
             Behaviour::Among(estate) => Some(estate),
+            _ => None,
+        }
+    }
+
+    fn dealers(&self) -> Option<&Dealers> {
+        match self.behaviour {
+            Behaviour::Deals(dealers) => Some(dealers),
             _ => None,
         }
     }
@@ -162,11 +183,15 @@ service! {
         if let Some(estate) = mock.estate() {
             return estate.record(mock.index, &request.name);
         }
+        if let Some(dealers) = mock.dealers() {
+            return dealers.record(&mock.cluster);
+        }
         GetKeyResponse { record: record(&mock.genesis()).to_bytes(), ..Default::default() }
     };
     list_keys(ListKeysRequest) -> ListKeysResponse = |mock, request| match mock.behaviour {
         Behaviour::Lists(list) => list(&request),
         Behaviour::Among(estate) => estate.keys(mock.index, &request),
+        Behaviour::Deals(dealers) => dealers.keys(mock.index),
         _ => page(mock.names.iter().cloned(), &request),
     };
     report(ReportRequest) -> ReportResponse = |mock, _| {
@@ -284,6 +309,22 @@ service! {
     superseded(ServedEpochs) -> ServedEpochs = |mock, page| {
         mock.estate().unwrap().superseded(mock.index, page)
     };
+}
+
+service! {
+    recovery_server::Recovery;
+    call(RecoveryRequest) -> RecoveryResponse = |mock, request| {
+        let reply = mock.dealers().unwrap().answer(mock.index, &mock.cluster, &request.call);
+        RecoveryResponse { reply: reply.to_bytes() }
+    };
+}
+
+service! {
+    history_server::History;
+    arrivals(ArrivalsRequest) -> ArrivalsResponse = |mock, request| {
+        mock.dealers().unwrap().arrivals(mock.index, request.nodes[0].after)
+    };
+    read(ReadHistoryRequest) -> ReadHistoryResponse;
 }
 
 // A coordinator whose roster chain exceeds the 4 MiB that gRPC accepts by default.

@@ -1,0 +1,169 @@
+//! The files of the backup folder, and their names.
+//!
+//! A name has the hash of its content, so copies of several coordinators' folders can be merged.
+
+use quorate_crypto::hash::{Label, hash32};
+use quorate_host::durable;
+use quorate_types::{Cluster, Hash, RosterChain};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File, Metadata},
+    io::{self, Read, Seek, SeekFrom},
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+/// A backup folder, which need not exist.
+#[derive(Debug)]
+pub(super) struct Folder(pub(super) PathBuf);
+
+/// What shows a change of a file without reading it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stamp {
+    pub(super) length: u64,
+    modified: Option<SystemTime>,
+}
+
+impl Folder {
+    /// Lists the files that have the name of a volume.
+    pub(super) fn scan(&self) -> io::Result<BTreeMap<String, Stamp>> {
+        let mut files = BTreeMap::new();
+        // The state comes last, so that it includes what the listed parcels need.
+        for folder in entries(&self.0)?.into_keys().filter(|name| is_subfolder(name)) {
+            for (file, metadata) in entries(&self.0.join(&folder))? {
+                let name = format!("{folder}/{file}");
+                if metadata.is_file() && named_hash(&name).is_some() {
+                    files.insert(name, stamp(&metadata));
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    /// Reads a volume, and compares it with its name.
+    pub(super) fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        let bytes = self.read_part(name, 0, MAX_FILE_BYTES)?;
+        if named_hash(name) != Some(content_hash(&bytes)) {
+            return Err(io::Error::other("its content does not match its name"));
+        }
+        Ok(bytes)
+    }
+
+    /// Reads a part of a file that [`Self::scan`] would list. Any other name is not found.
+    pub(super) fn read_part(&self, name: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
+        named_hash(name).ok_or(io::ErrorKind::NotFound)?;
+        let path = self.0.join(name);
+        let metadata = fs::symlink_metadata(&path)?;
+        if !metadata.is_file() {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+        file.seek(SeekFrom::Start(offset.min(metadata.len())))?;
+        file.take(limit).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    /// Writes a volume durably. A crash leaves it whole or absent.
+    pub(super) fn write(&self, name: &str, bytes: &[u8]) -> io::Result<Stamp> {
+        let path = self.0.join(name);
+        if self.read(name).is_err() {
+            path.parent().map_or(Ok(()), create_folder)?;
+            durable::replace(&path, bytes, FILE_MODE)?;
+        }
+        Ok(stamp(&fs::metadata(path)?))
+    }
+
+    /// Replaces `roster.json`, unless it has rosters that this chain lacks.
+    pub(super) fn write_roster(&self, cluster: &Cluster) -> io::Result<()> {
+        let path = self.0.join(ROSTER_FILE);
+        let saved = fs::read_to_string(&path)
+            .ok()
+            .and_then(|text| Cluster::from_genesis(&RosterChain::from_text(&text).ok()?.0).ok());
+        if saved.is_some_and(|saved| !matches!(saved.extended(cluster.chain()), Ok(Some(_)))) {
+            return Ok(());
+        }
+        create_folder(&self.0)?;
+        let text = RosterChain(cluster.chain().to_vec()).to_text();
+        Ok(durable::replace(&path, text.as_bytes(), FILE_MODE)?)
+    }
+
+    pub(super) fn has_state(&self) -> bool {
+        self.0.join(STATE).exists()
+    }
+}
+
+/// Returns the names of the two copies of a volume of the state.
+pub(super) fn state_names(bytes: &[u8]) -> [String; 2] {
+    let hash = content_hash(bytes);
+    COPIES.map(|suffix| format!("{STATE}/{hash}{suffix}"))
+}
+
+/// Returns the name of a volume of parcels.
+pub(super) fn parcels_name(generation: u32, bytes: &[u8]) -> String {
+    format!("{GENERATION}{generation}/{}{EXTENSION}", content_hash(bytes))
+}
+
+/// Returns the name of the other copy, for a volume of the state.
+pub(super) fn twin(name: &str) -> Option<String> {
+    let [a, b] = COPIES;
+    let swap = |own, other| Some(format!("{}{other}", name.strip_suffix(own)?));
+    swap(a, b).or_else(|| swap(b, a))
+}
+
+/// Returns the hash in a volume's name; `None` for every other text.
+fn named_hash(name: &str) -> Option<Hash> {
+    let (folder, file) = name.split_once('/').filter(|(folder, _)| is_subfolder(folder))?;
+    let hash = if folder == STATE {
+        COPIES.into_iter().find_map(|suffix| file.strip_suffix(suffix))
+    } else {
+        file.strip_suffix(EXTENSION)
+    };
+    hash?.parse().ok()
+}
+
+fn is_subfolder(name: &str) -> bool {
+    name == STATE || name.strip_prefix(GENERATION).is_some_and(|n| n.parse::<u32>().is_ok())
+}
+
+fn content_hash(bytes: &[u8]) -> Hash {
+    Hash(hash32(Label::RECOVERY_HASH, &[bytes]))
+}
+
+fn stamp(metadata: &Metadata) -> Stamp {
+    Stamp { length: metadata.len(), modified: metadata.modified().ok() }
+}
+
+/// Lists a folder. One that does not exist is empty.
+fn entries(folder: &Path) -> io::Result<BTreeMap<String, Metadata>> {
+    let listing = match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        listing => listing?,
+    };
+    let mut entries = BTreeMap::new();
+    for entry in listing {
+        let entry = entry?;
+        // A temporary file can vanish between the two calls.
+        entries.extend(entry.file_name().into_string().ok().zip(entry.metadata().ok()));
+    }
+    Ok(entries)
+}
+
+/// Creates a folder and those above it, with durable names.
+fn create_folder(path: &Path) -> io::Result<()> {
+    if path.as_os_str().is_empty() || path.is_dir() {
+        return Ok(());
+    }
+    path.parent().map_or(Ok(()), create_folder)?;
+    fs::create_dir_all(path)?;
+    durable::sync_name(path)
+}
+
+const STATE: &str = "state";
+const GENERATION: &str = "generation-";
+const EXTENSION: &str = ".qvol";
+const COPIES: [&str; 2] = [".a.qvol", ".b.qvol"];
+const ROSTER_FILE: &str = "roster.json";
+/// The files name keys and clients. A group may read them, so that a job can copy them away.
+const FILE_MODE: u32 = 0o640;
+/// The most bytes that are read of a file: more than a full volume and the largest frame.
+const MAX_FILE_BYTES: u64 = 128 << 20;

@@ -1,0 +1,143 @@
+//! What the intact files of the backup folder contain.
+
+use super::folder::Stamp;
+use quorate_recovery::{Paper, SealPart, ShareId, VersionId, epoch_id, identifier};
+use quorate_types::{
+    EpochPublic, Fingerprint, Format, Hash, NodeIndex, RosterChain, SignedOrder, VerifiedEpoch,
+    order::order_hash,
+};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+/// One frame of the state.
+#[derive(Clone, Debug)]
+pub(crate) enum Entry {
+    Chain(RosterChain),
+    Seal(SealPart),
+    Order(SignedOrder),
+    Record(Box<VerifiedEpoch>),
+    Paper(Paper),
+}
+
+impl Entry {
+    pub(crate) fn record(epoch: &VerifiedEpoch) -> Self {
+        Self::Record(Box::new(epoch.clone()))
+    }
+
+    /// Returns a hash that leaves out signatures, or a node could fill the folder with variants.
+    pub(super) fn id(&self, fingerprint: &Fingerprint) -> Hash {
+        match self {
+            Self::Chain(chain) => identifier(chain),
+            Self::Seal(part) => identifier(part),
+            Self::Order(order) => order_hash(fingerprint, &order.0.body),
+            Self::Record(epoch) => epoch_id(epoch.public()),
+            Self::Paper(paper) => paper.hash().unwrap_or_else(|_| identifier(paper)),
+        }
+    }
+
+    pub(super) fn to_frame(&self) -> Vec<u8> {
+        match self {
+            Self::Chain(chain) => chain.to_bytes(),
+            Self::Seal(part) => part.to_bytes(),
+            Self::Order(order) => order.to_bytes(),
+            Self::Record(epoch) => epoch.record().to_bytes(),
+            Self::Paper(paper) => paper.to_bytes(),
+        }
+    }
+}
+
+/// The content of the folder. It can be rebuilt from the files at any time.
+#[derive(Debug, Default)]
+pub(crate) struct Index {
+    /// Every file that was read or written.
+    pub(super) files: BTreeMap<String, Stamp>,
+    /// Those of them that count as absent.
+    pub(super) damaged: BTreeSet<String>,
+    entries: HashSet<Hash>,
+    /// The epochs that have a record here, by [`epoch_id`].
+    epochs: HashMap<Hash, Epoch>,
+    /// Their identifiers, for each version.
+    versions: HashMap<VersionId, Vec<Hash>>,
+}
+
+#[derive(Debug)]
+struct Epoch {
+    public: EpochPublic,
+    q: usize,
+    /// The members that have dealt their share, by the hash of the generation.
+    dealers: BTreeMap<Hash, BTreeSet<NodeIndex>>,
+}
+
+impl Index {
+    /// Returns whether the state has the entry with this identifier, such as an order's hash.
+    pub(crate) fn has(&self, id: &Hash) -> bool {
+        self.entries.contains(id)
+    }
+
+    /// Returns whether a generation has `q` shares of one epoch, and the folder the version's birth.
+    ///
+    /// A version that a recovery has lost can be created again, so a caller names the public key if it
+    /// knows it.
+    pub(crate) fn is_backed(
+        &self,
+        version: &VersionId,
+        public_key: Option<&[u8; 32]>,
+        generation: &Hash,
+    ) -> bool {
+        let is_dealt = |e: &Epoch| e.dealers.get(generation).is_some_and(|d| d.len() >= e.q);
+        let births = self.epochs_of(version).filter(|epoch| epoch.public.parent.is_none());
+        let mut keys = births.map(|birth| birth.public.public_key());
+        keys.any(|key| {
+            public_key.is_none_or(|wanted| wanted == key)
+                && self.epochs_of(version).any(|e| e.public.public_key() == key && is_dealt(e))
+        })
+    }
+
+    /// Returns the members that have dealt their share of an epoch to a generation.
+    pub(crate) fn dealers(&self, epoch: &Hash, generation: &Hash) -> BTreeSet<NodeIndex> {
+        let dealers = self.epochs.get(epoch).and_then(|epoch| epoch.dealers.get(generation));
+        dealers.cloned().unwrap_or_default()
+    }
+
+    /// Returns whether an epoch has another committee than the newest before it: the birth, or a
+    /// later one in the folder.
+    pub(crate) fn lacks_committee(&self, birth: &EpochPublic, public: &EpochPublic) -> bool {
+        let version = (public.key.clone(), public.version);
+        let known = self.epochs_of(&version).map(|epoch| &epoch.public);
+        let own = known.filter(|known| known.public_key() == public.public_key());
+        let newest = own.max_by_key(|known| known.epoch).unwrap_or(birth);
+        newest.epoch < public.epoch && newest.committee != public.committee
+    }
+
+    pub(super) fn epoch(&self, id: &Hash) -> Option<&EpochPublic> {
+        self.epochs.get(id).map(|epoch| &epoch.public)
+    }
+
+    pub(super) fn is_intact(&self, name: &str) -> bool {
+        self.files.contains_key(name) && !self.damaged.contains(name)
+    }
+
+    pub(super) fn add_file(&mut self, name: String, stamp: Stamp) {
+        self.damaged.remove(&name);
+        self.files.insert(name, stamp);
+    }
+
+    pub(super) fn add_entry(&mut self, id: Hash, entry: &Entry) {
+        let (true, Entry::Record(epoch)) = (self.entries.insert(id), entry) else { return };
+        let (public, q) = (epoch.public().clone(), epoch.terms().q.into());
+        self.versions.entry((public.key.clone(), public.version)).or_default().push(id);
+        self.epochs.insert(id, Epoch { public, q, dealers: BTreeMap::new() });
+    }
+
+    /// Counts shares whose pieces have passed the check.
+    pub(super) fn add_shares(&mut self, generation: Hash, shares: &[ShareId]) {
+        for share in shares {
+            if let Some(epoch) = self.epochs.get_mut(&share.epoch) {
+                epoch.dealers.entry(generation).or_default().insert(share.member);
+            }
+        }
+    }
+
+    fn epochs_of(&self, version: &VersionId) -> impl Iterator<Item = &Epoch> + use<'_> {
+        self.versions.get(version).into_iter().flatten().filter_map(|id| self.epochs.get(id))
+    }
+}
