@@ -153,6 +153,11 @@ async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, 
             witnesses.testify(v1::TestifyRequest::default()).await.map(|_| true)?
         }
         "Witnesses.Sweep" => witnesses.sweep(v1::SweepRequest::default()).await.map(|_| true)?,
+        "Recovery.Call" => {
+            let call = quorate_recovery::Call::Read([0; 32]).to_bytes();
+            let mut recovery = v1::recovery_client::RecoveryClient::new(channel);
+            recovery.call(v1::RecoveryRequest { node: 1, call }).await.map(|_| true)?
+        }
         "Backups.Status" => {
             let request = v1::BackupStatusRequest { renew: false, key: name };
             BackupsClient::new(channel).status(request).await.map(|_| true)?
@@ -391,6 +396,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Keys",
             "Tls",
             "Backups",
+            "Recovery",
             "Witnesses",
             "History",
             "Orders",

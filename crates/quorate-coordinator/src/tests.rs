@@ -117,28 +117,9 @@ async fn clients_only_read_through_the_relay() {
 
 #[tokio::test]
 async fn move_of_a_recovery_is_not_submitted() {
-    use quorate_types::{Action, Reshare};
     let service = OrdersService(start(Behaviour::Honest));
-    let cluster = service.0.cluster();
-    let create = genesis(&cluster, 1).create_key().unwrap().clone();
-    let reshare = Reshare {
-        name: create.name,
-        version: create.version,
-        newest: create.version,
-        suite: create.suite,
-        purpose: create.purpose,
-        public_key: *dealers::Dealers::birth(&cluster).public().public_key(),
-        committee: create.committee,
-        q: 3,
-        first_number: 2_000_000_000,
-        grace: 0,
-        repeat: None,
-        danger_concentrated: true,
-        acknowledge_fragile: true,
-    };
-    let mut moved = order(&cluster, Action::Reshare(reshare));
+    let mut moved = dealers::Dealers::refresh_order(&service.0.cluster());
     moved.nonce[..4].copy_from_slice(b"QRCV");
-    moved.predecessor = genesis(&cluster, 1).hash();
     let message = SubmitOrderRequest { order: sign(&moved).to_bytes(), deals: false };
     let refusal = service.submit(request(OPERATOR, message)).await.unwrap_err();
     assert!(refusal.message().contains("quorate recovery run"), "{refusal}");

@@ -121,6 +121,29 @@ async fn restart_neither_deals_nor_writes_again() {
 }
 
 #[tokio::test]
+async fn refresh_adds_nothing_to_the_folder() {
+    let scene = Scene::ordered();
+    assert!(scene.backups.pass().await);
+    let files = scene.files();
+    scene.dealers.held().is_refreshed = true;
+    assert!(scene.backups.pass().await);
+    assert_eq!((scene.files(), scene.dealt()), (files, 3));
+}
+
+#[tokio::test]
+async fn shares_of_two_epochs_do_not_add_up() {
+    let scene = Scene::ordered();
+    scene.dealers.held().liars = [1].into();
+    assert!(!scene.backups.pass().await);
+    scene.dealers.held().is_refreshed = true;
+    scene.dealers.held().liars = [2].into();
+    assert!(!scene.backups.pass().await);
+    scene.dealers.held().liars.clear();
+    assert!(scene.backups.pass().await);
+    assert_eq!((scene.shares(), scene.dealt()), (3, 7));
+}
+
+#[tokio::test]
 async fn damaged_files_are_made_good() {
     let scene = Scene::ordered();
     assert!(scene.backups.pass().await);

@@ -16,6 +16,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
+/// The number of the epoch after a refresh.
+const REFRESHED: u64 = 1025;
+
 #[derive(Default)]
 pub(crate) struct Dealers(Mutex<Held>);
 
@@ -26,6 +29,8 @@ pub(crate) struct Held {
     pub(crate) decrees: BTreeMap<u8, VerifiedDecree>,
     /// Whether the nodes have the key's record.
     pub(crate) is_published: bool,
+    /// Whether its shares have moved to a second epoch.
+    pub(crate) is_refreshed: bool,
     /// The orders that all nodes have applied.
     pub(crate) orders: Vec<SignedOrder>,
     /// The nodes that deal something other than their share.
@@ -64,25 +69,54 @@ impl Dealers {
     }
 
     pub(crate) fn birth(cluster: &Cluster) -> VerifiedKey {
-        let mut record = fixtures::record(&fixtures::genesis(cluster, 1));
-        let mut public = record.certificate.public;
+        let KeyRecord { order, certificate, .. } = fixtures::record(&fixtures::genesis(cluster, 1));
+        let mut public = certificate.public;
         public.commitments = polynomial(&public).commit(public.suite.group()).bytes().to_vec();
-        let receipts = (1..=3).map(|i| public.sign_receipt(node(i), &key(i))).collect();
-        record.actives = (1..=3).map(|i| public.sign_active(node(i), &key(i))).collect();
-        record.certificate = Certificate { public, receipts };
-        record.verify(cluster).unwrap()
+        certify(order, public).verify(cluster).unwrap()
+    }
+
+    pub(crate) fn refresh_order(cluster: &Cluster) -> Order {
+        let public = Self::birth(cluster).public().clone();
+        let reshare = Reshare {
+            public_key: *public.public_key(),
+            name: public.key,
+            version: public.version,
+            newest: public.version,
+            suite: public.suite,
+            purpose: public.purpose,
+            committee: public.committee,
+            q: 3,
+            first_number: REFRESHED,
+            grace: 0,
+            repeat: None,
+            danger_concentrated: true,
+            acknowledge_fragile: true,
+        };
+        Order { predecessor: public.order, ..fixtures::order(cluster, Action::Reshare(reshare)) }
+    }
+
+    fn refreshed(cluster: &Cluster) -> KeyRecord {
+        let birth = Self::birth(cluster).public().clone();
+        let signed = fixtures::sign(&Self::refresh_order(cluster));
+        let order = VerifiedOrder::verify(cluster, &signed).unwrap().hash();
+        let epoch = EpochName { number: REFRESHED, ..birth.epoch };
+        certify(signed, EpochPublic { epoch, parent: Some(birth.epoch), order, ..birth })
     }
 
     pub(super) fn record(&self, cluster: &Cluster) -> v1::GetKeyResponse {
-        let record = self.held().is_published.then(|| Self::birth(cluster).record().to_bytes());
-        v1::GetKeyResponse { record: record.unwrap_or_default(), ..Default::default() }
+        let held = self.held();
+        let record = held.is_published.then(|| Self::birth(cluster).record().to_bytes());
+        let newest = held.is_refreshed.then(|| Self::refreshed(cluster).to_bytes());
+        let (record, newest) = (record.unwrap_or_default(), newest.unwrap_or_default());
+        v1::GetKeyResponse { record, newest, exports: Vec::new() }
     }
 
     pub(super) fn keys(&self, index: u8) -> v1::ListKeysResponse {
+        let epoch = if self.held().is_refreshed { REFRESHED } else { 1 };
         let summary = v1::KeySummary {
             name: "payroll".into(),
             version: 1,
-            epoch: 1,
+            epoch,
             serving: vec![index.into()],
             ..Default::default()
         };
@@ -127,15 +161,33 @@ impl Dealers {
                 held.dealt += 1;
                 let generation = decree.and_then(|d| d.backup()?.generation.clone());
                 let lies = held.liars.contains(&index);
-                Reply::Parcel(generation.map(|to| deal(index, cluster, &to, lies)), Vec::new())
+                let public = match held.is_refreshed {
+                    true => Self::refreshed(cluster).certificate.public,
+                    false => Self::birth(cluster).public().clone(),
+                };
+                Reply::Parcel(
+                    generation.map(|to| deal(index, cluster, &to, public, lies)),
+                    Vec::new(),
+                )
             }
             other => panic!("a coordinator has made the call {other:?}"),
         }
     }
 }
 
-fn deal(index: u8, cluster: &Cluster, generation: &Generation, lies: bool) -> Parcel {
-    let public = Dealers::birth(cluster).public().clone();
+fn certify(order: SignedOrder, public: EpochPublic) -> KeyRecord {
+    let receipts = (1..=3).map(|i| public.sign_receipt(node(i), &key(i))).collect();
+    let actives = (1..=3).map(|i| public.sign_active(node(i), &key(i))).collect();
+    KeyRecord { order, certificate: Certificate { public, receipts }, actives }
+}
+
+fn deal(
+    index: u8,
+    cluster: &Cluster,
+    generation: &Generation,
+    public: EpochPublic,
+    lies: bool,
+) -> Parcel {
     let share = Share { secret: polynomial(&public).evaluate(node(index)), public };
     let mut parcels = generation.deal(cluster, &key(index), &[share], Millis(1), &mut rand::rng());
     let mut contents = parcels.remove(0).body().clone();
