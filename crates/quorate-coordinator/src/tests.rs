@@ -1,5 +1,6 @@
 //! Tests of a coordinator's services against three mock nodes, one of which hangs or lies.
 
+pub(crate) mod dealers;
 pub(crate) mod estate;
 pub(crate) mod fixtures;
 mod lists;
@@ -7,7 +8,7 @@ pub(crate) mod mock;
 mod scale;
 
 use crate::{
-    api::{keys::KeysService, orders::OrdersService},
+    api::{backups::BackupsService, keys::KeysService, orders::OrdersService},
     timing,
 };
 use fixtures::*;
@@ -94,6 +95,34 @@ async fn refused_ceremony_is_counted_as_failed() {
     assert_eq!(progress.pop().unwrap().unwrap().step, "failed");
     let metrics = service.0.metrics.text();
     assert!(metrics.contains("ceremonies_total{outcome=\"Failed\"} 1"), "{metrics}");
+}
+
+#[tokio::test]
+async fn clients_only_read_through_the_relay() {
+    use quorate_recovery::Call;
+    use recovery_server::Recovery;
+    let service = BackupsService(dealers::Dealers::start().1);
+    let (read, back) = (Call::Read([1; 32]), Call::Back(Default::default(), Vec::new()));
+    for (caller, call, passes) in [
+        (CLIENT, &read, true),
+        (CLIENT, &back, false),
+        (COORDINATOR, &back, false),
+        (OPERATOR, &back, true),
+    ] {
+        let message = RecoveryRequest { node: 2, call: call.to_bytes() };
+        let refusal = service.call(request(caller, message)).await.err().map(|s| s.code());
+        assert_eq!(refusal, (!passes).then_some(tonic::Code::PermissionDenied));
+    }
+}
+
+#[tokio::test]
+async fn move_of_a_recovery_is_not_submitted() {
+    let service = OrdersService(start(Behaviour::Honest));
+    let mut moved = dealers::Dealers::refresh_order(&service.0.cluster());
+    moved.nonce[..4].copy_from_slice(b"QRCV");
+    let message = SubmitOrderRequest { order: sign(&moved).to_bytes(), deals: false };
+    let refusal = service.submit(request(OPERATOR, message)).await.unwrap_err();
+    assert!(refusal.message().contains("quorate recovery run"), "{refusal}");
 }
 
 #[tokio::test]
