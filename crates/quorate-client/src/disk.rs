@@ -8,3 +8,4 @@ pub(crate) mod pins;
 pub(crate) mod state_folder;
 pub(crate) mod statements;
 pub mod volumes;
+pub(crate) mod withdrawals;

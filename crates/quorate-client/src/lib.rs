@@ -19,6 +19,7 @@
 //! | show who holds a key | [`Client::custody`], [`Client::canaries`], [`Operator::prove_shares`] |
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | create, rotate, grant and reshare keys | [`admin`] |
+//! | bring keys back from old disks or custodians | [`recovery`] |
 //! | inspect a cluster as an operator | [`Operator`] |
 //!
 //! All types in signatures are exported here: the common ones at the root, the others in [`types`]
@@ -37,6 +38,7 @@ mod key;
 mod network;
 mod operation;
 pub mod operator;
+pub mod recovery;
 mod request;
 mod timing;
 mod transfer;

@@ -16,6 +16,7 @@ mod parties;
 mod recovery;
 mod schedules;
 pub(crate) mod submit;
+mod withdrawals;
 
 pub use arrivals::OrderCursor;
 pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};

@@ -127,6 +127,27 @@ pub(crate) fn now() -> Millis {
 /// The time in which nodes must find their oldest share. They read one small record for each key.
 pub(crate) const SHARE_AGE_TIMEOUT: Duration = Duration::from_secs(10);
 
+// Recoveries.
+
+/// The limit for reading everything from the parties that still answer. Ten thousand keys need a
+/// fraction of it, and a party that answers ever so slowly must not hold up a plan.
+pub(crate) const SURVIVORS_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The time in which new nodes must take roster and seal and leave quarantine. A coordinator needs a
+/// few visits for that.
+pub(crate) const NEW_NODES_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The time for which a run waits for nodes that it may go without.
+pub(crate) const NEW_NODES_GRACE: Duration = Duration::from_secs(10);
+
+/// The time between two looks at the new nodes.
+pub(crate) const NEW_NODES_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The pauses before a call to a silent or busy new node is repeated. After them the run goes on
+/// without the node, since each of hundreds of batches would wait as long.
+pub(crate) const RECOVERY_RETRY_PAUSES: [Duration; 3] =
+    [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(2)];
+
 // Findings.
 
 /// The notice that is given before a grant expires. Several operators may have to sign the

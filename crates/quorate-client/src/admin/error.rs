@@ -107,7 +107,8 @@ pub enum AdminError {
     /// Fewer than `t` members of a committee are left in the roster.
     #[error(
         "KEY LOST: only {left} of its {n} members {} left in the roster as before, and {t} shares \
-         are needed to move it. No share can be made from fewer",
+         are needed to move it. No share can be made from fewer, but old disks or custodians may \
+         have more: quorate recovery plan",
         if *.left == 1 { "is" } else { "are" }
     )]
     KeyLost {

@@ -28,6 +28,7 @@ impl Admin<'_> {
         check_rules(order, cluster.roster()).map_err(AdminError::invalid)?;
         let mut signed = SignedOrder(Signed::unsigned(order.to_bytes()));
         signed.0.sign(self.operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
+        self.operator.keep_withdrawal(&signed);
         Ok(signed)
     }
 
@@ -55,6 +56,7 @@ impl Admin<'_> {
             return Err(AdminError::invalid("the order is not approved"));
         }
         signed.0.sign(self.operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
+        self.operator.keep_withdrawal(signed);
         Ok(())
     }
 

@@ -5,6 +5,8 @@
 //! identity.key   armored identity key, for its owner only (mode 0600)
 //! roster.json    the roster chain, armored text
 //! pins/          a file for each key version that was ever used
+//! withdrawals/   an operator's copies of the orders that withdraw something
+//! recoveries/    the recoveries that an operator has signed
 //! memberships/   the issuers' statements about the identity
 //! tls/           each coordinator's root certificate, for other gRPC libraries
 //! operator.card  an operator's public key with a proof, for a roster
@@ -22,6 +24,7 @@ use crate::{
         pins::{Pin, Pins},
         state_folder,
         statements::{self, StatementError, Statements},
+        withdrawals,
     },
     error::{PinError, home::CONFIG},
 };
@@ -290,7 +293,7 @@ impl Home {
     }
 
     pub(crate) fn write_roster(&self, cluster: &Cluster) -> Result<(), HomeError> {
-        let dir = self.state.as_ref().unwrap_or(&self.dir);
+        let dir = self.written_dir();
         let path = dir.join(ROSTER);
         // Another process of this home may have written a longer chain since.
         let stored = read_roster(&path, cluster.fingerprint());
@@ -310,7 +313,7 @@ impl Home {
     /// # Errors
     /// [`HomeError`].
     pub fn keep_tls_root(&self, coordinator: &PartyName, pem: &str) -> Result<PathBuf, HomeError> {
-        let dir = self.state.as_ref().unwrap_or(&self.dir).join(TLS);
+        let dir = self.written_dir().join(TLS);
         file::private_dir(&dir)?;
         // A `PartyName` has no `/` and no leading dot, so the path stays inside the folder.
         let path = dir.join(format!("{coordinator}.pem"));
@@ -343,6 +346,17 @@ impl Home {
         // New pins go to the state folder, and those shipped in the home still count.
         let dirs = self.state.iter().chain([&self.dir]);
         Pins::in_folders(dirs.map(|dir| dir.join(PINS)).collect())
+    }
+
+    /// Returns the folder that takes new files: the state folder, or else the home itself.
+    pub(crate) fn written_dir(&self) -> &Path {
+        self.state.as_ref().unwrap_or(&self.dir)
+    }
+
+    /// Returns the folders with signed records and orders, which a recovery can use.
+    pub(crate) fn evidence_dirs(&self) -> Vec<PathBuf> {
+        let dirs = self.state.iter().chain([&self.dir]);
+        dirs.flat_map(|dir| [dir.join(PINS), dir.join(withdrawals::FOLDER)]).collect()
     }
 
     fn identity_text(&self) -> Result<Zeroizing<String>, HomeError> {

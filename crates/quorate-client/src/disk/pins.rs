@@ -2,6 +2,7 @@
 //! rollback.
 
 mod listing;
+pub(crate) mod remains;
 
 use self::listing::Listing;
 use crate::{

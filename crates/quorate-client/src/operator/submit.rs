@@ -102,6 +102,7 @@ impl Operator {
         mut owner: Option<&mut Owner<'_>>,
     ) -> Result<CarriedOut, Error> {
         self.client.0.ask_roster_once().await?;
+        self.keep_withdrawal(order);
         // Nodes check this too. Here a missing signature gets a precise error without a call.
         let verified = VerifiedOrder::verify(&self.cluster(), order)?;
         verified.check_fresh(now())?;

@@ -161,9 +161,15 @@ impl Operator {
     /// # Errors
     /// [`Error::Party`]; [`Error::Invalid`] if no node has it afterwards.
     pub async fn store_seal(&self, draft: &SealDraft) -> Result<(), Error> {
-        for part in 0..draft.seal.parts() {
-            let content = draft.seal.part(part).unwrap_or_default();
-            let request = &PutSealRequest { nonce: draft.nonce().to_vec(), part, content };
+        self.put_seal(&draft.seal).await?;
+        self.sealed_entries(draft.nonce()).await.map(drop)
+    }
+
+    /// Sends every part of a seal to the nodes that answer.
+    pub(crate) async fn put_seal(&self, seal: &Seal) -> Result<(), Error> {
+        for part in 0..seal.parts() {
+            let content = seal.part(part).unwrap_or_default();
+            let request = &PutSealRequest { nonce: seal.nonce().to_vec(), part, content };
             let deadline = || Deadline::after(CALL_TIMEOUT);
             if self.is_single_node() {
                 let pool = self.own_pool()?;
@@ -176,7 +182,7 @@ impl Operator {
             });
             put.await?;
         }
-        self.sealed_entries(draft.nonce()).await.map(drop)
+        Ok(())
     }
 
     /// Fetches the hashes in the seal that a roster's nonce names.

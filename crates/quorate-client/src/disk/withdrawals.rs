@@ -1,0 +1,68 @@
+//! An operator's copies of the orders that withdraw something. They outlast the loss of every node, so
+//! that a recovery from an older backup does not give the access back.
+
+use crate::disk::file::{self, FileError};
+use quorate_types::{
+    Action, Order, VerifiedOrder,
+    armor::{self, Title},
+    authority::proof::stated_effect,
+};
+use std::path::Path;
+
+/// The folder's name in a home.
+pub(crate) const FOLDER: &str = "withdrawals";
+
+/// Returns whether an order revokes a client, narrows a key or a group, or cancels a deletion.
+pub(crate) fn is_withdrawal(order: &Order) -> bool {
+    let effect = stated_effect(order);
+    let is_about_access =
+        order.action.revises().is_some() || matches!(order.action, Action::RevokeClient { .. });
+    is_about_access && (effect.withdraws || effect.cancels)
+}
+
+/// Stores a copy below `home`, unless it is there.
+pub(crate) fn keep(home: &Path, order: &VerifiedOrder) -> Result<(), FileError> {
+    let dir = home.join(FOLDER);
+    let path = dir.join(format!("{}.order", order.hash()));
+    if path.exists() {
+        return Ok(());
+    }
+    file::private_dir(&dir)?;
+    file::replace(&path, armor::write(Title::ORDER, order.signed()).as_bytes(), 0o644)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_crypto::IdentityKey;
+    use quorate_types::{
+        Fingerprint, Hash, Millis, SetKeyState,
+        authority::{Effect, Lineage},
+    };
+
+    fn order(action: Action, effect: Effect) -> Order {
+        Order {
+            fingerprint: Fingerprint([1; 32]),
+            roster_version: 1,
+            roster_hash: Hash::default(),
+            issued_at: Millis(1),
+            expires_at: Millis(2),
+            nonce: Lineage { effect, merges: Vec::new() }.to_nonce([0; 6]),
+            predecessor: Hash::default(),
+            action,
+        }
+    }
+
+    #[test]
+    fn orders_that_only_give_are_no_withdrawals() {
+        let none = Effect::default();
+        let state = || Action::SetKeyState(SetKeyState::initial("k".parse().unwrap()));
+        assert!(is_withdrawal(&order(state(), Effect { withdraws: true, ..none })));
+        assert!(is_withdrawal(&order(state(), Effect { cancels: true, ..none })));
+        assert!(!is_withdrawal(&order(state(), Effect { gives: true, ..none })));
+        let client = IdentityKey::generate(&mut rand::rng()).public();
+        assert!(is_withdrawal(&order(Action::RevokeClient { client }, none)));
+        let added = Action::AddClient { name: "c".parse().unwrap(), client };
+        assert!(!is_withdrawal(&order(added, none)));
+    }
+}

@@ -1,0 +1,339 @@
+//! Enables the keys of a recovery, after operators have seen who could use them.
+
+mod access;
+mod late;
+mod seen;
+
+pub use access::AccessList;
+
+use super::{
+    Folder, RecoveryError, Sources, Step, new_nodes::NewNodes, progress::Observer, run::Holdings,
+};
+use crate::{
+    admin::BatchProgress,
+    operator::{Current, Operator},
+    timing::{ORDER_LIFE, now},
+};
+use access::Values;
+use late::LateFinds;
+use quorate_crypto::hash::Label;
+use quorate_recovery::{Recovery, VersionId, volume::Volume};
+use quorate_types::{
+    Action, Disabled, Format, KeyName, Millis, NodeIndex, PartyName, SetKeyState, Signed,
+    SignedOrder, VerifiedOrder, authority::meet::meet,
+};
+use seen::EarlierSigners;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The choices of an operator who confirms.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ConfirmOptions {
+    /// Keys that this operator does not enable.
+    pub except: Vec<KeyName>,
+    /// Erase the receiving keys although versions are awaited. These then need a new recovery.
+    pub finish: bool,
+}
+
+/// The reason for which a confirmation leaves a key disabled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum KeptDisabled {
+    /// It was disabled before the recovery.
+    AsBefore,
+    /// Its deletion was ordered before the recovery.
+    Deletion,
+    /// The operator has excepted it.
+    Excepted,
+    /// The nodes have not taken a withdrawal that concerns it.
+    Withdrawal,
+    /// Operators have changed its state since the recovery.
+    Changed,
+    /// None of its versions is back.
+    NotBack,
+}
+
+/// What an operator sees before confirming. Its values are signed by the nodes.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Review {
+    /// The keys that a confirmation enables.
+    pub keys: Vec<KeyName>,
+    /// Who could use them.
+    pub access: AccessList,
+    /// The keys that stay disabled.
+    pub kept: BTreeMap<KeyName, KeptDisabled>,
+    /// The number of keys that are enabled already.
+    pub enabled: usize,
+    /// The withdrawals that the plan lacks, and that now count.
+    pub late: Vec<VerifiedOrder>,
+    /// The withdrawals that the nodes have not taken.
+    pub untaken: Vec<VerifiedOrder>,
+    /// The time of the newest known order from before the recovery.
+    pub known_until: Millis,
+    /// The versions that are not back.
+    pub awaited: Vec<VersionId>,
+    values: Values,
+    /// The state that each key gets, where that differs from its hold.
+    wanted: BTreeMap<KeyName, SetKeyState>,
+    finish: bool,
+}
+
+/// The result of one operator's confirmation.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Confirmed {
+    /// The keys whose new state enough nodes have acknowledged.
+    pub proven: Vec<KeyName>,
+    /// The keys whose orders need further operators.
+    pub unsigned: Vec<KeyName>,
+    /// The keys whose orders too few nodes have acknowledged, each with an unsigned reason.
+    pub unproven: BTreeMap<KeyName, String>,
+    /// The operators whose confirmation is still of use.
+    pub others: Vec<PartyName>,
+    /// The operators who must confirm again, because access has widened since they signed.
+    pub outdated: BTreeSet<PartyName>,
+    /// The nodes that have not signed that their receiving key is erased; `None` while it is needed.
+    pub receiving: Option<BTreeSet<NodeIndex>>,
+}
+
+impl Review {
+    /// Delivers the withdrawals in `sources` and in other operators' confirmations, proves that the
+    /// nodes hold them and those of the plan, and reads who could use each key.
+    ///
+    /// # Errors
+    /// [`RecoveryError::Unproven`] if too few nodes sign; [`RecoveryError::Call`].
+    pub async fn new(
+        operator: &Operator,
+        folder: &Folder,
+        recovery: &Recovery,
+        sources: Sources,
+        options: &ConfirmOptions,
+        mut progress: impl FnMut(Step, BatchProgress) + Send,
+    ) -> Result<Self, RecoveryError> {
+        check_operator(operator, recovery).await?;
+        let mut found = sources.remains;
+        folder.confirmations().into_iter().for_each(|frames| found.append(frames));
+        let late = LateFinds::new(&operator.cluster(), recovery, &found);
+        let delivered = late.deliver(operator, recovery, &mut progress).await?;
+
+        let holdings = Holdings::prove(operator, recovery).await?;
+        let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
+        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.is_back(to));
+        let back: BTreeSet<KeyName> = back.into_iter().map(|to| to.name.clone()).collect();
+        let values = Values::read(operator, back, delivered.revoked, &mut progress).await?;
+        let mut untaken = delivered.doubtful;
+        untaken.retain(|order| values.contradicts(order));
+        let mut review = Self {
+            keys: Vec::new(),
+            access: AccessList::default(),
+            kept: BTreeMap::new(),
+            enabled: 0,
+            late: late.orders().filter(|order| !untaken.contains(order)).cloned().collect(),
+            untaken,
+            known_until: late.known_until(recovery),
+            awaited: awaited.into_iter().map(|to| (to.name.clone(), to.version)).collect(),
+            values,
+            wanted: BTreeMap::new(),
+            finish: options.finish,
+        };
+        recovery.holds().iter().for_each(|hold| review.decide(hold, recovery, &late, options));
+        review.access = review.values.list(&review.keys, now());
+        Ok(review)
+    }
+
+    /// Signs the orders that enable [`Self::keys`], and stores them in the folder. Those that have their
+    /// quorum with this signature are submitted and proven.
+    ///
+    /// # Errors
+    /// [`RecoveryError::File`], [`RecoveryError::Call`].
+    pub async fn confirm(
+        &self,
+        operator: &Operator,
+        folder: &Folder,
+        recovery: &Recovery,
+        mut progress: impl FnMut(Step, BatchProgress) + Send,
+    ) -> Result<Confirmed, RecoveryError> {
+        let mut result = Confirmed::default();
+        let complete = self.sign(operator, folder, recovery, &mut result)?;
+        let nodes = NewNodes::new(operator, BTreeMap::new());
+        self.submit(&nodes, &complete, &mut result, &mut progress).await?;
+        if self.awaited.is_empty() || self.finish {
+            result.receiving = Some(nodes.finish(recovery).await?);
+        }
+        Ok(result)
+    }
+
+    /// Decides about the key that one hold has disabled.
+    fn decide(
+        &mut self,
+        hold: &VerifiedOrder,
+        recovery: &Recovery,
+        late: &LateFinds,
+        options: &ConfirmOptions,
+    ) {
+        let Some(key) = hold.key_state().map(|state| state.name.clone()) else { return };
+        let Some((current, held)) = self.values.state(&key) else {
+            self.kept.insert(key, KeptDisabled::NotBack);
+            return;
+        };
+        if current.base.as_ref().map(VerifiedOrder::hash) != Some(hold.hash()) {
+            match held.disabled {
+                Disabled::All => drop(self.kept.insert(key, KeptDisabled::Changed)),
+                Disabled::Versions(_) => self.enabled += 1,
+            }
+            return;
+        }
+        let before = late.states(recovery, &key);
+        let mut state = restored(held, &before);
+        let kept = match state.disabled {
+            _ if before.iter().any(|state| state.deletion.is_some()) => {
+                Some(KeptDisabled::Deletion)
+            }
+            Disabled::All => Some(KeptDisabled::AsBefore),
+            _ if options.except.contains(&key) => Some(KeptDisabled::Excepted),
+            _ if self.untaken.iter().any(|order| self.values.concerns(order, &key)) => {
+                Some(KeptDisabled::Withdrawal)
+            }
+            Disabled::Versions(_) => None,
+        };
+        match kept {
+            Some(reason) => {
+                state.disabled = Disabled::All;
+                self.kept.insert(key.clone(), reason);
+            }
+            None => self.keys.push(key.clone()),
+        }
+        // A key that stays disabled still gets the demands of a late find.
+        if state != *held {
+            self.wanted.insert(key, SetKeyState { revision: current.next_revision(), ..state });
+        }
+    }
+
+    /// Stores this operator's signatures, and returns the orders that have their quorum.
+    fn sign(
+        &self,
+        operator: &Operator,
+        folder: &Folder,
+        recovery: &Recovery,
+        result: &mut Confirmed,
+    ) -> Result<Vec<VerifiedOrder>, RecoveryError> {
+        let (cluster, identity) = (operator.cluster(), operator.identity());
+        let (own, mut others): (Vec<_>, Vec<_>) =
+            cluster.roster().operators.iter().partition(|entry| entry.key == identity.public());
+        let own = own.first().ok_or(RecoveryError::NotOperator)?;
+        let earlier = EarlierSigners::read(folder, recovery, &cluster);
+        let (mut volume, mut complete) = (Volume::default(), Vec::new());
+        let mut missed = BTreeSet::new();
+        for (key, state) in &self.wanted {
+            let Some((current, _)) = self.values.state(key) else { continue };
+            let action = Action::SetKeyState(state.clone());
+            let draft = operator.draft_change(current, action, ORDER_LIFE);
+            let mut signed = (earlier.order(&draft, current, &self.values, &mut result.outdated))
+                .unwrap_or_else(|| Signed::unsigned(draft.to_bytes()));
+            let mut alone = Signed::unsigned(signed.body.clone());
+            alone.sign(identity, Label::SIG_ORDER, cluster.fingerprint());
+            alone.signers().iter().for_each(|signer| signed.add(*signer));
+            volume.push(&SignedOrder(alone));
+            let signed = SignedOrder(signed);
+            if let Ok(order) = VerifiedOrder::verify(&cluster, &signed) {
+                complete.push(order);
+                continue;
+            }
+            result.unsigned.push(key.clone());
+            let lacks = |key| signed.0.signers().iter().all(|signer| signer.key != key);
+            missed.extend(others.iter().map(|entry| entry.key).filter(|key| lacks(*key)));
+        }
+        result.outdated.remove(&own.name);
+        others.retain(|entry| missed.contains(&entry.key));
+        result.others = others.into_iter().map(|entry| entry.name.clone()).collect();
+        // The next operator must know the late finds, or would restore other states.
+        self.late.iter().chain(&self.untaken).for_each(|order| volume.push(order.signed()));
+        seen::record(&mut volume, recovery, &self.values, identity);
+        folder.write_confirmation(&own.name, &volume.finish())?;
+        Ok(complete)
+    }
+
+    async fn submit(
+        &self,
+        nodes: &NewNodes,
+        orders: &[VerifiedOrder],
+        result: &mut Confirmed,
+        observer: Observer<'_>,
+    ) -> Result<(), RecoveryError> {
+        let refusals = nodes.deliver(&orders.iter().collect::<Vec<_>>(), observer).await?;
+        let hashes: Vec<_> = orders.iter().map(VerifiedOrder::hash).collect();
+        let holders = nodes.operator.acknowledgements(&hashes).await?;
+        for order in orders {
+            let Some(key) = order.key_state().map(|state| state.name.clone()) else { continue };
+            let needed = self.values.state(&key).map_or(usize::MAX, |(c, _)| least_reports(c));
+            if holders.get(&order.hash()).is_some_and(|nodes| nodes.len() >= needed) {
+                result.proven.push(key);
+            } else {
+                let reason = refusals.get(&order.hash()).and_then(|nodes| nodes.values().next());
+                let reason = reason.map_or("too few nodes acknowledge it", String::as_str);
+                result.unproven.insert(key, reason.to_owned());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses a home that nodes give no proofs, and a cluster that has not run the recovery.
+async fn check_operator(operator: &Operator, recovery: &Recovery) -> Result<(), RecoveryError> {
+    operator.client().refresh_roster().await?;
+    let (cluster, wanted) = (operator.cluster(), recovery.cluster());
+    if !cluster.roster().is_operator(&operator.identity().public()) {
+        return Err(RecoveryError::NotOperator);
+    }
+    if operator.accepts_unproven() {
+        let text = "a confirmation rests on the nodes' signatures, and takes nobody's word";
+        return Err(RecoveryError::Unproven(text.into()));
+    }
+    match cluster.roster_at(wanted.roster().version) {
+        Some((_, hash)) if hash == wanted.roster_hash() => Ok(()),
+        _ => Err(RecoveryError::Unproven("the cluster lacks the roster of this recovery".into())),
+    }
+}
+
+/// Returns the number of nodes among which one is honest. No threshold is below 2.
+fn least_reports(current: &Current) -> usize {
+    current.threshold.max(2)
+}
+
+/// Lifts a hold as far as all the earlier states allow.
+fn restored(held: &SetKeyState, before: &[SetKeyState]) -> SetKeyState {
+    let lifted = SetKeyState { disabled: Disabled::Versions(Vec::new()), ..held.clone() };
+    let narrow =
+        |state: Action, other: &SetKeyState| meet(&state, &Action::SetKeyState(other.clone()));
+    match before.iter().fold(Action::SetKeyState(lifted), narrow) {
+        Action::SetKeyState(state) => state,
+        _ => held.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::KeyVersion;
+
+    fn state(disabled: &[u32]) -> SetKeyState {
+        let versions = disabled.iter().map(|version| KeyVersion::new(*version).unwrap()).collect();
+        let initial = SetKeyState::initial("k".parse().unwrap());
+        SetKeyState { disabled: Disabled::Versions(versions), ..initial }
+    }
+
+    #[test]
+    fn versions_disabled_in_any_source_stay_disabled() {
+        let held = SetKeyState { disabled: Disabled::All, ..state(&[]) };
+        assert_eq!(restored(&held, &[state(&[])]), state(&[]));
+        assert_eq!(restored(&held, &[state(&[3]), state(&[1])]), state(&[1, 3]));
+    }
+
+    #[test]
+    fn key_pending_deletion_stays_disabled() {
+        let held = SetKeyState { disabled: Disabled::All, ..state(&[]) };
+        let doomed = SetKeyState { deletion: Some(Millis(5)), ..state(&[]) };
+        assert_eq!(restored(&held, &[state(&[]), doomed]), held);
+    }
+}

@@ -1,0 +1,184 @@
+//! The folder of one recovery, which operators, administrators and custodians pass around.
+//!
+//! ```text
+//! plan.qvol            the plan with its sources
+//! NAME.signed.qvol     an operator's signatures
+//! roster.json          the chain with the new roster, once a quorum has signed
+//! NAME….dealt.qvol     what a disk or a custodian has dealt
+//! confirm/NAME.qvol    an operator's confirmation of access
+//! ```
+//!
+//! Each party writes files of its own, so copies of the folder can be merged.
+
+use super::{RecoveryError, sources::is_volume};
+use crate::disk::{
+    file,
+    volumes::{DamagedFile, read_volumes},
+};
+use quorate_host::{durable, tree};
+use quorate_recovery::{Choices, Consent, Plan, Recovery, Remains};
+use quorate_types::{Cluster, PartyName, RosterChain};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+pub(super) const PLAN: &str = "plan.qvol";
+const ROSTER: &str = "roster.json";
+const CONFIRMATIONS: &str = "confirm";
+
+/// The folder of a recovery. None of its files has a secret in the clear.
+#[derive(Clone, Debug)]
+pub struct Folder(PathBuf);
+
+impl Folder {
+    /// Names a folder, which need not exist yet.
+    pub fn new(dir: impl Into<PathBuf>) -> Self {
+        Self(dir.into())
+    }
+
+    /// Returns the folder's path.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Returns the path of the roster chain that new nodes, new coordinators and clients need.
+    #[must_use]
+    pub fn roster_file(&self) -> PathBuf {
+        self.0.join(ROSTER)
+    }
+
+    /// Refuses a folder that has a plan.
+    ///
+    /// # Errors
+    /// [`RecoveryError::Exists`].
+    pub fn check_unused(&self) -> Result<(), RecoveryError> {
+        let path = self.0.join(PLAN);
+        if path.exists() { Err(RecoveryError::Exists(path)) } else { Ok(()) }
+    }
+
+    /// Reads the plan and its signatures. `known` is the reader's roster chain, which may have grown
+    /// since the recovery.
+    ///
+    /// # Errors
+    /// [`RecoveryError::Plan`], also for too few signatures; [`RecoveryError::DamagedPlan`].
+    pub fn recovery(&self, known: &Cluster) -> Result<Recovery, RecoveryError> {
+        let file = self.plan_file()?;
+        let chains = file.chains();
+        let before = chains.iter().find(|chain| chain.fingerprint() == known.fingerprint());
+        let then = before.and_then(|before| known.chain().get(..=before.chain().len()));
+        let then = then.and_then(|chain| Cluster::from_genesis(chain).ok());
+        let plan = Plan::read(then.as_ref().unwrap_or(known), &file)?;
+        Ok(plan.into_recovery(&self.signatures())?)
+    }
+
+    /// Reads the plan's file alone, so that no other file can change what signers see.
+    pub(super) fn plan_file(&self) -> Result<Remains, RecoveryError> {
+        let (path, mut file) = (self.0.join(PLAN), Remains::default());
+        let damaged = read_volumes(&path, &mut file).map_err(|e| RecoveryError::io(&path, e))?;
+        match damaged.into_iter().next() {
+            Some(DamagedFile { path, reason }) => Err(RecoveryError::DamagedPlan { path, reason }),
+            None => Ok(file),
+        }
+    }
+
+    pub(super) fn signatures(&self) -> Remains {
+        self.read(|name| name.contains(".signed.")).0
+    }
+
+    /// Reads every volume but the plan, whose sources may include the dealings of earlier recoveries.
+    pub(super) fn dealings(&self) -> (Remains, Vec<DamagedFile>) {
+        self.read(|name| !name.starts_with(PLAN))
+    }
+
+    /// Returns the roster and the recovery order if a quorum has signed them, however long ago.
+    pub(super) fn signed_part(&self) -> Option<Consent> {
+        let mut files = self.signatures();
+        // Damage to the plan's sources does not undo the signatures.
+        read_volumes(&self.0.join(PLAN), &mut files).ok()?;
+        let written_at = files.all::<Choices>().next()?.now;
+        Consent::read(&files, written_at).ok()
+    }
+
+    /// Reads each operator's confirmation, as far as it is intact.
+    pub(super) fn confirmations(&self) -> Vec<Remains> {
+        let files = tree::files(&self.0.join(CONFIRMATIONS)).0;
+        let read = |file: PathBuf| {
+            let mut frames = Remains::default();
+            read_volumes(&file, &mut frames).ok().map(|_| frames)
+        };
+        files.into_iter().filter_map(read).collect()
+    }
+
+    pub(super) fn write_plan(&self, file: &Remains) -> Result<(), RecoveryError> {
+        self.check_unused()?;
+        fs::create_dir_all(&self.0).map_err(|error| RecoveryError::io(&self.0, error))?;
+        let path = self.0.join(PLAN);
+        durable::write_new(&path, &file.to_volume(), 0o644)
+            .map_err(|error| RecoveryError::io(path, error.into()))
+    }
+
+    pub(super) fn write_signatures(
+        &self,
+        operator: &PartyName,
+        volume: &[u8],
+    ) -> Result<(), RecoveryError> {
+        Ok(file::replace(&self.0.join(format!("{operator}.signed.qvol")), volume, 0o644)?)
+    }
+
+    pub(super) fn write_roster(&self, cluster: &Cluster) -> Result<(), RecoveryError> {
+        let text = RosterChain(cluster.chain().to_vec()).to_text();
+        Ok(file::replace(&self.roster_file(), text.as_bytes(), 0o644)?)
+    }
+
+    pub(super) fn write_confirmation(
+        &self,
+        operator: &PartyName,
+        volume: &[u8],
+    ) -> Result<(), RecoveryError> {
+        let dir = self.0.join(CONFIRMATIONS);
+        fs::create_dir_all(&dir).map_err(|error| RecoveryError::io(&dir, error))?;
+        Ok(file::replace(&dir.join(format!("{operator}.qvol")), volume, 0o644)?)
+    }
+
+    fn read(&self, is_wanted: impl Fn(&str) -> bool) -> (Remains, Vec<DamagedFile>) {
+        let (files, mut unreadable) = tree::files(&self.0);
+        let (mut frames, mut damaged) = (Remains::default(), Vec::new());
+        for file in files {
+            let name = file.file_name().unwrap_or_default().to_string_lossy();
+            if is_wanted(&name) && is_volume(&file) {
+                match read_volumes(&file, &mut frames) {
+                    Ok(found) => damaged.extend(found),
+                    Err(error) => unreadable.push((file, error)),
+                }
+            }
+        }
+        for (path, error) in unreadable {
+            damaged.push(DamagedFile { path, reason: error.to_string() });
+        }
+        (frames, damaged)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plan_is_never_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = Folder::new(dir.path().join("recovery"));
+        folder.write_plan(&Remains::default()).unwrap();
+        assert!(matches!(folder.write_plan(&Remains::default()), Err(RecoveryError::Exists(_))));
+    }
+
+    #[test]
+    fn truncated_plan_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let whole = Remains::default().to_volume();
+        fs::write(dir.path().join(PLAN), &whole[..whole.len() - 1]).unwrap();
+        let read = Folder::new(dir.path()).plan_file();
+        assert!(matches!(read, Err(RecoveryError::DamagedPlan { .. })));
+    }
+}

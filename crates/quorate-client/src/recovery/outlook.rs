@@ -1,0 +1,142 @@
+//! What a recovery would save and lose, for the people who decide about it.
+
+use quorate_crypto::PublicKey;
+use quorate_recovery::{Choices, Disk, Doubts, Fate, Generation, Survey, Version, VersionId};
+use quorate_types::{Cluster, Hash, KeyName, Millis, NodeIndex};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What is at stake in a recovery. Shares on disks count by their nodes' word.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outlook {
+    /// The roster chain before the recovery.
+    pub cluster: Cluster,
+    /// The versions that come back.
+    pub saved: Vec<VersionShares>,
+    /// The versions with too few shares.
+    pub lost: Vec<VersionShares>,
+    /// The keys that stay out, because their deletion was due at these times.
+    pub deleted: BTreeMap<KeyName, Millis>,
+    /// The keys that come back without the deletion that was ordered for these times.
+    pub undeleted: BTreeMap<KeyName, Millis>,
+    /// The keys that orders name, and of which no source has a version.
+    pub only_ordered: BTreeSet<KeyName>,
+    /// What was left out, or could not be judged.
+    pub doubts: Doubts,
+    /// The time of the newest known order. Later withdrawals are unknown.
+    pub state_at: Millis,
+    /// The old disks. Entries that their nodes logged later are lost.
+    pub disks: Vec<Disk>,
+    /// The generations whose custodians are needed, because the disks are too few.
+    pub custodians: Vec<Generation>,
+}
+
+/// The shares of a key version, in the epoch that has the most.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VersionShares {
+    /// The key and the version.
+    pub id: VersionId,
+    /// The number of the epoch.
+    pub epoch: u64,
+    /// The number of shares that it needs.
+    pub threshold: usize,
+    /// The number of shares on disks or with custodians.
+    pub found: usize,
+    /// The members whose disks have theirs.
+    pub on_disks: Vec<NodeIndex>,
+}
+
+impl Outlook {
+    pub(super) fn new(
+        survey: &Survey,
+        fates: &BTreeMap<VersionId, Fate>,
+        choices: &Choices,
+    ) -> Self {
+        let mut outlook = Self {
+            cluster: survey.cluster().clone(),
+            saved: Vec::new(),
+            lost: Vec::new(),
+            deleted: BTreeMap::new(),
+            undeleted: BTreeMap::new(),
+            only_ordered: BTreeSet::new(),
+            doubts: survey.doubts().clone(),
+            state_at: survey.state_at(),
+            disks: survey.disks().iter().copied().collect(),
+            custodians: needed_generations(survey, fates),
+        };
+        for (id, fate) in fates {
+            let shares = || VersionShares::new(id, &survey.versions()[id]);
+            match fate {
+                Fate::Saved => outlook.saved.push(shares()),
+                Fate::Deleted(at) => drop(outlook.deleted.insert(id.0.clone(), *at)),
+                _ => outlook.lost.push(shares()),
+            }
+        }
+        let saved: BTreeSet<&KeyName> = outlook.saved.iter().map(|shares| &shares.id.0).collect();
+        let deletion = |key: &KeyName| Some((key.clone(), survey.state(key).deletion?));
+        outlook.undeleted = saved.into_iter().filter_map(deletion).collect();
+
+        let born: BTreeSet<&KeyName> = fates.keys().map(|(key, _)| key).collect();
+        let ordered = survey.orders().filter_map(|order| order.order().action.key());
+        for key in ordered.filter(|key| !born.contains(key)).collect::<BTreeSet<_>>() {
+            match deletion(key).filter(|(_, at)| *at <= choices.now) {
+                Some(deleted) => outlook.deleted.extend([deleted]),
+                None => outlook.only_ordered.extend([key.clone()]),
+            }
+        }
+        outlook
+    }
+}
+
+impl VersionShares {
+    fn new(id: &VersionId, version: &Version) -> Self {
+        let source = version.best_source();
+        let public = source.map_or(version.newest().public(), |source| &source.public);
+        Self {
+            id: id.clone(),
+            epoch: public.epoch.number,
+            threshold: public.committee.threshold().as_usize(),
+            found: source.map_or(0, |source| source.shares()),
+            on_disks: source.iter().flat_map(|source| &source.held).copied().collect(),
+        }
+    }
+
+    /// Returns whether the disks alone are too few.
+    #[must_use]
+    pub fn needs_custodians(&self) -> bool {
+        self.on_disks.len() < self.threshold
+    }
+}
+
+/// Returns the generations that have a saved version whose disks are too few, oldest first.
+pub(super) fn needed_generations(
+    survey: &Survey,
+    fates: &BTreeMap<VersionId, Fate>,
+) -> Vec<Generation> {
+    let saved = fates.iter().filter(|(_, fate)| **fate == Fate::Saved);
+    let sources = saved.filter_map(|(id, _)| survey.versions().get(id)?.best_source());
+    let short = sources.filter(|source| source.needs_custodians());
+    let needed: BTreeSet<&Hash> = short.flat_map(|source| source.backed.keys()).collect();
+    let mut accounts = survey.papers().generations();
+    accounts.retain(|account| needed.contains(&account.generation.hash()));
+    // An ended generation counts only for adopted keys, and then it may be the only one.
+    if accounts.iter().any(|account| !account.has_ended()) {
+        accounts.retain(|account| !account.has_ended());
+    }
+    accounts.into_iter().map(|account| account.generation.clone()).collect()
+}
+
+/// Names a disk or a custodian by the key with which it deals.
+pub(super) fn dealer_name(survey: &Survey, dealer: &PublicKey) -> String {
+    let key = dealer.to_string();
+    if let Some(node) = survey.cluster().entry_of(dealer) {
+        return format!("{} ({key:.8})", node.name);
+    }
+    let generations = survey.papers().generations();
+    let mut cards = generations.iter().flat_map(|account| account.generation.custodians());
+    match cards.find(|card| card.author() == dealer) {
+        Some(card) => format!("custodian {} ({key:.8})", card.body().name),
+        None => format!("an unknown dealer ({key:.8})"),
+    }
+}

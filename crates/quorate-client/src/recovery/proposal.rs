@@ -1,0 +1,164 @@
+//! Writes the plan of a recovery, and collects the operators' signatures.
+
+use super::{Folder, Outlook, RecoveryError, Sources, pledge::Pledge};
+use crate::{
+    disk::{home::Home, withdrawals::is_withdrawal},
+    timing::now,
+};
+use quorate_crypto::IdentityKey;
+use quorate_recovery::{Choices, Fate, Plan, Remains, identifier, volume::Volume};
+use quorate_types::{Hash, KeyName, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
+use std::collections::BTreeSet;
+
+/// A plan that awaits this operator's signature.
+#[derive(Debug)]
+pub struct Proposal {
+    plan: Plan,
+    /// The plan's file, if it has yet to be written.
+    unwritten: Option<Remains>,
+}
+
+/// What a signer accepts.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SignOptions {
+    /// Sign although key versions do not come back.
+    pub accept_lost_keys: bool,
+    /// At least 12 digits of the hash of a recovery that this operator has signed as the same roster
+    /// version, and that has never had its quorum.
+    pub abandon: Option<String>,
+}
+
+/// The operators who have signed a plan.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Signers {
+    /// Those who have signed.
+    pub signed: Vec<PartyName>,
+    /// The others.
+    pub others: Vec<PartyName>,
+    /// The number of signatures that are still needed.
+    pub lacking: usize,
+}
+
+/// What a signer's own sources know, and a plan does not.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Omissions {
+    /// Orders that withdraw something.
+    pub withdrawals: Vec<VerifiedOrder>,
+    /// Keys with a version that the plan does not mention.
+    pub keys: BTreeSet<KeyName>,
+}
+
+impl Proposal {
+    /// Plans a recovery. Nothing is written before [`Self::sign`].
+    ///
+    /// # Errors
+    /// [`RecoveryError::Plan`].
+    pub fn new(sources: Sources, choices: Choices) -> Result<Self, RecoveryError> {
+        let mut file = sources.remains;
+        let plan = Plan::write(&sources.known, &mut file, choices)?;
+        Ok(Self { plan, unwritten: Some(file) })
+    }
+
+    /// Reads another operator's plan, and computes it again from its sources.
+    ///
+    /// # Errors
+    /// [`RecoveryError::Plan`], [`RecoveryError::DamagedPlan`], [`RecoveryError::File`].
+    pub fn read(folder: &Folder, home: &Home) -> Result<Self, RecoveryError> {
+        Ok(Self { plan: Plan::read(home.cluster(), &folder.plan_file()?)?, unwritten: None })
+    }
+
+    /// Returns the plan.
+    #[must_use]
+    pub fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    /// Returns the hash that names the recovery.
+    #[must_use]
+    pub fn hash(&self) -> Hash {
+        identifier(self.plan.decree())
+    }
+
+    /// Returns what the plan saves and loses.
+    #[must_use]
+    pub fn outlook(&self) -> Outlook {
+        Outlook::new(self.plan.survey(), self.plan.fates(), self.plan.choices())
+    }
+
+    /// Returns the withdrawals and keys in `own` that the plan lacks.
+    #[must_use]
+    pub fn omissions(&self, own: &Sources) -> Omissions {
+        let survey = self.plan.survey();
+        let known: BTreeSet<Hash> = survey.orders().map(VerifiedOrder::hash).collect();
+        let orders = own.remains.all::<SignedOrder>();
+        let orders =
+            orders.filter_map(|order| VerifiedOrder::verify(survey.cluster(), &order).ok());
+        let withdrawals = orders.filter(|o| is_withdrawal(o.order()) && !known.contains(&o.hash()));
+        let is_omitted = |record: &KeyRecord| {
+            let public = &record.certificate.public;
+            !survey.versions().contains_key(&(public.key.clone(), public.version))
+                && record.verify(survey.cluster()).is_ok()
+        };
+        let keys = own.remains.all().filter(is_omitted).map(|record| record.certificate.public.key);
+        Omissions { withdrawals: withdrawals.collect(), keys: keys.collect() }
+    }
+
+    /// Makes the checks of [`Self::sign`] that need no key.
+    ///
+    /// # Errors
+    /// [`RecoveryError::LosesKeys`], [`RecoveryError::Pledged`], [`RecoveryError::Untimely`].
+    pub fn check(&self, home: &Home, options: &SignOptions) -> Result<(), RecoveryError> {
+        let fresh = self.plan.decree().check_fresh(now());
+        fresh.map_err(|error| RecoveryError::Untimely(error.to_string()))?;
+        self.pledge(home).check(self.hash(), options.abandon.as_deref())?;
+        match self.plan.fates().values().filter(|fate| **fate == Fate::Lost).count() {
+            lost if lost > 0 && !options.accept_lost_keys => Err(RecoveryError::LosesKeys(lost)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes a new plan to the folder, and adds the signatures of the home's operator. With the last
+    /// one it also writes [`Folder::roster_file`].
+    ///
+    /// # Errors
+    /// As [`Self::check`]; [`RecoveryError::NotOperator`], [`RecoveryError::Exists`].
+    pub fn sign(
+        self,
+        folder: &Folder,
+        home: &Home,
+        identity: &IdentityKey,
+        options: &SignOptions,
+    ) -> Result<Signers, RecoveryError> {
+        let roster = self.plan.survey().cluster().roster().clone();
+        let own = roster.operators.iter().find(|operator| operator.key == identity.public());
+        let own = own.ok_or(RecoveryError::NotOperator)?;
+        self.check(home, options)?;
+        self.unwritten.iter().try_for_each(|file| folder.write_plan(file))?;
+        // The note comes first: a crash must leave no signature that the home has forgotten.
+        let (pledge, hash) = (self.pledge(home), self.hash());
+        pledge.write(hash, folder, false)?;
+        let mut volume = Volume::default();
+        volume.push(&self.plan.sign(identity));
+        folder.write_signatures(&own.name, &volume.finish())?;
+
+        let signatures = folder.signatures();
+        let keys = self.plan.signers(&signatures);
+        let lacking = usize::from(roster.quorum).saturating_sub(keys.len());
+        if lacking == 0 {
+            pledge.write(hash, folder, true)?;
+            folder.write_roster(self.plan.into_recovery(&signatures)?.cluster())?;
+        }
+        let names = |has_signed: bool| {
+            let operators = roster.operators.iter().filter(|o| keys.contains(&o.key) == has_signed);
+            operators.map(|operator| operator.name.clone()).collect()
+        };
+        Ok(Signers { signed: names(true), others: names(false), lacking })
+    }
+
+    fn pledge(&self, home: &Home) -> Pledge {
+        Pledge::new(home.written_dir(), self.plan.roster().version)
+    }
+}
