@@ -14,6 +14,7 @@ mod legal;
 pub(crate) mod order;
 pub(crate) mod party;
 mod pipeline;
+pub(crate) mod recovery;
 pub(crate) mod running;
 mod schedules;
 pub(crate) mod share;

@@ -276,8 +276,8 @@ fn few_shares(epoch: u64, holders: &[NodeIndex], needed: usize, silent: &[NodeIn
     match silent {
         [] => format!(
             "{shortage}: KEY LOST, since every other node has answered that it holds none. No share \
-             can be made from fewer; only a lost node's disk helps, with its identity and the key \
-             that seals both"
+             can be made from fewer; old disks, snapshots or custodians may have more: quorate \
+             recovery plan"
         ),
         silent => format!(
             "{shortage}; none came from nodes {}. Try again when they are back; if their disks are gone, \

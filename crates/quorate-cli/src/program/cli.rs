@@ -15,6 +15,7 @@ use crate::{
         key::Key,
         order::Order,
         party::{Client, Operator, group::Group},
+        recovery::Recovery,
         running::{Running, boxed},
         share::Share,
         sign::{
@@ -86,6 +87,9 @@ pub(crate) enum Command {
     /// Review, sign and submit orders: operators' signed instructions to the nodes
     #[command(subcommand)]
     Order(Order),
+    /// Bring keys back from old disks, snapshots or custodians
+    #[command(subcommand)]
+    Recovery(Recovery),
     /// Encrypt stdin or a file; only a wrap key needs nodes for this
     Encrypt(Encrypt),
     /// Decrypt stdin or a file; needs a quorum of nodes
@@ -150,6 +154,7 @@ impl Command {
             Self::Key(command) => command.start(cx),
             Self::Share(command) => command.start(cx),
             Self::Order(command) => command.start(cx),
+            Self::Recovery(command) => command.start(cx),
             Self::Encrypt(args) => boxed(commands::data::crypt::encrypt(cx, args)),
             Self::Decrypt(args) => boxed(commands::data::crypt::decrypt(cx, args)),
             Self::Reencrypt(args) => boxed(commands::data::crypt::reencrypt(cx, args)),

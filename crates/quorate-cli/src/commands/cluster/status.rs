@@ -123,7 +123,11 @@ fn summary(nodes: &[NodeStatus], keys: &[ListedKey], threshold: Option<u16>) -> 
         (None, None) => return None,
     };
     let spare = match spare {
-        ..0 => format!("OUT OF REACH until {}", count(-spare, "more serves", "more serve")),
+        ..0 => format!(
+            "OUT OF REACH until {} (if nodes are lost or in quarantine for good, replace none: \
+             quorate recovery plan)",
+            count(-spare, "more serves", "more serve")
+        ),
         0 => "no further node may be lost".into(),
         more => format!("{more} more may be lost"),
     };

@@ -146,6 +146,7 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
             // Sign the bytes that were shown. The file may have changed during the question.
             entry.signed.0.sign(operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
             ordering::write(&entry.file, &entry.signed)?;
+            operator.keep_withdrawal(&entry.signed);
             newly += 1;
         }
     }

@@ -241,6 +241,7 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
     // The signature covers the bytes that were shown, even if the file has changed since.
     signed.0.sign(operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
     write(&args.file, &signed)?;
+    operator.keep_withdrawal(&signed);
     Ok(SignReport { signatures: signers(&signed, cluster).len(), needed: cluster.roster().quorum })
 }
 

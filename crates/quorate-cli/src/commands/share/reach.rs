@@ -65,14 +65,15 @@ impl Reach {
             _ if spare >= 0 => format!("{spare} more may be lost"),
             _ if self.is_lost() => format!(
                 "KEY LOST: {} shares of this epoch are needed, and {} left: every other member has \
-                 been replaced, has left, or says that it holds none. No share can be made from \
-                 fewer; only a lost node's disk helps, with its identity and the key that seals both",
+                 been replaced, has left, or says that it holds none. These nodes cannot \
+                 bring it back, but old disks, snapshots or custodians may. {KEEP}",
                 self.threshold,
                 count(self.holders.possible(), "is", "are")
             ),
             (Some(advice), _) => format!("OUT OF REACH from this home: {advice}"),
             _ if self.holders.may_return() => {
-                format!("OUT OF REACH until {} back", count(-spare, "more is", "more are"))
+                let more = count(-spare, "more is", "more are");
+                format!("OUT OF REACH until {more} back; if none returns: quorate recovery plan")
             }
             (None, Some(other)) if self.holders.is_lost() => format!(
                 "OUT OF REACH: too few shares of this epoch are left, but enough of epoch {} may \
@@ -110,4 +111,5 @@ fn holders(
     Holders::new(public.committee.threshold().as_usize(), members, obstacles)
 }
 
-const KEEP: &str = "Keep every disk and its copies, and replace no node";
+const KEEP: &str =
+    "Keep every disk and its copies, replace no node, and run `quorate recovery plan`";

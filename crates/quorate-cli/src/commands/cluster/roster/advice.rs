@@ -82,7 +82,8 @@ fn lost_keys(keys: &[KeyAtRisk], reasons: &[String]) -> String {
         "this would lose {} for good ({}): fewer nodes that prove a share and serve would be left \
          than its threshold, and removed nodes cannot help{reasons}. Check that you named the right \
          node, start those that are down, or move the keys first (`quorate cluster plan`, `quorate \
-         cluster apply`, `quorate share drain`). {OVERRIDE}",
+         cluster apply`, `quorate share drain`). If too few nodes can serve again, `quorate recovery \
+         plan` saves keys from old disks or custodians. {OVERRIDE}",
         count(keys.len(), "key", "keys"),
         names.join(", ")
     )

@@ -1,0 +1,54 @@
+//! The subcommands of `quorate recovery`. Each report ends with the next command and who runs it.
+
+mod advice;
+mod confirm;
+mod outlook;
+mod plan;
+mod run;
+mod sign;
+
+use super::{
+    pipeline::progress_line,
+    running::{Running, boxed},
+};
+use crate::context::Context;
+use clap::Subcommand;
+use quorate_client::{admin::BatchProgress, recovery::Step};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Recovery {
+    /// Say what old disks and custodians can bring back; with --out, write and sign the plan
+    Plan(Box<plan::RecoveryPlan>),
+    /// Review another operator's plan, and sign it
+    Sign(sign::RecoverySign),
+    /// Move the dealt keys to the new nodes, where they arrive disabled; can be repeated
+    Run(run::RecoveryRun),
+    /// Review who could use the recovered keys, and enable them; each operator runs it
+    Confirm(confirm::RecoveryConfirm),
+}
+
+impl Recovery {
+    pub(crate) fn start<'a>(&'a self, cx: &'a Context) -> Running<'a> {
+        match self {
+            Self::Plan(args) => boxed(plan::run(cx, args)),
+            Self::Sign(args) => boxed(std::future::ready(sign::run(cx, args))),
+            Self::Run(args) => boxed(run::run(cx, args)),
+            Self::Confirm(args) => boxed(confirm::run(cx, args)),
+        }
+    }
+}
+
+/// Returns a receiver of progress that keeps a line about the current step on the terminal.
+fn step_line() -> impl FnMut(Step, BatchProgress) + Send {
+    let mut current = None;
+    move |step, progress| {
+        current.take_if(|(shown, _)| *shown != step);
+        let unit = match step {
+            Step::Nodes => "nodes",
+            Step::Orders => "orders",
+            Step::Versions => "versions",
+            _ => "keys",
+        };
+        (current.get_or_insert_with(|| (step, progress_line(unit))).1)(progress);
+    }
+}

@@ -1,0 +1,215 @@
+//! `quorate recovery confirm`: shows who could use the recovered keys, and enables them.
+
+use super::{
+    outlook::{damage_line, listed, order_title, short, some, strings, title, versions_json, word},
+    run::{indices, receiving_line},
+    step_line,
+};
+use crate::{
+    context::Context,
+    failure::{Failure, code},
+    io::{
+        output::{Render, count, tell},
+        prompt::confirmed,
+    },
+    render::{access, time},
+    time::now,
+};
+use clap::Args;
+use quorate_client::recovery::{ConfirmOptions, Confirmed, Folder, KeptDisabled, Review, Sources};
+use quorate_types::{Grantee, KeyGrant, KeyName, Roster};
+use serde_json::{Value, json};
+use std::{collections::BTreeMap, path::PathBuf};
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct RecoveryConfirm {
+    /// The recovery's folder, with the confirmations of earlier operators
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+    /// A home, order file, offer or backup that may have later withdrawals (repeat)
+    #[arg(long, value_name = "SOURCE")]
+    from: Vec<PathBuf>,
+    /// Leave this key disabled (repeat)
+    #[arg(long, value_name = "KEY")]
+    except: Vec<KeyName>,
+    /// Stop waiting for dealers: versions that are not back then need a new recovery
+    #[arg(long)]
+    finish: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmReport, Failure> {
+    let (mut home, folder) = (cx.home()?, Folder::new(&args.dir));
+    let recovery = folder.recovery(home.cluster())?;
+    let is_held =
+        |key: &KeyName| recovery.holds().iter().any(|hold| hold.order().action.key() == Some(key));
+    // A mistyped name would enable the very key that it was to hold back.
+    if let Some(key) = args.except.iter().find(|key| !is_held(key)) {
+        return Err(Failure::usage(format!("--except: the recovery has no key {key}")));
+    }
+    let mut sources = Sources::from_home(&home);
+    args.from.iter().try_for_each(|path| sources.add(path))?;
+    damage_line(sources.damaged()).into_iter().for_each(tell);
+    // If the old coordinators are gone, only the folder can tell this home about the new ones.
+    if home.cluster().roster().version < recovery.cluster().roster().version {
+        home.update_roster(recovery.cluster().clone()).map_err(quorate_client::Error::from)?;
+    }
+    let operator = cx.operator()?;
+    let mut options = ConfirmOptions::default();
+    (options.except, options.finish) = (args.except.clone(), args.finish);
+    let review = Review::new(&operator, &folder, &recovery, sources, &options, step_line()).await?;
+    // Printed even with `--yes`, so that a script's log records what it signed.
+    tell(review_lines(&review).join("\n"));
+    let question =
+        format!("Enable {} with this access? [y/N] ", count(review.keys.len(), "key", "keys"));
+    if !args.yes && !review.keys.is_empty() && !confirmed(&question)? {
+        return Err(Failure::new("nothing is signed"));
+    }
+    let result = review.confirm(&operator, &folder, &recovery, step_line()).await?;
+    let direct = if cx.direct { " --direct" } else { "" };
+    let except: String = args.except.iter().map(|key| format!(" --except {key}")).collect();
+    let again = format!("  quorate{direct} recovery confirm {}{except}", word(&args.dir));
+    Ok(ConfirmReport { review, result, roster: operator.cluster().roster().clone(), again })
+}
+
+fn review_lines(review: &Review) -> Vec<String> {
+    let list = &review.access;
+    let mut lines = Vec::from_iter(listed("to be enabled", &review.keys));
+    // No grantee is left out, however many there are: this list is what the operator confirms.
+    for grants in list.clients.values() {
+        lines.extend(grants.first().map(|(_, grant)| format!("{} could use", grantee(grant))));
+        lines.extend(grant_lines(grants));
+    }
+    for (group, grants) in &list.groups {
+        lines.push(format!("group {} could use", group.name));
+        lines.extend(grant_lines(grants).chain(access::group_lines(group)));
+    }
+    let inert = |(key, grant): &(KeyName, KeyGrant)| format!("{} on {key}", grantee(grant));
+    lines.extend(listed("revoked, without access", list.revoked.iter().map(inert)));
+    lines.extend(listed("expired, without access", list.expired.iter().map(inert)));
+    lines.extend(listed("withdrawals found since the plan", review.late.iter().map(order_title)));
+    let untaken = review.untaken.iter().map(order_title);
+    lines.extend(listed("withdrawals that the nodes DO NOT TAKE; order them again", untaken));
+    lines.extend(kept_lines(review));
+    lines.push(format!(
+        "withdrawals are known up to {}. Repeat any later one BEFORE you confirm: quorate client \
+         revoke, quorate key ungrant, quorate group remove",
+        time(review.known_until)
+    ));
+    lines
+}
+
+/// Lists the keys of one grantee, with a line for each set of conditions.
+fn grant_lines(grants: &[(KeyName, KeyGrant)]) -> impl Iterator<Item = String> {
+    let mut by_terms: BTreeMap<String, Vec<&KeyName>> = BTreeMap::new();
+    for (key, grant) in grants {
+        // Keys that were created together have grants that end seconds apart.
+        let until = grant.until.map(|until| format!("until {:.10}", time(until)));
+        let terms = access::terms(&KeyGrant { until: None, ..grant.clone() }, now());
+        let terms = until.map_or(terms.clone(), |until| terms.replace("without end", &until));
+        by_terms.entry(terms).or_default().push(key);
+    }
+    by_terms.into_iter().map(|(terms, keys)| format!("  {}: {terms}", some(keys)))
+}
+
+fn grantee(grant: &KeyGrant) -> String {
+    match &grant.to {
+        Grantee::Client { client, name } => format!("client {name} ({})", short(client)),
+        Grantee::Group(name) => format!("group {name}"),
+    }
+}
+
+fn kept_lines(review: &Review) -> impl Iterator<Item = String> {
+    let mut by_reason: BTreeMap<KeptDisabled, Vec<&KeyName>> = BTreeMap::new();
+    review.kept.iter().for_each(|(key, why)| by_reason.entry(*why).or_default().push(key));
+    by_reason
+        .into_iter()
+        .map(|(why, keys)| format!("still disabled, {}: {}", reason(why), some(keys)))
+}
+
+fn reason(why: KeptDisabled) -> &'static str {
+    match why {
+        KeptDisabled::AsBefore => "as before the recovery",
+        KeptDisabled::Deletion => "since their deletion was ordered",
+        KeptDisabled::Excepted => "by --except",
+        KeptDisabled::Withdrawal => "for a withdrawal that the nodes lack",
+        KeptDisabled::Changed => "by an order since the recovery",
+        _ => "not back yet",
+    }
+}
+
+pub(super) struct ConfirmReport {
+    review: Review,
+    result: Confirmed,
+    roster: Roster,
+    again: String,
+}
+
+impl Render for ConfirmReport {
+    fn text(&self) -> String {
+        let (review, result) = (&self.review, &self.result);
+        let newly = result.proven.iter().filter(|key| !review.kept.contains_key(*key)).count();
+        let mut lines =
+            vec![format!("{} enabled", count(newly + review.enabled, "key is", "keys are"))];
+        lines.extend(kept_lines(review));
+        lines.extend(listed("not back", review.awaited.iter().map(title)));
+        let unproven = result.unproven.iter().map(|(key, reason)| format!("{key} ({reason})"));
+        lines.extend(listed("NOT PROVEN", unproven));
+        lines.push(receiving_line(&self.roster, result.receiving.as_ref()));
+        if !result.unsigned.is_empty() {
+            let widened = "access has widened since these operators signed, so they start again";
+            lines.extend(listed(widened, &result.outdated));
+            lines.extend(listed("signed, and waiting for further operators", &result.unsigned));
+            lines.push(format!("Next, one of {}, with this folder:", some(&result.others)));
+            lines.push(self.again.clone());
+        } else if !result.unproven.is_empty() {
+            lines.extend(["Next, an operator, when the nodes answer:".into(), self.again.clone()]);
+        } else {
+            let enable = "a key that is still disabled needs `quorate key enable KEY`";
+            lines.extend((!review.kept.is_empty()).then(|| enable.into()));
+            lines.push(AFTERWARDS.into());
+        }
+        lines.join("\n")
+    }
+
+    fn json(&self) -> Value {
+        let (review, result) = (&self.review, &self.result);
+        let grants = |grants: &[(KeyName, KeyGrant)]| -> Value {
+            let grant = |(key, grant): &(KeyName, KeyGrant)| json!({ "key": key.as_str(), "to": grantee(grant), "terms": access::terms(grant, now()) });
+            grants.iter().map(grant).collect()
+        };
+        json!({
+            "clients": review.access.clients.iter().map(|(client, own)| json!({
+                "client": client.to_string(), "grants": grants(own),
+            })).collect::<Vec<_>>(),
+            "groups": review.access.groups.iter().map(|(group, own)| json!({
+                "group": access::group_json(group), "grants": grants(own),
+            })).collect::<Vec<_>>(),
+            "revoked": grants(&review.access.revoked), "expired": grants(&review.access.expired),
+            "known_until": review.known_until.0,
+            "late_withdrawals": strings(review.late.iter().map(|order| order.hash())),
+            "untaken_withdrawals": strings(review.untaken.iter().map(|order| order.hash())),
+            "disabled": review.kept.iter().map(|(key, why)| json!({
+                "key": key.as_str(), "reason": reason(*why),
+            })).collect::<Vec<_>>(),
+            "awaiting": versions_json(&review.awaited), "enabled_before": review.enabled,
+            "proven": strings(&result.proven), "unsigned": strings(&result.unsigned),
+            "unproven": strings(result.unproven.keys()), "outdated": strings(&result.outdated),
+            "receiving": result.receiving.as_ref().map(indices),
+        })
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        let text = "too few nodes acknowledge the confirmation";
+        (!self.result.unproven.is_empty()).then(|| Failure::with_code(code::NO_QUORUM, text))
+    }
+}
+
+const AFTERWARDS: &str = "Next, the operators:\n  \
+    quorate share refresh --all\n  \
+    quorate share schedule, quorate key schedule-rotation: order the schedules again\n  \
+    quorate backup start: with new seeds, after which the custodians destroy the old ones\n\
+    Then each administrator erases the old disks and snapshots, once their evidence is saved: \
+    they still hold shares.";

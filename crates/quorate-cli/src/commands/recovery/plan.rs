@@ -1,0 +1,233 @@
+//! `quorate recovery plan`: the guide, and the plan with its author's signature.
+
+use super::{
+    outlook::{self, damage_json, damage_line, listed, title, versions_json, word},
+    sign::{Consent, SignReport},
+};
+use crate::{
+    context::{self, Context},
+    failure::Failure,
+    io::{
+        output::{Progress, Render, count, joined},
+        text_file,
+    },
+    time::now,
+};
+use clap::Args;
+use quorate_client::{
+    Error,
+    recovery::{Choices, DamagedFile, Folder, Outlook, Proposal, Sources, Survivors},
+};
+use quorate_types::{CoordinatorCard, KeyName, NodeIndex, armor::Title};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, path::PathBuf};
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct RecoveryPlan {
+    /// Nodes' offers, backup folders, earlier recoveries, order files and homes
+    #[arg(value_name = "SOURCE")]
+    sources: Vec<PathBuf>,
+    /// Write the plan to this folder, and sign it
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// The card of a coordinator of the new roster (repeat; default: new cards among the sources,
+    /// else the present coordinators)
+    #[arg(long, value_name = "CARD")]
+    coordinator_file: Vec<PathBuf>,
+    /// Give this node no successor (repeat)
+    #[arg(long, value_name = "NODE")]
+    without: Vec<u16>,
+    /// Save this key although former operators, nodes or custodians vouch for it (repeat)
+    #[arg(long, value_name = "KEY")]
+    adopt: Vec<KeyName>,
+    /// Save this key although its deletion was due (repeat)
+    #[arg(long, value_name = "KEY")]
+    revive: Vec<KeyName>,
+    /// Allow one provider or jurisdiction to hold enough shares to use a key
+    #[arg(long)]
+    danger_concentrated: bool,
+    /// Accept that losing one jurisdiction may make a key unavailable
+    #[arg(long)]
+    acknowledge_fragile: bool,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport, Failure> {
+    let folder = args.out.as_ref().map(Folder::new);
+    folder.iter().try_for_each(Folder::check_unused)?;
+    let home = cx.home()?;
+    let identity = context::identity(&home)?;
+    let mut sources = Sources::from_home(&home);
+    args.sources.iter().try_for_each(|path| sources.add(path))?;
+    let mut endpoints = home.coordinators().map_err(Error::from)?;
+    endpoints.extend(cx.coordinator_endpoint(&home)?);
+    let mut line = Progress::new();
+    line.show("asking the nodes and coordinators that still answer");
+    let survivors = sources.ask_cluster(&identity, &endpoints).await;
+    line.show("verifying the sources");
+    let choices = choices(args, &sources)?;
+    let damaged = sources.damaged().to_vec();
+    let stage = match folder {
+        Some(folder) => {
+            let proposal = Proposal::new(sources, choices)?;
+            let report = SignReport::new(&proposal, folder);
+            Stage::Planned(report.sign(proposal, &home, &identity, &args.consent))
+        }
+        None => Stage::Guide(Guide {
+            outlook: sources.outlook(&choices),
+            offered: sources.offered(),
+            sources: args.sources.clone(),
+            without: choices.without,
+        }),
+    };
+    Ok(PlanReport { survivors, damaged, stage })
+}
+
+fn choices(args: &RecoveryPlan, sources: &Sources) -> Result<Choices, Failure> {
+    let mut choices = Choices::new(now(), rand::random());
+    choices.adopted.clone_from(&args.adopt);
+    choices.revived.clone_from(&args.revive);
+    choices.danger_concentrated = args.danger_concentrated;
+    choices.acknowledge_fragile = args.acknowledge_fragile;
+    for node in &args.without {
+        let index = NodeIndex::new(*node).ok_or_else(|| Failure::usage("no node has index 0"))?;
+        choices.without.push(index);
+    }
+    for path in &args.coordinator_file {
+        let card: CoordinatorCard = text_file::read_armored(Title::COORDINATOR, path)?;
+        choices.coordinators.push(card.entry);
+    }
+    if choices.coordinators.is_empty() {
+        choices.coordinators = sources.new_coordinators();
+    }
+    Ok(choices)
+}
+
+pub(super) struct PlanReport {
+    survivors: Survivors,
+    damaged: Vec<DamagedFile>,
+    stage: Stage,
+}
+
+#[allow(clippy::large_enum_variant, reason = "a command has one report")]
+enum Stage {
+    Guide(Guide),
+    Planned(SignReport),
+}
+
+struct Guide {
+    outlook: Outlook,
+    offered: BTreeSet<NodeIndex>,
+    without: Vec<NodeIndex>,
+    sources: Vec<PathBuf>,
+}
+
+impl PlanReport {
+    /// Returns whether enough nodes serve every version that any source knows.
+    fn is_in_reach(&self, outlook: &Outlook) -> bool {
+        let Survivors { in_reach, rescuable, short, is_partial, .. } = &self.survivors;
+        let served: BTreeSet<_> = in_reach.iter().collect();
+        !(served.is_empty() || *is_partial)
+            && rescuable.is_empty()
+            && short.is_empty()
+            && outlook.saved.iter().chain(&outlook.lost).all(|shares| served.contains(&shares.id))
+    }
+
+    fn survivor_lines(&self) -> Vec<String> {
+        let Survivors { answering, in_reach, rescuable, short, is_partial, .. } = &self.survivors;
+        let nobody = || "no node or coordinator answers".to_owned();
+        let lines = [
+            Some(listed("answering", answering).unwrap_or_else(nobody)),
+            listed("in reach without a recovery", in_reach.iter().map(title)),
+            listed("can be saved from the disks of answering nodes", rescuable.iter().map(title)),
+            listed("need further disks, snapshots or custodians", short.iter().map(title)),
+            is_partial.then(|| "the time ran out before they had sent everything".into()),
+            damage_line(&self.damaged),
+        ];
+        lines.into_iter().flatten().collect()
+    }
+
+    fn guide_lines(&self, guide: &Guide) -> Vec<String> {
+        let outlook = &guide.outlook;
+        if self.is_in_reach(outlook) && guide.offered.is_empty() {
+            return vec![NOT_NEEDED.into()];
+        }
+        // Without any shares among the sources, every version would be called lost.
+        let mut lines = if outlook.disks.is_empty() && outlook.saved.is_empty() {
+            let known = count(outlook.lost.len(), "key version is", "key versions are");
+            let mut lines =
+                vec![format!("{known} known; offers and backups will show what is saved")];
+            lines.extend(outlook::doubt_lines(&outlook.doubts));
+            lines
+        } else {
+            outlook::lines(outlook)
+        };
+        lines.push("Next. Keep every disk and snapshot, and replace no node:".into());
+        let mut sources: Vec<String> = guide.sources.iter().map(|path| word(path)).collect();
+        let nodes = outlook.cluster.roster().nodes.iter();
+        let lacking = nodes
+            .filter(|n| !guide.offered.contains(&n.index) && !guide.without.contains(&n.index));
+        for name in lacking.map(|node| &node.name) {
+            lines.push(format!(
+                "  {name}# quorate-node recovery prepare --home NEW --from OLD --out {name}.qvol"
+            ));
+            sources.push(format!("{name}.qvol"));
+        }
+        lines.extend((sources.len() > guide.sources.len()).then(|| PREPARE.into()));
+        sources.extend(guide.without.iter().map(|node| format!("--without {node}")));
+        lines.push(format!("  you$ quorate recovery plan {} --out recovery", sources.join(" ")));
+        lines
+    }
+}
+
+impl Render for PlanReport {
+    fn text(&self) -> String {
+        let mut lines = self.survivor_lines();
+        match &self.stage {
+            Stage::Guide(guide) => lines.extend(self.guide_lines(guide)),
+            Stage::Planned(report) => {
+                let note = "every key is in reach: `quorate cluster replace` may do instead";
+                lines.extend(self.is_in_reach(report.outlook()).then(|| note.into()));
+                lines.push(report.text());
+            }
+        }
+        lines.join("\n")
+    }
+
+    fn json(&self) -> Value {
+        let (outlook, stage) = match &self.stage {
+            Stage::Guide(guide) => {
+                let offered: Vec<_> = guide.offered.iter().map(|node| node.get()).collect();
+                (
+                    &guide.outlook,
+                    joined([outlook::json(&guide.outlook), json!({ "offered": offered })]),
+                )
+            }
+            Stage::Planned(report) => (report.outlook(), report.json()),
+        };
+        let own = json!({
+            "needed": !self.is_in_reach(outlook),
+            "answering": self.survivors.answering,
+            "in_reach": versions_json(&self.survivors.in_reach),
+            "rescuable": versions_json(&self.survivors.rescuable),
+            "short": versions_json(&self.survivors.short),
+            "partial": self.survivors.is_partial,
+            "damaged": damage_json(&self.damaged),
+        });
+        joined([stage, own])
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        let Stage::Planned(report) = &self.stage else { return None };
+        report.ends()
+    }
+}
+
+const NOT_NEEDED: &str = "No recovery is needed: enough nodes serve every key.\n\
+    Next, an operator, for a node that serves and lacks shares:\n  \
+    quorate share repair NODE\n\
+    or for a node that is lost, or in quarantine for good:\n  \
+    quorate cluster replace NODE --node-file CARD";
+const PREPARE: &str = "  Stop the node first. Repeat --from for each copy of its home; without any, \
+    give the options of `quorate-node init`.\n  Add the backup folder to the sources, if there is one.";

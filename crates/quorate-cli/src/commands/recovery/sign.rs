@@ -1,0 +1,226 @@
+//! `quorate recovery sign`, and the report of a plan that an operator signs.
+
+use super::outlook::{self, custodians, listed, order_title, short, some, strings, word};
+use crate::{
+    context::{self, Context},
+    failure::Failure,
+    io::{
+        output::{Render, count, joined, table, tell},
+        prompt::confirmed,
+    },
+    render::time,
+};
+use clap::Args;
+use quorate_client::{
+    Home,
+    recovery::{Choices, Folder, Omissions, Outlook, Proposal, SignOptions, Signers, Sources},
+};
+use quorate_crypto::IdentityKey;
+use quorate_types::{Hash, Roster};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, path::PathBuf};
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct RecoverySign {
+    /// The recovery's folder
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+    #[command(flatten)]
+    consent: Consent,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+#[derive(Debug, Default, Args)]
+pub(super) struct Consent {
+    /// Sign even if key versions with too few shares are LEFT OUT
+    #[arg(long)]
+    accept_lost_keys: bool,
+    /// Give up this earlier recovery, which you signed and which never reached its quorum
+    #[arg(long, value_name = "HASH")]
+    abandon: Option<String>,
+}
+
+impl Consent {
+    fn options(&self) -> SignOptions {
+        let mut options = SignOptions::default();
+        options.accept_lost_keys = self.accept_lost_keys;
+        options.abandon.clone_from(&self.abandon);
+        options
+    }
+}
+
+pub(super) fn run(cx: &Context, args: &RecoverySign) -> Result<SignReport, Failure> {
+    let (home, folder) = (cx.home()?, Folder::new(&args.dir));
+    let proposal = Proposal::read(&folder, &home)?;
+    let mut report = SignReport::new(&proposal, folder);
+    report.omissions = proposal.omissions(&Sources::from_home(&home));
+    // Printed even with `--yes`, so that a script's log records what it signed.
+    tell(report.review().join("\n"));
+    report.is_shown = true;
+    proposal.check(&home, &args.consent.options())?;
+    if !args.yes && !confirmed("Sign this recovery? [y/N] ")? {
+        return Err(Failure::new("not signed"));
+    }
+    Ok(report.sign(proposal, &home, &context::identity(&home)?, &args.consent))
+}
+
+pub(super) struct SignReport {
+    folder: Folder,
+    hash: Hash,
+    outlook: Outlook,
+    roster: Roster,
+    choices: Choices,
+    omissions: Omissions,
+    /// Whether the review is on the terminal already.
+    is_shown: bool,
+    signed: Option<Result<Signers, Failure>>,
+}
+
+impl SignReport {
+    pub(super) fn new(proposal: &Proposal, folder: Folder) -> Self {
+        Self {
+            folder,
+            hash: proposal.hash(),
+            outlook: proposal.outlook(),
+            roster: proposal.plan().roster().clone(),
+            choices: proposal.plan().choices().clone(),
+            omissions: Omissions::default(),
+            is_shown: false,
+            signed: None,
+        }
+    }
+
+    /// Signs. A refusal ends the command after the report, which explains it.
+    pub(super) fn sign(
+        self,
+        proposal: Proposal,
+        home: &Home,
+        identity: &IdentityKey,
+        consent: &Consent,
+    ) -> Self {
+        let signed = proposal.sign(&self.folder, home, identity, &consent.options());
+        Self { signed: Some(signed.map_err(Failure::from)), ..self }
+    }
+
+    pub(super) fn outlook(&self) -> &Outlook {
+        &self.outlook
+    }
+
+    fn review(&self) -> Vec<String> {
+        let mut lines = outlook::lines(&self.outlook);
+        let choices = &self.choices;
+        lines.extend(listed("ADOPTED by the author's choice", &choices.adopted));
+        lines.extend(listed("REVIVED by the author's choice", &choices.revived));
+        lines.extend(listed("nodes WITHOUT a successor", &choices.without));
+        let concentrated =
+            "DANGER: one provider or jurisdiction may hold enough shares to use a key";
+        lines.extend(choices.danger_concentrated.then(|| concentrated.into()));
+        let fragile = "losing one jurisdiction may make a key unavailable";
+        lines.extend(choices.acknowledge_fragile.then(|| fragile.into()));
+        let (version, at) = (self.roster.version, time(choices.now));
+        lines.push(format!(
+            "roster version {version} of {at}; compare each key with its administrator:"
+        ));
+        lines.push(self.parties());
+        let withdrawals = self.omissions.withdrawals.iter().map(order_title);
+        let late =
+            "this home has withdrawals that the plan lacks; your `recovery confirm` adds them";
+        lines.extend(listed(late, withdrawals));
+        lines.extend(listed("this home knows keys that the plan LACKS", &self.omissions.keys));
+        lines
+    }
+
+    fn parties(&self) -> String {
+        let mut rows = vec![strings(["PARTY", "NAME", "ADDRESS", "KEY", "WHERE"])];
+        for node in &self.roster.nodes {
+            let place = format!("{}, {}, {}", node.provider, node.location, node.home);
+            let (name, address) = (node.name.to_string(), node.endpoint.to_string());
+            rows.push(vec![
+                format!("new node {}", node.index),
+                name,
+                address,
+                short(&node.identity),
+                place,
+            ]);
+        }
+        for entry in &self.roster.coordinators {
+            let is_known = self.outlook.cluster.roster().coordinators.contains(entry);
+            let party = if is_known { "coordinator" } else { "NEW coordinator" };
+            let (name, address) = (entry.name.to_string(), entry.endpoint.to_string());
+            rows.push(vec![party.into(), name, address, short(&entry.tls_key)]);
+        }
+        table(&rows)
+    }
+
+    fn next(&self, signers: &Signers) -> Vec<String> {
+        let (dir, hash) = (word(self.folder.path()), self.hash.to_string());
+        let mut lines = vec![format!("recovery {hash:.16}: signed by {}", some(&signers.signed))];
+        if signers.lacking > 0 {
+            let (more, who) =
+                (count(signers.lacking, "operator", "operators"), some(&signers.others));
+            let flag = if self.outlook.lost.is_empty() { "" } else { " --accept-lost-keys" };
+            lines.push(format!("Next, {more} of {who}, with a copy of the folder:"));
+            lines.push(format!("  quorate recovery sign {dir}{flag}"));
+            return lines;
+        }
+        lines.push("Next. Send the folder around, and tell those 16 digits by telephone:".into());
+        let disks = self.outlook.disks.iter();
+        let with_disk: BTreeSet<_> =
+            disks.filter_map(|d| Some(self.outlook.cluster.entry_of(&d.identity)?.index)).collect();
+        for node in &self.roster.nodes {
+            let from = if with_disk.contains(&node.index) { " --from OLD" } else { "" };
+            lines.push(format!(
+                "  {}# quorate-node recovery deal {dir} --home NEW{from}",
+                node.name
+            ));
+        }
+        for generation in &self.outlook.custodians {
+            lines.push(format!("  {}$ quorate custodian deal {dir}", custodians(generation)));
+        }
+        let roster = word(&self.folder.roster_file());
+        lines.push(format!("Start the new nodes, and a coordinator; a new one needs {roster}."));
+        lines.push("Then an operator, with every .dealt.qvol file in the folder:".into());
+        lines.push(format!("  quorate recovery run {dir}"));
+        lines
+    }
+
+    fn signers(&self) -> Option<&Signers> {
+        self.signed.as_ref()?.as_ref().ok()
+    }
+}
+
+impl Render for SignReport {
+    fn text(&self) -> String {
+        let mut lines = if self.is_shown { Vec::new() } else { self.review() };
+        lines.extend(self.signers().into_iter().flat_map(|signers| self.next(signers)));
+        lines.join("\n")
+    }
+
+    fn json(&self) -> Value {
+        let own = json!({
+            "recovery": self.hash.to_string(),
+            "roster_version": self.roster.version,
+            "nodes": self.roster.nodes.iter().map(|node| json!({
+                "node": node.index.get(), "name": node.name.as_str(),
+                "endpoint": node.endpoint.as_str(), "identity": node.identity.to_string(),
+            })).collect::<Vec<_>>(),
+            "coordinators": self.roster.coordinators.iter().map(|entry| json!({
+                "name": entry.name.as_str(), "endpoint": entry.endpoint.as_str(),
+                "key": entry.tls_key.to_string(),
+            })).collect::<Vec<_>>(),
+            "adopted": strings(&self.choices.adopted),
+            "revived": strings(&self.choices.revived),
+            "omitted_withdrawals": strings(self.omissions.withdrawals.iter().map(|o| o.hash())),
+            "omitted_keys": strings(&self.omissions.keys),
+            "signed_by": self.signers().map(|signers| strings(&signers.signed)),
+            "signatures_lacking": self.signers().map(|signers| signers.lacking),
+        });
+        joined([outlook::json(&self.outlook), own])
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        self.signed.clone()?.err()
+    }
+}
