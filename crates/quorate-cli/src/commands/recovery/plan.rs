@@ -91,7 +91,7 @@ fn choices(args: &RecoveryPlan, sources: &Sources) -> Result<Choices, Failure> {
     choices.danger_concentrated = args.danger_concentrated;
     choices.acknowledge_fragile = args.acknowledge_fragile;
     for node in &args.without {
-        let index = NodeIndex::new(*node).ok_or_else(|| Failure::usage("no node has index 0"))?;
+        let index = NodeIndex::new(*node).map_err(|_| Failure::usage("no node has index 0"))?;
         choices.without.push(index);
     }
     for path in &args.coordinator_file {
