@@ -20,6 +20,7 @@
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | create, rotate, grant and reshare keys | [`admin`] |
 //! | back up keys to offline custodians | [`backup`] |
+//! | bring keys back from old disks or custodians | [`recovery`] |
 //! | inspect a cluster as an operator | [`Operator`] |
 //!
 //! All types in signatures are exported here: the common ones at the root, the others in [`types`]
@@ -39,6 +40,7 @@ mod key;
 mod network;
 mod operation;
 pub mod operator;
+pub mod recovery;
 mod request;
 mod timing;
 mod transfer;

@@ -17,6 +17,7 @@ use crate::{
         key::Key,
         order::Order,
         party::{Client, Operator, group::Group},
+        recovery::Recovery,
         running::{Running, boxed},
         share::Share,
         sign::{
@@ -94,6 +95,9 @@ pub(crate) enum Command {
     /// Keep a seed of a backup on paper; needs no home and no network
     #[command(subcommand)]
     Custodian(CustodianCommand),
+    /// Bring keys back from old disks, snapshots or custodians
+    #[command(subcommand)]
+    Recovery(Recovery),
     /// Encrypt stdin or a file; only a wrap key needs nodes for this
     Encrypt(Encrypt),
     /// Decrypt stdin or a file; needs a quorum of nodes
@@ -160,6 +164,7 @@ impl Command {
             Self::Order(command) => command.start(cx),
             Self::Backup(command) => command.start(cx),
             Self::Custodian(command) => command.start(),
+            Self::Recovery(command) => command.start(cx),
             Self::Encrypt(args) => boxed(commands::data::crypt::encrypt(cx, args)),
             Self::Decrypt(args) => boxed(commands::data::crypt::decrypt(cx, args)),
             Self::Reencrypt(args) => boxed(commands::data::crypt::reencrypt(cx, args)),
