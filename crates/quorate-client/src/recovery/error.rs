@@ -2,6 +2,7 @@
 
 use crate::{disk::file::FileError, error::Error};
 use quorate_recovery::PlanError;
+use quorate_types::PartyName;
 use std::path::PathBuf;
 use thiserror::Error;
 
@@ -32,6 +33,12 @@ pub enum RecoveryError {
     /// The plan leaves out this many key versions, and the signer has not accepted that.
     #[error("the recovery would leave out key versions with too few shares: {0}")]
     LosesKeys(usize),
+    /// The plan goes on without the newest seal, and the signer has not accepted that.
+    #[error("the plan lacks the newest seal, so what former operators signed counts again")]
+    LosesSeal,
+    /// The signer has given no code for these new nodes.
+    #[error("none of the given codes is that of {}", .0.iter().map(PartyName::as_str).collect::<Vec<_>>().join(", "))]
+    Unconfirmed(Vec<PartyName>),
     /// The operator has signed another roster of the same version.
     #[error(
         "this operator has signed recovery {recovery:.16} in {folder} as roster version {version}, and \

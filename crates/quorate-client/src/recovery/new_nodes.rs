@@ -3,6 +3,7 @@
 use super::progress::{Meter, Observer, Step};
 use crate::{error::Error, operator::Operator, timing::RECOVERY_RETRY_PAUSES};
 use futures_util::future::join_all;
+use quorate_crypto::IdentityKey;
 use quorate_host::sync::lock;
 use quorate_recovery::{Authored, Call, Finish, MAX_ITEMS, Outcome, Recovery, Reply};
 use quorate_rpc::FaultKind;
@@ -79,6 +80,10 @@ impl NewNodes {
         }
         lacking.retain(|_, nodes| !nodes.is_empty());
         Ok(lacking)
+    }
+
+    pub(super) fn identity(&self) -> &IdentityKey {
+        self.operator.identity()
     }
 
     /// Has the nodes erase their receiving keys. Returns those that have not signed that it is gone.

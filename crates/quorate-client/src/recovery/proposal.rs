@@ -10,6 +10,10 @@ use quorate_recovery::{Choices, Fate, Plan, Remains, identifier, volume::Volume}
 use quorate_types::{Hash, KeyName, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
 use std::collections::BTreeSet;
 
+/// The fewest digits of a node's code that a signer enters: as many as `prepare` prints, since a
+/// plan's author has days to search for a berth with the same ones.
+const MIN_CODE: usize = 16;
+
 /// A plan that awaits this operator's signature.
 #[derive(Debug)]
 pub struct Proposal {
@@ -24,6 +28,11 @@ pub struct Proposal {
 pub struct SignOptions {
     /// Sign although key versions do not come back.
     pub accept_lost_keys: bool,
+    /// Sign although no source has the newest seal.
+    pub accept_lost_seal: bool,
+    /// At least 16 digits of each new node's code, as heard from its administrator. Without them, the
+    /// plan's author alone could have the keys dealt to nodes of its own. The author needs none.
+    pub node_codes: Vec<String>,
     /// At least 12 digits of the hash of a recovery that this operator has signed as the same roster
     /// version, and that has never had its quorum.
     pub abandon: Option<String>,
@@ -109,11 +118,16 @@ impl Proposal {
     /// Makes the checks of [`Self::sign`] that need no key.
     ///
     /// # Errors
-    /// [`RecoveryError::LosesKeys`], [`RecoveryError::Pledged`], [`RecoveryError::Untimely`].
+    /// [`RecoveryError::LosesKeys`], [`RecoveryError::Pledged`], [`RecoveryError::Untimely`],
+    /// [`RecoveryError::LosesSeal`], [`RecoveryError::Unconfirmed`].
     pub fn check(&self, home: &Home, options: &SignOptions) -> Result<(), RecoveryError> {
         let fresh = self.plan.decree().check_fresh(now());
         fresh.map_err(|error| RecoveryError::Untimely(error.to_string()))?;
         self.pledge(home).check(self.hash(), options.abandon.as_deref())?;
+        if self.plan.survey().doubts().lacks_seal && !options.accept_lost_seal {
+            return Err(RecoveryError::LosesSeal);
+        }
+        self.check_codes(&options.node_codes)?;
         match self.plan.fates().values().filter(|fate| **fate == Fate::Lost).count() {
             lost if lost > 0 && !options.accept_lost_keys => Err(RecoveryError::LosesKeys(lost)),
             _ => Ok(()),
@@ -156,6 +170,20 @@ impl Proposal {
             operators.map(|operator| operator.name.clone()).collect()
         };
         Ok(Signers { signed: names(true), others: names(false), lacking })
+    }
+
+    fn check_codes(&self, codes: &[String]) -> Result<(), RecoveryError> {
+        if self.unwritten.is_some() {
+            return Ok(());
+        }
+        let digits = |code: &String| code.replace([' ', '-'], "").to_ascii_lowercase();
+        let codes: Vec<String> = codes.iter().map(digits).filter(|c| c.len() >= MIN_CODE).collect();
+        let unheard = self.plan.berths().iter().filter(|berth| {
+            let code = berth.code().to_string();
+            !codes.iter().any(|heard| code.starts_with(heard))
+        });
+        let names: Vec<PartyName> = unheard.map(|berth| berth.entry.name.clone()).collect();
+        if names.is_empty() { Ok(()) } else { Err(RecoveryError::Unconfirmed(names)) }
     }
 
     fn pledge(&self, home: &Home) -> Pledge {

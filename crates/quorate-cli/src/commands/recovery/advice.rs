@@ -31,6 +31,14 @@ impl From<RecoveryError> for Failure {
                  follows it; or, if it never reached its quorum, destroy all copies of its folder and \
                  say --abandon with those 16 digits",
             ),
+            RecoveryError::LosesSeal => (code::USAGE, LOST_SEAL),
+            RecoveryError::Unconfirmed(_) => (
+                code::USAGE,
+                "Nothing is signed. Ask each administrator for the code that `quorate-node recovery \
+                 prepare` has printed, and give them with --node-codes. If a code still differs, the \
+                 plan names a node that is not theirs",
+            ),
+            RecoveryError::Plan(PlanError::LostSeal(_)) => (code::USAGE, LOST_SEAL),
             RecoveryError::Untimely(_) => (code::FAILED, EXPIRED),
             RecoveryError::AwaitsDealers => (
                 code::NO_QUORUM,
@@ -94,5 +102,7 @@ fn call(error: Error) -> Failure {
     failure
 }
 
+const LOST_SEAL: &str = "Plan with a newer disk, backup or home among the sources; or say \
+    --accept-lost-seal, and review the access with care";
 const EXPIRED: &str = "Check the clock. After 30 days a recovery needs new offers and a new plan, \
                        with this folder among its sources";

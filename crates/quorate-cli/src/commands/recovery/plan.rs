@@ -72,7 +72,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport,
         Some(folder) => {
             let proposal = Proposal::new(sources, choices)?;
             let report = SignReport::new(&proposal, folder);
-            Stage::Planned(report.sign(proposal, &home, &identity, &args.consent))
+            Stage::Planned(report.sign(proposal, &home, &identity, &args.consent.options()))
         }
         None => Stage::Guide(Guide {
             outlook: sources.outlook(&choices),
@@ -88,6 +88,7 @@ fn choices(args: &RecoveryPlan, sources: &Sources) -> Result<Choices, Failure> {
     let mut choices = Choices::new(now(), rand::random());
     choices.adopted.clone_from(&args.adopt);
     choices.revived.clone_from(&args.revive);
+    choices.accept_lost_seal = args.consent.accept_lost_seal;
     choices.danger_concentrated = args.danger_concentrated;
     choices.acknowledge_fragile = args.acknowledge_fragile;
     for node in &args.without {

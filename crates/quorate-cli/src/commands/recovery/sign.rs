@@ -16,15 +16,21 @@ use quorate_client::{
     recovery::{Choices, Folder, Omissions, Outlook, Proposal, SignOptions, Signers, Sources},
 };
 use quorate_crypto::IdentityKey;
-use quorate_types::{Hash, Roster};
+use quorate_types::{Hash, Roster, Terms};
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct RecoverySign {
     /// The recovery's folder
     #[arg(value_name = "DIR")]
     dir: PathBuf,
+    /// The codes of all new nodes, as their administrators have told you
+    #[arg(long, value_name = "CODE,…", value_delimiter = ',')]
+    node_codes: Vec<String>,
     #[command(flatten)]
     consent: Consent,
     /// Do not ask for confirmation
@@ -37,15 +43,19 @@ pub(super) struct Consent {
     /// Sign even if key versions with too few shares are LEFT OUT
     #[arg(long)]
     accept_lost_keys: bool,
+    /// Sign even if no source has the newest seal, so that former operators count again
+    #[arg(long)]
+    pub(super) accept_lost_seal: bool,
     /// Give up this earlier recovery, which you signed and which never reached its quorum
     #[arg(long, value_name = "HASH")]
     abandon: Option<String>,
 }
 
 impl Consent {
-    fn options(&self) -> SignOptions {
+    pub(super) fn options(&self) -> SignOptions {
         let mut options = SignOptions::default();
         options.accept_lost_keys = self.accept_lost_keys;
+        options.accept_lost_seal = self.accept_lost_seal;
         options.abandon.clone_from(&self.abandon);
         options
     }
@@ -59,11 +69,13 @@ pub(super) fn run(cx: &Context, args: &RecoverySign) -> Result<SignReport, Failu
     // Printed even with `--yes`, so that a script's log records what it signed.
     tell(report.review().join("\n"));
     report.is_shown = true;
-    proposal.check(&home, &args.consent.options())?;
+    let mut options = args.consent.options();
+    options.node_codes.clone_from(&args.node_codes);
+    proposal.check(&home, &options)?;
     if !args.yes && !confirmed("Sign this recovery? [y/N] ")? {
         return Err(Failure::new("not signed"));
     }
-    Ok(report.sign(proposal, &home, &context::identity(&home)?, &args.consent))
+    Ok(report.sign(proposal, &home, &context::identity(&home)?, &options))
 }
 
 pub(super) struct SignReport {
@@ -72,6 +84,8 @@ pub(super) struct SignReport {
     outlook: Outlook,
     roster: Roster,
     choices: Choices,
+    /// The number of versions for each threshold and size of committee.
+    committees: BTreeMap<(u16, usize), usize>,
     omissions: Omissions,
     /// Whether the review is on the terminal already.
     is_shown: bool,
@@ -86,6 +100,7 @@ impl SignReport {
             outlook: proposal.outlook(),
             roster: proposal.plan().roster().clone(),
             choices: proposal.plan().choices().clone(),
+            committees: committees(proposal),
             omissions: Omissions::default(),
             is_shown: false,
             signed: None,
@@ -98,9 +113,9 @@ impl SignReport {
         proposal: Proposal,
         home: &Home,
         identity: &IdentityKey,
-        consent: &Consent,
+        options: &SignOptions,
     ) -> Self {
-        let signed = proposal.sign(&self.folder, home, identity, &consent.options());
+        let signed = proposal.sign(&self.folder, home, identity, options);
         Self { signed: Some(signed.map_err(Failure::from)), ..self }
     }
 
@@ -120,10 +135,12 @@ impl SignReport {
         let fragile = "losing one jurisdiction may make a key unavailable";
         lines.extend(choices.acknowledge_fragile.then(|| fragile.into()));
         let (version, at) = (self.roster.version, time(choices.now));
-        lines.push(format!(
-            "roster version {version} of {at}; compare each key with its administrator:"
-        ));
+        lines.push(format!("roster version {version} of {at}:"));
         lines.push(self.parties());
+        let committees = self.committees.iter().map(|((t, n), versions)| {
+            format!("{t} of {n} ({})", count(*versions, "version", "versions"))
+        });
+        lines.extend(listed("new committees", committees));
         let withdrawals = self.omissions.withdrawals.iter().map(order_title);
         let late =
             "this home has withdrawals that the plan lacks; your `recovery confirm` adds them";
@@ -161,8 +178,10 @@ impl SignReport {
             let (more, who) =
                 (count(signers.lacking, "operator", "operators"), some(&signers.others));
             let flag = if self.outlook.lost.is_empty() { "" } else { " --accept-lost-keys" };
+            let seal = if self.outlook.doubts.lacks_seal { " --accept-lost-seal" } else { "" };
             lines.push(format!("Next, {more} of {who}, with a copy of the folder:"));
-            lines.push(format!("  quorate recovery sign {dir}{flag}"));
+            lines.push(format!("  quorate recovery sign {dir} --node-codes CODE,…{flag}{seal}"));
+            lines.push("They get each code from its node's administrator, not from you.".into());
             return lines;
         }
         lines.push("Next. Send the folder around, and tell those 16 digits by telephone:".into());
@@ -189,6 +208,17 @@ impl SignReport {
     fn signers(&self) -> Option<&Signers> {
         self.signed.as_ref()?.as_ref().ok()
     }
+}
+
+fn committees(proposal: &Proposal) -> BTreeMap<(u16, usize), usize> {
+    let mut counts = BTreeMap::new();
+    for terms in
+        proposal.plan().moves().iter().filter_map(|order| Terms::from_action(&order.action))
+    {
+        *counts.entry((terms.committee.threshold().get(), terms.committee.size())).or_default() +=
+            1;
+    }
+    counts
 }
 
 impl Render for SignReport {

@@ -68,7 +68,7 @@ impl Driver {
     }
 
     fn conduct<'a>(&self, pool: &'a Pool<'a>, moves: &'a [VerifiedOrder]) -> Report {
-        let mut conductor = Conductor::new(pool, moves, self.allow_absent);
+        let mut conductor = Conductor::new(pool, moves, self.allow_absent, self.nodes.identity());
         let (mut finished, mut failed) = (0, 0);
         loop {
             let calls = conductor.calls();
