@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 
 /// Every line that is a check. What they do is in `crates/quorate-cli/src/lab/demo.rs`; here it is
 /// held that none is left out.
-const CHECKS: usize = 11;
+const CHECKS: usize = 14;
 
 #[test]
 fn the_demonstration_holds_and_fits_a_page() {
@@ -19,7 +19,7 @@ fn the_demonstration_holds_and_fits_a_page() {
     assert!(out.status.success(), "{text}{error}");
 
     let lines: Vec<&str> = text.lines().collect();
-    assert!(lines.len() <= 40, "{} lines", lines.len());
+    assert!(lines.len() <= 47, "{} lines", lines.len());
     for line in &lines {
         assert!(line.chars().count() <= 100, "{line}");
     }
@@ -34,6 +34,9 @@ fn the_demonstration_holds_and_fits_a_page() {
         "byte for byte",
         "unreachable",
         "is named",
+        "All five nodes are wiped",
+        "until the operator confirms",
+        "the same client decrypts the same file",
     ] {
         assert!(text.contains(told), "{told}: {text}");
     }

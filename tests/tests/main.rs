@@ -44,6 +44,7 @@ mod platforms;
 mod randomness;
 mod reference;
 mod release;
+mod restore_drill;
 mod rollback;
 mod roster;
 mod roster_administration;

@@ -6,6 +6,7 @@ pub(crate) mod dev;
 pub(crate) mod drill;
 pub mod floor;
 pub mod local;
+mod total_loss;
 
 use crate::commands::key::create::{Create, KeyCreate};
 use quorate_types::{Purpose, Suite};

@@ -53,6 +53,12 @@ pub(crate) const DEMO_LIAR_TIMEOUT: Duration = Duration::from_secs(5);
 /// the wait for a node that is switched off.
 pub(crate) const DEMO_FORGERY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Interval at which `drill restore` looks for the custodians' files, which people copy by hand.
+pub(crate) const DRILL_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest `--wait` for them. It is well within the 30 days for which a plan is valid.
+pub(crate) const DRILL_LONGEST_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
+
 /// Interval of the console's look-ups for what people watch change: health, keys, uses and moves.
 pub(crate) const CONSOLE_BRISK: Duration = Duration::from_secs(2);
 

@@ -37,7 +37,7 @@ pub use crate::{
     io::output::Output,
     lab::{
         bench::Workload,
-        drill::{Drill, DrillScope, lose::DrillLose, seize::DrillSeize},
+        drill::{Drill, DrillScope, lose::DrillLose, restore::DrillRestore, seize::DrillSeize},
     },
 };
 

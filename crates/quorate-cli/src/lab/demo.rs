@@ -1,6 +1,7 @@
 //! `quorate demo`: a demonstration on five nodes in this process. It succeeds only if the check of
 //! every step holds.
 
+mod ending;
 mod evil;
 mod story;
 
@@ -54,8 +55,9 @@ pub(crate) async fn run(args: &Demo) -> Result<(), Failure> {
         None => default_file(&readme(), temp_dir.path())?,
     };
     let size = std::fs::metadata(&file).map_err(|e| Failure::io(file.display(), &e))?.len();
+    let homes = temp_dir.path().join("cluster");
     let stage = Stage {
-        cluster: LocalCluster::lay_out(&temp_dir.path().join("cluster"), NODES, THRESHOLD)?,
+        cluster: LocalCluster::lay_out_plain(&homes, "local", NODES, THRESHOLD)?,
         file,
         size,
         sealed: temp_dir.path().join("sealed.qrt"),
@@ -114,6 +116,9 @@ impl Stage {
         self.one_lies(&key).await?;
         self.coordinator_lies(&key).await?;
         self.restart().await?;
+        // Last, the loss of every node.
+        let custodians = self.back_up().await?;
+        self.wipe_and_restore(&custodians).await?;
         self.cluster.stop().await;
         self.story.end()
     }

@@ -1,17 +1,18 @@
-//! `quorate drill`: rehearses the seizure and the loss of nodes without harm to the cluster.
+//! `quorate drill`: rehearses the seizure and the loss of nodes, and a restore, without harm to the cluster.
 //!
-//! Both drills use keys through the ordinary SDK (`trial`), over a transport that reaches only some
+//! `seize` and `lose` use keys through the ordinary SDK (`trial`), over a transport that reaches only some
 //! nodes (`subset`). A seizure also copies nodes (`copies`) and interpolates their shares (`haul`).
 
 mod copies;
 mod demands;
 mod haul;
 pub(crate) mod lose;
+pub(crate) mod restore;
 pub(crate) mod seize;
 mod subset;
 mod trial;
 
-use self::{lose::DrillLose, seize::DrillSeize};
+use self::{lose::DrillLose, restore::DrillRestore, seize::DrillSeize};
 use crate::{
     context::Context,
     failure::{Failure, code},
@@ -34,9 +35,14 @@ pub enum Drill {
     /// No node is stopped. Keys that are granted to this home are really used, on random data and
     /// without the lost nodes; the other nodes log these uses.
     Lose(DrillLose),
+    /// Examine a backup, and rehearse a restore on scratch nodes
+    ///
+    /// The real backup is verified and planned, but not opened, and no real operator signs. A scratch
+    /// cluster of the same shape is wiped and restored, with stand-in keys.
+    Restore(DrillRestore),
 }
 
-/// Options of both drills.
+/// Options of `drill seize` and `drill lose`.
 #[derive(Debug, Clone, Args)]
 #[non_exhaustive]
 pub struct DrillScope {
@@ -58,6 +64,7 @@ pub(crate) async fn run(cx: &Context, drill: &Drill) -> Result<Report, Failure> 
     match drill {
         Drill::Seize(args) => seize::run(cx, args).await,
         Drill::Lose(args) => lose::run(cx, args).await,
+        Drill::Restore(args) => restore::run(cx, args).await,
     }
 }
 

@@ -34,6 +34,19 @@ impl LocalCluster {
         Ok(Self::at(dir))
     }
 
+    /// Like [`Self::lay_out`], with a name, and with one coordinator: a command that asks all
+    /// coordinators would wait for a second one that never starts.
+    pub(super) fn lay_out_plain(
+        dir: &Path,
+        name: &str,
+        n: u16,
+        threshold: u16,
+    ) -> Result<Self, Failure> {
+        let local = ClusterInit::local(dir.to_owned(), n, threshold);
+        homes::run(&ClusterInit { name: name.to_owned(), coordinators: Some(1), ..local })?;
+        Ok(Self::at(dir))
+    }
+
     /// The cluster that was laid out in `dir`. Nothing runs yet.
     #[must_use]
     pub fn at(dir: &Path) -> Self {

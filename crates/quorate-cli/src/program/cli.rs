@@ -139,7 +139,7 @@ pub(crate) enum Command {
     /// The page shows nodes, keys, uses and evidence as this home's identity may read them. This
     /// program checks the signatures, and the page marks unverified reports.
     Console(Console),
-    /// Rehearse the seizure or the loss of nodes, without harm to the cluster
+    /// Rehearse the seizure or the loss of nodes, or a restore, without harm to the cluster
     #[command(subcommand)]
     Drill(Drill),
     /// Measure latency and throughput, and compare them with the cost of the cryptography
