@@ -128,6 +128,10 @@ fn drill(cluster: &Cluster, more: &[&str]) -> Output {
 }
 
 /// Starts a drill with real custodians, and reads its messages up to the recovery's digits.
+#[allow(
+    clippy::zombie_processes,
+    reason = "the caller waits, and an ended stderr is an ended drill"
+)]
 fn invite(cluster: &Cluster, dir: &str) -> (Child, BufReader<ChildStderr>, String) {
     let mut child =
         start_drill(cluster, &["--with-custodians", &path(cluster, dir), "--wait", "5m"]);

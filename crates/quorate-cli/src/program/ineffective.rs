@@ -126,6 +126,12 @@ const RULES: &[Rule] = &[
         why: "it is for orders; to use keys without a coordinator, use --direct",
     },
     Rule {
+        commands: &["drill restore"],
+        options: &["direct", "node"],
+        applies: ALWAYS,
+        why: "this command asks every node and coordinator that answers",
+    },
+    Rule {
         commands: &["client tls-root"],
         options: &["direct", "node"],
         applies: ALWAYS,
