@@ -64,7 +64,7 @@ fn schedules_repair_rotten_disks_and_missing_shares() {
     let ciphertext = cluster.encrypt("demo", b"secret");
     // Node 4 misses the schedule's first refresh, and the next is due in a month.
     cluster.kill(4);
-    ok(&operator(&cluster, "share schedule demo --every 30d"));
+    ok(&operator(&cluster, "share schedule demo --every 30d --allow-absent 1"));
     cluster.start_node(4);
     cluster.wait_until_serving();
     assert_eq!(operator(&cluster, "share status --prove --check").status.code(), Some(6));

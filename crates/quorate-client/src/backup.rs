@@ -58,10 +58,13 @@ pub use review::Review;
 
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_recovery::{
-    BackupOrder, Check, Consent, ConsentError, Coverage, Custodian, CustodianCard, Decree,
-    DecreeError, Finding as NoteFinding, Generation, GenerationAccount, Note, Pattern, Seed,
-    SignedDecree, SignedNote, Survey, VerifiedDecree, VersionId,
+    Check, Consent, ConsentError, Coverage, CustodianCard, DecreeError, Finding as NoteFinding,
+    Generation, GenerationAccount, Pattern, Seed, SignedNote, Survey, VerifiedDecree, VersionId,
 };
+
+/// Formats whose fields may grow. Not a stable interface.
+#[doc(hidden)]
+pub use quorate_recovery::{BackupOrder, Custodian, Decree, Note, SignedDecree};
 
 use crate::{operator::Operator, timing::ORDER_LIFE};
 use quorate_types::Millis;

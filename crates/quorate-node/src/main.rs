@@ -67,7 +67,7 @@ enum Command {
     #[command(after_help = examples::STATUS)]
     Status(HomeArgs),
     /// Brings keys back from old disks or custodians, on a node with a new identity.
-    #[command(subcommand)]
+    #[command(subcommand, after_help = examples::RECOVERY)]
     Recovery(recovery_commands::Command),
     /// Prints every setting of node.toml with its description and default.
     #[command(after_help = examples::CONFIG)]
@@ -88,6 +88,9 @@ mod examples {
   quorate-node healthcheck --home /var/lib/quorate";
     pub(super) const STATUS: &str = "Examples:
   quorate-node status --home /var/lib/quorate";
+    pub(super) const RECOVERY: &str = "Examples:
+  quorate-node recovery prepare --home new --from old --out node-3.qvol
+  quorate-node recovery deal recovery --home new --from old";
     pub(super) const CONFIG: &str = "Examples:
   quorate-node config";
 }

@@ -180,6 +180,7 @@ mod tests {
             "share repair index",
             "share drain index",
             "share drain to",
+            "recovery plan without",
             "canary appoint index",
             "canary sign index",
             "canary withdraw index",
