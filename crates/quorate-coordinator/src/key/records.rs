@@ -9,7 +9,7 @@ use quorate_rpc::{
     v1::{GetKeyRequest, GetKeyResponse, node_client::NodeClient},
 };
 use quorate_types::{
-    EpochPublic, Format, Hash, KeyName, KeyRecord, KeyVersion, NodeIndex, SignedOrder,
+    Cluster, EpochPublic, Format, Hash, KeyName, KeyRecord, KeyVersion, NodeIndex, SignedOrder,
     VerifiedEpoch, VerifiedKey, VerifiedOrder, export::MAX_EXPORTS,
 };
 use std::{
@@ -43,6 +43,13 @@ impl Known {
     #[must_use]
     pub fn public(&self) -> &EpochPublic {
         self.epoch().public()
+    }
+
+    /// Returns whether `t` members of the current epoch are in the newest roster.
+    fn has_quorum_in(&self, cluster: &Cluster) -> bool {
+        let committee = &self.public().committee;
+        let present = committee.members().iter().filter(|m| cluster.names(m.index, &m.identity));
+        present.count() >= committee.threshold().as_usize()
     }
 }
 
@@ -133,9 +140,11 @@ impl KeyDirectory {
         version: u32,
         deadline: Deadline,
     ) -> Result<Arc<Known>, Fault> {
-        // An entry never expires. Callers that suspect a newer epoch use `fresh_record`.
+        // An entry never expires. Callers that suspect a newer epoch use `fresh_record`. Members that
+        // have left the roster are not asked, and so would never raise that suspicion.
         if version != 0
             && let Some(key) = self.records.cached(name, version)
+            && key.has_quorum_in(&self.nodes.cluster())
         {
             return Ok(key);
         }
