@@ -168,6 +168,18 @@ impl Cluster {
         program
     }
 
+    /// Returns a command for any program, which lives by the clock of a home.
+    #[must_use]
+    pub fn command(&self, home: &str, program: &str) -> Command {
+        self.wind(Command::new(program), home)
+    }
+
+    /// Returns whether a node was started, and not stopped since.
+    #[must_use]
+    pub fn is_started(&self, index: u16) -> bool {
+        self.nodes.contains_key(&index)
+    }
+
     /// A directory of the cluster: "node-1", "client", "operator-1", …
     #[must_use]
     pub fn home(&self, name: &str) -> PathBuf {

@@ -1,6 +1,7 @@
 //! What users stored with an earlier release stays readable. `tests/compat/make.sh` packed a cluster of that release
 //! with all that its operators and clients made; the programs of today open it.
 
+use crate::recovery::{RESCUE_ALONE, Reader};
 use quorate_crypto::frost;
 use quorate_tests::{Cluster, binary, stderr};
 use serde_json::Value;
@@ -289,6 +290,19 @@ fn stored_things_outlive_the_first_seal() {
         is_refused(&cluster, "leaving", "waits for its deletion");
         close_export(&cluster, "spare");
         keys_live_on(&cluster);
+    }
+}
+
+#[test]
+fn stored_shares_are_rescued() {
+    for release in [RELEASE, WITH_SEALS] {
+        let mut cluster = Cluster::of(4).open_pack(release, DAY);
+        Reader::new(&mut cluster, &RESCUE_ALONE).finish();
+        ciphertexts_open(&cluster);
+        secrets_are_the_same(&cluster);
+        signatures_hold(&cluster);
+        is_refused(&cluster, "closed", "disabled");
+        is_refused(&cluster, "leaving", "disabled");
     }
 }
 

@@ -17,13 +17,13 @@ const FOUNDING: usize = 15;
 
 /// A command with what stands below it.
 #[derive(Debug)]
-struct Step {
+pub(crate) struct Step {
     /// The line of the page, from 1.
     at: usize,
-    machine: String,
+    pub(crate) machine: String,
     /// `#` for root.
     prompt: char,
-    command: String,
+    pub(crate) command: String,
     shown: Vec<String>,
 }
 
@@ -144,8 +144,14 @@ fn machines(steps: &[Step]) -> Vec<String> {
     names
 }
 
-/// The commands in the page's `console` blocks.
 fn steps(page: &str) -> Vec<Step> {
+    let steps = console_steps(page);
+    assert!(steps.len() > 30, "the page has lost its commands");
+    steps
+}
+
+/// The commands in the page's `console` blocks.
+pub(crate) fn console_steps(page: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let (mut inside, mut goes_on) = (false, false);
     for (at, line) in (1..).zip(page.lines()) {
@@ -174,7 +180,6 @@ fn steps(page: &str) -> Vec<Step> {
         goes_on =
             steps.last().is_some_and(|step| step.shown.is_empty() && step.command.ends_with('\\'));
     }
-    assert!(steps.len() > 30, "the page has lost its commands");
     steps
 }
 

@@ -151,26 +151,26 @@ fn operator(cluster: &Cluster, line: &str) -> Output {
 
 /// Checks the exit code, and returns all that the command has printed.
 #[track_caller]
-fn ends(output: &Output, code: i32) -> String {
+pub(crate) fn ends(output: &Output, code: i32) -> String {
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), stderr(output));
     assert_eq!(output.status.code(), Some(code), "{text}");
     text
 }
 
 #[track_caller]
-fn assert_has(text: &str, expected: &str) {
+pub(crate) fn assert_has(text: &str, expected: &str) {
     assert!(text.contains(expected), "{expected:?} is not in: {text}");
 }
 
 /// Replaces one home with a copy of another.
-fn copy(cluster: &Cluster, from: &str, to: &str) {
+pub(crate) fn copy(cluster: &Cluster, from: &str, to: &str) {
     let _ = fs::remove_dir_all(cluster.home(to));
     let copied = Command::new("cp").arg("-a").args([from, to].map(|h| cluster.home(h))).status();
     assert!(copied.expect("cp runs").success());
 }
 
 /// Stops every server, does something to each one's home, and starts them again.
-fn while_stopped(cluster: &mut Cluster, act: impl Fn(&Cluster, &str)) {
+pub(crate) fn while_stopped(cluster: &mut Cluster, act: impl Fn(&Cluster, &str)) {
     cluster.stop_coordinator();
     (1..=3).for_each(|node| assert!(cluster.stop(node).success()));
     ["node-1", "node-2", "node-3", "coordinator"].iter().for_each(|home| act(cluster, home));
@@ -193,7 +193,7 @@ pub(crate) fn metric(address: SocketAddr, name: &str) -> Option<u64> {
 }
 
 #[track_caller]
-fn wait_for(event: &str, has_happened: impl Fn() -> bool) {
+pub(crate) fn wait_for(event: &str, has_happened: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while !has_happened() {
         assert!(Instant::now() < deadline, "still waiting for {event}");

@@ -42,6 +42,7 @@ mod parties;
 mod partitions;
 mod platforms;
 mod randomness;
+mod recovery;
 mod reference;
 mod release;
 mod rollback;

@@ -3,6 +3,7 @@
 
 mod commands;
 mod refresh;
+mod restore;
 pub(crate) mod seed;
 
 use quorate_tests::{Cluster, json, ok, stderr};
