@@ -10,7 +10,8 @@ use crate::{
     deployment::console_steps,
     holders::{assert_has, copy, ends},
 };
-use quorate_tests::{Cluster, ok};
+use quorate_tests::{Cluster, ok, stderr};
+use rustix::process::{Signal, kill_process};
 use std::{
     collections::BTreeSet,
     fs,
@@ -100,7 +101,7 @@ fn older_copies_replace_three_lost_disks() {
         let (home, cluster) = (format!("node-{node}.old"), &mut *reader.cluster);
         cluster.start_node_in(node, &home);
         assert!(!cluster.wait_for_end(node, PATIENCE).success());
-        assert_has(&fs::read_to_string(cluster.log(&home)).unwrap(), "recovery");
+        assert_has(&fs::read_to_string(cluster.log(&home)).unwrap(), "never serves again");
     }
     reader.finish();
 
@@ -150,8 +151,7 @@ fn paper_and_backup_outlast_ransomware() {
     order(&cluster, "client revoke leaver --yes");
     let suites = Suites::create(&cluster);
     order(&cluster, "key rotate files");
-    // `backup fetch` would have the coordinator catch up first. A plain copy shows what it had.
-    copy(&cluster, "coordinator/backup", "desk/backup");
+    snapshot_backup(&cluster);
     let second = cluster.encrypt("files", PLAINTEXT.as_bytes());
     order(&cluster, "share refresh --all");
     [&first, &second].into_iter().for_each(|ciphertext| assert_opens(&cluster, ciphertext));
@@ -259,6 +259,13 @@ fn snapshot(cluster: &Cluster, node: u16) {
     cluster.thaw(node);
 }
 
+/// Copies the coordinator's folder as it is now. `backup fetch` would let it catch up first.
+fn snapshot_backup(cluster: &Cluster) {
+    kill_process(cluster.coordinator_pid(), Signal::STOP).unwrap();
+    copy(cluster, "coordinator/backup", "desk/backup");
+    kill_process(cluster.coordinator_pid(), Signal::CONT).unwrap();
+}
+
 /// Kills a node, and replaces its home with its snapshot.
 fn roll_back(cluster: &mut Cluster, node: u16) {
     cluster.kill(node);
@@ -284,7 +291,7 @@ fn refused_attempt(reader: &Reader<'_>, variable: &str, value: &str) -> String {
     let files = || fs::read_dir(desk(reader.cluster).join("recovery")).unwrap().count();
     let before = files();
     let output = reader.attempt().env(variable, value).output().unwrap();
-    let printed = quorate_tests::stderr(&output);
+    let printed = stderr(&output);
     assert!(!output.status.success(), "{printed}");
     assert_eq!(files(), before, "{printed}");
     printed
