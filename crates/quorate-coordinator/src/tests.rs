@@ -72,6 +72,24 @@ async fn newer_record_does_not_hide_requested_version() {
 }
 
 #[tokio::test]
+async fn record_of_departed_members_is_fetched_again() {
+    let (state, name) = (start(Behaviour::Honest), "payroll".parse().unwrap());
+    let is_cached = async || {
+        let first = state.directory.record(&name, 1, deadline()).await.unwrap();
+        std::sync::Arc::ptr_eq(&first, &state.directory.record(&name, 1, deadline()).await.unwrap())
+    };
+    assert!(is_cached().await);
+    let cluster = state.cluster();
+    let mut next =
+        Roster { version: 2, previous: cluster.roster_hash(), ..cluster.roster().clone() };
+    (next.nodes[0].identity, next.nodes[1].identity) = (key(41).public(), key(42).public());
+    let rosters = vec![sign_roster(&next, cluster.fingerprint()).to_bytes()];
+    let service = OrdersService(state.clone());
+    service.put_roster(request(OPERATOR, PutRosterRequest { rosters })).await.unwrap();
+    assert!(!is_cached().await);
+}
+
+#[tokio::test]
 async fn wrong_page_does_not_block_a_catch_up() {
     let state = start(Behaviour::Lies);
     let order = genesis(&state.cluster(), 1).hash();
