@@ -9,6 +9,7 @@
 
 mod cluster;
 mod cosigning;
+mod disasters;
 mod disk;
 mod door;
 mod end;

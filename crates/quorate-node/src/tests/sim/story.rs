@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 pub(crate) struct Story {
     pub(crate) name: &'static str,
+    pub(crate) version: KeyVersion,
     pub(crate) purpose: Purpose,
     /// Its chain, oldest first.
     pub(crate) orders: Vec<SignedOrder>,
@@ -39,6 +40,7 @@ impl Story {
         };
         Self {
             name,
+            version: KeyVersion::FIRST,
             purpose,
             orders: vec![world.create_to(purpose, 2, name, 1, Hash::default())],
             records: BTreeMap::new(),
@@ -107,15 +109,15 @@ impl Story {
     pub(crate) fn look(&mut self, core: &Core) -> Result<(), Broken> {
         let name: KeyName = self.name.parse().unwrap();
         let (record, newest) = (
-            records::record(&*core.local.store, &name, KeyVersion::FIRST),
-            records::newest(&*core.local.store, &name, KeyVersion::FIRST),
+            records::record(&*core.local.store, &name, self.version),
+            records::newest(&*core.local.store, &name, self.version),
         );
         // A node whose power is off shows nothing.
         let (Ok(record), Ok(newest)) = (record, newest) else { return Ok(()) };
         for record in record.iter().chain(&newest) {
             self.hear(record)?;
         }
-        let Ok(Some(key)) = keys::load_key(&core.local, &name, KeyVersion::FIRST) else {
+        let Ok(Some(key)) = keys::load_key(&core.local, &name, self.version) else {
             return Ok(());
         };
         for share in key.shares() {

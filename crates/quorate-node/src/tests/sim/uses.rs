@@ -61,9 +61,14 @@ impl Use {
             Purpose::Decrypt => {
                 let fingerprint = world.cluster.fingerprint();
                 let point = EncodedPoint::decode(&story.public.unwrap()).unwrap();
-                let binding =
-                    Binding::new(fingerprint.as_bytes(), story.name.as_bytes(), 1, &point);
-                let header = world.header(fingerprint, story.name);
+                let binding = Binding::new(
+                    fingerprint.as_bytes(),
+                    story.name.as_bytes(),
+                    story.version.get(),
+                    &point,
+                );
+                let (suite, name) = (story.purpose.suite(), story.name.parse().unwrap());
+                let header = CiphertextHeader::new(suite, fingerprint, name, story.version);
                 let bytes = header.to_bytes();
                 let (ciphertext, payload) = tdh2::encapsulate(&binding, &label, &bytes, dice);
                 let verified = tdh2::verify(&binding, &label, &bytes, &ciphertext).unwrap();
@@ -128,6 +133,7 @@ impl Use {
         let mut ask = world.ask_for(vec![item]);
         ask.head.id = RequestId(dice.random());
         ask.head.key = story.name.parse().unwrap();
+        ask.head.version = story.version;
         ask.head.operation = operation;
         ask.head.prove = matches!(what, What::Decrypt { .. } | What::Derive(_) | What::Wrap);
         Self { key, ask, what, held: BTreeMap::new(), done: false }
@@ -228,7 +234,8 @@ impl Use {
             What::Decrypt { header, ciphertext, payload, .. } => {
                 let fingerprint = world.cluster.fingerprint().as_bytes();
                 let point = EncodedPoint::decode(&story.public.unwrap()).unwrap();
-                let binding = Binding::new(fingerprint, story.name.as_bytes(), 1, &point);
+                let binding =
+                    Binding::new(fingerprint, story.name.as_bytes(), story.version.get(), &point);
                 let combiner = Combiner::new(threshold, &nodes).unwrap();
                 let opened = combiner.open(&binding, &label, header, ciphertext, &partials);
                 if opened.map_err(|e| wrong(&e.to_string()))?.expose() != payload {
@@ -278,5 +285,10 @@ impl Use {
 }
 
 fn scope<'a>(world: &'a World, story: &'a Story, label: &'a [u8]) -> Scope<'a> {
-    Scope::new(world.cluster.fingerprint().as_bytes(), story.name.as_bytes(), 1, label)
+    Scope::new(
+        world.cluster.fingerprint().as_bytes(),
+        story.name.as_bytes(),
+        story.version.get(),
+        label,
+    )
 }
