@@ -28,6 +28,10 @@ soak SECONDS FIRST="1000":
 soak-nodes SECONDS FIRST="1000":
     QUORATE_SIM_SECONDS={{SECONDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib tests::sim::soak -- --ignored --nocapture
 
+# Disasters, and operators who recover from them with mistakes.
+soak-disasters SEEDS="1000" FIRST="1000":
+    QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_disasters -- --ignored --nocapture
+
 # The same for years of absences, restarts and wrong clocks.
 soak-years SECONDS FIRST="1000":
     QUORATE_SIM_SECONDS={{SECONDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_years -- --ignored --nocapture

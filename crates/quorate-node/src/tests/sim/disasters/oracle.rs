@@ -22,6 +22,8 @@ pub(super) struct Oracle {
     /// Every share that was on a disk, with the epoch and the member whose commitment it matches.
     pub(super) shares: BTreeMap<Secret, (Hash, NodeIndex)>,
     pub(super) epochs: BTreeMap<Hash, EpochPublic>,
+    /// The stored records that were verified.
+    verified: BTreeSet<(Secret, Vec<u8>)>,
 }
 
 impl Oracle {
@@ -32,7 +34,7 @@ impl Oracle {
         let mut found = Vec::new();
         for (record, bytes) in stored {
             let share = SecretScalar::from_stored(&bytes).unwrap();
-            if !self.shares.contains_key(&*share.to_bytes()) {
+            if self.verified.insert((*share.to_bytes(), record.clone())) {
                 self.learn(image, &record, &share);
             }
             found.push(*share.to_bytes());
@@ -73,7 +75,11 @@ impl Oracle {
         let epoch = attempt.unwrap().unwrap().receipt().unwrap().public.clone();
         let member = image.cluster.entry_of(&public(image.identity)).unwrap().index;
         assert!(epoch.decode_commitments().unwrap().verify_share(member, share));
-        self.shares.insert(*share.to_bytes(), (epoch_id(&epoch), member));
+        // Attempts of a recovery with the same dealers have one polynomial, so their shares add up.
+        let is_same =
+            |(_, (id, _)): &(_, &(Hash, _))| self.epochs[id].commitments == epoch.commitments;
+        let id = self.shares.iter().find(is_same).map_or(epoch_id(&epoch), |(_, (id, _))| *id);
+        self.shares.insert(*share.to_bytes(), (id, member));
         self.epochs.insert(epoch_id(&epoch), epoch);
     }
 }

@@ -15,7 +15,7 @@ use quorate_recovery::{
     Authored, Call, Conductor, Ending, Finish, Outcome, Paper, Parcel, Pool, Recovery, Reply,
     VersionId,
 };
-use quorate_types::{Format, Hash, VerifiedOrder};
+use quorate_types::{Format, VerifiedOrder};
 use rand::RngExt;
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ impl Run<'_> {
         let recovery = self.recovery;
         let earlier = recovery.plan().survey().papers().to_list().into_iter();
         let own = Paper::Decree(recovery.decree().signed().clone());
-        for paper in std::iter::once(own).chain(earlier.map(|(_, paper): (Hash, _)| paper)) {
+        for paper in std::iter::once(own).chain(earlier.map(|(_, paper)| paper)) {
             self.call_all(&Call::Keep { paper, nonce: [0; 32], vouchers: Vec::new() })?;
         }
         let own = recovery.holds().iter().chain(recovery.moves()).map(VerifiedOrder::signed);

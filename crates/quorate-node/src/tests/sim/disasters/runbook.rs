@@ -6,14 +6,14 @@ use super::{
     require, ruin,
     run::{Endings, Run, Stop, repeat_a_call},
     service::{self, Ruling, id},
-    site::{Image, receiving_key},
+    site::receiving_key,
 };
 use crate::{
     orders,
     tests::fixture::{key, public},
 };
 use quorate_recovery::{
-    Berth, Call, Choices, Consent, ConsentError, Ending, Parcel, Plan, PlanError, Recovery,
+    Berth, Call, Choices, Consent, ConsentError, Ending, Parcel, Plan, PlanError, Pool, Recovery,
     Remains, SignedBerth, Survey,
 };
 use quorate_types::*;
@@ -151,7 +151,7 @@ impl Operators {
     /// Reads the sources that operators think of. Also returns the positions of those disks.
     fn gather(&self, scene: &mut Scene, manner: Manner) -> (Remains, Vec<usize>) {
         let forgets = |scene: &mut Scene| {
-            manner == Manner::Careless && scene.happens(0.3, "mistake: forgotten source")
+            manner == Manner::Careless && scene.happens(0.45, "mistake: forgotten source")
         };
         let mut files = Remains::default();
         let disks: Vec<usize> =
@@ -234,7 +234,7 @@ impl Operators {
     /// Starts the new nodes. Returns false if a run would end before it sends anything.
     fn start(&mut self, scene: &mut Scene, folder: &mut Folder) -> Result<bool, Broken> {
         let recovery = &folder.recovery;
-        let pool = quorate_recovery::Pool::new(recovery, &folder.dealt);
+        let pool = Pool::new(recovery, &folder.dealt);
         if !recovery.plan().fates().keys().any(|version| pool.suffices(version)) {
             return Ok(false);
         }
@@ -319,7 +319,7 @@ fn versions_back(scene: &Scene) -> Vec<usize> {
 /// Returns whether each missing version was planned with a threshold below that of all its remaining
 /// epochs. A plan cannot know that seeds are lost, and dealers never lower their threshold.
 fn counts_on_lost_seeds(scene: &mut Scene, folder: &Folder) -> bool {
-    let disks = folder.disks.iter().map(|at| -> &Image { &scene.sources.disks[*at] });
+    let disks = folder.disks.iter().map(|at| &scene.sources.disks[*at]);
     let least = scene.oracle.recoverable(disks, &scene.sources.backed);
     scene.due.difference(&scene.back).all(|version| {
         let mut moves = folder.recovery.moves().iter().filter_map(VerifiedOrder::reshare);

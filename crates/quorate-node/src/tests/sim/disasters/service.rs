@@ -27,12 +27,13 @@ pub(super) fn id(story: &Story) -> VersionId {
     (story.name.parse().unwrap(), story.version)
 }
 
-/// Checks that one of the nodes does not serve one of the versions.
+/// Checks that a node does not serve a random version.
 pub(super) fn check_held(scene: &mut Scene, node: usize) -> Result<(), Broken> {
     let at = scene.dice.random_range(0..scene.stories.len());
     check_version_held(scene, node, at)
 }
 
+/// Checks that a node does not serve a version.
 pub(super) fn check_version_held(scene: &mut Scene, node: usize, at: usize) -> Result<(), Broken> {
     let Some(core) = &scene.site.machines[node].core else { return Ok(()) };
     scene.stories[at].look(core)?;
@@ -48,19 +49,12 @@ pub(super) fn check_version_held(scene: &mut Scene, node: usize, at: usize) -> R
     })
 }
 
-/// Checks that every node follows the rulings about a version's key.
+/// Checks that every node serves a version, and follows the rulings about its key.
 pub(super) fn check_access(scene: &mut Scene, at: usize, rulings: &[Ruling]) -> Result<(), Broken> {
+    check_client(scene, at, USER, true)?;
     let name = scene.stories[at].name;
     for ruling in rulings.iter().filter(|ruling| ruling.key.is_none_or(|key| key == name)) {
-        let mut ask = begin(scene, at).ask;
-        (ask.head.client, ask.signer) = (public(ruling.client), ruling.client);
-        for node in 0..scene.site.machines.len() {
-            let reply = bring(scene, node, &ask);
-            require(matches!(reply, Ok(Reply::Sealed(..))) == ruling.may, "access", || {
-                let outcome = reply.map(|reply| reply.outcome());
-                format!("client {} of {name} at node {node}: {outcome:?}", ruling.client)
-            })?;
-        }
+        check_client(scene, at, ruling.client, ruling.may)?;
         scene.met.note(if ruling.may {
             "outcome: grant holds"
         } else {
@@ -68,6 +62,18 @@ pub(super) fn check_access(scene: &mut Scene, at: usize, rulings: &[Ruling]) -> 
         });
     }
     Ok(())
+}
+
+fn check_client(scene: &mut Scene, at: usize, client: u8, may: bool) -> Result<(), Broken> {
+    let mut ask = begin(scene, at).ask;
+    (ask.head.client, ask.signer) = (public(client), client);
+    (0..scene.site.machines.len()).try_for_each(|node| {
+        let reply = bring(scene, node, &ask);
+        require(matches!(reply, Ok(Reply::Sealed(..))) == may, "access", || {
+            let (version, outcome) = (id(&scene.stories[at]), reply.map(|reply| reply.outcome()));
+            format!("client {client} of {version:?} at node {node}: {outcome:?}")
+        })
+    })
 }
 
 /// Uses a version through `t` random nodes. [`Use`] verifies the result under the first public key.
@@ -93,8 +99,9 @@ pub(super) fn check_works(scene: &mut Scene, at: usize) -> Result<(), Broken> {
 fn begin(scene: &mut Scene, at: usize) -> Use {
     let story = &scene.stories[at];
     let newest = story.newest().unwrap().certificate.public.epoch;
-    let uses = std::iter::repeat_with(|| Use::begin(&scene.site.world, &mut scene.dice, at, story));
-    { uses }.find(|begun| begun.epoch().is_none_or(|epoch| epoch == newest)).unwrap()
+    let mut uses =
+        std::iter::repeat_with(|| Use::begin(&scene.site.world, &mut scene.dice, at, story));
+    uses.find(|begun| begun.epoch().is_none_or(|epoch| epoch == newest)).unwrap()
 }
 
 fn hear(scene: &mut Scene, begun: &mut Use, quorum: &[usize]) -> Result<Option<Done>, Broken> {
