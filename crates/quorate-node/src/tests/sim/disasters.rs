@@ -78,6 +78,7 @@ const CASES: &[&str] = &[
     "outcome: back",
     "outcome: back only by custodians",
     "outcome: lost",
+    "outcome: adopted after a wrong plan",
     "outcome: refused as disabled",
     "outcome: withdrawal holds",
     "outcome: grant holds",

@@ -21,7 +21,7 @@ use quorate_crypto::{
 };
 use quorate_recovery::{Generation, Parcel, Piece, Recovery, Seed, VersionId};
 use quorate_types::{EpochPublic, Format, Hash, VerifiedOrder};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// Everything that has left a machine, and the keys to which it was sealed.
 pub(super) struct Exposure {
@@ -141,13 +141,11 @@ impl Exposure {
         all
     }
 
+    /// Searches for half of any secret. Wherever 32 bytes lie, they cover one aligned block of 16.
     fn shows_any(&self, secrets: &BTreeSet<Secret>) -> bool {
-        // A lookup at every offset would take most of a seed's time.
-        let start = |bytes: &[u8]| usize::from(bytes[0]) << 8 | usize::from(bytes[1]);
-        let mut begins = vec![false; 1 << 16];
-        secrets.iter().for_each(|secret| begins[start(secret)] = true);
-        let mut windows = self.shown.iter().flat_map(|bytes| bytes.windows(32));
-        windows.any(|window| begins[start(window)] && secrets.contains(window))
+        let halves: HashSet<&[u8]> = secrets.iter().flat_map(|secret| secret.windows(16)).collect();
+        let mut blocks = self.shown.iter().flat_map(|bytes| bytes.chunks_exact(16));
+        blocks.any(|block| halves.contains(block))
     }
 }
 
