@@ -50,14 +50,16 @@ impl Version {
         })
     }
 
-    /// Returns the committee that a recovery repeats: the newest one, unless only epochs with a higher
-    /// threshold can be saved. Dealers do not lower theirs.
+    /// Returns the committee that a recovery repeats: the newest one, unless the epoch that is saved has a
+    /// higher threshold. Dealers do not lower theirs. Disks decide if they suffice, since nobody knows
+    /// whether the custodians still have their seeds.
     #[must_use]
     pub fn committee(&self) -> &Committee {
         let newest = &self.newest.public().committee;
         let saved = self.sources.values().filter(|source| source.spare() >= 0);
-        let lowest = saved.map(|source| &source.public.committee).min_by_key(|c| c.threshold());
-        lowest.filter(|lowest| lowest.threshold() > newest.threshold()).unwrap_or(newest)
+        let surest = saved.min_by_key(|source| (source.needs_custodians(), source.threshold()));
+        let surest = surest.map(|source| &source.public.committee);
+        surest.filter(|surest| surest.threshold() > newest.threshold()).unwrap_or(newest)
     }
 
     /// Returns whether `t` shares of one epoch are on disks or in backups.
