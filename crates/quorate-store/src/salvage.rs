@@ -1,6 +1,6 @@
 //! Reads what is left in the store of a stopped node, without changing its files.
 
-use quorate_audit::Chain;
+use quorate_audit::{Chain, Frame};
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{self, File},
@@ -20,14 +20,15 @@ use crate::{
     format::Format,
     keyring::Keyring,
     manifest::Manifest,
-    open::{LOCK, sled_dir, wrapping_key},
+    open::{LOCK, audit_dir, sled_dir, wrapping_key},
     read::Reading,
     record::MANIFEST_KEY,
     seal::Owner,
+    segment,
 };
 
-/// A store that [`crate::SledStore::salvage`] has opened. Every write fails, and so does every read
-/// of the audit log.
+/// A store that [`crate::SledStore::salvage`] has opened. Every write fails. Of the audit log only
+/// the newest intact batch can be read.
 ///
 /// # Security
 /// Records are not compared with the manifest, so they may be old, missing or forged. The caller
@@ -39,6 +40,8 @@ pub struct SalvagedStore {
     owner: Owner,
     /// The manifest among the records, if it is intact.
     manifest: Option<Manifest>,
+    /// The end of the audit log. The manifest may be older, since most appends write none.
+    newest_frame: Option<Frame>,
     dir: PathBuf,
     _copy: TempDir,
 }
@@ -65,7 +68,16 @@ impl SalvagedStore {
             .map_err(|error| at_original(error, dir))?;
         let manifest = guarded(dir, || engine.get(MANIFEST_KEY)).ok().flatten();
         let manifest = manifest.and_then(|bytes| Manifest::verify(&bytes, &owner, &public));
-        Ok(Self { engine, keyring, owner, manifest, dir: dir.to_owned(), _copy: copy })
+        let newest_frame = segment::newest_frame(&audit_dir(dir));
+        Ok(Self {
+            engine,
+            keyring,
+            owner,
+            manifest,
+            newest_frame,
+            dir: dir.to_owned(),
+            _copy: copy,
+        })
     }
 
     fn read<T>(
@@ -106,11 +118,17 @@ impl Store for SalvagedStore {
         Err(self.refusal("write"))
     }
 
-    fn audit_read(&self, _: u64, _: usize) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
-        Err(self.refusal("read the audit log"))
+    fn audit_read(&self, from: u64, limit: usize) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
+        let frame = self.newest_frame.as_ref().filter(|frame| frame.first <= from);
+        let frame = frame.ok_or_else(|| self.refusal("read the audit log"))?;
+        let entries = (frame.first..=u64::MAX).zip(frame.leaves.iter().cloned());
+        Ok(entries.filter(|(index, _)| *index >= from).take(limit).collect())
     }
 
     fn audit_head(&self) -> (u64, [u8; 32]) {
+        if let Some(frame) = &self.newest_frame {
+            return (frame.first.saturating_add(frame.leaves.len() as u64), frame.head);
+        }
         let chain = self.manifest.as_ref().map_or_else(Chain::new, |m| m.audit.clone());
         (chain.length(), *chain.head())
     }

@@ -11,6 +11,7 @@
 
 use quorate_audit::{Chain, Frame, FrameError, HEADER_LEN, MAX_FRAME, finds_frame};
 use std::{
+    fs,
     io::ErrorKind,
     ops::Range,
     os::unix::fs::FileExt,
@@ -19,7 +20,7 @@ use std::{
 
 use crate::{
     StoreError,
-    disk::{Disk, DiskFile, open_existing, unreadable},
+    disk::{Disk, DiskFile, open_existing, open_read_only, unreadable},
     layout::{CHECK_LEN, VERSION, check, checked},
     seal::Owner,
 };
@@ -225,6 +226,23 @@ pub(crate) fn walk(
         at += frame.len as u64;
     }
     Ok(())
+}
+
+/// Returns the last frame before the end or the first damage of the newest segment that has one. Only
+/// checksums are verified.
+pub(crate) fn newest_frame(dir: &Path) -> Option<Frame> {
+    let paths = fs::read_dir(dir).ok()?.flatten().map(|entry| entry.path());
+    let mut paths: Vec<_> = paths.filter(|path| first_index(path).is_some()).collect();
+    paths.sort();
+    paths.iter().rev().find_map(|path| {
+        let file = open_read_only(path).ok()?;
+        let (mut window, mut at, mut last) = (Window::default(), HEADER as u64, None);
+        while let Ok(frame) = window.frame(&file, at) {
+            at += frame.len as u64;
+            last = Some(frame);
+        }
+        last
+    })
 }
 
 /// Opens a segment whose header continues the log after `before`. Also returns the file's length.

@@ -87,3 +87,25 @@ fn salvage_refuses_running_and_foreign_stores() {
     let foreign = crate::Opening { cluster: [2; 32], ..opening() };
     assert!(matches!(SledStore::salvage(&dir, foreign), Err(StoreError::OtherCluster { .. })));
 }
+
+#[test]
+fn salvage_reads_the_newest_intact_entry() {
+    let home = folder();
+    let dir = home.path().join("store");
+    let store = filled(&dir);
+    let index = store.audit_head().0;
+    store.audit_append(b"intact".to_vec()).unwrap();
+    let head = store.audit_head();
+    store.audit_append(b"rotten".to_vec()).unwrap();
+    drop(store);
+    for (path, mut bytes) in contents(&dir.join("audit")) {
+        if let Some(at) = bytes.windows(6).position(|window| window == b"rotten") {
+            bytes[at] ^= 1;
+            fs::write(path, bytes).unwrap();
+        }
+    }
+
+    let store = SledStore::salvage(&dir, opening()).unwrap();
+    assert_eq!(store.audit_head(), head);
+    assert_eq!(store.audit_read(index, 9).unwrap(), [(index, b"intact".to_vec())]);
+}
