@@ -19,6 +19,7 @@ fn clients_follow_when_every_party_is_replaced() {
             .output()
             .expect("cp runs"));
     }
+    admit_by_issuer(&cluster, "member");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let home = cluster.home("client");
     let roster = Home::open(&home).expect("the client's home").cluster().roster().clone();
@@ -61,6 +62,22 @@ fn clients_follow_when_every_party_is_replaced() {
     let direct = cluster.quorate("direct", &["--direct", "decrypt"], &sealed);
     assert_eq!(ok(&direct).as_bytes(), PLAINTEXT);
     assert!(ok(&cluster.quorate("away", &["--direct", "key", "list"], &[])).contains("demo"));
+    assert_eq!(ok(&cluster.quorate("member", &["decrypt"], &sealed)).as_bytes(), PLAINTEXT);
+}
+
+/// Creates the home of a client that no order names, and that may use the key through its group.
+fn admit_by_issuer(cluster: &Cluster, name: &str) {
+    let path = |home: &str| cluster.home(home).display().to_string();
+    let roster = format!("{}/roster.json", path("client"));
+    let [issuer, member] = ["issuer", name].map(|name| {
+        let keygen =
+            ["client", "keygen", "--name", name, "--dir", &path(name), "--roster", &roster];
+        ok(&cluster.quorate(name, &keygen, &[])).lines().next().expect("the key").to_owned()
+    });
+    ok(&cluster.operator(&["group", "issuer", "web", &issuer]));
+    ok(&cluster.operator(&["key", "grant", "demo", "--group", "web"]));
+    let issue = ["client", "issue", "--group", "web", "--client", &member, "--into", &path(name)];
+    ok(&cluster.quorate("issuer", &issue, &[]));
 }
 
 /// Creates the home of a new party at a known address, and returns the path of its card.

@@ -5,7 +5,7 @@
 //! nothing else.
 
 use crate::{
-    Deadline, Dialer, Fault, FaultKind, bounded,
+    Deadline, Dialer, Fault, FaultKind, bounded, state_memberships,
     v1::{RosterRequest, orders_client::OrdersClient},
 };
 
@@ -19,8 +19,9 @@ impl Dialer {
     /// `endpoint`. The caller must verify them, and can blame nobody for false ones. A long chain is
     /// cut short.
     ///
-    /// The server learns `after` and this dialer's public key, since parties show rosters only to
-    /// callers that they know. The handshake's signature is of no use on another connection.
+    /// The server learns `after`, this dialer's public key and the issuers' `statements`, since parties
+    /// show rosters only to callers that they know. The handshake's signature is of no use on another
+    /// connection, and a statement of none without the key that it names.
     ///
     /// Not a stable interface.
     ///
@@ -31,6 +32,7 @@ impl Dialer {
         &self,
         endpoint: &str,
         after: u32,
+        statements: &[Vec<u8>],
         deadline: Deadline,
     ) -> Result<Vec<Vec<u8>>, Fault> {
         let channel = self.danger_channel(endpoint, None);
@@ -39,7 +41,8 @@ impl Dialer {
         let pages = async {
             let (mut rosters, mut after) = (Vec::new(), after);
             for _ in 0..MAX_PAGES {
-                let request = deadline.request(RosterRequest { after })?;
+                let mut request = deadline.request(RosterRequest { after })?;
+                state_memberships(request.metadata_mut(), statements);
                 let page = server.get_roster(request).await?.into_inner();
                 let count = u32::try_from(page.rosters.len()).unwrap_or(u32::MAX);
                 after = after.saturating_add(count);

@@ -92,7 +92,7 @@ class Client:
         self._keys: dict[tuple[str, int], Key] = {}
         self._states = States(home, lambda: self._cluster, self._refresh_roster_from, self._was_saved)
         self._verdicts = Verdicts(home, lambda: self._cluster, self._refresh_roster_from)
-        self._strangers = Strangers(home.identity, self._adopt)
+        self._strangers = Strangers(home.identity, self._statements, self._adopt)
         self._roster_asked = False
 
     @classmethod

@@ -30,8 +30,10 @@ ADVICE = "If the cluster has moved or was recovered, this home may need a newer 
 class Strangers:
     """Asks strangers for rosters. `adopt` verifies them, and keeps those that extend the known chain."""
 
-    def __init__(self, identity: Identity, adopt: Callable[[list[Signed]], None]):
-        self._identity, self._adopt = identity, adopt
+    def __init__(
+        self, identity: Identity, statements: Callable[[], list[bytes]], adopt: Callable[[list[Signed]], None]
+    ):
+        self._identity, self._statements, self._adopt = identity, statements, adopt
         self._searched: float | None = None
         # Held during a search, so that concurrent calls wait for its result.
         self._lock = threading.Lock()
@@ -43,7 +45,7 @@ class Strangers:
             if not addresses or (self._searched is not None and time.monotonic() < self._searched + INTERVAL):
                 return
             for address in addresses:
-                source = DangerRosterSource(address, self._identity)
+                source = DangerRosterSource(address, self._identity, self._statements)
                 # Anybody may have sent a false chain, so it accuses nobody.
                 with contextlib.closing(source), contextlib.suppress(PartyError, CodecError, RosterError):
                     later = fetch_chain(source, TIMEOUT, after=known.roster.version, most=MAX_BYTES)

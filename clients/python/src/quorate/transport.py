@@ -410,13 +410,13 @@ class Coordinator:
 class DangerRosterSource:
     """Whoever listens at an address, with any key. It can be asked for rosters and nothing else.
 
-    It gets no statement. It learns the client's public key, since coordinators show rosters only to callers
-    that they know.
+    It learns the client's public key and statements, since coordinators show rosters only to callers that
+    they know. A statement is of no use without the key that it names.
     """
 
-    def __init__(self, address: str, identity: Identity):
+    def __init__(self, address: str, identity: Identity, statements: Callable[[], list[bytes]] = list):
         self.party = f"the party at {address}"
-        self._peer = Coordinator(self.party, address, {}, identity)
+        self._peer = Coordinator(self.party, address, {}, identity, statements)
         self._peer._allowed = None
 
     def call(self, method: str, request: Message, answer: type[M], timeout: float) -> M:

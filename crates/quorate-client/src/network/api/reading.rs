@@ -18,6 +18,10 @@ impl Reading {
         Self { statements: statements.for_request(deadline).await.into(), deadline }
     }
 
+    pub(crate) fn statements(&self) -> &[Vec<u8>] {
+        &self.statements
+    }
+
     /// Creates a request like [`Deadline::request`], with the statements in its metadata.
     pub(crate) fn request<T>(&self, message: T) -> Result<Request<T>, Fault> {
         let mut request = self.deadline.request(message)?;

@@ -90,6 +90,7 @@ impl Asker {
                 result => return result,
             }
         }
-        self.dialer.danger_fetch_rosters(endpoint, self.known, self.deadline).await
+        let statements = self.reading.statements();
+        self.dialer.danger_fetch_rosters(endpoint, self.known, statements, self.deadline).await
     }
 }
