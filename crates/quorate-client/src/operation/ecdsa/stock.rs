@@ -34,9 +34,25 @@ const MIN_USES: usize = 3;
 /// The most key versions that are remembered. A full map is emptied.
 const MAX_KEYS: usize = 1024;
 
+/// A key version. One that a recovery has lost can be created again, with lower epochs than its stock
+/// has seen, so the first epoch tells the two apart.
+#[derive(PartialEq, Eq, Hash)]
+struct StockId {
+    name: KeyName,
+    version: KeyVersion,
+    birth: EpochName,
+}
+
+impl StockId {
+    fn new(key: &Key) -> Self {
+        let birth = key.verified().epoch().name();
+        Self { name: key.name().clone(), version: key.version(), birth }
+    }
+}
+
 /// The stocks of all keys.
 pub(crate) struct Stocks {
-    keys: Mutex<HashMap<(KeyName, KeyVersion), Arc<Stock>>>,
+    keys: Mutex<HashMap<StockId, Arc<Stock>>>,
     rounds: Semaphore,
 }
 
@@ -48,7 +64,7 @@ impl Default for Stocks {
 
 impl Stocks {
     pub(super) fn for_key(&self, key: &Key) -> Arc<Stock> {
-        let id = (key.name().clone(), key.version());
+        let id = StockId::new(key);
         let mut keys = sync::lock(&self.keys);
         // Stocks are only a cache, so a full table simply starts over.
         if keys.len() >= MAX_KEYS && !keys.contains_key(&id) {
@@ -60,7 +76,7 @@ impl Stocks {
     /// Returns the stock of a key, unless the client has never used the key for ECDSA.
     pub(super) fn find(&self, key: &Key) -> Option<Arc<Stock>> {
         let keys = sync::lock(&self.keys);
-        keys.get(&(key.name().clone(), key.version())).cloned()
+        keys.get(&StockId::new(key)).cloned()
     }
 
     /// Waits for the right to run the rounds of `count` signatures. With too many at once, all of
