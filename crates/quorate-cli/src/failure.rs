@@ -172,7 +172,9 @@ fn help(error: &Error) -> Option<&'static str> {
         RefusalReason::UnknownClient => {
             Some("an operator makes a client known: quorate client add NAME PUBLIC-KEY")
         }
-        RefusalReason::Disabled => Some("quorate key enable KEY"),
+        RefusalReason::Disabled => {
+            Some("quorate key enable KEY (after a recovery: quorate recovery confirm DIR)")
+        }
         RefusalReason::PendingDeletion => Some("quorate key cancel-deletion KEY"),
         _ => None,
     }

@@ -8,6 +8,7 @@ use crate::{
 use quorate_client::{
     Client, EncryptionContext, Error, Key, KeyState, Standing, admin::internal::GRANT_EXPIRY_NOTICE,
 };
+use quorate_recovery::is_hold_revision;
 use quorate_types::{KeyGrant, SetAccess};
 
 /// Checks that ciphertexts under this key can be decrypted later. Every command that seals calls
@@ -56,9 +57,13 @@ fn refuse_pending_deletion(key: &Key, current: &KeyState) -> Result<(), Failure>
     }
     // Disabling can be undone at any time, so it only deserves a warning.
     if current.state.disabled.has(key.version()) {
-        eprintln!(
-            "warning: {name} is disabled: nobody decrypts with it until quorate key enable {name}"
-        );
+        // Enabling a held key by hand would skip the review of its access.
+        let remedy = if is_hold_revision(current.state.revision) {
+            "operators confirm the recovery: quorate recovery confirm DIR".to_owned()
+        } else {
+            format!("quorate key enable {name}")
+        };
+        eprintln!("warning: {name} is disabled: nobody decrypts with it until {remedy}");
     }
     Ok(())
 }
