@@ -5,6 +5,7 @@
 //! change of the roster, so no paper can prevent a start.
 
 mod keep;
+pub(crate) mod room;
 
 pub(crate) use keep::{Vouchers, keep};
 

@@ -1,6 +1,9 @@
 //! Decides whether a node keeps a paper, and stores it.
 
-use super::{Kept, Shelf, current};
+use super::{
+    Kept, Shelf, current,
+    room::{self, Room},
+};
 use crate::{
     authority::{Authority, admission},
     local::Local,
@@ -9,7 +12,7 @@ use crate::{
     sync::lock,
 };
 use quorate_recovery::{
-    Call, Decree, DecreeError, Finding, MAX_PAPERS, Paper, Register, SignedDecree, SignedNote,
+    Call, Decree, DecreeError, MAX_PAPERS, Paper, Register, SignedDecree, SignedNote,
     VerifiedDecree, identifier,
 };
 use quorate_rpc::{Fault, FaultKind};
@@ -111,9 +114,9 @@ impl Update {
             }
             None => {
                 check_belief(authority, &cluster, &decree, vouchers)?;
-                self.make_room()?;
-                self.put(&hash, &Paper::Decree(merged));
                 self.kept.papers.add_decree(decree);
+                self.make_room(&hash)?;
+                self.put(&hash, &Paper::Decree(merged));
             }
         }
         let is_newest = self.kept.papers.newest_backup().is_some_and(|d| d.hash() == hash);
@@ -146,21 +149,15 @@ impl Update {
         Ok(())
     }
 
-    /// Drops a note if a decree would not fit: the oldest check, or else the oldest other note.
-    fn make_room(&mut self) -> Result<(), Fault> {
-        let papers = self.kept.papers.to_list();
-        if papers.len() < MAX_PAPERS {
-            return Ok(());
-        }
-        let notes = papers.iter().filter_map(|(hash, paper)| match paper {
-            Paper::Note(note) => {
-                Some((note.body().finding == Finding::Destroyed, note.body().at, hash))
+    fn make_room(&mut self, added: &Hash) -> Result<(), Fault> {
+        match room::find(&self.kept.papers, added, MAX_PAPERS) {
+            Room::Free => {}
+            Room::Replaces(other) => {
+                self.delete(&other);
+                self.is_stale = true;
             }
-            _ => None,
-        });
-        let (_, _, oldest) = notes.min().ok_or_else(full)?;
-        self.delete(oldest);
-        self.is_stale = true;
+            Room::Full => return Err(full()),
+        }
         Ok(())
     }
 

@@ -4,11 +4,16 @@ use super::{
     authority::change_roster,
     fixture::{LIMITS, TestNode, World, key, public},
 };
-use crate::{clock::Clock, log::repeats::MAX_LOGGED, recovery::call};
+use crate::{
+    clock::Clock,
+    log::repeats::MAX_LOGGED,
+    papers::room::{self, Room},
+    recovery::call,
+};
 use quorate_ceremony::{Conductor, Pace, StepKind};
 use quorate_recovery::{
-    BackupOrder, Call, Coverage, Decree, Decreed, Finding, Generation, Note, Paper, Parcel,
-    Register, Reply, Seed, ShareId, SignedDecree, SignedNote, epoch_id, identifier,
+    BackupOrder, Call, Coverage, Decree, Decreed, Finding, Generation, Note, Paper, Papers, Parcel,
+    Register, Reply, Seed, ShareId, SignedDecree, SignedNote, VerifiedDecree, epoch_id, identifier,
 };
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::*;
@@ -264,4 +269,24 @@ fn paper_under_an_unknown_roster_stays_idle() {
     world.start_again(0, LIMITS);
     assert_eq!(register(&world.nodes[0]).papers, [identifier(&first)]);
     assert_eq!(register(&world.nodes[0]).obeys, None);
+}
+
+#[test]
+fn full_shelf_takes_the_end_of_backups() {
+    let (world, custodians) = (World::with_key(), Custodians::new());
+    let end = |revision| decree(&world, revision, None, Coverage::all());
+    let with = |decrees: &[&Decree]| {
+        let mut papers = Papers::default();
+        for decree in decrees {
+            let Paper::Decree(signed) = signed(decree, &[101, 102]) else { panic!("it is one") };
+            papers.add_decree(VerifiedDecree::verify(&world.cluster, &signed).unwrap());
+        }
+        room::find(&papers, &identifier(decrees[decrees.len() - 1]), 2)
+    };
+    let (start, again) = (custodians.order(&world, 1), custodians.order(&world, 4));
+    let (first, second) = (end(2), end(3));
+    assert_eq!(with(&[&start, &again]), Room::Full, "the last place is reserved");
+    assert_eq!(with(&[&start, &first]), Room::Free);
+    assert_eq!(with(&[&start, &first, &second]), Room::Replaces(identifier(&first)));
+    assert_eq!(with(&[&start, &second, &first]), Room::Full, "a replay displaces nothing");
 }
