@@ -36,6 +36,17 @@ pub enum RecoveryError {
     /// An old home has no roster that names its identity.
     #[error("{0} has no roster with its node; copy the cluster's roster.json into it")]
     NoRoster(PathBuf),
+    /// The identity or the store of an old home is that of another home.
+    #[error(
+        "{home} has no own copy of {path}, which leads into another home; name that home with \
+         --from, or correct the path in node.toml"
+    )]
+    OtherHome {
+        /// The old home.
+        home: PathBuf,
+        /// The identity or the store.
+        path: PathBuf,
+    },
     /// A setting of the new node is neither given nor inherited.
     #[error("the new node needs --{0}, or an old home to take it from: --from")]
     Missing(&'static str),

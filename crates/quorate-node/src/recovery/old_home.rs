@@ -1,6 +1,6 @@
 //! The home of a stopped node, opened to read what is left in it.
 
-use super::{RecoveryError, disk};
+use super::{RecoveryError, disk, paths};
 use crate::setup::{
     config::Config,
     enrol::{self, MAX_ROSTER},
@@ -41,7 +41,7 @@ pub(super) struct OldHome {
 impl OldHome {
     /// Opens a home without changing it, whatever its node's state.
     pub(super) fn open(path: &Path) -> Result<Self, RecoveryError> {
-        let config = Config::load(path)?;
+        let config = paths::load_config(path)?;
         let kek = kek::unlock(&config.kek, &config.identity)?;
         let (identity, membership) = kek::open(&config.identity, &kek)?;
         let no_roster = || RecoveryError::NoRoster(path.to_owned());
@@ -78,6 +78,16 @@ impl OldHome {
     pub(super) fn summary(&self, shares: usize) -> DiskSummary {
         let (log_length, _) = self.store.audit_head();
         DiskSummary { home: self.path.clone(), node: self.entry.clone(), shares, log_length }
+    }
+
+    /// Names the identity and the store if they lie outside the home, where a copy shares them with
+    /// its original.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let paths = [&self.config.identity, &self.config.store].into_iter();
+        paths.filter(|path| paths::enclosing_home(path).is_none()).map(|path| {
+            let (home, path) = (self.path.display(), path.display());
+            format!("{home} uses {path}; if it is a snapshot, correct that path in its node.toml")
+        })
     }
 
     /// Marks the identity, so that the home never starts again. Its store stays as it is.

@@ -1,6 +1,6 @@
 //! Makes the home of a node's successor, and the offer from which operators plan a recovery.
 
-use super::{DiskSummary, RecoveryError, disk, old_home::OldHome};
+use super::{DiskSummary, RecoveryError, disk, old_home::OldHome, paths};
 use crate::setup::{
     config::{self, Config, KekSource},
     enrol::{EnrolError, MAX_ROSTER},
@@ -91,6 +91,7 @@ pub fn prepare(
     for old in &old {
         let shares = old.shares();
         remains.append(disk::list(&old.store, &old.identity, &old.cluster, &shares));
+        offer.warnings.extend(old.warnings());
         offer.disks.push(old.summary(shares.len()));
     }
     home::replace(out, &remains.to_volume(), 0o644)?;
@@ -147,12 +148,14 @@ fn options(new: &NewHome, old: Option<&OldHome>) -> Result<InitOptions, Recovery
     })
 }
 
-/// Returns the old KEK if it lies outside its home. A new one beside the store would protect less.
+/// Returns the old KEK if it lies outside every home, since old homes are moved and erased. A new one
+/// beside the store would protect less.
 fn outside_kek(old: &OldHome) -> Option<KekSource> {
     let outside = |file: &Path| {
-        let is_inside = file.canonicalize().ok().zip(old.path.canonicalize().ok());
-        let is_inside = is_inside.is_some_and(|(file, home)| file.starts_with(home));
-        path::absolute(file).ok().filter(|_| !is_inside)
+        // A link in the old home goes with that home, so the new one names its target.
+        let is_in_old_home = file.starts_with(&old.path);
+        let file = if is_in_old_home { file.canonicalize() } else { path::absolute(file) };
+        file.ok().filter(|file| paths::enclosing_home(file).is_none())
     };
     match &old.config.kek {
         KekSource::File(file) => outside(file).map(KekSource::File),
