@@ -23,6 +23,7 @@ use crate::{
     log::{old_entries, tree},
     orders::rosters,
     records::RecordError,
+    recovery::leftover,
     requests::tallies,
     setup::{
         config::Config,
@@ -321,6 +322,7 @@ fn spawn_tasks(core: &Arc<Core>, health: &ServiceHealth, stop: &CancellationToke
     });
     tokio::spawn(health::run(Arc::downgrade(core), health.clone(), stop.clone()));
     tokio::spawn(destroy::run(Arc::downgrade(&core.deletion), stop.clone()));
+    tokio::spawn(leftover::run(Arc::downgrade(core), stop.clone()));
     tokio::spawn(ecdsa::sweep(Arc::downgrade(&core.keys), stop.clone()));
     tokio::spawn(outlook::run(Arc::downgrade(&core.keys), stop.clone()));
     tokio::spawn(tallies::run(Arc::downgrade(&core.requests), stop.clone()));

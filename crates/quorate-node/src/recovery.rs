@@ -10,7 +10,9 @@ mod calls;
 mod deal;
 pub mod disk;
 mod error;
+pub(crate) mod leftover;
 mod old_home;
+mod paths;
 mod prepare;
 mod steps;
 

@@ -117,6 +117,11 @@ pub(crate) const EARLY_PERMIT_MILLIS: u64 = 60 * 60 * 1000;
 /// The least time between two early refreshes of a version, if its schedule's interval is shorter.
 pub(crate) const MIN_EARLY_PAUSE_MILLIS: u64 = 24 * 60 * 60 * 1000;
 
+// Recoveries
+
+/// The pause between reviews of a receiving key. Each reads all orders.
+pub(crate) const RECEIVING_KEY_INTERVAL: Duration = Duration::from_secs(10 * 60);
+
 // Ports and shutdown
 
 /// The time that `healthcheck` and `status` wait. A working node on the same machine needs far

@@ -88,7 +88,11 @@ fn begins_chain(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fa
     let Some(chain) = order.order().chain().filter(|_| is_move(order.order())) else {
         return Ok(false);
     };
-    if records::head(&*local.store, &chain).map_err(|e| e.fault(local))?.is_some() {
+    // Only the recovery that brought this node can have left it without a chain's beginning.
+    let recovery = recovered_at(local, &local.cluster());
+    if recovery.is_none_or(|version| order.order().roster_version > version)
+        || records::head(&*local.store, &chain).map_err(|e| e.fault(local))?.is_some()
+    {
         return Ok(false);
     }
     admission::check(authority, order)?;

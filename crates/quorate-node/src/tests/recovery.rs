@@ -7,7 +7,7 @@ use super::{
 use crate::{
     clock::Clock,
     orders::{self, rosters},
-    recovery::{call, disk},
+    recovery::{call, disk, leftover},
     requests::Reply as Used,
     views,
 };
@@ -135,6 +135,13 @@ impl Rescue {
         let finish = Finish { fingerprint: *self.world.cluster.fingerprint(), roster };
         let finish = Call::Finish(Authored::sign(finish, &key(signer)));
         call(&self.world.nodes[0].core, finish).map_err(|fault| fault.kind)
+    }
+
+    /// Returns whether the first node still has its receiving key after a review.
+    fn keeps_receiving_key(&self) -> bool {
+        let core = &self.world.nodes[0].core;
+        leftover::review(core);
+        core.receiving.is_present()
     }
 
     fn assert_serves(&self) {
@@ -343,11 +350,14 @@ fn replayed_delivery_replaces_no_refreshed_share() {
     let rescue = Rescue::from_disks(&old, |_| {});
     let descent = Descent { birth: old.record().clone(), newest: rescue.run().pop() };
     rescue.enable();
+    assert!(rescue.keeps_receiving_key());
     let moved = &rescue.recovery.moves()[0];
     let first_number = moved.terms().unwrap().numbers().end() + 1;
     let refresh = Action::Reshare(Reshare { first_number, ..moved.reshare().unwrap().clone() });
     let refreshed = rescue.world.move_shares(&rescue.order(refresh, moved.hash()), descent, |_| {});
     let commits = rescue.world.nodes[0].store.commits.load(Ordering::SeqCst);
+    assert_eq!(rescue.deliver(), Outcome::Recovered(Box::new(refreshed.clone())));
+    assert!(!rescue.keeps_receiving_key(), "the refresh has ended the recovery");
     assert_eq!(rescue.deliver(), Outcome::Recovered(Box::new(refreshed)));
     assert_eq!(rescue.world.nodes[0].store.commits.load(Ordering::SeqCst), commits);
     rescue.assert_serves();
@@ -402,4 +412,37 @@ fn only_an_operator_delivers_shares() {
     let refusal = call(&rescue.world.nodes[0].core, delivery).unwrap_err();
     assert_eq!(refusal.kind, FaultKind::PermissionDenied);
     assert!(matches!(rescue.deliver(), Outcome::Signed(_)));
+}
+
+#[test]
+fn expiry_erases_the_key_of_finished_moves() {
+    let rescue = Rescue::from_disks(&World::with_key(), |_| {});
+    rescue.run();
+    assert!(rescue.keeps_receiving_key());
+    rescue.world.clock.pass(31 * Millis::DAY);
+    assert!(!rescue.keeps_receiving_key());
+}
+
+#[test]
+fn clock_alone_erases_no_receiving_key() {
+    for has_moves in [false, true] {
+        let rescue = Rescue::from_disks(&World::with_key(), |_| {});
+        if has_moves {
+            rescue.submit_all();
+        }
+        rescue.world.clock.pass(400 * Millis::DAY);
+        assert!(rescue.keeps_receiving_key(), "{has_moves}");
+    }
+}
+
+#[test]
+fn move_begins_no_chain_outside_a_recovery() {
+    let old = World::with_key();
+    let refresh = old.refresh_order(old.record(), &old.record().order);
+    let mut order = Order::from_bytes(&refresh.0.body).unwrap();
+    let Action::Reshare(reshare) = &mut order.action else { panic!("it reshares") };
+    reshare.name = "other".parse().unwrap();
+    order.nonce[..4].copy_from_slice(b"QRCV");
+    let outcomes = items(&old.nodes[0], Call::Orders(vec![old.signed(order, &[101, 102])]));
+    assert!(matches!(&outcomes[..], [Outcome::Refused(text)] if text.contains("first one")));
 }
