@@ -85,7 +85,8 @@ fn next_step(orders: &Orders, order: &VerifiedOrder) -> Result<Next, Fault> {
 /// Returns whether a move may begin its key's chain, as a reshare does at a node that joins.
 fn begins_chain(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fault> {
     let local = &*authority.local;
-    let Some(chain) = order.order().chain().filter(|_| is_move(order.order())) else {
+    let is_first = is_move(order.order()) && order.order().predecessor == Hash::default();
+    let Some(chain) = order.order().chain().filter(|_| is_first) else {
         return Ok(false);
     };
     // Only the recovery that brought this node can have left it without a chain's beginning.

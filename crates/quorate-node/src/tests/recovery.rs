@@ -443,6 +443,18 @@ fn move_begins_no_chain_outside_a_recovery() {
     let Action::Reshare(reshare) = &mut order.action else { panic!("it reshares") };
     reshare.name = "other".parse().unwrap();
     order.nonce[..4].copy_from_slice(b"QRCV");
+    order.predecessor = Hash::default();
     let outcomes = items(&old.nodes[0], Call::Orders(vec![old.signed(order, &[101, 102])]));
+    assert!(
+        matches!(&outcomes[..], [Outcome::Refused(text)] if text.contains("no key has been made"))
+    );
+}
+
+#[test]
+fn early_move_shuts_out_no_carried_order() {
+    let rescue = Rescue::from_disks(&World::with_key(), |_| {});
+    let moved = rescue.recovery.moves()[0].signed().clone();
+    let outcomes = items(&rescue.world.nodes[0], Call::Orders(vec![moved]));
     assert!(matches!(&outcomes[..], [Outcome::Refused(text)] if text.contains("first one")));
+    assert_eq!(rescue.run().len(), 1);
 }

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The end of a key's chain, which the recovery's orders continue.
 #[derive(Debug)]
 pub(super) struct Head {
+    /// Zeros if the chain is not carried. Only a move that names zeros may begin a chain, so no
+    /// coordinator shuts out earlier orders by delivering a later one first.
     pub(super) order: Hash,
     /// The highest version that is known to have been ordered.
     pub(super) newest: KeyVersion,
@@ -63,8 +65,7 @@ fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>,
     let ordered = whole.last().and_then(|head| head.terms()).map_or(0, |terms| terms.newest.get());
     let scheduled = schedule.last().and_then(|head| head.rotation()).map_or(0, RotateKey::last);
     let is_whole = !whole.is_empty() && newest.get() <= ordered.max(scheduled);
-    let head = if is_whole { whole.last().copied() } else { own.into_iter().max_by_key(rank) };
-    let order = head.map(VerifiedOrder::hash).unwrap_or_default();
+    let order = whole.last().filter(|_| is_whole).map(|head| head.hash()).unwrap_or_default();
     let chains = if is_whole { interleave(&whole, &schedule) } else { Vec::new() };
     (chains, Some(Head { order, newest, last_number: last_number.unwrap_or(0) }))
 }

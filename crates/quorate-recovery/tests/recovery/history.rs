@@ -166,7 +166,7 @@ fn a_version_behind_a_gap_comes_back() {
     let second = world.create_as(missing.public().order, terms);
     world.list(&[1, 2, 3], &[&second]);
     let ordered = world.recover();
-    assert_eq!((carried(&ordered), predecessor(&ordered)), (vec![], second.public().order));
+    assert_eq!((carried(&ordered), predecessor(&ordered)), (vec![], Hash::default()));
     let moves = ordered.recovery.moves();
     assert_eq!(moves[1].order().predecessor, moves[0].hash());
     let keys = [&first, &second];
