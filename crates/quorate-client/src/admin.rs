@@ -73,6 +73,8 @@ mod submission;
 mod values;
 mod versions;
 
+pub(crate) use findings::generations::findings as generation_findings;
+
 pub use access::NewGrant;
 pub use batch::{Batch, BatchProgress};
 pub use clients::Clients;

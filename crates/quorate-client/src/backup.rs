@@ -46,7 +46,7 @@ mod submission;
 mod watch;
 
 pub use crate::network::api::BackupStatus;
-pub use arrangement::{Arrangement, BackupState, Pause};
+pub use arrangement::{Arrangement, BackupState};
 pub use copy::Copied;
 pub use draft::NewGeneration;
 pub use error::BackupError;
@@ -59,7 +59,7 @@ pub use review::Review;
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_recovery::{
     BackupOrder, Check, Consent, ConsentError, Coverage, Custodian, CustodianCard, Decree,
-    DecreeError, Finding as NoteFinding, Generation, GenerationAccount, Note, Pattern, Seed,
+    DecreeError, Finding as NoteFinding, Generation, GenerationAccount, Note, Pattern, Pause, Seed,
     SignedDecree, SignedNote, Survey, VerifiedDecree, VersionId,
 };
 

@@ -5,6 +5,7 @@ pub mod founding;
 pub mod home;
 pub(crate) mod journal;
 pub(crate) mod pins;
+pub(crate) mod pledges;
 pub(crate) mod state_folder;
 pub(crate) mod statements;
 pub mod volumes;

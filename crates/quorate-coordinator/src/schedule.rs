@@ -225,6 +225,15 @@ impl Scheduler {
         }
     }
 
+    /// Returns whether a failed attempt is worth a warning. After a recovery every member is retired
+    /// and each attempt fails alike, which the status and the warning of an overdue schedule report.
+    fn is_news(&self, order: &VerifiedOrder, code: Option<u16>) -> bool {
+        let retired = schedule::retired(order.order(), self.nodes.cluster().roster()).len();
+        let members = schedule::committee(order.order()).map(|all| all.indices().count());
+        // "Not due" is routine: another coordinator may have been first.
+        code != Some(NOT_DUE) && members != Some(retired)
+    }
+
     /// Fails if a schedule waits for a move. Nodes would refuse it, so they are not asked.
     fn check_members(&self, order: &VerifiedOrder) -> Result<(), ScheduleFailure> {
         match schedule::retired(order.order(), self.nodes.cluster().roster()).first() {
@@ -259,8 +268,7 @@ impl Scheduler {
             // A destroyed key has no shares left to move.
             Err(failure) if failure.code == Some(DESTROYED) => NEVER,
             Err(ScheduleFailure { code, text, .. }) => {
-                // "Not due" is routine: another coordinator may have made this move already.
-                if code != Some(NOT_DUE) {
+                if self.is_news(order, code) {
                     tracing::warn!(order = %order.hash().short(), text, "a scheduled move failed");
                 }
                 retry(repeat.every)
@@ -322,7 +330,7 @@ impl Scheduler {
             }
             Err(failure) if failure.code == Some(DESTROYED) => Next { at: NEVER, past },
             Err(failure) => {
-                if failure.code != Some(NOT_DUE) {
+                if self.is_news(order, failure.code) {
                     let order = order.hash().short();
                     let text = failure.text;
                     tracing::warn!(%order, %version, text, "a scheduled rotation failed");

@@ -83,6 +83,19 @@ pub fn sync_name(path: &Path) -> io::Result<()> {
     File::open(folder(path))?.sync_all()
 }
 
+/// Creates a folder and those above it, with durable names.
+///
+/// # Errors
+/// The error of the system call.
+pub fn create_folder(path: &Path) -> io::Result<()> {
+    if path.as_os_str().is_empty() || path.is_dir() {
+        return Ok(());
+    }
+    path.parent().map_or(Ok(()), create_folder)?;
+    fs::create_dir_all(path)?;
+    sync_name(path)
+}
+
 fn write_synced(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let mut file = create(path, mode).map_err(Error::at("make", path))?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(Error::at("write", path))

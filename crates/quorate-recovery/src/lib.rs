@@ -36,7 +36,7 @@ pub use authored::{Authored, identifier};
 #[doc(hidden)]
 pub use backup::{
     BackupOrder, Coverage, Custodian, CustodianCard, Finding, Generation, GenerationAccount,
-    MAX_CUSTODIANS, Note, Paper, Papers, Pattern, Seed, SignedNote,
+    MAX_CUSTODIANS, Note, Paper, Papers, Pattern, Pause, Seed, SignedNote, names,
 };
 /// Not a stable interface.
 #[doc(hidden)]

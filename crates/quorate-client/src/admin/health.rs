@@ -41,11 +41,27 @@ pub struct Health {
     pub backups: Backups,
 }
 
+impl Health {
+    /// Takes the roster version of the coordinator that has reported on the nodes. Not a stable
+    /// interface.
+    #[doc(hidden)]
+    pub fn note_coordinator_roster(&mut self, version: u32) {
+        let Some(found) = backups::missed_recovery(&self.cluster, version) else { return };
+        // Its report is about nodes that are gone, and no present one must be replaced for that.
+        self.findings.retain(|finding| !finding.mend.contains("cluster replace"));
+        self.findings.insert(0, found);
+    }
+}
+
 impl Admin<'_> {
     /// Examines nodes, coordinators, keys, schedules, seal, canaries, logs and backups. It also works during
     /// an outage, and then lists what it could not check.
     pub async fn health(&self) -> Health {
-        self.health_with(self.operator.status().await.map(|status| status.nodes)).await
+        let status = self.operator.status().await;
+        let version = status.as_ref().ok().map(|status| status.roster_version);
+        let mut health = self.health_with(status.map(|status| status.nodes)).await;
+        version.into_iter().for_each(|version| health.note_coordinator_roster(version));
+        health
     }
 
     /// Does [`Admin::health`] with a status that the caller has fetched. Not a stable interface.

@@ -5,6 +5,7 @@ mod error;
 mod fork;
 mod guard;
 mod newcomer;
+mod pledge;
 mod seal;
 mod submission;
 
@@ -132,6 +133,7 @@ impl Admin<'_> {
         // If the previous roster resolved a fork or has a seal, its nonce must not be inherited.
         roster.nonce = cluster.at(1).map_or(roster.nonce, |(genesis, _)| genesis.nonce);
         roster.check().map_err(RosterChangeError::invalid)?;
+        self.refuse_pledged(&next.roster)?;
         if !next.accept_lost_keys {
             self.refuse_lost_keys(&next.roster).await?;
         }

@@ -3,7 +3,7 @@
 use super::{BackupError, Backups};
 use crate::error::{Error, Missing, NodeRef};
 use quorate_quorum::recovery::Registers;
-use quorate_recovery::{BackupOrder, GenerationAccount, VerifiedDecree};
+use quorate_recovery::{BackupOrder, GenerationAccount, Pause, VerifiedDecree};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Cluster, NodeIndex, text::one_line};
 use std::sync::Arc;
@@ -28,18 +28,6 @@ pub enum BackupState {
     On,
     /// The newest order names custodians, and most nodes do not obey it.
     Paused(Pause),
-}
-
-/// The reason for which nodes do not obey the newest backup order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Pause {
-    /// A recovery has replaced the nodes since.
-    Recovery,
-    /// Too few of its signers are still operators.
-    Operators,
-    /// It did not reach them in time.
-    Undelivered,
 }
 
 impl BackupState {
@@ -117,13 +105,9 @@ impl Arrangement {
         if 2 * self.obeying().len() > self.registers.by.len() {
             return BackupState::On;
         }
-        BackupState::Paused(if self.has_recovered_since(newest) {
-            Pause::Recovery
-        } else if newest.is_signed_under(self.cluster.roster()) {
-            Pause::Undelivered
-        } else {
-            Pause::Operators
-        })
+        BackupState::Paused(
+            Pause::from_rosters(&self.cluster, newest).unwrap_or(Pause::Undelivered),
+        )
     }
 
     /// Returns the nodes that obey the newest order.
@@ -137,11 +121,6 @@ impl Arrangement {
     pub fn silent(&self) -> Vec<Missing> {
         let silent = self.registers.silent.iter();
         silent.map(|(node, fault)| self.missing(*node, Some(fault))).collect()
-    }
-
-    pub(super) fn has_recovered_since(&self, order: &VerifiedDecree) -> bool {
-        let mut recoveries = self.registers.papers.decrees().filter(|d| d.recovery().is_some());
-        recoveries.any(|recovery| recovery.decree().roster_version > order.decree().roster_version)
     }
 
     /// Describes a node that lacks a paper.

@@ -6,12 +6,11 @@ use crate::{
     network::{api::CoordinatorTransport, failover::Failures},
     timing::{BACKUP_READ_TIMEOUT, CALL_TIMEOUT},
 };
-use quorate_crypto::hash::{Label, hash32};
 use quorate_host::durable;
-use quorate_recovery::volume;
+use quorate_recovery::{names, volume};
 use quorate_rpc::Deadline;
 use quorate_types::{Hash, text::one_line};
-use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
+use std::{collections::BTreeSet, fs, path::Path, sync::Arc};
 
 /// The most files of one coordinator: twenty generations of half a million versions.
 const MAX_FILES: usize = 1_000_000;
@@ -95,7 +94,7 @@ impl<'a> Copier<'a> {
             if name == super::folder::ROSTER {
                 continue;
             }
-            if !is_plain(name) || *length > MAX_FILE {
+            if !names::is_volume(name) || *length > MAX_FILE {
                 refused.push((name, "its name or size is not that of a backup's file".to_owned()));
                 continue;
             }
@@ -132,7 +131,7 @@ impl<'a> Copier<'a> {
     fn store(&mut self, name: &str, bytes: &[u8]) -> Result<(), BackupError> {
         let path = self.dir.join(name);
         let folder = path.parent().unwrap_or(self.dir);
-        create_folder(folder).map_err(BackupError::at(folder))?;
+        durable::create_folder(folder).map_err(BackupError::at(folder))?;
         let was_damaged = path.exists();
         durable::replace(&path, bytes, 0o600).map_err(|e| BackupError::Io(e.path, e.error))?;
         self.intact.insert(name.to_owned());
@@ -178,36 +177,13 @@ async fn download(from: &CoordinatorTransport, name: &str, length: u64) -> Resul
     Ok(bytes)
 }
 
-/// Returns whether a name is `FOLDER/FILE.qvol`, and can mean no other place on any system.
-fn is_plain(name: &str) -> bool {
-    let is_part = |part: &str| {
-        part.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && part.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
-    };
-    name.split_once('/').is_some_and(|(folder, file)| {
-        is_part(folder) && !folder.contains('.') && is_part(file) && file.ends_with(".qvol")
-    })
-}
-
 /// Says why these bytes are not the intact file of this name.
 fn fault(name: &str, bytes: &[u8]) -> Option<String> {
     if let (_, Some(damage)) = volume::read(bytes) {
         return Some(damage.to_string());
     }
     // Otherwise one coordinator could take the names of another's files with empty volumes.
-    let named = name.rsplit('/').next().and_then(|file| file.split('.').next());
-    let hash = Hash(hash32(Label::RECOVERY_HASH, &[bytes])).to_string();
-    (named != Some(&hash)).then(|| "its content does not match its name".to_owned())
-}
-
-/// Creates a folder and its parents, with names that survive a power cut.
-fn create_folder(path: &Path) -> io::Result<()> {
-    if path.as_os_str().is_empty() || path.is_dir() {
-        return Ok(());
-    }
-    path.parent().map_or(Ok(()), create_folder)?;
-    fs::create_dir_all(path)?;
-    durable::sync_name(path)
+    (!names::fits(name, bytes)).then(|| "its content does not match its name".to_owned())
 }
 
 #[cfg(test)]
@@ -217,30 +193,10 @@ mod tests {
     #[test]
     fn a_name_takes_only_its_own_content() {
         let bytes = volume::Volume::default().finish();
-        let name = format!("state/{}.a.qvol", Hash(hash32(Label::RECOVERY_HASH, &[&bytes])));
+        let [name, _] = names::state(&bytes);
         assert_eq!(fault(&name, &bytes), None);
         assert!(fault(&name, &bytes[..bytes.len() - 1]).unwrap().contains("cut short"));
         let other = format!("state/{}.a.qvol", Hash([1; 32]));
         assert!(fault(&other, &bytes).unwrap().contains("does not match"));
-    }
-
-    #[test]
-    fn names_cannot_leave_the_folder() {
-        assert!(is_plain("state/0f.a.qvol") && is_plain("generation-12/0f.qvol"));
-        for name in [
-            "../0f.qvol",
-            "/0f.qvol",
-            "/etc/0f.qvol",
-            "state/../../0f.qvol",
-            "state\\..\\a/0f.qvol",
-            "c:/0f.qvol",
-            "state/.qvol",
-            "state/0f.sh",
-            "roster.json/0f.qvol",
-            "0f.qvol",
-            "state/\x1b.qvol",
-        ] {
-            assert!(!is_plain(name), "{name}");
-        }
     }
 }

@@ -111,6 +111,11 @@ impl Folder {
             let order = newest.hash().short();
             return Err(BackupError::Stale(format!("no coordinator's files have order {order}")));
         }
+        // The roster file may be newer than the volumes, and a restore follows the newest roster.
+        if self.survey.doubts().lacks_seal {
+            let text = "no coordinator's files have the whole seal of the newest roster";
+            return Err(BackupError::Stale(text.into()));
+        }
         let short = |id: VersionId| {
             let Some(version) = self.survey.versions().get(&id) else {
                 return Some(ShortVersion::absent(id));

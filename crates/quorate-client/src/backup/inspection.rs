@@ -2,7 +2,7 @@
 
 use super::Folder;
 use crate::disk::volumes::DamagedFile;
-use quorate_recovery::{GenerationAccount, VersionId};
+use quorate_recovery::{GenerationAccount, VersionId, names};
 use quorate_types::{KeyName, Millis};
 use std::{
     collections::BTreeMap,
@@ -143,10 +143,7 @@ impl ShortVersion {
 
 /// Returns the other copy of a file of the state.
 fn twin(path: &Path) -> Option<PathBuf> {
-    let name = path.file_name()?.to_str()?;
-    let swap = |(own, other)| Some(format!("{}{other}", name.strip_suffix::<&str>(own)?));
-    let pairs = [(".a.qvol", ".b.qvol"), (".b.qvol", ".a.qvol")];
-    pairs.into_iter().find_map(swap).map(|name| path.with_file_name(name))
+    Some(path.with_file_name(names::twin(path.file_name()?.to_str()?)?))
 }
 
 #[cfg(test)]

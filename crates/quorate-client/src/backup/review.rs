@@ -86,7 +86,7 @@ impl Arrangement {
         let Some(generation) = &order.generation else { return Vec::new() };
         let mut warnings = Vec::new();
         let is_kept = self.current().is_some_and(|known| known.generation == *generation);
-        if is_kept && self.newest().is_some_and(|newest| self.has_recovered_since(newest)) {
+        if is_kept && self.state() == super::BackupState::Paused(super::Pause::Recovery) {
             warnings.push("these seeds are older than a recovery: prefer new ones".to_owned());
         }
         // Operators' approval protects nothing from people who need no order to get the keys.

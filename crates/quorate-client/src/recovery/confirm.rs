@@ -1,8 +1,10 @@
 //! Enables the keys of a recovery, after operators have seen who could use them.
 
 mod access;
+mod earlier;
 mod late;
 mod seen;
+mod untouched;
 
 pub use access::AccessList;
 
@@ -15,6 +17,7 @@ use crate::{
     timing::{ORDER_LIFE, now},
 };
 use access::Values;
+use earlier::Earlier;
 use late::LateFinds;
 use quorate_crypto::hash::Label;
 use quorate_recovery::{Recovery, VersionId, volume::Volume};
@@ -51,6 +54,8 @@ pub enum KeptDisabled {
     Changed,
     /// None of its versions is back.
     NotBack,
+    /// An earlier recovery has disabled it, and is not among the sources.
+    EarlierRecovery,
 }
 
 /// What an operator sees before confirming. Its values are signed by the nodes.
@@ -112,16 +117,22 @@ impl Review {
         mut progress: impl FnMut(Step, BatchProgress) + Send,
     ) -> Result<Self, RecoveryError> {
         check_operator(operator, recovery).await?;
+        // A coordinator that was down during the run has no node left that could bring it the roster.
+        operator.put_rosters(operator.cluster().chain()).await?;
         let mut found = sources.remains;
         folder.confirmations().into_iter().for_each(|frames| found.append(frames));
         let late = LateFinds::new(&operator.cluster(), recovery, &found);
+        let earlier = Earlier::read(&operator.cluster(), recovery, &sources.recoveries, found);
         let delivered = late.deliver(operator, recovery, &mut progress).await?;
 
         let holdings = Holdings::prove(operator, recovery).await?;
         let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
         let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.is_back(to));
         let back: BTreeSet<KeyName> = back.into_iter().map(|to| to.name.clone()).collect();
-        let values = Values::read(operator, back, delivered.revoked, &mut progress).await?;
+        let mut whole = back.clone();
+        awaited.iter().for_each(|to| _ = whole.remove(&to.name));
+        let known = untouched::read(operator, recovery, &whole).await?;
+        let values = Values::read(operator, back, known, delivered.revoked, &mut progress).await?;
         let mut untaken = delivered.doubtful;
         untaken.retain(|order| values.contradicts(order));
         let mut review = Self {
@@ -137,7 +148,9 @@ impl Review {
             wanted: BTreeMap::new(),
             finish: options.finish,
         };
-        recovery.holds().iter().for_each(|hold| review.decide(hold, recovery, &late, options));
+        recovery.holds().iter().for_each(|hold| {
+            review.decide(hold, |key| earlier.states(recovery, &late, key), options)
+        });
         review.access = review.values.list(&review.keys, now());
         Ok(review)
     }
@@ -168,8 +181,7 @@ impl Review {
     fn decide(
         &mut self,
         hold: &VerifiedOrder,
-        recovery: &Recovery,
-        late: &LateFinds,
+        states_before: impl Fn(&KeyName) -> Option<[SetKeyState; 2]>,
         options: &ConfirmOptions,
     ) {
         let Some(key) = hold.key_state().map(|state| state.name.clone()) else { return };
@@ -184,7 +196,10 @@ impl Review {
             }
             return;
         }
-        let before = late.states(recovery, &key);
+        let Some(before) = states_before(&key) else {
+            self.kept.insert(key, KeptDisabled::EarlierRecovery);
+            return;
+        };
         let mut state = restored(held, &before);
         let kept = match state.disabled {
             _ if before.iter().any(|state| state.deletion.is_some()) => {

@@ -152,8 +152,8 @@ impl Proposal {
         self.check(home, options)?;
         self.unwritten.iter().try_for_each(|file| folder.write_plan(file))?;
         // The note comes first: a crash must leave no signature that the home has forgotten.
-        let (pledge, hash) = (self.pledge(home), self.hash());
-        pledge.write(hash, folder, false)?;
+        let (pledge, hashes) = (self.pledge(home), (self.hash(), self.plan.decree().roster_hash));
+        pledge.write(hashes, folder, false)?;
         let mut volume = Volume::default();
         volume.push(&self.plan.sign(identity));
         folder.write_signatures(&own.name, &volume.finish())?;
@@ -162,7 +162,7 @@ impl Proposal {
         let keys = self.plan.signers(&signatures);
         let lacking = usize::from(roster.quorum).saturating_sub(keys.len());
         if lacking == 0 {
-            pledge.write(hash, folder, true)?;
+            pledge.write(hashes, folder, true)?;
             folder.write_roster(self.plan.into_recovery(&signatures)?.cluster())?;
         }
         let names = |has_signed: bool| {

@@ -28,6 +28,8 @@ pub struct Sources {
     /// The roster chain of the reader's home.
     pub(super) known: Cluster,
     pub(super) remains: Remains,
+    /// The folders of earlier recoveries that have their quorum.
+    pub(super) recoveries: Vec<Folder>,
     cards: Vec<CoordinatorEntry>,
     damaged: Vec<DamagedFile>,
 }
@@ -36,7 +38,13 @@ impl Sources {
     /// Begins with a roster chain that the caller trusts.
     #[must_use]
     pub fn new(known: Cluster) -> Self {
-        Self { known, remains: Remains::default(), cards: Vec::new(), damaged: Vec::new() }
+        Self {
+            known,
+            remains: Remains::default(),
+            recoveries: Vec::new(),
+            cards: Vec::new(),
+            damaged: Vec::new(),
+        }
     }
 
     /// Begins with the rosters, pins and withdrawals of the reader's own home.
@@ -175,7 +183,9 @@ impl Sources {
     /// Takes the roster of a recovery that has its quorum. A plan that ignored it would fork the chain.
     fn add_earlier_recovery(&mut self, plan: &Path) {
         let dir = plan.parent().filter(|dir| !dir.as_os_str().is_empty());
-        if let Some(signed) = Folder::new(dir.unwrap_or(Path::new("."))).signed_part() {
+        let folder = Folder::new(dir.unwrap_or(Path::new(".")));
+        if let Some(signed) = folder.signed_part() {
+            self.recoveries.push(folder);
             self.remains.add(&RosterChain(signed.cluster().chain().to_vec()));
             self.remains.add(&Paper::Decree(signed.decree().signed().clone()));
         }

@@ -5,7 +5,7 @@ use crate::{nodes::Nodes, timing};
 use futures_util::future::join_all;
 use quorate_host::sync::lock;
 use quorate_quorum::recovery::Registers;
-use quorate_recovery::{Call, Coverage, Generation, Paper, Papers, VerifiedDecree};
+use quorate_recovery::{Call, Coverage, Generation, Paper, Papers, Pause, VerifiedDecree};
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{Cluster, Hash, NodeIndex};
 use std::sync::{
@@ -196,14 +196,11 @@ impl Arrangement {
         let decree = registers.papers.newest_backup()?;
         let order = decree.backup()?;
         let generation = order.generation.clone()?;
-        if has_recovered_since(cluster, decree.decree().roster_version) {
-            return None;
-        }
         let is_ignored = !registers.by.is_empty() && registers.obeying(&decree.hash()).is_empty();
-        let pause = if decree.is_signed_under(cluster.roster()) {
-            is_ignored.then_some(NOT_OBEYED)
-        } else {
-            Some(NOT_SIGNED)
+        let pause = match Pause::from_rosters(cluster, decree) {
+            Some(Pause::Recovery) => return None,
+            Some(_) => Some(NOT_SIGNED),
+            None => is_ignored.then_some(NOT_OBEYED),
         };
         Some(Self {
             order: decree.hash(),
@@ -213,16 +210,6 @@ impl Arrangement {
             pause,
         })
     }
-}
-
-/// Returns whether a roster after this version has replaced every node at once. No node is then left
-/// that could vouch for obeying an earlier order.
-fn has_recovered_since(cluster: &Cluster, version: u32) -> bool {
-    let rosters = (version..=cluster.roster().version).filter_map(|at| cluster.roster_at(at));
-    let rosters: Vec<_> = rosters.map(|(roster, _)| roster).collect();
-    rosters.windows(2).any(|pair| {
-        pair[1].nodes.iter().all(|node| pair[0].node_by_identity(&node.identity).is_none())
-    })
 }
 
 const NOT_SIGNED: &str = "backups are paused, because too few of today's operators have signed the \

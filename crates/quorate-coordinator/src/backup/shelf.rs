@@ -10,7 +10,7 @@ use super::calls::blocking;
 use crate::timing;
 use folder::Folder;
 use quorate_host::sync::lock;
-use quorate_recovery::{Parcel, ShareId, volume::Volume};
+use quorate_recovery::{Parcel, ShareId, names, volume::Volume};
 use quorate_rpc::{Fault, FaultKind, v1::BackupFile};
 use quorate_types::{Cluster, Fingerprint, Hash};
 use reading::Reading;
@@ -206,7 +206,7 @@ impl Shelf {
         let _writing = lock(&self.writing);
         let lone: Vec<(String, String)> = {
             let index = self.index();
-            let pairs = index.files.keys().filter_map(|n| Some((n.clone(), folder::twin(n)?)));
+            let pairs = index.files.keys().filter_map(|n| Some((n.clone(), names::twin(n)?)));
             pairs.filter(|(name, twin)| index.is_intact(name) && !index.is_intact(twin)).collect()
         };
         for (name, twin) in lone {
@@ -231,7 +231,7 @@ impl Shelf {
                 added.push((id, entry));
             }
             let bytes = volume.finish();
-            for name in folder::state_names(&bytes) {
+            for name in names::state(&bytes) {
                 let stamp = folder.write(&name, &bytes)?;
                 self.index().add_file(name, stamp);
             }
@@ -245,7 +245,7 @@ impl Shelf {
         let mut volume = Volume::default();
         dealt.parcels.iter().for_each(|parcel| volume.push(parcel));
         let (bytes, (number, generation)) = (volume.finish(), dealt.generation);
-        let name = folder::parcels_name(number, &bytes);
+        let name = names::parcels(number, &bytes);
         let stamp = folder.write(&name, &bytes)?;
         let mut index = self.index();
         index.add_file(name, stamp);

@@ -11,7 +11,7 @@ use quorate_types::{
     order::{MAX_ORDER_LIFE, NUMBERS_PER_ORDER, check_rules, order_hash},
     roster::roster_hash,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The first bytes of a move's nonce.
 const MARKER: [u8; 4] = *b"QRCV";
@@ -99,7 +99,12 @@ impl<'a> Drafter<'a> {
                 deletion: None,
                 ..state.clone()
             };
-            let parts: [&[u8]; 2] = [&self.choices.seed, state.name.as_str().as_bytes()];
+            // No seal has the earlier states, and a confirmation restores them from the plan's file.
+            // Without their hashes here, whoever carries that file could drop a withdrawal.
+            let earlier = self.survey.orders_of(&state.name).filter(|o| o.key_state().is_some());
+            let earlier: BTreeSet<Hash> = earlier.map(VerifiedOrder::hash).collect();
+            let mut parts: Vec<&[u8]> = vec![&self.choices.seed, state.name.as_str().as_bytes()];
+            parts.extend(earlier.iter().map(|hash| &hash.0[..]));
             let mut nonce = hash32(Label::RECOVERY_NONCE, &parts);
             // Every marker begins with a letter.
             nonce[0] = 0;

@@ -112,6 +112,23 @@ fn keys_return_disabled_above_every_pinned_number() {
 }
 
 #[test]
+fn a_plan_cannot_lose_a_disabled_version() {
+    let mut world = World::new();
+    world.create_held("payroll");
+    let disabled = Disabled::Versions(vec![KeyVersion::FIRST]);
+    set_state(&mut world, "payroll", |state| state.disabled = disabled);
+    add_client(&mut world, Hash::default(), 50);
+    let (_, mut file) = world.plan(choices()).unwrap();
+    Plan::read(&world.cluster, &file).unwrap();
+
+    let orders: Vec<SignedOrder> = file.all().collect();
+    file.remove::<SignedOrder>();
+    let verified = orders.iter().map(|order| VerifiedOrder::verify(&world.cluster, order).unwrap());
+    verified.filter(|order| order.key_state().is_none()).for_each(|order| file.add(order.signed()));
+    assert_eq!(Plan::read(&world.cluster, &file).unwrap_err(), PlanError::Differs);
+}
+
+#[test]
 fn a_lost_version_stays_out_of_the_seal() {
     let mut world = World::new();
     let first = world.create_held("payroll");

@@ -33,12 +33,14 @@ pub(crate) struct ClusterStatus {
 pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
     let status = operator.status().await?;
+    let mut health = admin(&operator).health_with(Ok(status.nodes)).await;
+    health.note_coordinator_roster(status.roster_version);
     Ok(StatusReport {
         coordinator: status.coordinator,
         software: status.software,
         roster_version: status.roster_version,
         threshold: cx.home()?.config().threshold,
-        health: admin(&operator).health_with(Ok(status.nodes)).await,
+        health,
         check: args.check,
     })
 }

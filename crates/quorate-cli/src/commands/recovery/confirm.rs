@@ -26,7 +26,8 @@ pub(crate) struct RecoveryConfirm {
     /// The recovery's folder, with the confirmations of earlier operators
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// A home, order file, offer or backup that may have later withdrawals (repeat)
+    /// A home, order file, offer or backup that may have later withdrawals, or an earlier recovery
+    /// that was not confirmed (repeat)
     #[arg(long, value_name = "SOURCE")]
     from: Vec<PathBuf>,
     /// Leave this key disabled (repeat)
@@ -136,6 +137,7 @@ fn reason(why: KeptDisabled) -> &'static str {
         KeptDisabled::Excepted => "by --except",
         KeptDisabled::Withdrawal => "for a withdrawal that the nodes lack",
         KeptDisabled::Changed => "by an order since the recovery",
+        KeptDisabled::EarlierRecovery => "by an earlier recovery (add --from with its folder)",
         _ => "not back yet",
     }
 }

@@ -156,9 +156,11 @@ impl PlanReport {
         }
         // Without any shares among the sources, every version would be called lost.
         let mut lines = if outlook.disks.is_empty() && outlook.saved.is_empty() {
-            let known = count(outlook.lost.len(), "key version is", "key versions are");
-            let mut lines =
-                vec![format!("{known} known; offers and backups will show what is saved")];
+            let known = match outlook.lost.len() {
+                0 => "no source lists the keys yet".to_owned(),
+                known => format!("{} known", count(known, "key version is", "key versions are")),
+            };
+            let mut lines = vec![format!("{known}; offers and backups will show what is saved")];
             lines.extend(outlook::doubt_lines(&outlook.doubts));
             lines
         } else {

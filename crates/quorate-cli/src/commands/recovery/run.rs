@@ -40,9 +40,11 @@ pub(super) async fn run(cx: &Context, args: &RecoveryRun) -> Result<RunReport, F
     if readiness.ready == 0 {
         return Err(RecoveryError::AwaitsDealers.into());
     }
-    // The coordinator of `--direct` starts from the home's roster, and must dial the new nodes.
+    // These options name parties of the new roster, so the home needs it now. Otherwise the run
+    // first asks the surviving coordinators whether they know another one.
+    let names_parties = cx.direct || cx.coordinator.is_some() || cx.node.is_some();
     let cluster = dealings.recovery().cluster();
-    if home.cluster().roster().version < cluster.roster().version {
+    if names_parties && home.cluster().roster().version < cluster.roster().version {
         home.update_roster(cluster.clone()).map_err(Error::from)?;
     }
     let operator = cx.operator()?;

@@ -2,10 +2,13 @@
 
 use super::Backups;
 use crate::{
-    admin::findings::{Severity, backups::findings},
+    admin::findings::{
+        Severity,
+        backups::{findings, missed_recovery},
+    },
     network::api::{BackupStatus, KeySummary, ListedKey},
 };
-use quorate_crypto::IdentityKey;
+use quorate_crypto::{IdentityKey, hash::Label};
 use quorate_recovery::{
     Authored, BackupOrder, Coverage, Decree, Decreed, Finding, Generation, Note, Register, Seed,
     SignedDecree, VerifiedDecree, recovery_between,
@@ -138,6 +141,18 @@ impl Scene {
             self.backups.silent.insert(node(*n), kind);
         }
         self
+    }
+
+    /// Appends a roster that the first operator signs.
+    fn change_roster(&mut self, change: impl FnOnce(&mut Roster)) {
+        let mut roster = self.cluster.roster().clone();
+        (roster.version, roster.previous) = (roster.version + 1, self.cluster.roster_hash());
+        roster.written_at = roster.written_at.plus(1);
+        change(&mut roster);
+        let mut signed = Signed::unsigned(roster.to_bytes());
+        signed.sign(&identity(9), Label::SIG_ROSTER, self.cluster.fingerprint());
+        let chain = [self.cluster.chain(), &[SignedRoster(signed)]].concat();
+        self.cluster = Cluster::from_genesis(&chain).unwrap();
     }
 
     fn register(&mut self, n: u8) -> &mut Register {
@@ -317,6 +332,31 @@ fn nodes_that_do_not_obey_pause_backups() {
     scene.register(2).obeys = None;
     scene.finds(NOW, &[(Severity::Warning, "backups are paused")]);
     assert!(scene.key().status_lines()[0].contains("PAUSED"));
+}
+
+#[test]
+fn recovery_asks_only_for_new_seeds() {
+    let mut scene = Scene::new().start(&APART, "*");
+    scene.change_roster(|roster| {
+        roster
+            .nodes
+            .iter_mut()
+            .zip(11..)
+            .for_each(|(node, n)| node.identity = identity(n).public());
+    });
+    (1..=5).for_each(|n| scene.register(n).obeys = None);
+    scene.finds(NOW, &[(Severity::Warning, "backups are paused since a recovery")]);
+    let found = findings(&scene.backups, &scene.cluster, &[], NOW);
+    assert!(found[0].mend.ends_with("quorate backup start"));
+    assert!(missed_recovery(&scene.cluster, 1).is_some());
+    assert!(missed_recovery(&scene.cluster, 2).is_none());
+}
+
+#[test]
+fn former_operators_call_for_a_new_generation() {
+    let mut scene = checked();
+    scene.change_roster(|roster| roster.operators[0].key = identity(10).public());
+    scene.finds(NOW, &[(Severity::Warning, "former operators (alice) can still sign")]);
 }
 
 #[test]

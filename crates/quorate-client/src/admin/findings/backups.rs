@@ -1,13 +1,17 @@
 //! Findings about backups, and about a recovery that is not finished. Backups that are off are none.
 
-use super::{Finding, Severity, keys, node_names, short_list};
+use super::{
+    Finding, Severity,
+    generations::{self, finding, warning},
+    keys, node_names, short_list,
+};
 use crate::{
-    admin::backups::{Backups, State, until_destroyed},
+    admin::backups::{Backups, State},
     network::api::{BackupStatus, ListedKey},
 };
-use quorate_recovery::{Finding as Stated, GenerationAccount, is_hold_revision};
+use quorate_recovery::is_hold_revision;
 use quorate_rpc::FaultKind;
-use quorate_types::{Cluster, Millis};
+use quorate_types::{Cluster, Millis, NodeEntry};
 
 /// Finds what endangers the backups, and what a recovery has left to do.
 #[must_use]
@@ -35,26 +39,14 @@ fn arrangement(backups: &Backups, cluster: &Cluster, now: Millis) -> Vec<Finding
     let state = backups.state();
     let mut found = match state {
         State::Off => Vec::from_iter(disobeying(backups, cluster)),
-        State::Paused(_) => vec![warning(
-            "backups are paused: most nodes do not obey the newest order, as after a recovery or a \
-             change of operators"
-                .into(),
-            "quorate backup cover renews it; quorate backup stop ends backups",
-        )],
+        State::Paused(_) => Vec::new(),
         State::On(_) => disobeying(backups, cluster)
             .into_iter()
             .chain(folder(backups.current_folder()))
             .collect(),
     };
-    for account in backups.papers.generations() {
-        if state.account().is_some_and(|current| current.generation == account.generation) {
-            found.extend(lifetime(account, now));
-            found.extend(unchecked(account));
-            found.extend(failed_checks(account, cluster));
-        } else {
-            found.extend(surviving(account, now));
-        }
-    }
+    let is_paused = matches!(state, State::Paused(_));
+    found.extend(generations::findings(&backups.papers, cluster, is_paused, Severity::Notice, now));
     found
 }
 
@@ -100,69 +92,6 @@ fn folder(folder: Option<&BackupStatus>) -> Vec<Finding> {
     found
 }
 
-/// Judges the seeds of the generation to which nodes deal.
-fn lifetime(account: &GenerationAccount, now: Millis) -> Option<Finding> {
-    let (number, due) = (account.generation.number(), account.generation.ends_at());
-    let mend = "custodians make new seeds (quorate custodian keygen), then quorate backup start";
-    if account.has_ended() {
-        let text = format!("too few seeds of generation {number} are left to open the backup");
-        return Some(finding(Severity::Critical, text, mend));
-    }
-    (due < now).then(|| warning(format!("generation {number} was due to be replaced {due}"), mend))
-}
-
-fn unchecked(account: &GenerationAccount) -> Option<Finding> {
-    let (checked, k) = (account.content_custodians().count(), account.generation.threshold());
-    (checked < k.as_usize() && !account.has_ended()).then(|| {
-        let text =
-            format!("the backup has good checks from {checked} of the {k} custodians needed");
-        let mend =
-            "each runs quorate custodian check DIR --out NOTE; then quorate backup submit NOTE";
-        finding(Severity::Notice, text, mend)
-    })
-}
-
-fn failed_checks(account: &GenerationAccount, cluster: &Cluster) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for card in account.generation.custodians() {
-        let stated = account.checks.get(card.author()).map(|note| &note.body().finding);
-        let Some(Stated::Checked { bad, faulty, .. }) = stated else { continue };
-        let name = &card.body().name;
-        if *bad > 0 {
-            found.push(warning(
-                format!(
-                    "custodian {name} reports too few good values for {bad} of the key versions"
-                ),
-                "quorate backup fetch DIR and check again; if it stays, quorate backup start",
-            ));
-        }
-        let dealer = |key| cluster.entry_of(key).map_or("an unknown node", |n| n.name.as_str());
-        let dealers: Vec<&str> = faulty.iter().map(dealer).collect();
-        if !dealers.is_empty() {
-            found.push(warning(
-                format!("custodian {name} reports wrong values from {}", short_list(&dealers)),
-                "if other custodians agree, quorate cluster replace NODE, then quorate backup start",
-            ));
-        }
-    }
-    found
-}
-
-/// Reports an earlier generation that can still bring keys back, including deleted ones.
-fn surviving(account: &GenerationAccount, now: Millis) -> Option<Finding> {
-    let generation = &account.generation;
-    let severity = if generation.ends_at() < now { Severity::Warning } else { Severity::Notice };
-    (!account.has_ended()).then(|| {
-        let (k, number, until) = (generation.threshold(), generation.number(), until_destroyed(account));
-        finding(
-            severity,
-            format!("{k} custodians of the earlier generation {number} can open its backup {until}"),
-            "once it is not needed, each runs quorate custodian destroy DIR --out NOTE; then quorate \
-             backup submit NOTE",
-        )
-    })
-}
-
 /// Reports receiving keys, each of which opens its node's shares in the files of a recovery.
 fn receiving(backups: &Backups, cluster: &Cluster) -> Option<Finding> {
     let nodes = backups.registers.iter().filter(|(_, r)| r.is_receiving).map(|(node, _)| node);
@@ -175,18 +104,25 @@ fn receiving(backups: &Backups, cluster: &Cluster) -> Option<Finding> {
     })
 }
 
+/// Reports a coordinator whose roster has none of today's nodes, so that no node can bring it theirs.
+pub(crate) fn missed_recovery(cluster: &Cluster, coordinator_version: u32) -> Option<Finding> {
+    let (known, _) = cluster.roster_at(coordinator_version)?;
+    let is_gone = |node: &NodeEntry| cluster.roster().node_by_identity(&node.identity).is_none();
+    known.nodes.iter().all(is_gone).then(|| Finding {
+        severity: Severity::Critical,
+        about: "recovery",
+        text: format!(
+            "the coordinator has roster version {coordinator_version}, from before a recovery, and \
+             looks for the old nodes"
+        ),
+        mend: "quorate recovery run DIR brings it the roster".into(),
+    })
+}
+
 fn held(keys: &[ListedKey]) -> Option<Finding> {
     let held = keys.iter().filter(|k| k.lifecycle == "disabled" && is_hold_revision(k.revision));
     let names: Vec<&str> = held.map(|key| key.name.as_str()).collect();
     let (problem, mend) = ("disabled since a recovery", "quorate recovery confirm DIR");
     let found = keys::finding(&names, Severity::Warning, problem.into(), mend.into())?;
     Some(Finding { about: "recovery", ..found })
-}
-
-fn warning(text: String, mend: &str) -> Finding {
-    finding(Severity::Warning, text, mend)
-}
-
-fn finding(severity: Severity, text: String, mend: &str) -> Finding {
-    Finding { severity, about: "backups", text, mend: mend.into() }
 }

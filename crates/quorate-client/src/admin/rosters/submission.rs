@@ -115,12 +115,13 @@ impl Admin<'_> {
         if ends_fork_with_same_nodes(chain) { Ok(()) } else { self.catch_up().await }
     }
 
-    /// Refuses a chain that could lose a key.
+    /// Refuses a chain that could lose a key, or fork from a recovery.
     async fn guard_chain(
         &self,
         chain: &[SignedRoster],
         consent: RosterConsent,
     ) -> Result<(), RosterChangeError> {
+        last_roster(chain).map_or(Ok(()), |next| self.refuse_pledged(&next))?;
         if consent.accept_lost_keys || ends_fork_with_same_nodes(chain) {
             return Ok(());
         }

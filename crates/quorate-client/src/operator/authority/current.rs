@@ -43,6 +43,16 @@ pub struct Current {
 }
 
 impl Current {
+    /// Creates the value that one order decides, as these nodes have signed.
+    pub(crate) fn from_base(
+        base: VerifiedOrder,
+        reported_by: Vec<NodeIndex>,
+        threshold: usize,
+    ) -> Self {
+        let (value, forks, dismissed) = (base.order().action.clone(), Vec::new(), Vec::new());
+        Self { value, base: Some(base), forks, dismissed, reported_by, threshold, unproven: None }
+    }
+
     /// Returns the revision of the next order.
     #[must_use]
     pub fn next_revision(&self) -> u64 {

@@ -202,6 +202,19 @@ impl Operator {
         Ok(self.attached_orders(&shown).remove(hash))
     }
 
+    /// Returns the nodes that have signed a whole inventory, and each order in any of those with the
+    /// number of nodes that rely on it.
+    pub(crate) async fn inventoried_orders(
+        &self,
+    ) -> Result<(Vec<NodeIndex>, BTreeMap<Hash, usize>), Error> {
+        let (reports, answered) = self.inventories().await?;
+        let mut orders = BTreeMap::new();
+        for (entry, nodes) in reports.into_iter().filter(|(entry, _)| entry.epoch.is_none()) {
+            *orders.entry(entry.hash).or_default() += if entry.is_held { 0 } else { nodes.len() };
+        }
+        Ok((answered.by.into_keys().collect(), orders))
+    }
+
     async fn whole_seal(&self, mut seal: Seal) -> Result<Seal, Error> {
         while let Some(part) = seal.missing() {
             let known = &seal.without_pages();

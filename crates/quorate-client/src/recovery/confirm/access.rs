@@ -1,6 +1,6 @@
 //! Who could use the recovered keys, from the values that the nodes sign.
 
-use super::least_reports;
+use super::{least_reports, untouched::Untouched};
 use crate::{
     operator::{Current, Operator},
     recovery::{
@@ -45,14 +45,22 @@ pub(super) struct Values {
 }
 
 impl Values {
+    /// Asks about each of the keys that is not among the `known` ones, and about their groups.
     pub(super) async fn read(
         operator: &Operator,
-        keys: BTreeSet<KeyName>,
+        mut keys: BTreeSet<KeyName>,
+        known: Untouched,
         revoked: BTreeSet<PublicKey>,
         observer: Observer<'_>,
     ) -> Result<Self, RecoveryError> {
         let mut values = Self { revoked, ..Self::default() };
         let mut meter = Meter::new(observer, Step::Access, keys.len());
+        for (key, (state, access)) in known {
+            keys.remove(&key);
+            values.access.insert(key.clone(), access);
+            values.states.insert(key, state);
+        }
+        meter.show(values.states.len(), 0);
         let reads: Vec<_> = keys.into_iter().map(|key| read_key(operator, key)).collect();
         let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
         while let Some(read) = reads.next().await {

@@ -70,6 +70,12 @@ impl LateFinds {
         [recovery.plan().survey().state(key), self.survey.state(key)]
     }
 
+    /// Returns whether a late find has changed a key's state under this roster version or a later one.
+    pub(super) fn has_state_since(&self, key: &KeyName, roster_version: u32) -> bool {
+        let mut orders = self.states.iter().map(VerifiedOrder::order);
+        orders.any(|o| o.action.key() == Some(key) && o.roster_version >= roster_version)
+    }
+
     pub(super) fn known_until(&self, recovery: &Recovery) -> Millis {
         let version = recovery.cluster().roster().version;
         let before = self.orders().map(VerifiedOrder::order).filter(|o| o.roster_version < version);

@@ -115,3 +115,18 @@ impl Confirmation {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::SetAccess;
+
+    #[test]
+    fn page_has_its_pinned_bytes() {
+        let access = SetAccess { name: "k".parse().unwrap(), revision: 2, grants: Vec::new() };
+        let seen = Seen { recovery: Hash([7; 32]), values: vec![Action::SetAccess(access)] };
+        let pinned = format!("5143534e0001{}00010a000000016b00000000000000020000", "07".repeat(32));
+        assert_eq!(hex::encode(seen.to_bytes()), pinned);
+        assert_eq!(Seen::from_bytes(&hex::decode(pinned).unwrap()).unwrap().values, seen.values);
+    }
+}

@@ -26,6 +26,7 @@ pub(super) async fn bring_roster(
     allow_absent: usize,
     observer: Observer<'_>,
 ) -> Result<Reasons, Error> {
+    refuse_overtaken(operator, recovery).await?;
     let chain = recovery.cluster().chain();
     // A new coordinator is only in the new roster, so this home adopts it before it delivers it.
     operator.client().0.adopt(chain, |error| Error::Invalid(error.to_string()))?;
@@ -46,6 +47,25 @@ pub(super) async fn bring_roster(
             return Err(too_few(cluster.roster(), absent, allow_absent));
         }
         sleep(NEW_NODES_POLL_INTERVAL).await;
+    }
+}
+
+/// Refuses a recovery whose roster version is taken. A surviving coordinator may know a roster that
+/// the plan's sources lack, and that roster may have removed an operator.
+async fn refuse_overtaken(operator: &Operator, recovery: &Recovery) -> Result<(), Error> {
+    let (version, own) = (recovery.cluster().roster().version, recovery.cluster().roster_hash());
+    if operator.cluster().roster().version < version
+        && let Err(error) = operator.client().refresh_roster().await
+    {
+        tracing::debug!(%error, "no coordinator of the earlier roster answers");
+    }
+    match operator.cluster().roster_at(version) {
+        Some((_, hash)) if hash != own => Err(Error::Invalid(format!(
+            "the cluster has another roster of version {version}, which the plan's sources lack, so \
+             nothing was sent. Stop the new nodes, have new offers written from the old disks, and \
+             plan again from this home, without this folder"
+        ))),
+        _ => Ok(()),
     }
 }
 

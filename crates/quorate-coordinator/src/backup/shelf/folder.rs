@@ -1,10 +1,8 @@
-//! The files of the backup folder, and their names.
-//!
-//! A name has the hash of its content, so copies of several coordinators' folders can be merged.
+//! Reads and writes the files of the backup folder.
 
-use quorate_crypto::hash::{Label, hash32};
-use quorate_host::durable;
-use quorate_types::{Cluster, Hash, RosterChain};
+use quorate_host::durable::{self, create_folder};
+use quorate_recovery::names::{self, STATE, is_subfolder};
+use quorate_types::{Cluster, RosterChain};
 use std::{
     collections::BTreeMap,
     fs::{self, File, Metadata},
@@ -32,7 +30,7 @@ impl Folder {
         for folder in entries(&self.0)?.into_keys().filter(|name| is_subfolder(name)) {
             for (file, metadata) in entries(&self.0.join(&folder))? {
                 let name = format!("{folder}/{file}");
-                if metadata.is_file() && named_hash(&name).is_some() {
+                if metadata.is_file() && names::is_volume(&name) {
                     files.insert(name, stamp(&metadata));
                 }
             }
@@ -43,7 +41,7 @@ impl Folder {
     /// Reads a volume, and compares it with its name.
     pub(super) fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         let bytes = self.read_part(name, 0, MAX_FILE_BYTES)?;
-        if named_hash(name) != Some(content_hash(&bytes)) {
+        if !names::fits(name, &bytes) {
             return Err(io::Error::other("its content does not match its name"));
         }
         Ok(bytes)
@@ -51,7 +49,7 @@ impl Folder {
 
     /// Reads a part of a file that [`Self::scan`] would list. Any other name is not found.
     pub(super) fn read_part(&self, name: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
-        named_hash(name).ok_or(io::ErrorKind::NotFound)?;
+        names::is_volume(name).then_some(()).ok_or(io::ErrorKind::NotFound)?;
         let path = self.0.join(name);
         let metadata = fs::symlink_metadata(&path)?;
         if !metadata.is_file() {
@@ -92,43 +90,6 @@ impl Folder {
     }
 }
 
-/// Returns the names of the two copies of a volume of the state.
-pub(super) fn state_names(bytes: &[u8]) -> [String; 2] {
-    let hash = content_hash(bytes);
-    COPIES.map(|suffix| format!("{STATE}/{hash}{suffix}"))
-}
-
-/// Returns the name of a volume of parcels.
-pub(super) fn parcels_name(generation: u32, bytes: &[u8]) -> String {
-    format!("{GENERATION}{generation}/{}{EXTENSION}", content_hash(bytes))
-}
-
-/// Returns the name of the other copy, for a volume of the state.
-pub(super) fn twin(name: &str) -> Option<String> {
-    let [a, b] = COPIES;
-    let swap = |own, other| Some(format!("{}{other}", name.strip_suffix(own)?));
-    swap(a, b).or_else(|| swap(b, a))
-}
-
-/// Returns the hash in a volume's name; `None` for every other text.
-fn named_hash(name: &str) -> Option<Hash> {
-    let (folder, file) = name.split_once('/').filter(|(folder, _)| is_subfolder(folder))?;
-    let hash = if folder == STATE {
-        COPIES.into_iter().find_map(|suffix| file.strip_suffix(suffix))
-    } else {
-        file.strip_suffix(EXTENSION)
-    };
-    hash?.parse().ok()
-}
-
-fn is_subfolder(name: &str) -> bool {
-    name == STATE || name.strip_prefix(GENERATION).is_some_and(|n| n.parse::<u32>().is_ok())
-}
-
-fn content_hash(bytes: &[u8]) -> Hash {
-    Hash(hash32(Label::RECOVERY_HASH, &[bytes]))
-}
-
 fn stamp(metadata: &Metadata) -> Stamp {
     Stamp { length: metadata.len(), modified: metadata.modified().ok() }
 }
@@ -148,20 +109,6 @@ fn entries(folder: &Path) -> io::Result<BTreeMap<String, Metadata>> {
     Ok(entries)
 }
 
-/// Creates a folder and those above it, with durable names.
-fn create_folder(path: &Path) -> io::Result<()> {
-    if path.as_os_str().is_empty() || path.is_dir() {
-        return Ok(());
-    }
-    path.parent().map_or(Ok(()), create_folder)?;
-    fs::create_dir_all(path)?;
-    durable::sync_name(path)
-}
-
-const STATE: &str = "state";
-const GENERATION: &str = "generation-";
-const EXTENSION: &str = ".qvol";
-const COPIES: [&str; 2] = [".a.qvol", ".b.qvol"];
 const ROSTER_FILE: &str = "roster.json";
 /// The files name keys and clients. A group may read them, so that a job can copy them away.
 const FILE_MODE: u32 = 0o640;

@@ -1,11 +1,11 @@
 //! Rebuilds the index from the files of the backup folder.
 
 use super::{
-    folder::{Folder, twin},
+    folder::Folder,
     index::{Entry, Index},
 };
 use crate::backup::pieces::good_shares;
-use quorate_recovery::{Generation, Paper, Parcel, SealPart, VerifiedDecree, volume};
+use quorate_recovery::{Generation, Paper, Parcel, SealPart, VerifiedDecree, names::twin, volume};
 use quorate_types::{Cluster, Format, Hash, KeyRecord, RosterChain, SignedOrder};
 use std::{collections::HashMap, io};
 
