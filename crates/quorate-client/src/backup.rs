@@ -46,7 +46,7 @@ mod submission;
 mod watch;
 
 pub use crate::network::api::BackupStatus;
-pub use arrangement::{Arrangement, BackupState, Pause};
+pub use arrangement::{Arrangement, BackupState};
 pub use copy::Copied;
 pub use draft::NewGeneration;
 pub use error::BackupError;
@@ -59,7 +59,8 @@ pub use review::Review;
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_recovery::{
     Check, Consent, ConsentError, Coverage, CustodianCard, DecreeError, Finding as NoteFinding,
-    Generation, GenerationAccount, Pattern, Seed, SignedNote, Survey, VerifiedDecree, VersionId,
+    Generation, GenerationAccount, Pattern, Pause, Seed, SignedNote, Survey, VerifiedDecree,
+    VersionId,
 };
 
 /// Formats whose fields may grow. Not a stable interface.

@@ -19,7 +19,7 @@ use crate::{
 use quorate_recovery::is_move;
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{
-    Cluster, Disabled, KeyName, SetKeyState, SignedOrder, VerifiedOrder,
+    Cluster, Disabled, Hash, KeyName, SetKeyState, SignedOrder, VerifiedOrder,
     authority::{Holds, belief::Belief},
 };
 use std::collections::BTreeSet;
