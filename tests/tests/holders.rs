@@ -86,6 +86,8 @@ fn quarantined_nodes_count_in_no_report() {
         assert_has(&report, expected);
         assert!(!report.contains("KEY LOST"), "{report}");
     }
+    let status = ok(&operator(&cluster, "cluster status"));
+    assert!(!status.contains("cluster replace") && !status.contains("are down"), "{status}");
     let drill = json(&operator(&cluster, "--output json drill lose node-1"));
     assert_eq!((&drill["out_of_reach"], &drill["keys"][0]["left"]), (&1.into(), &[3].into()));
     assert_has(&ends(&operator(&cluster, "cluster remove 1"), USAGE), "node-2 is in quarantine");

@@ -107,7 +107,8 @@ pub mod internal {
         committee::{committee, receipts},
         findings::{
             Known, about_keys, age, backups::findings as backup_findings, findings,
-            logs::findings as log_findings, of_keys as key_findings, schedules as schedule_finding,
+            logs::findings as log_findings, of_keys as key_findings, out_of_reach,
+            schedules as schedule_finding,
         },
         refreshes::{cannot_list, is_gap},
         rosters::{CheckedRoster, hash_prefix},

@@ -191,24 +191,38 @@ pub(crate) fn describe(local: &Local, status: &QuarantineStatus) -> String {
     let cluster = local.cluster();
     let by = cluster.roster().node(behind.by);
     let by = by.map_or_else(|| format!("node {}", behind.by), |n| n.name.to_string());
-    let own = &behind.here;
-    let seen = &behind.seen;
     let cause = match behind.split() {
         Split::OldImage => "an older disk image".to_owned(),
         split => split.as_str().to_owned(),
     };
     format!(
-        "in quarantine for good: {cause}: the store is at {} (log {}) in its start {}, {by} has \
-         seen {} (log {}) in start {}. Do not use it any more: quorate cluster replace {} (if too \
-         few nodes serve for that, keep this disk: quorate-node recovery prepare)",
-        own.extent.sequence,
-        own.extent.length,
-        own.boots,
-        seen.extent.sequence,
-        seen.extent.length,
-        seen.boots,
+        "in quarantine for good: {cause}: {}. Do not use it any more: quorate cluster replace {} \
+         (if too few nodes serve for that, keep this disk: quorate-node recovery prepare)",
+        shortfall(&behind.here, &behind.seen, &by),
         local.index(),
     )
+}
+
+/// Names the number that is behind. The others may have grown past those that `by` has seen.
+fn shortfall(own: &Checkpoint, seen: &Checkpoint, by: &str) -> String {
+    // A later start must have begun with everything that an earlier one had written.
+    let (extent, verb) =
+        if own.boots > seen.boots { (own.began, "started") } else { (own.extent, "is") };
+    if extent.length < seen.extent.length {
+        let (own, seen) = (extent.length, seen.extent.length);
+        format!("its log is behind: it {verb} at entry {own}, and {by} has seen entry {seen}")
+    } else if extent.sequence < seen.extent.sequence {
+        let (own, seen) = (extent.sequence, seen.extent.sequence);
+        format!("its store is behind: it {verb} at write {own}, and {by} has seen write {seen}")
+    } else if own.boot == seen.boot {
+        format!("{by} has seen another history of its start {}", own.boots)
+    } else {
+        format!(
+            "its count of starts is behind: this is start {}, and {by} has seen another process \
+             in start {}",
+            own.boots, seen.boots
+        )
+    }
 }
 
 /// Accepts peers' sightings, and ignores invalid ones. A proof that the node is behind takes

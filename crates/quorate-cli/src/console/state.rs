@@ -6,7 +6,7 @@ use quorate_client::{
     ListedKey, NodeStatus,
     admin::{
         Finding, hint,
-        internal::{Known, backup_findings, findings, notice_horizon},
+        internal::{Known, backup_findings, findings, notice_horizon, out_of_reach},
     },
 };
 use quorate_types::{NodeEntry, Roster};
@@ -23,8 +23,9 @@ pub(super) fn json(sources: &Sources) -> Value {
         .partition(|schedule| schedule.waits);
     // Each version of a key has a refresh schedule of its own.
     ended.dedup_by_key(|schedule| (schedule.key, schedule.kind));
+    let nodes = sources.nodes.value().unwrap_or_default();
     let mut found = findings(Known {
-        nodes: &sources.nodes.value().unwrap_or_default(),
+        nodes: &nodes,
         keys: &keys,
         silent: &sources.silent_coordinators.value().unwrap_or_default(),
         ended: &ended.iter().map(|schedule| schedule.key.to_string()).collect::<Vec<_>>(),
@@ -33,10 +34,12 @@ pub(super) fn json(sources: &Sources) -> Value {
     });
     let backups = sources.backups.value().unwrap_or_default();
     found.extend(backup_findings(&backups, &cluster, &keys, now()));
+    out_of_reach::revise(&mut found, &nodes, &keys);
     found.sort_by_key(|finding| Reverse(finding.severity));
+    let is_out_of_reach = out_of_reach::applies(&nodes, &keys);
     // Every role gets these feeds. Operators get three more.
     let feeds = json!({
-        "nodes": sources.nodes.json(|nodes| nodes.iter().map(health).collect()),
+        "nodes": sources.nodes.json(|nodes| nodes.iter().map(|n| health(n, is_out_of_reach)).collect()),
         "keys": sources.keys.json(|keys| json!(keys.iter().filter(|k| !k.is_destroyed()).count())),
         "uses": sources.uses.json(|window| window.json(Some(&orders))),
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
@@ -72,11 +75,12 @@ pub(super) fn node(node: &NodeEntry) -> Value {
 }
 
 /// Omits the name and the place that a coordinator reports. The page takes both from the roster.
-fn health(node: &NodeStatus) -> Value {
+fn health(node: &NodeStatus, is_out_of_reach: bool) -> Value {
+    let detail = if is_out_of_reach { out_of_reach::detail(node) } else { node.detail.clone() };
     json!({
         "node": node.node, "state": if node.reachable { &node.state } else { "unreachable" },
         "keys": node.keys, "latency_micros": node.latency_micros, "version": node.version,
-        "detail": node.detail, "serves": hint::obstacle(node).is_none(),
+        "detail": detail, "serves": hint::obstacle(node).is_none(),
     })
 }
 

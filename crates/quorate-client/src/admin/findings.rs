@@ -6,6 +6,7 @@ pub(super) mod backups;
 pub(super) mod canaries;
 mod keys;
 pub(super) mod logs;
+pub mod out_of_reach;
 pub(super) mod seal;
 
 use super::hint;

@@ -3,7 +3,7 @@
 use super::{
     Admin, Finding,
     backups::Backups,
-    findings::{Known, age, backups, canaries, findings, logs, seal},
+    findings::{Known, age, backups, canaries, findings, logs, out_of_reach, seal},
     hint,
     refreshes::cannot_list,
 };
@@ -106,6 +106,7 @@ impl Admin<'_> {
         found.extend(backups::findings(&backups, &cluster, &keys, now));
         // Only operators may ask the witnesses.
         found.extend(alarms.map(|all| logs::findings(roster, &all)).unwrap_or_default());
+        out_of_reach::revise(&mut found, &nodes, &keys);
         // The sort is stable, so equally severe ones keep their sequence.
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         Health {

@@ -202,7 +202,8 @@ fn rolled_back_node_never_answers_again() {
     let text = held(&world, 0);
     let here = life::progress(&node.core.quarantine).checkpoint;
     assert!(text.contains("an older disk image"), "{text}");
-    let numbers = format!("node-2 has seen {} (log {})", seen.sequence, seen.length);
+    let numbers = format!("node-2 has seen entry {}.", seen.length);
+    assert!(text.contains("its log is behind"), "{text}");
     assert!(text.contains(&numbers) && text.contains("cluster replace 1"), "{text}");
     assert!(here.extent.length < seen.length, "{here:?}");
     assert_eq!(views::health(&node.core).quarantine, "rolled_back");

@@ -15,7 +15,7 @@ use quorate_client::{
     admin::{
         Finding, Health,
         hint::{self, Hint},
-        internal::age,
+        internal::{age, out_of_reach},
     },
 };
 use quorate_host::version;
@@ -64,7 +64,9 @@ impl Render for StatusReport {
             vec![format!("coordinator {} {}", self.coordinator, self.software), table(&rows)];
         lines.extend(summary(nodes, &health.keys, self.threshold));
         lines.push(format!("backups: {}", health.backups.line(now())));
-        for node in nodes.iter().filter(|n| !n.detail.is_empty()) {
+        let is_out_of_reach = out_of_reach::applies(nodes, &health.keys);
+        let is_in_findings = |node: &NodeStatus| is_out_of_reach && out_of_reach::covers(node);
+        for node in nodes.iter().filter(|n| !n.detail.is_empty() && !is_in_findings(n)) {
             lines.push(format!("{}: {}", node.name, node.detail));
         }
         lines.extend(health.findings.iter().map(Finding::line));

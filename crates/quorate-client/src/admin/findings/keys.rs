@@ -26,14 +26,14 @@ pub(super) fn shares(
             _ => {}
         }
     }
+    let is_down = |node: &u32| obstacles.get(*node) == Some(Obstacle::Silent);
+    let regain = match keys.iter().any(|key| key.committee.iter().any(is_down)) {
+        true => "start nodes that are down; if too few return, quorate recovery plan",
+        false => "if too few can serve again, keep every disk: quorate recovery plan",
+    };
     // One finding covers all keys with the same problem.
     let about = [
-        (
-            out_of_reach,
-            Severity::Critical,
-            "fewer nodes serve than the threshold",
-            "start nodes that are down, then quorate share status",
-        ),
+        (out_of_reach, Severity::Critical, "fewer nodes serve than the threshold", regain),
         (
             no_spare,
             Severity::Warning,
@@ -79,7 +79,7 @@ pub(super) fn uses(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
     let about = [
         (
             deleted,
-            format!("deleted for good from {} on", optional_time(first_deletion)),
+            format!("destroyed at the nodes from {} on", optional_time(first_deletion)),
             match first_deletion.is_some_and(|at| Millis(at).plus(Millis::DAY) < now) {
                 true => "overdue: quorate key show KEY says why",
                 false => "quorate key cancel-deletion KEY, if that is not meant",
@@ -155,7 +155,10 @@ mod tests {
         ];
         let lines: Vec<String> = uses(&keys, now).iter().map(Finding::line).collect();
         assert_eq!(lines.len(), 3, "{lines:?}");
-        assert!(lines[0].starts_with("key deleted: deleted for good from 2027-"), "{lines:?}");
+        assert!(
+            lines[0].starts_with("key deleted: destroyed at the nodes from 2027-"),
+            "{lines:?}"
+        );
         assert!(lines[1].starts_with("key closed: nobody may use it: quorate key grant"));
         assert!(lines[2].starts_with("key soon: grants end from 2027-"), "{lines:?}");
     }
