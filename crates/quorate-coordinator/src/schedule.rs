@@ -19,6 +19,7 @@ use crate::{
 };
 use quorate_ceremony::fault::{DESTROYED, NOT_DUE};
 use quorate_host::sync::lock;
+use quorate_recovery::recovery_between;
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
     Action, Hash, KeyName, KeyVersion, Millis, Repeat, RotateKey, VerifiedOrder, schedule,
@@ -279,6 +280,10 @@ impl Scheduler {
         let deadline = Deadline::after(timing::CEREMONY_TIMEOUT);
         // Always ask the nodes, since operators may have rotated the key by hand.
         let newest = match self.directory.fresh_record(rotate.name(), 0, deadline).await {
+            // A schedule begins after the versions that a recovery has lost, which nobody creates.
+            Ok(known) if recovery_between(0, known.public().epoch.number).is_some() => {
+                known.public().version.get().max(rotate.create.version.get() - 1)
+            }
             Ok(known) => known.public().version.get(),
             Err(fault) => {
                 if fault.kind != FaultKind::Unavailable {

@@ -109,6 +109,10 @@ fn older_copies_replace_three_lost_disks() {
     assert!(!cluster.decrypt(&lost).status.success());
     assert_opens(&cluster, &cluster.encrypt("files", PLAINTEXT.as_bytes()));
     assert_administrable(&cluster, &ciphertext);
+    // That rotation has skipped the number of the lost version.
+    let shown = ok(&quorate(&cluster, ALICE, "--output json key show files")).replace(' ', "");
+    assert_has(&shown, r#""version":3"#);
+    assert_has(&stderr(&cluster.decrypt(&lost)), "version 2");
 }
 
 #[test]

@@ -3,8 +3,10 @@
 //! A proposal has no authority. Operators see its whole content before they sign it.
 
 use super::{
-    Admin, NewKey, NewVersion, Threshold, chain::first_number, clients::still_valid,
-    versions::next_version,
+    Admin, NewKey, NewVersion, Threshold,
+    chain::first_number,
+    clients::still_valid,
+    versions::{may_be_lost, next_version},
 };
 use crate::{
     client::{Client, key_name},
@@ -64,7 +66,7 @@ impl Client {
         let heads = reader.heads(Some(name)).await?;
         let ordered = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
         let ordered = ordered.map_or(newest.version(), |terms| terms.newest);
-        let next = next_version(ordered, newest.version(), false)?;
+        let next = next_version(ordered, newest.version(), may_be_lost(&heads))?;
         let admin = Admin::new(&reader);
         // A client cannot read which others are revoked. Their grants have no effect anyway.
         let granted_at = newest.verified().order().order().issued_at;

@@ -7,7 +7,7 @@ use super::{
     chain::{Chain, first_number},
     clients::still_valid,
     shares::in_roster,
-    versions::next_version,
+    versions::{may_be_lost, next_version},
 };
 use crate::network::api::Heads;
 use quorate_types::{
@@ -63,8 +63,7 @@ impl Admin<'_> {
         let heads = self.operator.heads(Some(name)).await?;
         let chain = Chain::from_heads(name, &heads)?;
         let newest = self.operator.key_in_force(name).await?;
-        // The schedule begins with the version after the newest existing one.
-        let version = next_version(newest.version(), newest.version(), false)?;
+        let version = first_version(&heads, &chain, newest.version())?;
         if chain.newest >= version {
             return Err(AdminError::UnfinishedVersion(name.clone(), chain.newest));
         }
@@ -89,18 +88,18 @@ impl Admin<'_> {
     /// [`AdminError::Invalid`] if no version is left to create, or too few of its nodes are.
     pub async fn renew_rotation(&self, name: &KeyName) -> Result<Order, AdminError> {
         let heads = self.operator.heads(Some(name)).await?;
-        Chain::from_heads(name, &heads)?;
+        let chain = Chain::from_heads(name, &heads)?;
         let over = || AdminError::Invalid(format!("{name} has no schedule of versions to renew"));
         let order = heads.rotation_order.as_ref().ok_or_else(over)?.order();
         let before = standing(&heads).filter(|rotate| rotate.times > 0).ok_or_else(over)?;
         let newest = self.operator.key_in_force(name).await?;
-        let next = KeyVersion::new(newest.version().get().saturating_add(1)).ok_or_else(over)?;
+        let next = first_version(&heads, &chain, newest.version()).map_err(|_| over())?;
         // Only the remaining versions are ordered again, so a renewal extends nothing.
         let last = before.last_in_time().filter(|last| *last >= next).ok_or_else(over)?;
         // The old due dates are kept, so that a roster change does not postpone a rotation.
         let from = before.due(next).ok_or_else(over)?;
         let mut wanted = RotationSchedule::new(from, before.every, before.until);
-        wanted.times = Some(last.get() - newest.version().get());
+        wanted.times = Some(last.get() - next.get() + 1);
 
         let grants = self.unrevoked(&before.create.grants).await?;
         let grants = still_valid(&grants, order.issued_at, self.now());
@@ -135,9 +134,18 @@ impl Admin<'_> {
 /// Returns the version that a schedule creates after `newest`, and the time at which it is due.
 #[must_use]
 pub fn next_rotation(rotate: &RotateKey, newest: KeyVersion) -> Option<(KeyVersion, Millis)> {
-    let next = KeyVersion::new(newest.get().saturating_add(1))?;
+    let next = KeyVersion::new(newest.get().saturating_add(1))?.max(rotate.create.version);
     let due = rotate.due(next).filter(|due| *due <= rotate.until)?;
     Some((next, due))
+}
+
+/// Returns the version with which a schedule begins: the one after all that exist or were lost.
+fn first_version(
+    heads: &Heads,
+    chain: &Chain,
+    newest: KeyVersion,
+) -> Result<KeyVersion, AdminError> {
+    next_version(if may_be_lost(heads) { chain.newest } else { newest }, newest, true)
 }
 
 fn standing(heads: &Heads) -> Option<&RotateKey> {
@@ -278,6 +286,9 @@ mod tests {
         };
         assert_eq!(next(&rotate, 3), Some((4, NOW.plus(270 * Millis::DAY))));
         assert_eq!(next(&rotate, 5), None);
+        // A recovery has lost versions 2 and 3.
+        let later = schedule(create(4), &times(90 * DAYS, 366, 1024), 0).unwrap();
+        assert_eq!(next(&later, 1), Some((4, NOW.plus(90 * Millis::DAY))));
         // The range of versions may reach past the schedule's end.
         assert_eq!(next(&RotateKey { times: 9, ..rotate }, 5), None);
     }

@@ -7,8 +7,9 @@ use super::{
     committee::{committee, indices, receipts},
 };
 use crate::{key::Key, network::api::Heads};
+use quorate_recovery::recovery_between;
 use quorate_types::{
-    Action, CreateKey, Grant, Grantee, KeyName, KeyVersion, Order, Repeat, Roster,
+    Action, CreateKey, Grant, Grantee, KeyName, KeyVersion, Order, Repeat, Roster, VerifiedOrder,
     order::MAX_VERSIONS, schedule::refresh_of_new_versions,
 };
 
@@ -60,7 +61,8 @@ impl Admin<'_> {
         let previous = self.operator.key_in_force(name).await?;
         let heads = self.operator.heads(Some(name)).await?;
         let chain = Chain::from_heads(name, &heads)?;
-        let version = next_version(chain.newest, previous.version(), new.past_failed)?;
+        let skips = new.past_failed || may_be_lost(&heads);
+        let version = next_version(chain.newest, previous.version(), skips)?;
         let grants = self.grants_of_version(&previous, new).await?;
         let cluster = self.operator.cluster();
         let roster = cluster.roster();
@@ -151,6 +153,15 @@ impl NewVersion {
             ..newest.ordered().clone()
         })
     }
+}
+
+/// Returns whether an ordered version that does not exist may have been lost in a recovery. Its number
+/// is never used again, since ciphertexts name it and its shares may still turn up.
+pub(super) fn may_be_lost(heads: &Heads) -> bool {
+    // A recovery's move follows the creation of every lost version, and later moves repeat its
+    // `newest`. So only a creation at the head is known to be merely unfinished.
+    let head = heads.key_order.as_ref().and_then(VerifiedOrder::terms);
+    head.is_some_and(|head| !head.is_birth() && recovery_between(0, head.first_number).is_some())
 }
 
 /// Returns the version to create, given the highest that was ordered and the highest that exists.
