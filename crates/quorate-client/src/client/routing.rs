@@ -11,6 +11,7 @@ use crate::{
     },
     timing::{DISCOVERY_INTERVAL, DISCOVERY_TIMEOUT},
 };
+use quorate_host::sync;
 use quorate_rpc::Deadline;
 use quorate_types::{Cluster, Format, SignedRoster};
 use std::time::Instant;
@@ -88,10 +89,10 @@ impl Inner {
             // A direct client has just asked the nodes, and only strangers can tell it more.
             let is_hint =
                 error.met_stranger() || is_relayed && matches!(error, Error::Party { .. });
-            if !is_hint || !self.routes.dials_roster() {
+            let is_silence = error.is_outage() || matches!(error, Error::NoQuorum { got: 0, .. });
+            if !(is_hint || is_silence) || !self.routes.dials_roster() {
                 return false;
             }
-            let mut last_search = self.routes.searched.lock().await;
             let has_changed = || {
                 let now = self.cluster();
                 if is_relayed {
@@ -100,6 +101,13 @@ impl Inner {
                     now.roster().nodes != before.roster().nodes
                 }
             };
+            if let Err(error) = self.reread_roster() {
+                tracing::debug!(%error, "the home's roster file is not adopted");
+            }
+            if !is_hint {
+                return has_changed();
+            }
+            let mut last_search = self.routes.searched.lock().await;
             // Another call may have searched while this one waited for the lock.
             if has_changed() || last_search.is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
                 return has_changed();
@@ -111,6 +119,18 @@ impl Inner {
             *last_search = Some(Instant::now());
             has_changed()
         })
+    }
+
+    /// Adopts a newer roster that was copied into the home. After a move of all parties, nobody at a
+    /// known address can supply it.
+    fn reread_roster(&self) -> Result<(), Error> {
+        let Some(home) = &self.home else { return Ok(()) };
+        let mut last_read = sync::lock(&self.routes.reread);
+        if last_read.is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
+            return Ok(());
+        }
+        *last_read = Some(Instant::now());
+        self.adopt(home.reread_roster()?.chain(), Error::Roster)
     }
 
     /// Adopts the rosters that are shown at the known addresses. Their senders need no trust, since a

@@ -307,6 +307,11 @@ impl Home {
         Ok(())
     }
 
+    /// Reads the home's roster file again, which somebody may have replaced since it was opened.
+    pub(crate) fn reread_roster(&self) -> Result<Cluster, HomeError> {
+        read_roster(&self.dir.join(ROSTER), self.cluster.fingerprint())
+    }
+
     /// Stores the result of [`Client::tls_root`](crate::Client::tls_root) as `tls/NAME.pem` in the
     /// home or its state folder. Returns the path.
     ///

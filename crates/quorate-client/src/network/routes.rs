@@ -13,7 +13,7 @@ use quorate_host::sync;
 use quorate_types::{Endpoint, Roster};
 use std::{
     sync::{
-        Arc, RwLock,
+        Arc, Mutex, RwLock,
         atomic::{AtomicUsize, Ordering},
     },
     time::Instant,
@@ -33,6 +33,8 @@ pub(crate) struct Routes {
     /// The time of the last search for new parties. The lock is held during a search, so that
     /// concurrent calls share its result.
     pub(crate) searched: tokio::sync::Mutex<Option<Instant>>,
+    /// The time at which the home's roster file was last read again.
+    pub(crate) reread: Mutex<Option<Instant>>,
 }
 
 /// A transport with its position among the client's transports.
@@ -57,6 +59,7 @@ impl Routes {
             statements: Arc::default(),
             dials_roster: false,
             searched: tokio::sync::Mutex::default(),
+            reread: Mutex::default(),
         }
     }
 

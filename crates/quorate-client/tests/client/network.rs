@@ -479,6 +479,33 @@ async fn strangers_supply_the_roster_that_names_them() {
     assert!(error.to_string().contains("may need a newer roster.json"), "{error}");
 }
 
+#[tokio::test]
+async fn running_client_follows_a_copied_roster() {
+    // Nobody listens at any address. The sockets keep other servers from them.
+    let mut sockets = Vec::new();
+    let mut relocate = |roster: &mut Roster| {
+        for endpoint in (roster.nodes.iter_mut().map(|n| &mut n.endpoint))
+            .chain(roster.coordinators.iter_mut().map(|c| &mut c.endpoint))
+        {
+            let dead = TcpSocket::new_v4().unwrap();
+            dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            *endpoint = dead.local_addr().unwrap().to_string().parse().unwrap();
+            sockets.push(dead);
+        }
+    };
+    let mut roster = genesis();
+    relocate(&mut roster);
+    let fake = keyless(&roster);
+    let newer = RosterChain(extend(&fake.cluster, relocate).chain().to_vec()).to_text();
+    for route in [std::convert::identity, ClientBuilder::direct] {
+        let (dir, _) = operator(&fake, &Via::Coordinators).unwrap();
+        let client = route(Client::builder().home(dir.path())).build().unwrap();
+        std::fs::write(dir.path().join("roster.json"), &newer).unwrap();
+        client.refresh_roster().await.unwrap();
+        assert_eq!(client.cluster().roster().version, 2);
+    }
+}
+
 /// An address in place of the roster's: any coordinator's key may answer there, no other.
 #[tokio::test]
 async fn another_address_for_the_coordinator() {
