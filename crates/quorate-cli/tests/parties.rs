@@ -132,6 +132,38 @@ fn key_on_paper_keeps_its_role() {
 }
 
 #[test]
+fn wrong_page_is_refused_and_writes_nothing() {
+    let laid = Laid::out("1");
+    let [seed, bare, key, card, dir, roster] =
+        ["dave.page", "bare.page", "key.page", "dave.card", "new", "client/roster.json"]
+            .map(|name| laid.path(name));
+    let keygen = ["custodian", "keygen", "--name", "dave", "--jurisdiction", "NO", "--out", &card];
+    let page = ok(&quorate(None, &keygen));
+    fs::write(&seed, &page).expect("a page");
+    fs::write(&bare, page.split_once('\n').expect("a title").1).expect("a page");
+    ok(&laid.operator(&["operator", "backup", "--out", &key]));
+    let restore = |role: &str, page: &str| {
+        let home = ["--dir", &dir, "--name", "new", "--roster", &roster];
+        quorate(None, &[&[role, "restore", "--page", page][..], &home].concat())
+    };
+    for (out, cause) in [
+        (restore("operator", &seed), "is a custodian's page"),
+        (restore("client", &seed), "is a custodian's page"),
+        (restore("operator", &bare), "has had an operator with this key"),
+        (quorate(None, &["custodian", "check", "--paper", &key]), "an operator's key"),
+        (
+            laid.operator(&["backup", "start", "--threshold", "2", "--custodian", &seed, &card]),
+            "the seed is exposed",
+        ),
+    ] {
+        let said = refused(&out, 2);
+        assert!(said.contains(cause), "{said}");
+    }
+    assert!(!laid.at("new").exists());
+    ok(&restore("operator", &key));
+}
+
+#[test]
 fn only_valid_roster_signatures_are_counted() {
     let laid = Laid::out("3");
     let file = laid.path("next");

@@ -41,8 +41,15 @@ pub fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
 /// # Errors
 /// As [`read`], and if the text has no such value.
 pub fn read_armored<F: Format>(title: Title, path: &Path) -> Result<F, Failure> {
-    let text = read(path)?;
-    armor::read(title, &text).map_err(|e| Failure::verification(format!("{}: {e}", path.display())))
+    parse_armored(title, path, &read(path)?)
+}
+
+pub(super) fn parse_armored<F: Format>(
+    title: Title,
+    path: &Path,
+    text: &str,
+) -> Result<F, Failure> {
+    armor::read(title, text).map_err(|e| Failure::verification(format!("{}: {e}", path.display())))
 }
 
 /// Replaces a file that everybody may read, or writes to stdout for `-`.

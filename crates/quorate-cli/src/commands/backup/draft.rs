@@ -7,7 +7,7 @@ use super::{
 use crate::{
     context::{Context, require_operator},
     failure::Failure,
-    io::text_file,
+    io::{page, text_file},
     ordering::{OrderOut, life},
     render::ordered::Ordered,
     time::seconds,
@@ -65,7 +65,7 @@ pub(crate) struct BackupStop {
 }
 
 pub(super) async fn start(cx: &Context, args: &BackupStart) -> Result<Ordered<InEffect>, Failure> {
-    let cards = args.custodian.iter().map(|card| text_file::read_armored(Custodian::TITLE, card));
+    let cards = args.custodian.iter().map(|card| page::read_card(Custodian::TITLE, card));
     let mut new = NewGeneration::new(cards.collect::<Result<_, _>>()?, args.threshold);
     new.coverage = coverage(&args.key)?;
     new.lasts = args.lasts.map_or(new.lasts, |seconds| Duration::from_secs(seconds.into()));

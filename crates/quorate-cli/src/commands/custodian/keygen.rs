@@ -4,7 +4,7 @@ use super::seed::SeedSource;
 use crate::{
     failure::Failure,
     io::{
-        page::{PAGE, push_lines},
+        page::{PAGE, SEED_TITLE, push_lines},
         text_file,
     },
     render,
@@ -92,7 +92,7 @@ fn page(seed: &Seed, card: &CustodianCard) -> Zeroizing<String> {
     // Reserve the whole page, since a growing string would leave copies of the seed behind.
     let mut page = Zeroizing::new(String::with_capacity(PAGE));
     page.push_str(&format!(
-        "QUORATE CUSTODIAN'S SEED\n\n\
+        "{SEED_TITLE}\n\n\
          With enough other custodians' pages, this one opens a backup of keys.\n\
          Keep it safe from fire and theft. It exists nowhere else.\n\n\
          custodian    {} ({})\nseed         {}\nwritten      {}\n\n",

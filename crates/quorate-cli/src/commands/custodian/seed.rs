@@ -4,7 +4,7 @@ use crate::{
     commands::backup::verify,
     failure::Failure,
     io::{
-        page::{numbered_lines, typed_lines},
+        page::{read_seed, typed_lines},
         text_file,
     },
 };
@@ -30,10 +30,10 @@ impl SeedSource {
     /// Fails with the place of a typing error.
     pub(super) fn read(&self) -> Result<Seed, Failure> {
         let lines = match &self.paper {
-            Some(path) => numbered_lines(path, &text_file::read(path)?)?,
+            Some(path) => read_seed(path)?,
             None => {
                 if std::io::stdin().is_terminal() {
-                    eprintln!("Type the four lines of the seed, without their numbers.");
+                    eprintln!("Type the four lines of the seed.");
                 }
                 typed_lines()?
             }

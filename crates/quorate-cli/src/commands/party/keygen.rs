@@ -55,7 +55,7 @@ pub(crate) struct Keygen {
 /// # Errors
 /// Fails if the home exists, or the roster does not verify.
 pub(crate) fn run(args: &Keygen, role: Role) -> Result<KeygenReport, Failure> {
-    make_home(args, role, &IdentityKey::generate(&mut rand::rng()))
+    make_home(args, role, &IdentityKey::generate(&mut rand::rng()), read_cluster(args)?)
 }
 
 /// Does the same for an identity that was made earlier. The folder must not hold one.
@@ -63,30 +63,41 @@ pub(super) fn restore(
     args: &Keygen,
     role: Role,
     key: &IdentityKey,
+    cluster: Option<Cluster>,
 ) -> Result<KeygenReport, Failure> {
     let path = args.dir.join(IDENTITY);
     // `make_home` would keep that identity, and report success without the restored one.
     if path.exists() {
         return Err(Failure::io(path.display(), &std::io::ErrorKind::AlreadyExists.into()));
     }
-    make_home(args, role, key)
+    make_home(args, role, key, cluster)
 }
 
-/// Stores `key` unless the folder has an identity. A passphrase is asked before anything is written.
-fn make_home(args: &Keygen, role: Role, key: &IdentityKey) -> Result<KeygenReport, Failure> {
-    let name = PartyName::new(&args.name).map_err(Failure::usage)?;
-    let passphrase = args.passphrase.then(passphrase::ask_new).transpose()?;
-    let Some(roster) = &args.roster else {
-        write_key(&args.dir, key, passphrase.as_ref().map(|p| p.as_slice()))?;
-        return report(args, role, &name, key, None);
-    };
+/// Reads and verifies the roster file, if one is named.
+pub(super) fn read_cluster(args: &Keygen) -> Result<Option<Cluster>, Failure> {
+    let Some(roster) = &args.roster else { return Ok(None) };
     let chain: RosterChain = text_file::read_armored(Title::ROSTER, roster)?;
     let cluster = match &args.fingerprint {
         Some(pinned) => Cluster::verify(&pinned.parse().map_err(Failure::usage)?, &chain.0),
         // Trust on first use. The report prints the fingerprint for comparison.
         None => Cluster::from_genesis(&chain.0),
-    }
-    .map_err(Failure::verification)?;
+    };
+    cluster.map(Some).map_err(Failure::verification)
+}
+
+/// Stores `key` unless the folder has an identity. A passphrase is asked before anything is written.
+fn make_home(
+    args: &Keygen,
+    role: Role,
+    key: &IdentityKey,
+    cluster: Option<Cluster>,
+) -> Result<KeygenReport, Failure> {
+    let name = PartyName::new(&args.name).map_err(Failure::usage)?;
+    let passphrase = args.passphrase.then(passphrase::ask_new).transpose()?;
+    let Some(cluster) = cluster else {
+        write_key(&args.dir, key, passphrase.as_ref().map(|p| p.as_slice()))?;
+        return report(args, role, &name, key, None);
+    };
     if args.dir.join("quorate.toml").exists() {
         return Err(Failure::new(format!("{} is a home already", args.dir.display())));
     }

@@ -6,7 +6,7 @@ use crate::{
     failure::Failure,
     io::{
         output::Render,
-        page::{PAGE, numbered_lines, push_lines, typed_lines},
+        page::{PAGE, key_title, push_lines, read_key, typed_lines},
         text_file,
     },
     render,
@@ -99,14 +99,6 @@ const fn power(role: Role) -> &'static str {
     }
 }
 
-/// The page's first line, from which `restore` learns the role.
-const fn title(role: Role) -> &'static str {
-    match role {
-        Role::Operator => "QUORATE OPERATOR'S KEY",
-        Role::Client => "QUORATE CLIENT'S KEY",
-    }
-}
-
 /// Formats the page: the key's lines, with public details that identify it.
 fn page(home: &Home, key: &IdentityKey) -> Zeroizing<String> {
     let cluster = home.cluster();
@@ -124,7 +116,7 @@ fn page(home: &Home, key: &IdentityKey) -> Zeroizing<String> {
     page.push_str(&format!(
         "{}\n\nWhoever reads this page {}.\n\n\
          cluster      {}\nfingerprint  {}\n{name}public key   {}\nwritten      {}\n\n",
-        title(role),
+        key_title(role),
         power(role),
         cluster.roster().cluster,
         cluster.fingerprint(),
@@ -153,48 +145,48 @@ pub(crate) struct Restore {
 /// Restores a home from paper. A role in the page's title overrides `role`.
 ///
 /// # Errors
-/// Fails if a line is mistyped, or something is in the home already.
+/// Fails if a line is mistyped, the key does not fit the role, or something is in the home already.
 pub(crate) fn restore(args: &Restore, role: Role) -> Result<KeygenReport, Failure> {
-    let (lines, role) = match &args.page {
-        Some(path) => read_page(path, role)?,
-        None => (typed_lines()?, role),
+    let (lines, stated) = match &args.page {
+        Some(path) => read_key(path)?,
+        None => (typed_lines()?, None),
     };
+    let role = stated.unwrap_or(role);
     let key = paper::read(&lines).map_err(Failure::usage)?;
-    let mut report = keygen::restore(&args.home, role, &key)?;
-    // Without a roster there is no home yet, and nothing to compare the role with.
-    let home = Home::open(&args.home.dir);
-    report.doubt = home.ok().and_then(|home| doubt(home.cluster(), &key, role));
+    let cluster = keygen::read_cluster(&args.home)?;
+    // Before anything is written, since a home with the wrong key would block the next try.
+    let doubt = cluster.as_ref().map_or(Ok(None), |cluster| check_role(cluster, &key, role))?;
+    let mut report = keygen::restore(&args.home, role, &key, cluster)?;
+    report.doubt = doubt;
     Ok(report)
 }
 
-/// A warning if the rosters contradict the role of a restored key.
-fn doubt(cluster: &Cluster, key: &IdentityKey, role: Role) -> Option<&'static str> {
+/// Refuses an operator's key that no roster has had, and returns a warning for lesser contradictions.
+fn check_role(
+    cluster: &Cluster,
+    key: &IdentityKey,
+    role: Role,
+) -> Result<Option<&'static str>, Failure> {
     let public = key.public();
     let is_operator = cluster.roster().is_operator(&public);
     // Earlier rosters distinguish a replaced operator from a key that never was one.
     let mut rosters = (1..=cluster.roster().version).filter_map(|version| cluster.at(version));
     let was_operator = rosters.any(|(roster, _)| roster.is_operator(&public));
-    match role {
+    Ok(match role {
         Role::Operator if is_operator => None,
         Role::Operator if was_operator => {
             Some("this roster has no operator with this key: it was replaced")
         }
-        Role::Operator => Some(
-            "no roster of this cluster has had an operator with this key. If it is a client's, make \
-             its home with `quorate client restore`",
-        ),
+        Role::Operator => {
+            return Err(Failure::usage(
+                "no roster of this cluster has had an operator with this key; nothing is written. If \
+             it is a client's, use `quorate client restore`. If its operator came later, name a \
+             newer --roster, or none",
+            ));
+        }
         Role::Client if is_operator => Some(
             "this is an operator's key: make the operator's home with `quorate operator restore`",
         ),
         Role::Client => None,
-    }
-}
-
-/// Reads a page's numbered lines, and its role if the title is present.
-fn read_page(path: &Path, role: Role) -> Result<(Vec<Zeroizing<String>>, Role), Failure> {
-    let text = text_file::read(path)?;
-    let mut roles = [Role::Operator, Role::Client].into_iter();
-    // The page's own title overrides the role that the command assumes.
-    let stated = roles.find(|role| text.contains(title(*role)));
-    Ok((numbered_lines(path, &text)?, stated.unwrap_or(role)))
+    })
 }
