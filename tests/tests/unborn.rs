@@ -22,6 +22,11 @@ fn failed_creation_blocks_no_command_about_all_keys() {
     let help = "Start node-3 and run the same command again; or make the key with the others: --committee \
                 node-1,node-2";
     assert!(told.contains(&format!("typo is not created: {cause}. {help}")), "{told}");
+    // The absent member alone cannot have the key.
+    for command in ["plan", "apply"] {
+        let (_, told) = text(&cluster.operator(&["cluster", command]));
+        assert!(told.contains("typo was ordered and never created"), "{told}");
+    }
     cluster.start_node(3);
     cluster.wait_until_serving();
 

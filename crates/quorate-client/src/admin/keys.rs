@@ -184,14 +184,16 @@ impl Admin<'_> {
 
     async fn may_exist(&self, key: &KeySummary) -> bool {
         // A list misses a key's record if the members were slow just then.
-        if let Ok(name) = KeyName::new(key.name.as_str())
-            && self.operator.key_in_force(&name).await.is_ok()
-        {
-            return true;
-        }
-        // An absent member may hold the proof of its creation.
+        let Ok(name) = KeyName::new(key.name.as_str()) else { return false };
+        let enough = match self.operator.key_in_force(&name).await {
+            Ok(_) => return true,
+            // Fewer than the threshold cannot have the key without a node that has answered.
+            Err(Error::UnknownKey { .. }) => key.threshold.max(1) as usize,
+            Err(_) => 1,
+        };
+        // Absent members may hold the proof of its creation.
         let Ok(status) = self.operator.status().await else { return true };
-        let answers = |index: &u32| status.nodes.iter().any(|n| n.node == *index && n.reachable);
-        !key.committee.iter().all(answers)
+        let answers = |index: u32| status.nodes.iter().any(|n| n.node == index && n.reachable);
+        key.committee.iter().filter(|index| !answers(**index)).count() >= enough
     }
 }
