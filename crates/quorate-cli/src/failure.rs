@@ -135,8 +135,9 @@ fn help(error: &Error) -> Option<&'static str> {
         && missing.iter().any(|node| node.reason == "quarantined")
     {
         return Some(
-            "nodes that have started wait for a coordinator; where none is left, an operator's \
-             command ends that: quorate --direct cluster status",
+            "nodes are in quarantine, and quorate cluster status says why; nodes that have started \
+             wait for a coordinator; where none is left, an operator's command ends that: \
+             quorate --direct cluster status",
         );
     }
     if let Error::NoQuorum { missing, got: 0, .. } = error

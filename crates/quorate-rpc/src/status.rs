@@ -159,7 +159,14 @@ impl Fault {
     #[must_use]
     pub fn reason(&self) -> &'static str {
         // Only our own constants are passed on, never a text that a node has chosen.
-        if self.message == NOT_COSIGNED { NOT_COSIGNED } else { self.kind.as_str() }
+        match self.kind {
+            _ if self.message == NOT_COSIGNED => NOT_COSIGNED,
+            // The wire has one code for both, but a node in quarantine is running.
+            FaultKind::Unavailable if self.message.starts_with("in quarantine") => {
+                FaultKind::Quarantined.as_str()
+            }
+            kind => kind.as_str(),
+        }
     }
 
     /// Creates a fault of this kind.
@@ -355,6 +362,12 @@ fn source_of<E: Error + 'static>(status: &Status) -> Option<&E> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn quarantine_is_not_reported_as_unreachable() {
+        assert_eq!(Fault::unavailable("in quarantine for good: a copy").reason(), "quarantined");
+        assert_eq!(Fault::unavailable("connection refused").reason(), "unreachable");
+    }
 
     const ALL: [FaultKind; 13] = [
         FaultKind::InvalidArgument,

@@ -52,7 +52,9 @@ fn three_cold_disks_return_without_a_coordinator() {
         cluster.start_node(node);
     }
     wait_for_quarantine(&cluster, 3);
-    assert!(!cluster.decrypt(&ciphertext).status.success());
+    let refusal = cluster.decrypt(&ciphertext);
+    assert!(!refusal.status.success());
+    assert_has(&stderr(&refusal), "quarantined");
     cluster.stop_coordinator();
 
     let mut reader = Reader::new(&mut cluster, &RESCUE_ALONE);

@@ -370,22 +370,11 @@ impl Transport for NodesTransport {
             let replies = Replies {
                 answers: answers.collect(),
                 failures: (outcome.failures.into_iter())
-                    .map(|(i, fault)| (u32::from(i.get()), reason(&fault).to_owned()))
+                    .map(|(i, fault)| (u32::from(i.get()), fault.reason().to_owned()))
                     .collect(),
             };
             Ok((replies, details))
         })
-    }
-}
-
-/// Returns a short label for the reason why a node gave no answer.
-fn reason(fault: &Fault) -> &'static str {
-    match fault.kind {
-        // A quarantined node is running, and an operator's command can release it.
-        FaultKind::Unavailable if fault.message.starts_with("in quarantine") => {
-            FaultKind::Quarantined.as_str()
-        }
-        _ => fault.reason(),
     }
 }
 
