@@ -19,7 +19,7 @@ fn the_demonstration_holds_and_fits_a_page() {
     assert!(out.status.success(), "{text}{error}");
 
     let lines: Vec<&str> = text.lines().collect();
-    assert!(lines.len() <= 47, "{} lines", lines.len());
+    assert!(lines.len() <= 40, "{} lines", lines.len());
     for line in &lines {
         assert!(line.chars().count() <= 100, "{line}");
     }

@@ -178,7 +178,6 @@ impl Stage {
 
     /// Signs with a second key, since each key has one purpose.
     async fn sign(&mut self) -> Result<(), Failure> {
-        self.story.announce("A second key signs: again, no machine has its private key.");
         self.story.work("making a key and signing …");
         let key = self.make("release", Purpose::Sign).await?;
         let signature = self.client()?.sign("release", MESSAGE).await?;
@@ -186,14 +185,12 @@ impl Stage {
         // The control: the same signature must fail for another message.
         let rejects_other = key.verify_signature(b"another message", &signature).is_err();
         self.story.check(
-            "Three nodes sign, and the public key verifies it: plain Ed25519, for any program.",
+            "Three nodes sign with a second split key, and the public key verifies it: plain Ed25519.",
             good && rejects_other,
         )
     }
 
     async fn wrap(&mut self) -> Result<(), Failure> {
-        self.story
-            .announce("A third key wraps: nodes give a one-time key each time, on both sides.");
         self.story.work("making a key and encrypting …");
         let key = self.make("vault", Purpose::Wrap).await?;
         let input = File::open(&self.file).map_err(|e| Failure::io(self.file.display(), &e))?;
@@ -202,7 +199,7 @@ impl Stage {
         let differs = digest(&self.file)? != digest(&self.wrapped)?;
         let is_intact = self.decrypt_file(&self.wrapped).await?;
         self.story.check(
-            "The file is encrypted without a public key, and back, byte for byte.",
+            "A third key wraps: the file is encrypted without a public key, and back, byte for byte.",
             differs && is_intact,
         )
     }
@@ -225,7 +222,6 @@ impl Stage {
 
     async fn lose_a_third(&mut self) -> Result<(), Failure> {
         self.cluster.stop_node(3).await;
-        self.story.announce("A third node is switched off.");
         self.story.work("trying to decrypt with two …");
         // Here a successful decryption is the failure.
         let Err(error) = self.try_decrypt_file(&self.sealed).await else {
@@ -233,8 +229,10 @@ impl Stage {
         };
         let Error::NoQuorum { missing, .. } = &error else { return Err(error.into()) };
         let named = missing.len() == 3 && missing.iter().all(|m| !m.node.jurisdictions.is_empty());
-        self.story
-            .check("Two nodes are not enough, and the refusal says who is missing:", named)?;
+        self.story.check(
+            "A third is switched off. Two are not enough, and the refusal says who is missing:",
+            named,
+        )?;
         for m in missing {
             self.story.detail(&m.to_string());
         }
@@ -280,7 +278,9 @@ impl Stage {
     }
 
     async fn coordinator_lies(&mut self, key: &Key) -> Result<(), Failure> {
-        self.story.announce("The coordinator is taken over: it offers its own public key …");
+        self.story.announce(
+            "The coordinator is taken over: it offers its own public key, and forges a request.",
+        );
         let home = Home::open(self.cluster.home("client")).map_err(Error::from)?;
         let evil = EvilCoordinator::new(&home)?;
         // A client without a home has no pins, so only the certificates can expose the swap.
@@ -292,17 +292,16 @@ impl Stage {
         let swapped = client.key("demo").await;
         let refused = matches!(swapped, Err(Error::Verification { .. }));
         self.story.check(
-            "The client refuses it: a key is proven by operators' and nodes' signatures.",
+            "The client refuses the key: a real one is proven by operators' and nodes' signatures.",
             refused,
         )?;
         // The second attack is aimed at the nodes instead of the client.
-        self.story.announce("… and forges a request in the client's name.");
         self.story.work("sending the forgery to every node …");
         let coordinator = self.cluster.home("coordinator");
         let (attempts, refused) = forged_request(&home, &coordinator, key).await?;
         self.story.check(
             &format!(
-                "{refused} of {attempts} nodes refuse: only the client's own signature counts."
+                "{refused} of {attempts} nodes refuse the request: only the client's own signature counts."
             ),
             attempts > 0 && refused == attempts,
         )
