@@ -198,7 +198,10 @@ fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> String {
     match (key.deletion.map(Millis), ends) {
         _ if is_unproven => format!("{MAY_BE_DELETED}: quorate key show {name}"),
         (Some(at), _) if exists => {
-            format!("deleted for good {}: quorate key cancel-deletion {name}", render::time(at))
+            format!(
+                "destroyed at the nodes {}: quorate key cancel-deletion {name}",
+                render::time(at)
+            )
         }
         _ if key.is_expected(obstacles) && key.spare(obstacles) < 0 => {
             format!("OUT OF REACH: quorate share status {name}")

@@ -93,8 +93,8 @@ function cautions({ state, confirmed, destroyed, exported, versions, backup }) {
   const outside = "Whoever has that copy can use the key alone, and no node logs it.";
   return [
     !confirmed && "Too few nodes confirm that these records are the newest. A later change may be missing.",
-    destroyed && "This key is destroyed.",
-    !destroyed && state.deletion && ["This key is deleted for good ", time(state.deletion), "."],
+    destroyed && "This key is destroyed at the nodes.",
+    !destroyed && state.deletion && ["This key will be destroyed at the nodes ", time(state.deletion), "."],
     ...(state.deletion ? backup.deletion.map((line) => `Backup: ${line}.`) : []),
     state.disabled === "all" && "This key is disabled.",
     versions.some((version) => version.imported) && `This key was imported. ${outside}`,

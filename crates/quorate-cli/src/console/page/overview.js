@@ -103,7 +103,7 @@ function backupsCard(feed) {
 }
 
 const ENDINGS = {
-  deletion: (key) => [keyLink(key), " is deleted for good"],
+  deletion: (key) => [keyLink(key), " is destroyed at the nodes"],
   grant: (key) => ["A grant of ", keyLink(key), " ends"],
   refresh: (key) => ["Scheduled refreshes of ", keyLink(key), " end"],
   rotation: (key) => ["Scheduled rotations of ", keyLink(key), " end"],
