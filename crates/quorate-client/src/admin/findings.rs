@@ -7,6 +7,7 @@ pub(super) mod canaries;
 pub(super) mod generations;
 mod keys;
 pub(super) mod logs;
+pub mod out_of_reach;
 pub(super) mod seal;
 
 use super::hint;
