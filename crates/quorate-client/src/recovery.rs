@@ -17,6 +17,7 @@ mod error;
 mod folder;
 mod new_nodes;
 mod outlook;
+mod partly_signed;
 mod pledge;
 mod progress;
 mod proposal;
@@ -29,6 +30,7 @@ pub use confirm::{AccessList, ConfirmOptions, Confirmed, KeptDisabled, Review};
 pub use error::RecoveryError;
 pub use folder::Folder;
 pub use outlook::{Outlook, VersionShares};
+pub use partly_signed::PartlySigned;
 pub use progress::Step;
 pub use proposal::{Omissions, Proposal, SignOptions, Signers};
 pub use quorate_recovery::{

@@ -163,8 +163,10 @@ fn deal(args: DealArgs) -> Result<(), Failure> {
     let hash = dealing.recovery().decree().hash().to_string();
     let consent = args.consent.or_else(|| dealing.needs_consent().then(ask).flatten());
     let dealt = dealing.deal(consent.as_deref(), clock.now().wall).map_err(failure)?;
-    // The digits appear only now, so that consent cannot be copied from the screen.
-    println!("recovery {}", &hash[..16]);
+    // The digits appear only after consent, so that it cannot be copied from the screen.
+    if consent.is_some() {
+        println!("recovery {}", &hash[..16]);
+    }
     for dealt in &dealt.disks {
         let (home, file) = (dealt.disk.home.display(), dealt.file.display());
         let retired = if dealt.is_retired { "; the home is retired" } else { "" };
@@ -193,9 +195,10 @@ fn print_stakes(dealing: &Dealing) {
         println!("  {}{own}", describe(node));
     }
     println!("key versions that come back: {}", recovery.versions().len());
-    println!("key versions that are lost: {}", order.lost);
+    println!("known key versions that are lost: {}", order.lost);
     println!("deleted keys that are revived: {}", order.revived);
-    println!("state of {}; whatever was ordered later is unknown", order.state_at);
+    println!("newest order in the plan: {}; earlier ones may be missing too", order.state_at);
+    println!("keys created after the plan's disks and backups are unknown, and lost");
 }
 
 fn describe(node: &NodeEntry) -> String {

@@ -103,6 +103,12 @@ fn older_copies_replace_three_lost_disks() {
         assert!(!cluster.wait_for_end(node, PATIENCE).success());
         assert_has(&fs::read_to_string(cluster.log(&home)).unwrap(), "never serves again");
     }
+    reader.stop_before("recovery run");
+    let confirm = format!("recovery confirm {} --yes", file(reader.cluster, "recovery"));
+    let early = quorate(reader.cluster, ALICE, &confirm);
+    assert!(!early.status.success());
+    assert_has(&stderr(&early), "run `quorate recovery run`");
+    assert_has(&reader.stop_after("bob: quorate recovery confirm"), "KEEP every old disk");
     reader.finish();
 
     assert_opens(&cluster, &ciphertext);
@@ -131,13 +137,16 @@ fn hot_snapshots_bring_back_no_revoked_client() {
     assert!(!cluster.decrypt(&ciphertext).status.success());
 
     let mut reader = Reader::new(&mut cluster, &RESCUE);
-    // Bob has submitted the revocation, and only his home has kept it.
+    // Bob has submitted the revocation. Alice's copy has only her own signature.
+    assert_has(&reader.stop_after("recovery plan offers"), "you signed this withdrawal");
     assert_has(&reader.stop_after("recovery sign"), "withdrawals that the plan lacks");
-    for operator in ["alice", "bob"] {
-        reader.stop_before(&format!("{operator}: quorate recovery confirm"));
-        assert_has(&ends(&reader.cluster.decrypt(&ciphertext), REFUSED), "disabled");
-    }
+    let first = reader.stop_after("recovery confirm");
+    assert_has(&first, "for a withdrawal that the nodes lack: files");
+    assert!(!first.contains("erases"), "{first}");
     assert_has(&reader.stop_after("recovery confirm"), "withdrawals found since the plan");
+    assert_has(&ends(&reader.cluster.decrypt(&ciphertext), REFUSED), "disabled");
+    let again = format!("recovery confirm {} --yes", file(reader.cluster, "recovery"));
+    assert_has(&ok(&quorate(reader.cluster, ALICE, &again)), "1 key is enabled");
     assert_leaver_is_out(reader.cluster, &ciphertext);
     reader.finish();
     assert_administrable(&cluster, &ciphertext);

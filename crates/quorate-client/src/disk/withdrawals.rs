@@ -3,11 +3,11 @@
 
 use crate::disk::file::{self, FileError};
 use quorate_types::{
-    Action, Order, VerifiedOrder,
+    Action, Hash, Order, SignedOrder, VerifiedOrder,
     armor::{self, Title},
     authority::proof::stated_effect,
 };
-use std::path::Path;
+use std::{fs, path::Path};
 
 /// The folder's name in a home.
 pub(crate) const FOLDER: &str = "withdrawals";
@@ -22,13 +22,25 @@ pub(crate) fn is_withdrawal(order: &Order) -> bool {
 
 /// Stores a copy below `home`, unless it is there.
 pub(crate) fn keep(home: &Path, order: &VerifiedOrder) -> Result<(), FileError> {
-    let dir = home.join(FOLDER);
-    let path = dir.join(format!("{}.order", order.hash()));
+    let (dir, hash) = (home.join(FOLDER), order.hash());
+    write_once(&dir, &format!("{hash}.order"), order.signed())?;
+    // Beside the whole order, a partly signed copy that stays has no effect.
+    let _ = fs::remove_file(dir.join(format!("{hash}.partial")));
+    Ok(())
+}
+
+/// Stores a copy of an order that lacks signatures. It can only remind its signer.
+pub(crate) fn keep_partial(home: &Path, hash: Hash, order: &SignedOrder) -> Result<(), FileError> {
+    write_once(&home.join(FOLDER), &format!("{hash}.partial"), order)
+}
+
+fn write_once(dir: &Path, name: &str, order: &SignedOrder) -> Result<(), FileError> {
+    let path = dir.join(name);
     if path.exists() {
         return Ok(());
     }
-    file::private_dir(&dir)?;
-    file::replace(&path, armor::write(Title::ORDER, order.signed()).as_bytes(), 0o644)
+    file::private_dir(dir)?;
+    file::replace(&path, armor::write(Title::ORDER, order).as_bytes(), 0o644)
 }
 
 #[cfg(test)]

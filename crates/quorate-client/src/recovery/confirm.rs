@@ -9,7 +9,8 @@ mod untouched;
 pub use access::AccessList;
 
 use super::{
-    Folder, RecoveryError, Sources, Step, new_nodes::NewNodes, progress::Observer, run::Holdings,
+    Folder, Outlook, PartlySigned, RecoveryError, Sources, Step, new_nodes::NewNodes,
+    partly_signed, progress::Observer, run::Holdings,
 };
 use crate::{
     admin::BatchProgress,
@@ -23,7 +24,8 @@ use quorate_crypto::hash::Label;
 use quorate_recovery::{Recovery, VersionId, volume::Volume};
 use quorate_types::{
     Action, Disabled, Format, KeyName, Millis, NodeIndex, PartyName, SetKeyState, Signed,
-    SignedOrder, VerifiedOrder, authority::meet::meet,
+    SignedOrder, VerifiedOrder,
+    authority::meet::{effect, meet},
 };
 use seen::EarlierSigners;
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +76,11 @@ pub struct Review {
     pub late: Vec<VerifiedOrder>,
     /// The withdrawals that the nodes have not taken.
     pub untaken: Vec<VerifiedOrder>,
-    /// The time of the newest known order from before the recovery.
+    /// The withdrawals that lack signatures, and that are not in effect.
+    pub partly_signed: Vec<PartlySigned>,
+    /// The keys of which the plan has left a version out: [`Outlook::left_out`].
+    pub left_out: BTreeSet<KeyName>,
+    /// The time at which the plan's disks and backups end: [`Outlook::known_until`].
     pub known_until: Millis,
     /// The versions that are not back.
     pub awaited: Vec<VersionId>,
@@ -107,7 +113,8 @@ impl Review {
     /// nodes hold them and those of the plan, and reads who could use each key.
     ///
     /// # Errors
-    /// [`RecoveryError::Unproven`] if too few nodes sign; [`RecoveryError::Call`].
+    /// [`RecoveryError::NothingBack`]; [`RecoveryError::Unproven`] if too few nodes sign;
+    /// [`RecoveryError::Call`].
     pub async fn new(
         operator: &Operator,
         folder: &Folder,
@@ -119,22 +126,30 @@ impl Review {
         check_operator(operator, recovery).await?;
         // A coordinator that was down during the run has no node left that could bring it the roster.
         operator.put_rosters(operator.cluster().chain()).await?;
-        let mut found = sources.remains;
+        let holdings = Holdings::prove(operator, recovery).await?;
+        let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
+        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.is_back(to));
+        if back.is_empty() {
+            return Err(RecoveryError::NothingBack);
+        }
+
+        let (plan, mut found) = (recovery.plan(), sources.remains);
+        // Confirmations lack signatures by design, so they are not searched.
+        let partly_signed =
+            partly_signed::find(&operator.cluster(), &found, plan.survey().orders());
         folder.confirmations().into_iter().for_each(|frames| found.append(frames));
         let late = LateFinds::new(&operator.cluster(), recovery, &found);
         let earlier = Earlier::read(&operator.cluster(), recovery, &sources.recoveries, found);
         let delivered = late.deliver(operator, recovery, &mut progress).await?;
 
-        let holdings = Holdings::prove(operator, recovery).await?;
-        let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
-        let (back, awaited): (Vec<_>, Vec<_>) = moves.partition(|to| holdings.is_back(to));
         let back: BTreeSet<KeyName> = back.into_iter().map(|to| to.name.clone()).collect();
         let mut whole = back.clone();
         awaited.iter().for_each(|to| _ = whole.remove(&to.name));
         let known = untouched::read(operator, recovery, &whole).await?;
         let values = Values::read(operator, back, known, delivered.revoked, &mut progress).await?;
         let mut untaken = delivered.doubtful;
-        untaken.retain(|order| values.contradicts(order));
+        untaken.retain(|order| values.contradicts(&order.order().action));
+        let outlook = Outlook::new(plan.survey(), plan.fates(), plan.choices());
         let mut review = Self {
             keys: Vec::new(),
             access: AccessList::default(),
@@ -142,15 +157,18 @@ impl Review {
             enabled: 0,
             late: late.orders().filter(|order| !untaken.contains(order)).cloned().collect(),
             untaken,
-            known_until: late.known_until(recovery),
+            partly_signed: Vec::new(),
+            left_out: outlook.left_out(),
+            known_until: outlook.known_until,
             awaited: awaited.into_iter().map(|to| (to.name.clone(), to.version)).collect(),
             values,
             wanted: BTreeMap::new(),
             finish: options.finish,
         };
-        recovery.holds().iter().for_each(|hold| {
-            review.decide(hold, |key| earlier.states(recovery, &late, key), options)
-        });
+        let states_before = |key: &KeyName| earlier.states(recovery, &late, key);
+        let is_lacking = |found: &PartlySigned| review.lacks(&found.order.action, states_before);
+        review.partly_signed = partly_signed.into_iter().filter(is_lacking).collect();
+        recovery.holds().iter().for_each(|hold| review.decide(hold, states_before, options));
         review.access = review.values.list(&review.keys, now());
         Ok(review)
     }
@@ -175,6 +193,31 @@ impl Review {
             result.receiving = Some(nodes.finish(recovery).await?);
         }
         Ok(result)
+    }
+
+    /// Returns whether a confirmation would allow anything that a withdrawal takes away.
+    fn lacks(
+        &self,
+        withdrawal: &Action,
+        states_before: impl Fn(&KeyName) -> Option<[SetKeyState; 2]>,
+    ) -> bool {
+        let Action::SetKeyState(wanted) = withdrawal else {
+            return self.values.contradicts(withdrawal);
+        };
+        let states = self.values.state(&wanted.name).zip(states_before(&wanted.name));
+        states.is_some_and(|((_, held), before)| {
+            let is_held = held.disabled == Disabled::All;
+            let state = if is_held { restored(held, &before) } else { held.clone() };
+            state.disabled != Disabled::All
+                && effect(&Action::SetKeyState(state), withdrawal).withdraws
+        })
+    }
+
+    /// Returns whether the nodes lack a withdrawal that concerns a key.
+    fn awaits_withdrawal(&self, key: &KeyName) -> bool {
+        let untaken = self.untaken.iter().map(VerifiedOrder::order);
+        let mut orders = untaken.chain(self.partly_signed.iter().map(|found| &found.order));
+        orders.any(|order| self.values.concerns(&order.action, key))
     }
 
     /// Decides about the key that one hold has disabled.
@@ -207,9 +250,7 @@ impl Review {
             }
             Disabled::All => Some(KeptDisabled::AsBefore),
             _ if options.except.contains(&key) => Some(KeptDisabled::Excepted),
-            _ if self.untaken.iter().any(|order| self.values.concerns(order, &key)) => {
-                Some(KeptDisabled::Withdrawal)
-            }
+            _ if self.awaits_withdrawal(&key) => Some(KeptDisabled::Withdrawal),
             Disabled::Versions(_) => None,
         };
         match kept {

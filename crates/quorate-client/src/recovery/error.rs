@@ -63,6 +63,9 @@ pub enum RecoveryError {
     /// No version has enough dealers.
     #[error("too few disks and custodians have dealt for any key version")]
     AwaitsDealers,
+    /// The new nodes prove no version, so there is nothing to confirm.
+    #[error("no key version is back")]
+    NothingBack,
     /// Nodes lack an order without which keys must not come back.
     #[error("{0}")]
     Refused(String),

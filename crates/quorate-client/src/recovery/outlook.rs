@@ -23,8 +23,11 @@ pub struct Outlook {
     pub only_ordered: BTreeSet<KeyName>,
     /// What was left out, or could not be judged.
     pub doubts: Doubts,
-    /// The time of the newest known order. Later withdrawals are unknown.
+    /// The time of the newest known order. It may be a single one from a home, after a gap.
     pub state_at: Millis,
+    /// The time of the newest log entry on a disk or dealing in a backup, by the nodes' clocks; zero
+    /// without any. Later withdrawals and keys are known only by chance.
+    pub known_until: Millis,
     /// The old disks. Entries that their nodes logged later are lost.
     pub disks: Vec<Disk>,
     /// The generations whose custodians are needed, because the disks are too few.
@@ -62,6 +65,7 @@ impl Outlook {
             only_ordered: BTreeSet::new(),
             doubts: survey.doubts().clone(),
             state_at: survey.state_at(),
+            known_until: known_until(survey),
             disks: survey.disks().iter().copied().collect(),
             custodians: needed_generations(survey, fates),
         };
@@ -80,13 +84,31 @@ impl Outlook {
         let born: BTreeSet<&KeyName> = fates.keys().map(|(key, _)| key).collect();
         let ordered = survey.orders().filter_map(|order| order.order().action.key());
         for key in ordered.filter(|key| !born.contains(key)).collect::<BTreeSet<_>>() {
-            match deletion(key).filter(|(_, at)| *at <= choices.now) {
+            let is_revived = choices.revived.contains(key);
+            match deletion(key).filter(|(_, at)| *at <= choices.now && !is_revived) {
                 Some(deleted) => outlook.deleted.extend([deleted]),
                 None => outlook.only_ordered.extend([key.clone()]),
             }
         }
         outlook
     }
+
+    /// Returns the keys that were not deleted, and of which some version does not come back.
+    #[must_use]
+    pub fn left_out(&self) -> BTreeSet<KeyName> {
+        let versions = self.lost.iter().map(|shares| &shares.id).chain(&self.doubts.ambiguous);
+        let keys = versions.map(|(key, _)| key).chain(&self.only_ordered);
+        let keys = keys.chain(&self.doubts.unbelieved_keys);
+        keys.filter(|key| !self.deleted.contains_key(*key)).cloned().collect()
+    }
+}
+
+/// Orders do not count here: one from a home or a file says nothing about those before it.
+fn known_until(survey: &Survey) -> Millis {
+    let generations = survey.papers().generations();
+    let dealt =
+        generations.iter().filter_map(|account| survey.dealt_at(&account.generation.hash()));
+    survey.disks().iter().map(|disk| disk.logged_at).chain(dealt).max().unwrap_or_default()
 }
 
 impl VersionShares {
@@ -134,9 +156,11 @@ pub(super) fn dealer_name(survey: &Survey, dealer: &PublicKey) -> String {
         return format!("{} ({key:.8})", node.name);
     }
     let generations = survey.papers().generations();
-    let mut cards = generations.iter().flat_map(|account| account.generation.custodians());
-    match cards.find(|card| card.author() == dealer) {
-        Some(card) => format!("custodian {} ({key:.8})", card.body().name),
-        None => format!("an unknown dealer ({key:.8})"),
-    }
+    // One person has another seed in each generation, so the name alone would be ambiguous.
+    let custodian = generations.iter().rev().find_map(|account| {
+        let card = account.generation.custodians().iter().find(|card| card.author() == dealer)?;
+        let (name, number) = (&card.body().name, account.generation.number());
+        Some(format!("custodian {name} ({key:.8}, generation {number})"))
+    });
+    custodian.unwrap_or_else(|| format!("an unknown dealer ({key:.8})"))
 }

@@ -1,13 +1,13 @@
 //! Writes the plan of a recovery, and collects the operators' signatures.
 
-use super::{Folder, Outlook, RecoveryError, Sources, pledge::Pledge};
+use super::{Folder, Outlook, PartlySigned, RecoveryError, Sources, partly_signed, pledge::Pledge};
 use crate::{
     disk::{home::Home, withdrawals::is_withdrawal},
     timing::now,
 };
 use quorate_crypto::IdentityKey;
-use quorate_recovery::{Choices, Fate, Plan, Remains, identifier, volume::Volume};
-use quorate_types::{Hash, KeyName, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
+use quorate_recovery::{Choices, Fate, Plan, Remains, VersionId, identifier, volume::Volume};
+use quorate_types::{Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
 use std::collections::BTreeSet;
 
 /// The fewest digits of a node's code that a signer enters: as many as `prepare` prints, since a
@@ -56,8 +56,10 @@ pub struct Signers {
 pub struct Omissions {
     /// Orders that withdraw something.
     pub withdrawals: Vec<VerifiedOrder>,
-    /// Keys with a version that the plan does not mention.
-    pub keys: BTreeSet<KeyName>,
+    /// Withdrawals that lack signatures.
+    pub partly_signed: Vec<PartlySigned>,
+    /// The key versions that the plan does not mention.
+    pub versions: BTreeSet<VersionId>,
 }
 
 impl Proposal {
@@ -111,8 +113,12 @@ impl Proposal {
             !survey.versions().contains_key(&(public.key.clone(), public.version))
                 && record.verify(survey.cluster()).is_ok()
         };
-        let keys = own.remains.all().filter(is_omitted).map(|record| record.certificate.public.key);
-        Omissions { withdrawals: withdrawals.collect(), keys: keys.collect() }
+        let omitted = own.remains.all().filter(is_omitted).map(|record| record.certificate.public);
+        Omissions {
+            withdrawals: withdrawals.collect(),
+            partly_signed: partly_signed::find(survey.cluster(), &own.remains, survey.orders()),
+            versions: omitted.map(|public| (public.key, public.version)).collect(),
+        }
     }
 
     /// Makes the checks of [`Self::sign`] that need no key.

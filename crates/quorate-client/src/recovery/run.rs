@@ -12,7 +12,7 @@ use super::{
     outlook::{dealer_name, needed_generations},
 };
 use crate::{admin::BatchProgress, operator::Operator};
-use quorate_recovery::{Ending, Parcel, Pool, Recovery, Unusable, VersionId};
+use quorate_recovery::{Ending, Generation, Parcel, Pool, Recovery, Unusable, VersionId};
 use quorate_types::{Cluster, NodeIndex, text::one_line};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,6 +40,8 @@ pub struct Readiness {
     pub dealt: Vec<String>,
     /// The plan's disks and needed custodians that have not.
     pub awaited: Vec<String>,
+    /// The generations whose custodians are needed.
+    pub custodians: Vec<Generation>,
     /// Those whose dealings are left out.
     pub unusable: Vec<(String, Unusable)>,
     /// The number of versions with enough dealers.
@@ -164,6 +166,7 @@ impl Dealt {
             unusable: pool.unusable().iter().map(|(dealer, why)| (name(dealer), *why)).collect(),
             ready: moves.filter(|to| pool.suffices(&(to.name.clone(), to.version))).count(),
             versions: self.recovery.moves().len(),
+            custodians: generations,
             damaged,
         }
     }

@@ -1,6 +1,6 @@
 //! Collects what is left of a cluster from files, folders and homes.
 
-use super::{Folder, Outlook, RecoveryError, folder::PLAN};
+use super::{Folder, Outlook, PartlySigned, RecoveryError, folder::PLAN, partly_signed};
 use crate::disk::{
     file,
     home::Home,
@@ -119,6 +119,12 @@ impl Sources {
         let named = rosters.flat_map(|(roster, _)| &roster.coordinators);
         let mut seen: BTreeSet<_> = named.map(|entry| entry.tls_key).collect();
         self.cards.iter().filter(|card| seen.insert(card.tls_key)).cloned().collect()
+    }
+
+    /// Returns the withdrawals that an operator has signed, and that no source has with their quorum.
+    #[must_use]
+    pub fn partly_signed(&self) -> Vec<PartlySigned> {
+        partly_signed::find(&self.cluster(), &self.remains, std::iter::empty())
     }
 
     /// Verifies the sources, and says what a plan would save. [`super::Proposal`] does that too.

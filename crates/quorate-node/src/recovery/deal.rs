@@ -11,7 +11,9 @@ use crate::setup::{
     receiving,
 };
 use quorate_host::tree;
-use quorate_recovery::{Choices, Consent, Remains, Signatures, SignedBerth, epoch_id};
+use quorate_recovery::{
+    Choices, Consent, ConsentError, Remains, Signatures, SignedBerth, SignedInventory, epoch_id,
+};
 use quorate_types::{Hash, Millis, NodeEntry, RosterChain};
 use rand::rngs::SysRng;
 use rand_core::UnwrapErr;
@@ -33,6 +35,8 @@ pub struct Dealing {
     /// The new home's roster file, unless that has the recovery's roster already.
     roster_file: Option<PathBuf>,
     old: Vec<OldHome>,
+    /// Whether the plan counts on a disk of the node that this one succeeds.
+    expects_disk: bool,
 }
 
 /// What [`Dealing::deal`] has done.
@@ -72,7 +76,14 @@ impl Dealing {
     ) -> Result<Self, RecoveryError> {
         let files = read_plan(dir, warn)?;
         let consent = Consent::read(&files, now);
-        let consent = consent.map_err(|error| RecoveryError::Refused(dir.to_owned(), error))?;
+        let consent = consent.map_err(|error| {
+            match (&error, files.all().map(|choices: Choices| choices.now).max()) {
+                (ConsentError::Time(_), Some(planned)) => {
+                    RecoveryError::Clock { error, planned, now }
+                }
+                _ => RecoveryError::Refused(dir.to_owned(), error),
+            }
+        })?;
         let (node, roster_file) = find_berth(home, &consent, &files)?;
         let old = from.iter().map(|path| OldHome::open(path)).collect::<Result<Vec<_>, _>>()?;
         for old in &old {
@@ -83,7 +94,10 @@ impl Dealing {
             let follows = consent.check_follows(&old.cluster);
             follows.map_err(|error| RecoveryError::Refused(old.path.clone(), error))?;
         }
-        Ok(Self { dir: dir.to_owned(), consent, node, roster_file, old })
+        let expects_disk = files.all().any(|disk: SignedInventory| {
+            consent.cluster().entry_of(disk.author()).is_some_and(|old| old.index == node.index)
+        });
+        Ok(Self { dir: dir.to_owned(), consent, node, roster_file, old, expects_disk })
     }
 
     /// Returns the recovery, which says what is at stake.
@@ -111,7 +125,7 @@ impl Dealing {
     /// [`RecoveryError::NoConsent`], or a file that cannot be written.
     pub fn deal(self, consent: Option<&str>, now: Millis) -> Result<Dealt, RecoveryError> {
         let hash = self.consent.decree().hash();
-        if self.needs_consent() && !consent.is_some_and(|digits| names(digits, &hash)) {
+        if !consent.map_or(!self.needs_consent(), |digits| names(digits, &hash)) {
             return Err(RecoveryError::NoConsent);
         }
         let mut disks = Vec::new();
@@ -124,6 +138,13 @@ impl Dealing {
             home::replace(file, chain.to_text().as_bytes(), 0o644)?;
         }
         let mut warnings = Vec::new();
+        if self.expects_disk && self.old.is_empty() {
+            warnings.push(
+                "nothing dealt: the plan expects your old disk. Repeat this command with --from \
+                 OLD_HOME, or tell the operators that the disk is gone"
+                    .to_owned(),
+            );
+        }
         for (old, disk) in self.old.iter().zip(&mut disks) {
             match old.retire() {
                 Ok(()) => disk.is_retired = true,

@@ -5,6 +5,7 @@ use crate::setup::{
 };
 use quorate_recovery::ConsentError;
 use quorate_store::StoreError;
+use quorate_types::Millis;
 use std::path::PathBuf;
 use thiserror::Error;
 
@@ -18,6 +19,27 @@ pub enum RecoveryError {
     /// A key-encryption key or an identity cannot be loaded.
     #[error(transparent)]
     Kek(#[from] KekError),
+    /// The key-encryption key of an old home cannot be loaded.
+    #[error("{1}; if the key has moved, correct the setting `kek` in {0}/node.toml")]
+    OldKek(PathBuf, Box<KekError>),
+    /// An earlier run ended before the new home was complete.
+    #[error(
+        "{0} is half prepared. If no node has ever run there, remove identity.key and node.toml from \
+         it, and repeat this command"
+    )]
+    HalfPrepared(PathBuf),
+    /// The recovery is not valid by this machine's clock.
+    #[error(
+        "{error}. The plan is of {planned} and lasts 30 days, and this machine's clock shows {now}"
+    )]
+    Clock {
+        /// The refusal.
+        error: ConsentError,
+        /// The time of the plan, by its author's clock.
+        planned: Millis,
+        /// The time here.
+        now: Millis,
+    },
     /// A file cannot be read or written.
     #[error(transparent)]
     Home(#[from] HomeError),

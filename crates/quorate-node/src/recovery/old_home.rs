@@ -42,7 +42,8 @@ impl OldHome {
     /// Opens a home without changing it, whatever its node's state.
     pub(super) fn open(path: &Path) -> Result<Self, RecoveryError> {
         let config = paths::load_config(path)?;
-        let kek = kek::unlock(&config.kek, &config.identity)?;
+        let kek = kek::unlock(&config.kek, &config.identity);
+        let kek = kek.map_err(|error| RecoveryError::OldKek(path.to_owned(), Box::new(error)))?;
         let (identity, membership) = kek::open(&config.identity, &kek)?;
         let no_roster = || RecoveryError::NoRoster(path.to_owned());
         let bundle = path.join(cluster_bundle::FILE);

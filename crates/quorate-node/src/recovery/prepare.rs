@@ -15,6 +15,7 @@ use quorate_types::{
     armor::{self, Title},
 };
 use std::{
+    fs,
     net::SocketAddr,
     path::{self, Path, PathBuf},
 };
@@ -79,7 +80,13 @@ pub fn prepare(
     let old = from.iter().map(|path| OldHome::open(path)).collect::<Result<Vec<_>, _>>()?;
     let mut offer = Offer { node: None, code: None, disks: Vec::new(), warnings: Vec::new() };
     let mut remains = Remains::default();
+    if let Some(folder) = out.parent() {
+        fs::create_dir_all(folder).map_err(HomeError::io("create", folder))?;
+    }
     if let Some(new) = new {
+        if is_half_prepared(&new.home) {
+            return Err(RecoveryError::HalfPrepared(new.home.clone()));
+        }
         if !new.home.join(config::FILE).exists() {
             create(new, old.first(), &mut offer.warnings)?;
         }
@@ -102,6 +109,12 @@ pub fn prepare(
 fn check_replaceable(out: &Path) -> Result<(), HomeError> {
     let is_volume = out.extension().is_some_and(|extension| extension == "qvol");
     if is_volume { Ok(()) } else { home::must_be_free(out) }
+}
+
+/// Returns whether [`init`] has written an identity, and not the card that comes last.
+fn is_half_prepared(home: &Path) -> bool {
+    let has = |name: &str| home.join(name).exists();
+    has("identity.key") && ![CARD, "receiving.key", "roster.json", "store"].into_iter().any(has)
 }
 
 fn create(

@@ -9,7 +9,7 @@ use quorate_recovery::{
     Authored, Call, Choices, Finish, Parcel, Plan, Pool, Remains, Reply, identifier,
 };
 use quorate_rpc::v1::{RecoveryRequest, recovery_client::RecoveryClient};
-use quorate_types::Format;
+use quorate_types::{Format, Millis};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -34,7 +34,7 @@ fn new_home(laid: &Laid, i: usize) -> PathBuf {
 
 fn offer(laid: &Laid, i: usize) -> Result<Vec<u8>, RecoveryError> {
     let new = NewHome { home: new_home(laid, i), ..NewHome::default() };
-    let out = laid.dir.path().join(format!("node-{i}.qvol"));
+    let out = laid.dir.path().join(format!("offers/node-{i}.qvol"));
     prepare(Some(&new), &[laid.home(i)], &out).map(|_| fs::read(out).unwrap())
 }
 
@@ -76,6 +76,19 @@ async fn prepare_needs_a_stopped_node_and_repeats() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn prepare_says_what_to_mend() {
+    let laid = stopped().await;
+    fs::create_dir(new_home(&laid, 1)).unwrap();
+    fs::write(new_home(&laid, 1).join("identity.key"), "").unwrap();
+    assert!(matches!(offer(&laid, 1), Err(RecoveryError::HalfPrepared(_))));
+    fs::remove_file(new_home(&laid, 1).join("identity.key")).unwrap();
+    offer(&laid, 1).unwrap();
+
+    fs::remove_file(laid.home(2).join("kek")).unwrap();
+    assert!(offer(&laid, 2).unwrap_err().to_string().contains("the setting `kek`"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn deal_needs_consent_and_retires_the_home() {
     let laid = stopped().await;
     let (dir, plan, files) = plan(&laid);
@@ -106,7 +119,11 @@ async fn finish_removes_the_receiving_key() {
     let laid = stopped().await;
     let (dir, plan, _) = plan(&laid);
     let home = new_home(&laid, 3);
-    open(&dir, &home, &[]).unwrap().deal(None, now()).unwrap();
+    let deal = |consent| open(&dir, &home, &[]).unwrap().deal(consent, now());
+    assert!(matches!(deal(Some("0123456789abcdef")), Err(RecoveryError::NoConsent)));
+    assert!(deal(None).unwrap().warnings[0].contains("the plan expects your old disk"));
+    let early = Dealing::open(&dir, &home, &[], Millis(1), drop);
+    assert!(matches!(early, Err(RecoveryError::Clock { now: Millis(1), .. })));
     let node = Node::start(&home, Config::load(&home).unwrap(), Arc::new(Honest)).await.unwrap();
     assert!(home.join("receiving.key").exists());
     let (fingerprint, roster) = (plan.decree().fingerprint, plan.decree().roster_hash);

@@ -43,7 +43,12 @@ impl From<RecoveryError> for Failure {
             RecoveryError::AwaitsDealers => (
                 code::NO_QUORUM,
                 "Nothing was changed. Copy the awaited .dealt.qvol files into the folder, and run this \
-                 command again",
+                 command again. If custodians have lost their seeds, plan again without the backup",
+            ),
+            RecoveryError::NothingBack => (
+                code::FAILED,
+                "Nothing was enabled. Keep every disk, snapshot and seed, and run `quorate recovery \
+                 run` first",
             ),
             RecoveryError::Refused(_) => (
                 code::REFUSED,
@@ -63,9 +68,10 @@ impl From<RecoveryError> for Failure {
 
 fn plan(error: &PlanError) -> (u8, &'static str) {
     match error {
-        PlanError::Nothing => {
-            (code::NO_QUORUM, "Run `quorate recovery plan` without --out for a guide")
-        }
+        PlanError::Nothing => (
+            code::NO_QUORUM,
+            "Add the backup folder or further disks. `quorate recovery plan` without --out is a guide",
+        ),
         PlanError::NoBerth(_) => (
             code::USAGE,
             "Its administrator runs `quorate-node recovery prepare --home NEW --out FILE`; give FILE \

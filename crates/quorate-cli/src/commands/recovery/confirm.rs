@@ -1,7 +1,10 @@
 //! `quorate recovery confirm`: shows who could use the recovered keys, and enables them.
 
 use super::{
-    outlook::{damage_line, listed, order_title, short, some, strings, title, versions_json, word},
+    outlook::{
+        damage_line, listed, order_title, partly_signed_lines, reach_line, short, some, strings,
+        title, versions_json, word,
+    },
     run::{indices, receiving_line},
     step_line,
 };
@@ -19,7 +22,10 @@ use clap::Args;
 use quorate_client::recovery::{ConfirmOptions, Confirmed, Folder, KeptDisabled, Review, Sources};
 use quorate_types::{Grantee, KeyGrant, KeyName, Roster};
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct RecoveryConfirm {
@@ -93,12 +99,10 @@ fn review_lines(review: &Review) -> Vec<String> {
     lines.extend(listed("withdrawals found since the plan", review.late.iter().map(order_title)));
     let untaken = review.untaken.iter().map(order_title);
     lines.extend(listed("withdrawals that the nodes DO NOT TAKE; order them again", untaken));
+    lines.extend(partly_signed_lines(&review.partly_signed));
     lines.extend(kept_lines(review));
-    lines.push(format!(
-        "withdrawals are known up to {}. Repeat any later one BEFORE you confirm: quorate client \
-         revoke, quorate key ungrant, quorate group remove",
-        time(review.known_until)
-    ));
+    lines.push(reach_line(review.known_until));
+    lines.push(REPEAT.into());
     lines
 }
 
@@ -153,9 +157,11 @@ impl Render for ConfirmReport {
     fn text(&self) -> String {
         let (review, result) = (&self.review, &self.result);
         let newly = result.proven.iter().filter(|key| !review.kept.contains_key(*key)).count();
-        let mut lines =
-            vec![format!("{} enabled", count(newly + review.enabled, "key is", "keys are"))];
-        lines.extend(kept_lines(review));
+        let enabled = newly + review.enabled;
+        let mut lines = vec![match enabled {
+            0 => "no key is enabled yet".to_owned(),
+            _ => format!("{} enabled", count(enabled, "key is", "keys are")),
+        }];
         lines.extend(listed("not back", review.awaited.iter().map(title)));
         let unproven = result.unproven.iter().map(|(key, reason)| format!("{key} ({reason})"));
         lines.extend(listed("NOT PROVEN", unproven));
@@ -168,10 +174,14 @@ impl Render for ConfirmReport {
             lines.push(self.again.clone());
         } else if !result.unproven.is_empty() {
             lines.extend(["Next, an operator, when the nodes answer:".into(), self.again.clone()]);
+        } else if review.kept.values().any(|why| *why == KeptDisabled::Withdrawal) {
+            let next = "Next, each operator, when the nodes have the withdrawals:";
+            lines.extend([next.into(), self.again.clone()]);
         } else {
             let enable = "a key that is still disabled needs `quorate key enable KEY`";
             lines.extend((!review.kept.is_empty()).then(|| enable.into()));
-            lines.push(AFTERWARDS.into());
+            let awaited = review.awaited.iter().map(|(key, _)| key);
+            lines.push(afterwards(&awaited.chain(&review.left_out).collect()));
         }
         lines.join("\n")
     }
@@ -191,6 +201,8 @@ impl Render for ConfirmReport {
             })).collect::<Vec<_>>(),
             "revoked": grants(&review.access.revoked), "expired": grants(&review.access.expired),
             "known_until": review.known_until.0,
+            "left_out": strings(&review.left_out),
+            "partly_signed_withdrawals": strings(review.partly_signed.iter().map(|found| found.hash)),
             "late_withdrawals": strings(review.late.iter().map(|order| order.hash())),
             "untaken_withdrawals": strings(review.untaken.iter().map(|order| order.hash())),
             "disabled": review.kept.iter().map(|(key, why)| json!({
@@ -209,9 +221,35 @@ impl Render for ConfirmReport {
     }
 }
 
+/// Returns the last steps. Old disks and seeds may be all that is left of the `missing` keys.
+fn afterwards(missing: &BTreeSet<&KeyName>) -> String {
+    let last = match listed("KEEP every old disk, snapshot, backup and seed", missing) {
+        Some(keep) => format!("{keep} may have versions that exist nowhere else."),
+        None => ERASE.into(),
+    };
+    format!("{AFTERWARDS}\n{last}")
+}
+
+const REPEAT: &str = "Repeat any missing withdrawal BEFORE you confirm: quorate client revoke, \
+    quorate key ungrant, quorate group remove";
 const AFTERWARDS: &str = "Next, the operators:\n  \
     quorate share refresh --all\n  \
     quorate share schedule, quorate key schedule-rotation: order the schedules again\n  \
-    quorate backup start: with new seeds, after which the custodians destroy the old ones\n\
-    Then each administrator erases the old disks and snapshots, once their evidence is saved: \
-    they still hold shares.";
+    quorate backup start: with new seeds";
+const ERASE: &str = "Check that no key is missing. Then the custodians destroy the old seeds, and each \
+    administrator erases the old disks and snapshots, once their evidence is saved: they still hold \
+    shares.";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_erased_while_a_version_is_missing() {
+        let key: KeyName = "files".parse().unwrap();
+        let advice = afterwards(&[&key].into());
+        assert!(advice.contains("KEEP every old disk") && advice.contains("files"), "{advice}");
+        assert!(!advice.contains("erase") && !advice.contains("destroy"), "{advice}");
+        assert!(afterwards(&BTreeSet::new()).contains("erases the old disks"));
+    }
+}

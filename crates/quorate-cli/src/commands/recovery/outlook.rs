@@ -5,10 +5,10 @@ use crate::{
     render::{action_name, time, version_title},
 };
 use quorate_client::recovery::{
-    DamagedFile, Doubts, Generation, Outlook, VersionId, VersionShares,
+    DamagedFile, Doubts, Generation, Outlook, PartlySigned, VersionId, VersionShares,
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{KeyName, Millis, VerifiedOrder, text::one_line};
+use quorate_types::{Hash, KeyName, Millis, Order, VerifiedOrder, text::one_line};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fmt::Display, path::Path};
 
@@ -54,9 +54,35 @@ pub(super) fn word(path: &Path) -> String {
 }
 
 pub(super) fn order_title(order: &VerifiedOrder) -> String {
-    let (action, at) = (&order.order().action, time(order.order().issued_at));
+    describe(order.order(), order.hash())
+}
+
+fn describe(order: &Order, hash: Hash) -> String {
+    let (action, at) = (&order.action, time(order.issued_at));
     let key = action.key().map(|key| format!(" of {key}")).unwrap_or_default();
-    format!("{}{key} at {at} ({})", action_name(action), order.hash().short())
+    format!("{}{key} at {at} ({})", action_name(action), hash.short())
+}
+
+pub(super) fn partly_signed_lines(orders: &[PartlySigned]) -> Vec<String> {
+    let warning = "WARNING: you signed this withdrawal (or an operator among the sources did), and \
+                   the nodes lack it: repeat it";
+    let line = |found: &PartlySigned| format!("{warning}: {}", describe(&found.order, found.hash));
+    let remedy = "  Repeat it between `recovery run` and `recovery confirm`, which keeps its keys \
+                  disabled. If it was given up, remove its .partial file from withdrawals/ in the home";
+    orders.iter().map(line).chain(orders.first().map(|_| remedy.to_owned())).collect()
+}
+
+/// Says where the sources end. It claims no completeness, which nothing proves.
+pub(super) fn reach_line(known_until: Millis) -> String {
+    if known_until == Millis(0) {
+        return "no disk or backup tells its age: any withdrawal or key may be missing".into();
+    }
+    format!(
+        "the disks and backups reach to {}: later withdrawals may be missing, and keys created later \
+         are unknown and LOST, unless listed here. A disk that ran from a snapshot also lacks what \
+         was ordered since that snapshot",
+        time(known_until)
+    )
 }
 
 pub(super) fn damage_line(files: &[DamagedFile]) -> Option<String> {
@@ -87,12 +113,11 @@ pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
     lines.extend(listed("deleted and left out, unless --revive names them", deleted));
     let undeleted = outlook.undeleted.iter().map(dated);
     lines.extend(listed("deletion dropped; they stay disabled, so order it again", undeleted));
-    lines.extend(listed("known only from orders, and not saved", &outlook.only_ordered));
+    // The doubts name the others, with what they need.
+    let only_ordered = outlook.only_ordered.difference(&outlook.doubts.unbelieved_keys);
+    lines.extend(listed("known only from orders, and not saved", only_ordered));
     lines.extend(doubt_lines(&outlook.doubts));
-    if outlook.state_at > Millis(0) {
-        let at = time(outlook.state_at);
-        lines.push(format!("the newest known order is of {at}: later withdrawals are unknown"));
-    }
+    lines.push(reach_line(outlook.known_until));
     lines.extend(disk_lines(outlook));
     lines.push("schedules and backups end with a recovery, and must be ordered again".into());
     lines
@@ -177,6 +202,7 @@ pub(super) fn json(outlook: &Outlook) -> Value {
         "deletion_dropped": dated(&outlook.undeleted),
         "only_ordered": strings(&outlook.only_ordered),
         "state_at": outlook.state_at.0,
+        "known_until": outlook.known_until.0,
         "custodians": outlook.custodians.iter().map(|generation| json!({
             "generation": generation.number(), "threshold": generation.threshold().get(),
             "names": strings(generation.custodians().iter().map(|card| &card.body().name)),

@@ -1,14 +1,18 @@
 //! `quorate recovery plan`: the guide, and the plan with its author's signature.
 
 use super::{
-    outlook::{self, damage_json, damage_line, listed, title, versions_json, word},
+    outlook::{
+        self, damage_json, damage_line, listed, partly_signed_lines, strings, title, versions_json,
+        word,
+    },
     sign::{Consent, SignReport},
 };
 use crate::{
     context::{self, Context},
     failure::Failure,
     io::{
-        output::{Progress, Render, count, joined},
+        output::{Progress, Render, count, joined, tell},
+        prompt::confirmed,
         text_file,
     },
     time::now,
@@ -16,11 +20,15 @@ use crate::{
 use clap::Args;
 use quorate_client::{
     Error,
-    recovery::{Choices, DamagedFile, Folder, Outlook, Proposal, Sources, Survivors},
+    recovery::{Choices, DamagedFile, Folder, Outlook, PartlySigned, Proposal, Sources, Survivors},
 };
 use quorate_types::{CoordinatorCard, KeyName, NodeIndex, armor::Title};
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    io::{IsTerminal, stdin},
+    path::PathBuf,
+};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct RecoveryPlan {
@@ -68,9 +76,17 @@ pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport,
     line.show("verifying the sources");
     let choices = choices(args, &sources)?;
     let damaged = sources.damaged().to_vec();
+    let partly_signed = sources.partly_signed();
+    let is_answering = |name: &str| survivors.answering.iter().any(|party| party == name);
+    let lacks_coordinator = choices.coordinators.is_empty()
+        && !sources.cluster().roster().coordinators.iter().any(|c| is_answering(c.name.as_str()));
     let stage = match folder {
         Some(folder) => {
             let proposal = Proposal::new(sources, choices)?;
+            drop(line);
+            if lacks_coordinator {
+                warn_of_coordinators()?;
+            }
             let report = SignReport::new(&proposal, folder);
             Stage::Planned(report.sign(proposal, &home, &identity, &args.consent.options()))
         }
@@ -79,9 +95,34 @@ pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport,
             offered: sources.offered(),
             sources: args.sources.clone(),
             without: choices.without,
+            options: option_words(args),
+            lacks_coordinator,
         }),
     };
-    Ok(PlanReport { survivors, damaged, stage })
+    Ok(PlanReport { survivors, damaged, partly_signed, stage })
+}
+
+/// Lets a person stop before the signature, after which another roster needs `--abandon`.
+fn warn_of_coordinators() -> Result<(), Failure> {
+    tell(format!("WARNING: {NO_COORDINATOR}"));
+    if stdin().is_terminal() && !confirmed("Sign a plan with the present coordinators? [y/N] ")? {
+        return Err(Failure::new("nothing is signed"));
+    }
+    Ok(())
+}
+
+/// Returns the given options, for the next command.
+fn option_words(args: &RecoveryPlan) -> Vec<String> {
+    let cards =
+        args.coordinator_file.iter().map(|card| format!("--coordinator-file {}", word(card)));
+    let mut words: Vec<String> = cards.collect();
+    words.extend(args.without.iter().map(|node| format!("--without {node}")));
+    words.extend(args.adopt.iter().map(|key| format!("--adopt {key}")));
+    words.extend(args.revive.iter().map(|key| format!("--revive {key}")));
+    words.extend(args.danger_concentrated.then(|| "--danger-concentrated".into()));
+    words.extend(args.acknowledge_fragile.then(|| "--acknowledge-fragile".into()));
+    words.extend(args.consent.words());
+    words
 }
 
 fn choices(args: &RecoveryPlan, sources: &Sources) -> Result<Choices, Failure> {
@@ -108,6 +149,7 @@ fn choices(args: &RecoveryPlan, sources: &Sources) -> Result<Choices, Failure> {
 pub(super) struct PlanReport {
     survivors: Survivors,
     damaged: Vec<DamagedFile>,
+    partly_signed: Vec<PartlySigned>,
     stage: Stage,
 }
 
@@ -122,6 +164,9 @@ struct Guide {
     offered: BTreeSet<NodeIndex>,
     without: Vec<NodeIndex>,
     sources: Vec<PathBuf>,
+    options: Vec<String>,
+    /// Whether no coordinator answers, and none is new.
+    lacks_coordinator: bool,
 }
 
 impl PlanReport {
@@ -166,6 +211,9 @@ impl PlanReport {
         } else {
             outlook::lines(outlook)
         };
+        lines.extend(partly_signed_lines(&self.partly_signed));
+        lines.extend(guide.offered.is_empty().then(|| MERELY_DOWN.into()));
+        lines.extend(guide.lacks_coordinator.then(|| NO_COORDINATOR.into()));
         lines.push("Next. Keep every disk and snapshot, and replace no node:".into());
         let mut sources: Vec<String> = guide.sources.iter().map(|path| word(path)).collect();
         let nodes = outlook.cluster.roster().nodes.iter();
@@ -178,7 +226,7 @@ impl PlanReport {
             sources.push(format!("{name}.qvol"));
         }
         lines.extend((sources.len() > guide.sources.len()).then(|| PREPARE.into()));
-        sources.extend(guide.without.iter().map(|node| format!("--without {node}")));
+        sources.extend_from_slice(&guide.options);
         lines.push(format!("  you$ quorate recovery plan {} --out recovery", sources.join(" ")));
         lines
     }
@@ -192,6 +240,7 @@ impl Render for PlanReport {
             Stage::Planned(report) => {
                 let note = "every key is in reach: `quorate cluster replace` may do instead";
                 lines.extend(self.is_in_reach(report.outlook()).then(|| note.into()));
+                lines.extend(partly_signed_lines(&self.partly_signed));
                 lines.push(report.text());
             }
         }
@@ -217,6 +266,7 @@ impl Render for PlanReport {
             "short": versions_json(&self.survivors.short),
             "partial": self.survivors.is_partial,
             "damaged": damage_json(&self.damaged),
+            "partly_signed_withdrawals": strings(self.partly_signed.iter().map(|found| found.hash)),
         });
         joined([stage, own])
     }
@@ -232,5 +282,29 @@ const NOT_NEEDED: &str = "No recovery is needed: enough nodes serve every key.\n
     quorate share repair NODE\n\
     or for a node that is lost, or in quarantine for good:\n  \
     quorate cluster replace NODE --node-file CARD";
+const MERELY_DOWN: &str = "Start the nodes that are merely down first, on their present disks, and \
+    ask again: they may make a recovery needless.";
+const NO_COORDINATOR: &str = "no coordinator answers, and none is new. If they are lost, make one with \
+    `quorate-coordinator init --public-out CARD`, and plan with --coordinator-file CARD";
 const PREPARE: &str = "  Stop the node first. Repeat --from for each copy of its home; without any, \
     give the options of `quorate-node init`.\n  Add the backup folder to the sources, if there is one.";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn next_command_keeps_the_options() {
+        let mut args = RecoveryPlan {
+            coordinator_file: vec!["new card".into()],
+            without: vec![4],
+            revive: vec!["old".parse().unwrap()],
+            ..RecoveryPlan::default()
+        };
+        args.consent.accept_lost_seal = true;
+        assert_eq!(
+            option_words(&args).join(" "),
+            "--coordinator-file 'new card' --without 4 --revive old --accept-lost-seal"
+        );
+    }
+}

@@ -1,7 +1,7 @@
 //! `quorate recovery run`: moves the dealt versions to the new nodes.
 
 use super::{
-    outlook::{damage_json, damage_line, listed, title, versions_json, word},
+    outlook::{custodians, damage_json, damage_line, listed, title, versions_json, word},
     step_line,
 };
 use crate::{
@@ -56,9 +56,11 @@ pub(super) async fn run(cx: &Context, args: &RecoveryRun) -> Result<RunReport, F
 }
 
 fn readiness_lines(readiness: &Readiness) -> Vec<String> {
+    let generations = readiness.custodians.iter().filter(|_| readiness.ready < readiness.versions);
     let lines = [
         listed("dealt", &readiness.dealt),
         listed("awaited", &readiness.awaited),
+        listed("needed, with the pages of that generation", generations.map(custodians)),
         listed("UNUSABLE", unusable(readiness)),
         damage_line(&readiness.damaged),
         Some(format!("enough for {} of {} key versions", readiness.ready, readiness.versions)),

@@ -1,6 +1,9 @@
 //! `quorate recovery sign`, and the report of a plan that an operator signs.
 
-use super::outlook::{self, custodians, listed, order_title, short, some, strings, word};
+use super::outlook::{
+    self, custodians, listed, order_title, partly_signed_lines, short, some, strings, title,
+    versions_json, word,
+};
 use crate::{
     context::{self, Context},
     failure::Failure,
@@ -58,6 +61,15 @@ impl Consent {
         options.accept_lost_seal = self.accept_lost_seal;
         options.abandon.clone_from(&self.abandon);
         options
+    }
+
+    /// Returns the options as they were given.
+    pub(super) fn words(&self) -> impl Iterator<Item = String> {
+        let keys = self.accept_lost_keys.then(|| "--accept-lost-keys".to_owned());
+        let seal = self.accept_lost_seal.then(|| "--accept-lost-seal".to_owned());
+        let abandon =
+            self.abandon.as_ref().map(|hash| format!("--abandon {}", word(hash.as_ref())));
+        [keys, seal, abandon].into_iter().flatten()
     }
 }
 
@@ -145,7 +157,9 @@ impl SignReport {
         let late =
             "this home has withdrawals that the plan lacks; your `recovery confirm` adds them";
         lines.extend(listed(late, withdrawals));
-        lines.extend(listed("this home knows keys that the plan LACKS", &self.omissions.keys));
+        lines.extend(partly_signed_lines(&self.omissions.partly_signed));
+        let versions = self.omissions.versions.iter().map(title);
+        lines.extend(listed("this home knows key versions that the plan LACKS", versions));
         lines
     }
 
@@ -243,7 +257,8 @@ impl Render for SignReport {
             "adopted": strings(&self.choices.adopted),
             "revived": strings(&self.choices.revived),
             "omitted_withdrawals": strings(self.omissions.withdrawals.iter().map(|o| o.hash())),
-            "omitted_keys": strings(&self.omissions.keys),
+            "partly_signed_withdrawals": strings(self.omissions.partly_signed.iter().map(|o| o.hash)),
+            "omitted_versions": versions_json(&Vec::from_iter(self.omissions.versions.iter().cloned())),
             "signed_by": self.signers().map(|signers| strings(&signers.signed)),
             "signatures_lacking": self.signers().map(|signers| signers.lacking),
         });

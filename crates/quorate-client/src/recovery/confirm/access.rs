@@ -12,7 +12,7 @@ use futures_util::{StreamExt, stream};
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Action, Grantee, GroupName, KeyGrant, KeyName, Millis, Revised, SetAccess, SetGroup,
-    SetKeyState, VerifiedOrder, authority::meet::effect,
+    SetKeyState, authority::meet::effect,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,8 +107,7 @@ impl Values {
     }
 
     /// Returns whether the nodes allow anything that a withdrawal takes away.
-    pub(super) fn contradicts(&self, order: &VerifiedOrder) -> bool {
-        let action = &order.order().action;
+    pub(super) fn contradicts(&self, action: &Action) -> bool {
         let value = match action {
             Action::RevokeClient { client } => return !self.revoked.contains(client),
             Action::SetAccess(a) => self.access.get(&a.name).cloned().map(Action::SetAccess),
@@ -119,9 +118,9 @@ impl Values {
     }
 
     /// Returns whether a withdrawal could change who may use a key.
-    pub(super) fn concerns(&self, order: &VerifiedOrder, key: &KeyName) -> bool {
+    pub(super) fn concerns(&self, action: &Action, key: &KeyName) -> bool {
         let Some(access) = self.access.get(key) else { return false };
-        match &order.order().action {
+        match action {
             Action::SetGroup(group) => groups(access).any(|name| *name == group.name),
             // An issuer can admit any client.
             Action::RevokeClient { client } => {

@@ -7,9 +7,7 @@ use crate::{
 };
 use quorate_crypto::PublicKey;
 use quorate_recovery::{Recovery, Remains, Survey};
-use quorate_types::{
-    Action, Cluster, Hash, KeyName, Millis, SetKeyState, SignedOrder, VerifiedOrder,
-};
+use quorate_types::{Action, Cluster, Hash, KeyName, SetKeyState, SignedOrder, VerifiedOrder};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The withdrawals about clients, groups and recovered keys that the plan lacks.
@@ -74,12 +72,6 @@ impl LateFinds {
     pub(super) fn has_state_since(&self, key: &KeyName, roster_version: u32) -> bool {
         let mut orders = self.states.iter().map(VerifiedOrder::order);
         orders.any(|o| o.action.key() == Some(key) && o.roster_version >= roster_version)
-    }
-
-    pub(super) fn known_until(&self, recovery: &Recovery) -> Millis {
-        let version = recovery.cluster().roster().version;
-        let before = self.orders().map(VerifiedOrder::order).filter(|o| o.roster_version < version);
-        before.map(|order| order.issued_at).fold(recovery.plan().survey().state_at(), Millis::max)
     }
 
     /// Sends the late finds to the nodes, and asks for acknowledgements of every known withdrawal.
