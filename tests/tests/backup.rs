@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+use crate::holders::wait_for;
 use quorate_tests::{Cluster, binary, json, ok, stderr};
 use serde_json::Value;
 use std::{
@@ -134,6 +135,17 @@ fn generations_are_started_checked_and_destroyed() {
     fails(&desk.custodian("destroy", "carol2"), 1, "may be the last backup");
     desk.notes(&cluster, "destroy", ["carol1", "dave1"]);
     assert_eq!(status(&cluster)["earlier"], serde_json::json!([]));
+
+    desk.fetch(&cluster);
+    for file in ["state", "generation-2"].into_iter().flat_map(|folder| desk.files(folder)) {
+        let capitals = file.file_name().unwrap().to_ascii_uppercase();
+        fs::rename(&file, file.with_file_name(capitals)).unwrap();
+    }
+    let shown = ok(&desk.offline("backup verify backup"));
+    assert!(shown.contains("too few seeds are left"), "{shown}");
+    let (ended, newest) = shown.split_once("generation 2").unwrap();
+    assert!(!ended.contains("restores") && newest.contains("restores"), "{shown}");
+    fails(&desk.offline("custodian deal backup"), 1, "backup has no plan of a recovery");
 }
 
 fn damage_is_named_and_mended(cluster: &Cluster, desk: &Desk) {
@@ -195,4 +207,19 @@ fn orders_need_signers_and_every_node() {
     assert_eq!(now["state"], "off", "{now}");
     assert_eq!(now["earlier"][0]["number"], 1, "{now}");
     fails(&cluster.operator(&["backup", "submit", &order]), 1, "has overtaken this one");
+}
+
+#[test]
+fn destroyed_key_is_in_no_later_generation() {
+    let (cluster, desk) = (Cluster::of(3).threshold(2).start(), Desk::new());
+    ok(&cluster.operator(&["key", "create", "gone", "--quick-deletion"]));
+    ok(&start(&cluster, &desk.seeds(1), &[]));
+    ok(&cluster.operator(&["key", "schedule-deletion", "gone", "--after", "1s", "--yes"]));
+    let show = || ok(&cluster.operator(&["key", "show", "gone"]));
+    wait_for("three receipts", || show().matches("signed receipt").count() == 3);
+    ok(&start(&cluster, &desk.seeds(2), &["--no-wait"]));
+    let shown = show();
+    assert!(shown.contains("recoverable by 2 custodians of generation 1"), "{shown}");
+    assert!(shown.contains("never dealt to generation 2"), "{shown}");
+    assert!(!shown.contains("custodians of generation 2"), "{shown}");
 }

@@ -142,6 +142,9 @@ pub(crate) const GENERATION_LIFE: Duration = Duration::from_secs(365 * 86_400);
 /// The notice that is given before that. Custodians must make seeds, and operators sign.
 pub(crate) const GENERATION_NOTICE: Duration = Duration::from_secs(30 * 86_400);
 
+/// The age at which a custodian's check causes a warning. A yearly one may be two weeks late.
+pub(crate) const CHECK_STALE_AFTER: Duration = Duration::from_secs(380 * 86_400);
+
 /// The age at which a coordinator's last complete pass causes a warning. A weekend's outage does.
 pub(crate) const BACKUP_STALE_AFTER: Duration = Duration::from_secs(2 * 86_400);
 

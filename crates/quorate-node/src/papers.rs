@@ -14,10 +14,10 @@ use crate::{
     records::{Read, RecordError, Scan, tag},
     sync::lock,
 };
-use quorate_recovery::{BackupOrder, Paper, Papers, VerifiedDecree};
+use quorate_recovery::{BackupOrder, Decree, Paper, Papers, Pause, VerifiedDecree};
 use quorate_rpc::Fault;
 use quorate_store::{Store, Tree};
-use quorate_types::{Cluster, Format, Hash};
+use quorate_types::{Cluster, Format, Hash, Millis};
 use std::sync::{Arc, Mutex};
 
 /// The stored papers, as verified under one roster chain. The lock also serialises changes.
@@ -29,6 +29,19 @@ impl Shelf {
     pub(crate) fn get(&self, local: &Local) -> Result<Arc<Kept>, Fault> {
         current(&mut lock(&self.0), local)
     }
+}
+
+/// Returns the latest time at which a stored decree was issued.
+pub(crate) fn latest_issue(store: &dyn Store) -> Read<Millis> {
+    let mut latest = Millis::default();
+    for record in Scan::new(store, Tree::Orders, tag::PAPER) {
+        if let Ok(Paper::Decree(signed)) = Paper::from_bytes(&record?.1)
+            && let Ok(decree) = Decree::from_bytes(&signed.0.body)
+        {
+            latest = latest.max(decree.issued_at);
+        }
+    }
+    Ok(latest)
 }
 
 fn current(cached: &mut Option<Arc<Kept>>, local: &Local) -> Result<Arc<Kept>, Fault> {
@@ -79,14 +92,22 @@ impl Kept {
         else {
             return Err("it has no backup order; `quorate backup start` makes one");
         };
+        let is_taken = self.taken == Some(decree.hash());
+        if order.generation.is_some()
+            && !is_taken
+            && Pause::from_rosters(&self.cluster, decree) == Some(Pause::Recovery)
+        {
+            return Err("backups are paused since a recovery; `quorate backup start` with new \
+                        seeds resumes them");
+        }
         if !decree.is_signed_under(self.cluster.roster()) {
             return Err("backups are paused, since too few of today's operators have signed the \
                         backup order; `quorate backup cover` renews the signatures");
         }
-        if order.generation.is_some() && self.taken != Some(decree.hash()) {
+        if order.generation.is_some() && !is_taken {
             return Err(
                 "backups are paused: the backup order was not valid by this node's clock and \
-                        newest roster when it arrived, as after a recovery, and too few peers obey \
+                        newest roster when it arrived, and too few peers obey \
                         it; `quorate backup cover` renews it",
             );
         }

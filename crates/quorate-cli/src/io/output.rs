@@ -223,7 +223,7 @@ fn line(row: &[&str], widths: &[usize]) -> String {
 }
 
 /// Wraps text between words. A word longer than a line stays whole.
-fn wrapped(text: &str, columns: usize) -> Vec<String> {
+pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {

@@ -33,6 +33,8 @@ pub struct Copied {
     pub repaired: usize,
     /// Their size in bytes.
     pub bytes: u64,
+    /// Whether the pass that was asked for is incomplete, so that the newest orders may be missing.
+    pub is_behind: bool,
     /// Coordinators that failed or left something out, and files that were not taken.
     pub warnings: Vec<String>,
 }
@@ -59,6 +61,7 @@ impl<'a> Copier<'a> {
             }
             Err(error) => format!("no pass was made: {error}"),
         });
+        self.copied.is_behind = true;
     }
 
     /// Copies from each coordinator in turn. One that fails costs only its own files.
@@ -67,6 +70,7 @@ impl<'a> Copier<'a> {
         coordinators: &[Arc<CoordinatorTransport>],
         mut progress: impl FnMut(usize, usize),
     ) -> Result<Copied, BackupError> {
+        self.mend_from_twins()?;
         let (mut failures, mut has_source) = (Failures::default(), false);
         for coordinator in coordinators {
             match self.copy_from(coordinator, &mut progress).await {
@@ -79,6 +83,22 @@ impl<'a> Copier<'a> {
             }
         }
         if has_source { Ok(self.copied) } else { Err(failures.into_error().into()) }
+    }
+
+    /// Restores each file of the state whose other copy is intact. A coordinator may have neither.
+    fn mend_from_twins(&mut self) -> Result<(), BackupError> {
+        // The verification afterwards names what cannot be read.
+        let Ok(entries) = fs::read_dir(self.dir.join(names::STATE)) else { return Ok(()) };
+        let paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+        for path in paths {
+            let file = path.file_name().unwrap_or_default().to_string_lossy();
+            let name = format!("{}/{file}", names::STATE);
+            let Some(twin) = names::twin(&name).filter(|twin| !self.has(twin)) else { continue };
+            if let Some(bytes) = fs::read(&path).ok().filter(|b| fault(&name, b).is_none()) {
+                self.store(&twin, &bytes)?;
+            }
+        }
+        Ok(())
     }
 
     async fn copy_from(
@@ -189,6 +209,29 @@ fn fault(name: &str, bytes: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn damaged_file_is_mended_from_its_twin() {
+        let (dir, bytes) = (tempfile::tempdir().unwrap(), volume::Volume::default().finish());
+        let [intact, damaged] = names::state(&bytes).map(|name| dir.path().join(name));
+        fs::create_dir(dir.path().join(names::STATE)).unwrap();
+        fs::write(intact, &bytes).unwrap();
+        fs::write(&damaged, b"rot").unwrap();
+        let mut copier = Copier::new(dir.path());
+        copier.mend_from_twins().unwrap();
+        assert_eq!((fs::read(damaged).unwrap(), copier.copied.repaired), (bytes, 1));
+    }
+
+    #[test]
+    fn incomplete_pass_leaves_the_copy_behind() {
+        let (mut copier, order) = (Copier::new("backup".as_ref()), Hash([1; 32]));
+        let complete_at = Some(quorate_types::Millis(1));
+        let passed = BackupStatus { order: Some(order), complete_at, ..BackupStatus::default() };
+        copier.note_pass(Ok(passed.clone()), &order);
+        assert!(!copier.copied.is_behind);
+        copier.note_pass(Ok(BackupStatus { problem: Some("disk full".into()), ..passed }), &order);
+        assert!(copier.copied.is_behind);
+    }
 
     #[test]
     fn a_name_takes_only_its_own_content() {

@@ -9,7 +9,7 @@
 
 mod restore;
 
-pub use restore::{Dealt, Restore};
+pub use restore::{Dealt, NewerGeneration, Restore};
 
 use super::{BackupError, Folder, ShortVersion};
 use quorate_crypto::PublicKey;

@@ -67,7 +67,7 @@ impl Backups<'_> {
     /// renews the signatures.
     ///
     /// # Errors
-    /// [`BackupError::Off`], and those of [`Self::arrangement`].
+    /// [`BackupError::Off`], [`BackupError::SpentSeeds`] after a recovery, and those of [`Self::arrangement`].
     pub async fn cover(&self, coverage: Option<Coverage>) -> Result<Proposal, BackupError> {
         let arrangement = self.arrangement().await?;
         let before = arrangement.order().filter(|order| order.generation.is_some());

@@ -1,8 +1,9 @@
 //! The errors of backups.
 
+use super::custodian::NewerGeneration;
 use crate::error::{Error, Missing};
 use quorate_recovery::{ConsentError, DecreeError};
-use quorate_types::{CodecError, Fingerprint, Hash, PartyName};
+use quorate_types::{CodecError, Fingerprint, Hash, Millis, PartyName};
 use std::{
     fmt::Display,
     io,
@@ -53,6 +54,15 @@ pub enum BackupError {
     /// A custodian's card has the seed of this earlier generation.
     #[error("the card of {0} has a seed of generation {1}, and each generation needs new seeds")]
     UsedSeed(PartyName, u32),
+    /// The order keeps this generation, whose seeds a recovery may have put into computers.
+    #[error(
+        "generation {0} is older than a recovery, so its seeds may have been typed into computers"
+    )]
+    SpentSeeds(u32),
+    /// A note has the first time, which is after the second, this computer's. It would outrank the
+    /// custodian's next notes.
+    #[error("the note is dated {0}, and this computer's clock shows {1}")]
+    EarlyNote(Millis, Millis),
     /// No backup order names custodians now.
     #[error("backups are off")]
     Off,
@@ -97,6 +107,29 @@ pub enum BackupError {
     /// The files have no valid recovery for this custodian.
     #[error(transparent)]
     Recovery(#[from] ConsentError),
+    /// A folder has no plan of a recovery.
+    #[error("{} has no plan of a recovery", .0.display())]
+    NoRecovery(PathBuf),
+    /// A recovery is not valid at the time of this computer's clock.
+    #[error(
+        "the recovery is valid from {issued_at} until {expires_at}, and this computer's clock shows \
+         {now}"
+    )]
+    #[non_exhaustive]
+    Untimely {
+        /// The time of the recovery's order.
+        issued_at: Millis,
+        /// Its end.
+        expires_at: Millis,
+        /// This computer's time.
+        now: Millis,
+    },
+    /// The seed's generation has ended, and the recovery does not need it.
+    #[error(
+        "this page is of generation {0}, which has ended, and the recovery does not need it{newer}",
+        newer = .1.as_ref().map_or_else(String::new, |newer| format!("; {newer}"))
+    )]
+    EndedSeed(u32, Option<NewerGeneration>),
     /// The digits of the consent are not those of the recovery.
     #[error("these digits do not name the recovery in this folder")]
     OtherRecovery,

@@ -127,7 +127,7 @@ impl Folder {
         }
         let is_in = |contents: &&GenerationContents| {
             let name = format!("generation-{}", contents.account.generation.number());
-            path.parent().is_some_and(|folder| folder.ends_with(name))
+            path.parent().and_then(Path::file_name).is_some_and(|f| f.eq_ignore_ascii_case(name))
         };
         let own = generations.iter().find(is_in).or(generations.last());
         own.is_some_and(|own| !own.short.is_empty() && !own.account.has_ended())
@@ -143,7 +143,10 @@ impl ShortVersion {
 
 /// Returns the other copy of a file of the state.
 fn twin(path: &Path) -> Option<PathBuf> {
-    Some(path.with_file_name(names::twin(path.file_name()?.to_str()?)?))
+    let name = path.file_name()?.to_str()?;
+    // Some media turn names into capitals.
+    let in_capitals = || Some(names::twin(&name.to_ascii_lowercase())?.to_ascii_uppercase());
+    Some(path.with_file_name(names::twin(name).or_else(in_capitals)?))
 }
 
 #[cfg(test)]
@@ -154,6 +157,7 @@ mod tests {
     fn only_files_of_the_state_have_twins() {
         assert_eq!(twin("d/state/0f.a.qvol".as_ref()), Some("d/state/0f.b.qvol".into()));
         assert_eq!(twin("d/state/0f.b.qvol".as_ref()), Some("d/state/0f.a.qvol".into()));
+        assert_eq!(twin("d/STATE/0F.A.QVOL".as_ref()), Some("d/STATE/0F.B.QVOL".into()));
         assert_eq!(twin("d/generation-1/0a.qvol".as_ref()), None);
     }
 }

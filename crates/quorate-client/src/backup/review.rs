@@ -2,7 +2,7 @@
 
 use super::{Arrangement, BackupError, Backups, Proposal};
 use crate::network::api::ListedKey;
-use quorate_recovery::{BackupOrder, Coverage, DecreeError, Generation, Pattern};
+use quorate_recovery::{BackupOrder, Coverage, DecreeError, Generation, Pattern, Pause};
 use quorate_types::{Cluster, KeyName, Millis};
 
 /// What a signer should know beside the order itself.
@@ -65,6 +65,10 @@ impl Arrangement {
     fn admit_generation(&self, generation: &Generation) -> Result<(), BackupError> {
         let number = generation.number();
         if let Some(current) = self.current().filter(|known| known.generation == *generation) {
+            let pause = self.newest().and_then(|order| Pause::from_rosters(&self.cluster, order));
+            if pause == Some(Pause::Recovery) {
+                return Err(BackupError::SpentSeeds(number));
+            }
             let ended = format!("generation {number} has ended: too many seeds are destroyed");
             return if current.has_ended() { Err(BackupError::Stale(ended)) } else { Ok(()) };
         }
@@ -85,10 +89,6 @@ impl Arrangement {
     fn warnings(&self, order: &BackupOrder) -> Vec<String> {
         let Some(generation) = &order.generation else { return Vec::new() };
         let mut warnings = Vec::new();
-        let is_kept = self.current().is_some_and(|known| known.generation == *generation);
-        if is_kept && self.state() == super::BackupState::Paused(super::Pause::Recovery) {
-            warnings.push("these seeds are older than a recovery: prefer new ones".to_owned());
-        }
         // Operators' approval protects nothing from people who need no order to get the keys.
         let (operators, k) = (&self.cluster.roster().operators, generation.threshold().as_usize());
         let names = generation.custodians().iter().map(|card| &card.body().name);

@@ -5,7 +5,7 @@ use crate::error::Missing;
 use futures_util::future::join_all;
 use quorate_recovery::{Call, CustodianCard, Paper, SignedNote, VerifiedDecree, identifier};
 use quorate_rpc::Fault;
-use quorate_types::NodeIndex;
+use quorate_types::{NodeIndex, order::ORDER_CLOCK_SLACK};
 use std::collections::BTreeMap;
 
 impl Backups<'_> {
@@ -40,8 +40,12 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// [`BackupError::ForeignNote`]; [`BackupError::Stale`] if the custodian has made a newer note;
-    /// [`BackupError::NotKept`].
+    /// [`BackupError::EarlyNote`]; [`BackupError::NotKept`].
     pub async fn submit_note(&self, note: &SignedNote) -> Result<CustodianCard, BackupError> {
+        let (at, now) = (note.body().at, self.now());
+        if at > now.plus(ORDER_CLOCK_SLACK) {
+            return Err(BackupError::EarlyNote(at, now));
+        }
         let before = self.arrangement().await?;
         let mut papers = before.registers.papers.clone();
         papers.add_note(note.clone()).map_err(|_| BackupError::ForeignNote)?;

@@ -23,7 +23,7 @@ pub struct DamagedFile {
 }
 
 /// Adds what is intact in a volume, or in the volumes below a folder, and returns the damaged files.
-/// In a folder, a volume is a file whose name contains `.qvol`.
+/// In a folder, a volume is a file whose name contains `.qvol`, in capitals too, as some media have it.
 ///
 /// # Errors
 /// Fails if `path` itself cannot be read.
@@ -39,7 +39,7 @@ pub fn read_volumes(path: &Path, remains: &mut Remains) -> io::Result<Vec<Damage
     // A copy such as `a.qvol.bak` is read too, since it may be the only intact one.
     let is_volume = |file: &PathBuf| {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        file == path || name.split('.').skip(1).any(|part| part == EXTENSION)
+        file == path || name.split('.').skip(1).any(|part| part.eq_ignore_ascii_case(EXTENSION))
     };
     for file in files.into_iter().filter(is_volume) {
         let reason = match read(&file) {

@@ -18,6 +18,7 @@ use crate::{
         states::{self, Tombstone},
     },
     local::{Local, locks::Subject as Lock},
+    papers,
     quarantine::{self, QuarantineStatus},
     records::{self, RecordError},
     timing::SWEEP_INTERVAL,
@@ -99,7 +100,9 @@ fn destroy(deletion: &Deletion, name: &KeyName, due: Millis) -> Result<(), Fault
             if states::is_forked(store, name).map_err(failed)? {
                 return Ok(());
             }
-            let at = local.now().wall;
+            // A receipt dated before a backup order thus shows that this node has dealt nothing of
+            // the key under it, even if the author's clock was ahead.
+            let at = local.now().wall.max(papers::latest_issue(store).map_err(failed)?);
             let destroyed = Destroyed { key: name.clone(), order: order.hash, at };
             let tombstone = Tombstone { destroyed, done: false };
             // Aliases become free for other keys. The name does not, since the tombstone keeps it.

@@ -555,3 +555,17 @@ fn a_hundred_thousand_keys_are_listed_in_pages() {
     assert_eq!((listed.len(), pages), (KEYS, KEYS / 1000));
     assert!(listed.is_sorted_by(|a, b| a < b));
 }
+
+#[test]
+fn receipt_is_not_dated_before_a_backup_order() {
+    use super::backups::{Custodians, keep, signed};
+    let world = World::with_key();
+    let at = world.clock.now().wall.plus(WEEK);
+    order(&world, 0, 1, |s| s.deletion = Some(at));
+    world.clock.jump_to(at.0);
+    let mut early = Custodians::new().order(&world, 1);
+    early.issued_at = at.plus(60_000);
+    keep(&world.nodes[0], &signed(&early, &[101, 102]), &[]).unwrap();
+    world.destroy(0).unwrap();
+    assert_eq!(receipt(&world, 0).expect("a receipt").destroyed.at, early.issued_at);
+}

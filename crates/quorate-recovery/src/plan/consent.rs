@@ -89,6 +89,14 @@ impl Consent {
         Ok(Self { cluster, decree, order, berths, moves: moves.collect() })
     }
 
+    /// Returns when the newest recovery among the files was issued, and when it expires. The times
+    /// are not verified, and serve only to explain [`ConsentError::Time`].
+    #[must_use]
+    pub fn stated_times(files: &Remains) -> Option<(Millis, Millis)> {
+        let Draft { decree, .. } = files.all().max_by_key(|draft: &Draft| draft.roster.version)?;
+        Some((decree.issued_at, decree.expires_at))
+    }
+
     /// Returns the chain that ends in the roster of the new identities.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {

@@ -46,6 +46,20 @@ fn classify(error: &BackupError) -> (u8, Option<&'static str>) {
         BackupError::UsedSeed(..) => {
             (code::USAGE, "the custodian makes one: quorate custodian keygen")
         }
+        BackupError::SpentSeeds(_) => (
+            code::FAILED,
+            "custodians make new seeds (quorate custodian keygen), then quorate backup start",
+        ),
+        BackupError::EarlyNote(..) => {
+            (code::FAILED, "set the clock that is wrong, and have the custodian write a new note")
+        }
+        BackupError::NoRecovery(_) => {
+            (code::FAILED, "name the folder with plan.qvol, which an operator has sent")
+        }
+        BackupError::Untimely { .. } => {
+            (code::FAILED, "set this clock if it is wrong; otherwise tell an operator")
+        }
+        BackupError::EndedSeed(..) => (code::VERIFICATION, "nothing is dealt; use the newer page"),
         BackupError::Off => (code::FAILED, "quorate backup start names custodians"),
         BackupError::NoBackup(..) => (code::VERIFICATION, "quorate backup fetch DIR copies one"),
         BackupError::SeveralClusters(_) => (code::USAGE, "name one with --fingerprint"),

@@ -1,6 +1,9 @@
 //! Formats backup orders, custodians and versions as text and JSON.
 
-use crate::{io::output::count, render};
+use crate::{
+    io::output::{count, wrapped},
+    render,
+};
 use quorate_client::backup::{
     BackupOrder, Coverage, CustodianCard, Generation, Pattern, Proposal, ShortVersion, VersionId,
     custodian::short_key,
@@ -18,6 +21,12 @@ pub(crate) fn field(label: &str, value: impl Display) -> String {
     format!("  {label:<14}{value}")
 }
 
+/// A field whose sentences are wrapped to fit 80 columns.
+fn paragraph(label: &str, text: &str) -> String {
+    let indent = field("", "");
+    field(label, wrapped(text, 80 - indent.len()).join(&format!("\n{indent}")))
+}
+
 /// The lines that a signer reads. `replaces` is the order in force.
 pub(super) fn order(
     proposal: &Proposal,
@@ -29,7 +38,7 @@ pub(super) fn order(
         Some(generation) => dealing(order, generation),
         None => vec![
             "end backups".to_owned(),
-            field(
+            paragraph(
                 "remains",
                 "custodians keep what they were dealt, until they destroy their seeds",
             ),
@@ -55,9 +64,9 @@ fn dealing(order: &BackupOrder, generation: &Generation) -> Vec<String> {
     lines.extend(generation.custodians().iter().map(|card| field("custodian", custodian(card))));
     lines.push(field("keys", coverage(&order.coverage)));
     lines.push(field("seeds due", render::time(generation.ends_at())));
-    lines.push(field(
+    lines.push(paragraph(
         "AT STAKE",
-        format!(
+        &format!(
             "any {k} of these custodians who have the files have these keys. They need no order \
              and no node, and leave no entry in any log"
         ),

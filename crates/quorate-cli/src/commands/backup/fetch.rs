@@ -53,6 +53,9 @@ impl Render for FetchReport {
         let mut lines = vec![copied];
         lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.push(self.verified.text());
+        if self.copied.is_behind {
+            lines.push("NOT UP TO DATE: the newest orders may not be in these files".into());
+        }
         if self.state == Some(BackupState::Off) {
             lines.push("backups are off: later keys and orders are not in these files".into());
         }
@@ -65,6 +68,7 @@ impl Render for FetchReport {
             "copied": self.copied.files,
             "repaired": self.copied.repaired,
             "bytes": self.copied.bytes,
+            "behind": self.copied.is_behind,
             "copy_warnings": self.copied.warnings,
             "missing": self.missing.as_deref().ok().map(describe::short_json),
         });
@@ -86,6 +90,10 @@ impl Render for FetchReport {
             (Ok([]), None) if matches!(self.state, Some(BackupState::Paused(_))) => {
                 Failure::with_code(code::ATTENTION, "backups are paused")
             }
+            (Ok([]), None) if self.copied.is_behind => Failure::with_code(
+                code::ATTENTION,
+                "the coordinator has not completed its pass, so the copy may lack revocations",
+            ),
             (Ok([]), None) => return None,
         };
         failure.details.advice = Some("see quorate backup status");

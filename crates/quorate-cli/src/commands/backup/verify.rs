@@ -14,7 +14,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::backup::{Damaged, Expected, Folder, GenerationContents, Inspection};
-use quorate_types::{Fingerprint, text::one_line};
+use quorate_types::{Fingerprint, Millis, text::one_line};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -63,6 +63,13 @@ impl Verified {
         Self { inspection: folder.inspect(now()), folder, is_known: true, check: false }
     }
 
+    /// Returns the time of the newest order, which may be a backup order.
+    fn newest_order(&self) -> Millis {
+        let survey = self.folder.survey();
+        let times = survey.papers().decrees().map(|order| order.decree().issued_at);
+        times.fold(survey.state_at(), Ord::max)
+    }
+
     fn faulty(&self) -> Vec<String> {
         describe::dealers(self.folder.cluster(), &self.folder.survey().doubts().faulty_dealers)
     }
@@ -89,13 +96,13 @@ impl Verified {
 
 impl Render for Verified {
     fn text(&self) -> String {
-        let (cluster, survey) = (self.folder.cluster(), self.folder.survey());
+        let cluster = self.folder.cluster();
         let roster = cluster.roster();
         let advice = if self.is_known { "" } else { "; compare it with the one that you know" };
         let mut lines = vec![
             format!("backup of cluster {}, roster version {}", roster.cluster, roster.version),
             field("fingerprint", format!("{}{advice}", cluster.fingerprint())),
-            field("newest order", render::time(survey.state_at())),
+            field("newest order", render::time(self.newest_order())),
         ];
         lines.extend(self.inspection.generations.iter().flat_map(generation));
         lines.extend(self.inspection.damaged.iter().map(damaged));
@@ -117,7 +124,7 @@ impl Render for Verified {
             "cluster": cluster.roster().cluster.as_str(),
             "fingerprint": cluster.fingerprint().to_string(),
             "roster_version": cluster.roster().version,
-            "state_at": self.folder.survey().state_at().0,
+            "state_at": self.newest_order().0,
             "whole": self.inspection.is_whole(),
             "generations": generations.collect::<Vec<_>>(),
             "damaged": damaged.collect::<Vec<_>>(),
@@ -157,6 +164,11 @@ fn generation(contents: &GenerationContents) -> Vec<String> {
     };
     let mut lines = vec![format!("{}; {state}", describe::title(&account.generation))];
     lines.push(field("last dealt", contents.dealt_at.map_or("never".to_owned(), render::time)));
+    if account.has_ended() {
+        let versions = count(contents.versions(), "version", "versions");
+        lines.push(field("had", format!("{versions}; too few seeds are left to open any")));
+        return lines;
+    }
     lines.extend(contents.whole.iter().rev().map(|((dealers, t), versions)| {
         let versions = count(versions, "version", "versions");
         field("restores", format!("{versions} from {dealers} dealers, of whom {t} are needed"))

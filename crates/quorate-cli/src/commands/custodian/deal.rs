@@ -26,6 +26,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The number of times that a custodian is asked for the digits.
+const TRIES: usize = 3;
+
 #[derive(Debug, Default, Args)]
 pub(crate) struct CustodianDeal {
     /// The recovery's folder, with its plan and the operators' signatures
@@ -49,7 +52,7 @@ pub(super) fn run(args: &CustodianDeal) -> Result<DealReport, Failure> {
     }
     // Printed even with `--consent`, so that a script's log records what it dealt.
     eprintln!("{}", stake(&restore).join("\n"));
-    let digits = args.consent.clone().map_or_else(ask_digits, Ok)?;
+    let digits = args.consent.clone().map_or_else(|| ask_until_right(&restore), Ok)?;
     restore.check_digits(&digits)?;
     let seed = args.seed.read()?;
     let dealt = working("dealing", || restore.deal(&seed, &digits, now()))?;
@@ -74,7 +77,7 @@ fn stake(restore: &Restore) -> Vec<String> {
     let roster = cluster.roster();
     let signers: Vec<String> = restore.signers().iter().map(ToString::to_string).collect();
     let mut lines = vec![
-        format!("restore cluster {} onto new nodes", roster.cluster),
+        format!("restore cluster {} onto new nodes", restore.cluster_name()),
         field("fingerprint", cluster.fingerprint()),
         field("roster", format!("version {}", roster.version)),
         field("signed by", signers.join(", ")),
@@ -94,14 +97,26 @@ fn stake(restore: &Restore) -> Vec<String> {
     lines
 }
 
-fn ask_digits() -> Result<String, Failure> {
+/// Allows for typing errors. The caller judges the last answer.
+fn ask_until_right(restore: &Restore) -> Result<String, Failure> {
     // Piped input is the seed, and must never count as consent.
     if !stdin().is_terminal() {
         return Err(Failure::usage("consent needs a terminal, or --consent HASH"));
     }
-    eprintln!(
-        "Call an operator whom you know. To consent, type the recovery's digits they tell you:"
-    );
+    eprintln!("Call an operator whom you know.");
+    eprintln!("To consent, type the recovery's digits that they tell you:");
+    for _ in 1..TRIES {
+        let digits = read_line()?;
+        match restore.check_digits(&digits) {
+            // Not even a line end means that the input is closed.
+            Err(error) if !digits.is_empty() => eprintln!("{error}; try again:"),
+            _ => return Ok(digits),
+        }
+    }
+    read_line()
+}
+
+fn read_line() -> Result<String, Failure> {
     let mut line = String::new();
     stdin().read_line(&mut line).map_err(|e| Failure::io("stdin", &e))?;
     Ok(line)
@@ -117,11 +132,15 @@ pub(super) struct DealReport {
 
 impl Render for DealReport {
     fn text(&self) -> String {
-        let Dealt { name, file, versions, .. } = &self.dealt;
+        let Dealt { name, generation, newer, file, versions, .. } = &self.dealt;
         let (recovery, ordered) = (&self.recovery, self.ordered);
         let mut lines = vec![format!(
             "recovery {recovery}: {name} has dealt {versions} of its {ordered} versions"
         )];
+        lines.push(format!("this page is of generation {generation}"));
+        lines.extend(newer.iter().map(|newer| {
+            format!("WARNING: {newer}.\nThe recovery may need that generation: ask an operator")
+        }));
         lines.extend(self.faulty.iter().map(|node| {
             format!("{node} had dealt wrong values to you, which are left out: tell an operator")
         }));
@@ -133,6 +152,8 @@ impl Render for DealReport {
         json!({
             "recovery": self.recovery,
             "custodian": self.dealt.name.as_str(),
+            "generation": self.dealt.generation,
+            "newer_generation": self.dealt.newer.as_ref().map(|newer| newer.number),
             "file": self.dealt.file.display().to_string(),
             "versions": self.dealt.versions,
             "ordered": self.ordered,

@@ -206,7 +206,16 @@ impl ShowReport {
     }
 
     fn backups(&self) -> KeyBackups<'_> {
-        self.backups.about(self.key.name(), backups::least_threshold(&self.versions))
+        let account = self.backups.about(self.key.name(), backups::least_threshold(&self.versions));
+        let Some(state) = self.state.as_ref().filter(|_| self.is_deleted()) else { return account };
+        let committees: Vec<_> = self.versions.iter().map(|v| &v.public().committee).collect();
+        account.after_destruction(&committees, |member| {
+            // A replacement's receipt says nothing about the share of the node that it replaced.
+            let report = state.reported.nodes.iter().find(|report| {
+                report.node == member.index && self.cluster.names(member.index, &member.identity)
+            });
+            Some(report?.destroyed.as_ref()?.at)
+        })
     }
 
     fn is_deleted(&self) -> bool {

@@ -26,6 +26,7 @@ use quorate_client::{
         internal::{refuse_pending_deletion, sort_state},
     },
 };
+use quorate_recovery::is_hold_revision;
 use quorate_types::{
     Action, Demands, Disabled, KeyName, KeyVersion, Millis, Revised, SetKeyState, Tag, TagName,
     TagValue, VerifiedOrder, key_state::DELETION_WAIT,
@@ -364,7 +365,8 @@ impl KeyEditor {
         let before = &self.before;
         // Repeating a command succeeds without adding an order.
         let is_same = SetKeyState { revision: before.revision, ..state.clone() } == *before;
-        if is_same && !self.revision.current.is_forked() {
+        // A recovery has disabled the key without asking, and only an order makes that a decision.
+        if is_same && !is_hold_revision(before.revision) && !self.revision.current.is_forked() {
             self.revision.confirm(&self.operator).await?;
             return Ok(StateReport::Unchanged(before.clone()));
         }

@@ -1,8 +1,8 @@
 //! The account of one key's backups: who could bring it back, and until when.
 
 use super::{Backups, State, coalition::Coalition, until_destroyed};
-use quorate_recovery::GenerationAccount;
-use quorate_types::KeyName;
+use quorate_recovery::{GenerationAccount, VerifiedDecree};
+use quorate_types::{Committee, KeyName, Member, Millis};
 use serde_json::{Value, json};
 
 /// The generations that ever covered a key. What was dealt stays dealt, so a later order removes none.
@@ -10,6 +10,8 @@ pub struct KeyBackups<'a> {
     backups: &'a Backups,
     name: &'a KeyName,
     generations: Vec<Coalition<'a>>,
+    /// The numbers of the generations that covered the key's name only after its destruction.
+    too_late: Vec<u32>,
     /// The reason why there may be further custodians.
     unknown: Option<String>,
 }
@@ -20,11 +22,38 @@ impl Backups {
     pub fn about<'a>(&'a self, name: &'a KeyName, t: usize) -> KeyBackups<'a> {
         let covering = self.papers.generations().into_iter().filter(|a| a.covers(name));
         let generations = covering.map(Coalition::new).collect();
-        KeyBackups { backups: self, name, generations, unknown: self.gap(t) }
+        KeyBackups { backups: self, name, generations, too_late: Vec::new(), unknown: self.gap(t) }
     }
 }
 
 impl KeyBackups<'_> {
+    /// Leaves out the generations to which fewer than `t` members of each of the key's committees
+    /// can have dealt. `destroyed_at` gives the time in a member's verified receipt.
+    ///
+    /// No clocks are compared: a node never dates a receipt before a backup order that it holds.
+    #[must_use]
+    pub fn after_destruction(
+        mut self,
+        committees: &[&Committee],
+        destroyed_at: impl Fn(&Member) -> Option<Millis>,
+    ) -> Self {
+        let could_deal = |ordered_at: Millis, committee: &Committee| {
+            let had_share = |m: &&Member| destroyed_at(m).is_none_or(|at| at >= ordered_at);
+            committee.members().iter().filter(had_share).count() >= committee.threshold().as_usize()
+        };
+        for coalition in std::mem::take(&mut self.generations) {
+            let is_too_late = self.first_covered(coalition.account).is_some_and(|ordered_at| {
+                !committees.is_empty() && !committees.iter().any(|c| could_deal(ordered_at, c))
+            });
+            if is_too_late {
+                self.too_late.push(coalition.account.generation.number());
+            } else {
+                self.generations.push(coalition);
+            }
+        }
+        self
+    }
+
     /// Returns whether it is certain that no custodians can bring the key back.
     #[must_use]
     pub fn is_unrecoverable(&self) -> bool {
@@ -124,6 +153,9 @@ impl KeyBackups<'_> {
     pub fn deletion_lines(&self) -> Vec<String> {
         let mut lines: Vec<_> = self.living().map(|c| recoverable(c.account)).collect();
         lines.extend(self.ended().map(ended));
+        lines.extend(self.too_late.iter().map(|number| {
+            format!("never dealt to generation {number}: the nodes had destroyed it before")
+        }));
         lines.extend(self.unknown.as_ref().map(|reason| format!("unknown: {reason}")));
         lines
     }
@@ -141,6 +173,17 @@ impl KeyBackups<'_> {
         })
     }
 
+    /// Returns the earliest time among a generation's orders that cover the key.
+    fn first_covered(&self, account: &GenerationAccount) -> Option<Millis> {
+        let covers = |decree: &&VerifiedDecree| {
+            decree.backup().is_some_and(|order| {
+                order.generation.as_ref() == Some(&account.generation)
+                    && order.coverage.includes(self.name)
+            })
+        };
+        self.backups.papers.decrees().filter(covers).map(|order| order.decree().issued_at).min()
+    }
+
     fn living(&self) -> impl Iterator<Item = &Coalition<'_>> {
         self.generations.iter().filter(|coalition| !coalition.account.has_ended())
     }
@@ -153,7 +196,8 @@ impl KeyBackups<'_> {
     fn current(&self) -> Option<&GenerationAccount> {
         let order = self.backups.papers.newest_backup()?.backup()?;
         let account = self.backups.state().account()?;
-        (order.coverage.includes(self.name) && !account.has_ended()).then_some(account)
+        let is_living = self.living().any(|c| c.account.generation == account.generation);
+        (order.coverage.includes(self.name) && is_living).then_some(account)
     }
 
     fn progress(&self) -> String {

@@ -15,8 +15,9 @@ use quorate_recovery::{
 };
 use quorate_rpc::FaultKind;
 use quorate_types::{
-    Cluster, CoordinatorEntry, Endpoint, Format, Hash, Jurisdiction, KeyName, Millis, NodeEntry,
-    NodeIndex, OperatorEntry, PartyName, ProviderName, Roster, Signed, SignedRoster,
+    Cluster, Committee, CoordinatorEntry, Endpoint, Format, Hash, Jurisdiction, KeyName, Member,
+    Millis, NodeEntry, NodeIndex, OperatorEntry, PartyName, ProviderName, Roster, Signed,
+    SignedRoster,
 };
 use serde_json::json;
 
@@ -265,6 +266,30 @@ fn key_stays_recoverable_until_its_generation_ends() {
 }
 
 #[test]
+fn generation_after_the_destruction_does_not_count() {
+    let scene = Scene::new().start(&APART, "*");
+    let members = (1..=5).map(|n| Member { index: node(n), identity: identity(n).public() });
+    let committee = Committee::new(members.collect(), 3).unwrap();
+    let account = |receipts: u8, at: Millis| {
+        let receipt = |member: &Member| (member.index <= node(receipts)).then_some(at);
+        scene.key().after_destruction(&[&committee], receipt)
+    };
+    let before = Millis(NOW.0 - 1);
+    let gone = account(3, before);
+    assert!(gone.is_unrecoverable() && gone.json()["generation"].is_null());
+    assert!(gone.deletion_lines()[0].starts_with("never dealt to generation 1"));
+    // Three members were left, or the nodes held the order already.
+    assert!(!account(2, before).is_unrecoverable() && !account(5, NOW).is_unrecoverable());
+}
+
+#[test]
+fn old_checks_cause_a_warning() {
+    let due = (Severity::Warning, "generation 1 was due");
+    let old = (Severity::Warning, "only 0 of the 2 custodians needed have checked");
+    checked().finds(NOW.plus(400 * Millis::DAY), &[due, old]);
+}
+
+#[test]
 fn coordinator_cannot_hide_custodians() {
     let silent = |nodes: &[u8]| Scene::new().silence(nodes, FaultKind::Unavailable);
     assert_eq!(silent(&[1, 2]).key().unknown_line(), None);
@@ -373,7 +398,8 @@ fn unfinished_recovery_is_found() {
     let lines: Vec<String> = found.iter().map(|finding| finding.line()).collect();
     let expected = [
         "a recovery is unfinished: its receiving key is still at node-2: quorate recovery run DIR",
-        "key held: disabled since a recovery: quorate recovery confirm DIR",
+        "key held: disabled since a recovery: quorate recovery confirm DIR; or, if it was left \
+         disabled on purpose, quorate key enable, key disable or key schedule-deletion",
     ];
     assert_eq!(lines, expected);
 }

@@ -122,7 +122,9 @@ pub(crate) fn missed_recovery(cluster: &Cluster, coordinator_version: u32) -> Op
 fn held(keys: &[ListedKey]) -> Option<Finding> {
     let held = keys.iter().filter(|k| k.lifecycle == "disabled" && is_hold_revision(k.revision));
     let names: Vec<&str> = held.map(|key| key.name.as_str()).collect();
-    let (problem, mend) = ("disabled since a recovery", "quorate recovery confirm DIR");
+    let problem = "disabled since a recovery";
+    let mend = "quorate recovery confirm DIR; or, if it was left disabled on purpose, quorate key \
+                enable, key disable or key schedule-deletion";
     let found = keys::finding(&names, Severity::Warning, problem.into(), mend.into())?;
     Some(Finding { about: "recovery", ..found })
 }

@@ -1,13 +1,18 @@
 //! Findings about the backup order and the custodians, for `cluster status` and `backup status`.
 
 use super::{Finding, Severity, short_list};
-use crate::{admin::backups::until_destroyed, timing::GENERATION_NOTICE};
+use crate::{
+    admin::backups::until_destroyed,
+    timing::{CHECK_STALE_AFTER, GENERATION_NOTICE},
+};
 use quorate_recovery::{Finding as Stated, GenerationAccount, Papers, Pause, VerifiedDecree};
 use quorate_types::{Cluster, Millis};
 use std::{collections::BTreeSet, time::Duration};
 
 const START: &str =
     "custodians make new seeds (quorate custodian keygen), then quorate backup start";
+const CHECK: &str =
+    "each runs quorate custodian check DIR --out NOTE; then quorate backup submit NOTE";
 const COVER: &str = "quorate backup cover renews it; quorate backup stop ends backups";
 
 /// Judges every generation. `is_paused` states that most nodes do not obey the newest order, and
@@ -33,7 +38,7 @@ pub(crate) fn findings(
         // After a recovery the seeds are to be replaced, so nobody should spend work on them.
         if pause != Some(Pause::Recovery) && !account.has_ended() {
             found.extend(due(account, now));
-            found.extend(too_few_checks(account, unchecked));
+            found.extend(too_few_checks(account, unchecked).or_else(|| old_checks(account, now)));
             found.extend(failed_checks(account, cluster));
             found.extend(former_operators(account, papers, cluster));
         }
@@ -73,8 +78,18 @@ fn due(account: &GenerationAccount, now: Millis) -> Option<Finding> {
 fn too_few_checks(account: &GenerationAccount, severity: Severity) -> Option<Finding> {
     let (checked, k) = (account.content_custodians().count(), account.generation.threshold());
     let text = format!("the backup has good checks from {checked} of the {k} custodians needed");
-    let mend = "each runs quorate custodian check DIR --out NOTE; then quorate backup submit NOTE";
-    (checked < k.as_usize()).then(|| finding(severity, text, mend))
+    (checked < k.as_usize()).then(|| finding(severity, text, CHECK))
+}
+
+/// Reports checks that no longer show that the pages exist.
+fn old_checks(account: &GenerationAccount, now: Millis) -> Option<Finding> {
+    let notes = account.content_custodians().filter_map(|card| account.checks.get(card.author()));
+    let ages = notes.map(|note| Duration::from_millis(now.0.saturating_sub(note.body().at.0)));
+    let recent = ages.filter(|age| *age <= CHECK_STALE_AFTER).count();
+    let k = account.generation.threshold();
+    let text =
+        format!("only {recent} of the {k} custodians needed have checked the backup within a year");
+    (recent < k.as_usize()).then(|| warning(text, CHECK))
 }
 
 /// Reports operators who have left since a generation began. With a quorum of their time, they can

@@ -7,11 +7,14 @@ use crate::{
 };
 use quorate_crypto::PublicKey;
 use quorate_host::durable;
-use quorate_recovery::{Consent, ConsentError, Paper, Parcel, Remains, Seed, VerifiedDecree};
+use quorate_recovery::{
+    Consent, ConsentError, GenerationAccount, Paper, Papers, Parcel, PlanError, Remains, Seed,
+    Survey, VerifiedDecree,
+};
 use quorate_types::{Hash, Millis, PartyName};
 use std::{
     collections::BTreeSet,
-    fs,
+    fmt, fs,
     path::{Path, PathBuf},
 };
 
@@ -33,6 +36,10 @@ pub struct Restore {
 pub struct Dealt {
     /// The custodian.
     pub name: PartyName,
+    /// The number of the seed's generation.
+    pub generation: u32,
+    /// The generation that has replaced it.
+    pub newer: Option<NewerGeneration>,
     /// The file for the operators. Only the new nodes can open it.
     pub file: PathBuf,
     /// The number of key versions in it.
@@ -41,11 +48,22 @@ pub struct Dealt {
     pub faulty: BTreeSet<PublicKey>,
 }
 
+/// A generation that is newer than a custodian's page, and has not ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NewerGeneration {
+    /// Its number.
+    pub number: u32,
+    /// The short key of its custodian with the same name.
+    pub seed: Option<String>,
+}
+
 impl Restore {
     /// Reads a recovery's folder, and verifies the operators' signatures.
     ///
     /// # Errors
-    /// [`BackupError::Io`], [`BackupError::Recovery`].
+    /// [`BackupError::Io`], [`BackupError::NoRecovery`], [`BackupError::Untimely`],
+    /// [`BackupError::Recovery`].
     pub fn read(dir: &Path, now: Millis) -> Result<Self, BackupError> {
         let mut files = Remains::default();
         let damaged = read_volumes(dir, &mut files).map_err(BackupError::at(dir))?;
@@ -55,8 +73,25 @@ impl Restore {
             (Err(error @ ConsentError::Plan(_)), Some(file)) => {
                 Err(BackupError::Invalid(format!("{} is damaged, and {error}", file.display())))
             }
+            (Err(ConsentError::Plan(PlanError::NoPlan)), None) => {
+                Err(BackupError::NoRecovery(dir.to_owned()))
+            }
+            (Err(error @ ConsentError::Time(_)), _) => match Consent::stated_times(&files) {
+                Some((issued_at, expires_at)) => {
+                    Err(BackupError::Untimely { issued_at, expires_at, now })
+                }
+                None => Err(error.into()),
+            },
             (Err(error), _) => Err(error.into()),
         }
+    }
+
+    /// Returns the cluster's name in its first roster, which the fingerprint fixes. Whoever has
+    /// operators' keys could give a real cluster a drill's name in a later one.
+    #[must_use]
+    pub fn cluster_name(&self) -> &PartyName {
+        let cluster = self.consent.cluster();
+        &cluster.roster_at(1).map_or(cluster.roster(), |(first, _)| first).cluster
     }
 
     /// Returns what is at stake. [`Consent::check_follows`] compares it with a trusted roster.
@@ -96,11 +131,17 @@ impl Restore {
     ///
     /// # Errors
     /// Those of [`Self::check_digits`]; [`BackupError::OtherSeed`], [`BackupError::Recovery`],
-    /// [`BackupError::Io`].
+    /// [`BackupError::EndedSeed`], [`BackupError::Io`].
     pub fn deal(&self, seed: &Seed, digits: &str, now: Millis) -> Result<Dealt, BackupError> {
         self.check_digits(digits)?;
         let key = seed.public();
-        let name = self.name(&key)?;
+        let papers = self.papers();
+        let (account, name) = self.place(&papers, &key)?;
+        let generation = account.generation.number();
+        let newer = NewerGeneration::find(&papers, generation, &name);
+        if account.has_ended() && self.has_other_sources() {
+            return Err(BackupError::EndedSeed(generation, newer));
+        }
         let (parcels, faulty) =
             self.consent.deal_backup(seed, &self.files, now, &mut rand::rng())?;
         let file = self.dir.join(format!("{name}.dealt.{EXTENSION}"));
@@ -115,27 +156,71 @@ impl Restore {
             .map_err(|failed| BackupError::Io(failed.path, failed.error))?;
         let pieces = parcels.iter().flat_map(|parcel| &parcel.body().pieces);
         let versions: BTreeSet<_> = pieces.map(|p| (&p.share.key, p.share.version)).collect();
-        Ok(Dealt { name, file, versions: versions.len(), faulty })
+        Ok(Dealt { name, generation, newer, file, versions: versions.len(), faulty })
     }
 
-    fn name(&self, key: &PublicKey) -> Result<PartyName, BackupError> {
-        let cluster = self.consent.cluster();
-        let generation = |paper| {
-            let Paper::Decree(signed) = paper else { return None };
-            VerifiedDecree::verify(cluster, &signed).ok()?.backup()?.generation.clone()
-        };
-        let generations: Vec<_> = self.files.all().filter_map(generation).collect();
-        if generations.is_empty() {
+    /// Collects the backup orders in the folder, and their custodians' notes.
+    fn papers(&self) -> Papers {
+        let (mut papers, mut notes) = (Papers::default(), Vec::new());
+        for paper in self.files.all::<Paper>() {
+            if let Paper::Note(note) = paper {
+                notes.push(note);
+            } else if let Paper::Decree(signed) = paper
+                && let Ok(decree) = VerifiedDecree::verify(self.consent.cluster(), &signed)
+            {
+                papers.add_decree(decree);
+            }
+        }
+        for note in notes {
+            // A stranger's note counts for nothing.
+            drop(papers.add_note(note));
+        }
+        papers
+    }
+
+    /// Returns the newest generation that has a seed, and the custodian's name in it.
+    fn place<'a>(
+        &self,
+        papers: &'a Papers,
+        key: &PublicKey,
+    ) -> Result<(&'a GenerationAccount, PartyName), BackupError> {
+        let accounts = papers.generations();
+        if accounts.is_empty() {
             return Err(BackupError::NoBackup(self.dir.clone(), self.damaged.len()));
         }
-        generations.iter().find_map(|generation| name_in(generation, key)).ok_or_else(|| {
-            let numbers: BTreeSet<u32> = generations.iter().map(|g| g.number()).collect();
-            BackupError::OtherSeed {
-                key: short_key(key),
-                cluster: cluster.roster().cluster.clone(),
-                generations: numbers.into_iter().collect(),
-            }
+        let found = accounts.iter().rev().find_map(|a| Some((*a, name_in(&a.generation, key)?)));
+        found.ok_or_else(|| BackupError::OtherSeed {
+            key: short_key(key),
+            cluster: self.cluster_name().clone(),
+            generations: accounts.iter().map(|account| account.generation.number()).collect(),
         })
+    }
+
+    /// Returns whether disks and generations that have not ended suffice for every version.
+    fn has_other_sources(&self) -> bool {
+        let survey = Survey::new(self.consent.cluster().clone(), &self.files, &[]);
+        self.consent
+            .versions()
+            .all(|id| survey.versions().get(id).is_some_and(|v| v.is_recoverable()))
+    }
+}
+
+impl NewerGeneration {
+    fn find(papers: &Papers, own: u32, name: &PartyName) -> Option<Self> {
+        let newest = papers.generations().into_iter().rfind(|account| !account.has_ended())?;
+        let card = newest.generation.custodians().iter().find(|card| card.body().name == *name);
+        let number = newest.generation.number();
+        (number > own).then(|| Self { number, seed: card.map(|card| short_key(card.author())) })
+    }
+}
+
+impl fmt::Display for NewerGeneration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "generation {} is newer, and ", self.number)?;
+        match &self.seed {
+            Some(seed) => write!(f, "your page of it has seed {seed}"),
+            None => f.write_str("has no custodian of your name"),
+        }
     }
 }
 
