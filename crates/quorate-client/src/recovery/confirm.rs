@@ -147,6 +147,7 @@ impl Review {
         awaited.iter().for_each(|to| _ = whole.remove(&to.name));
         let known = untouched::read(operator, recovery, &whole).await?;
         let values = Values::read(operator, back, known, delivered.revoked, &mut progress).await?;
+        let values = values.with_births(recovery);
         let mut untaken = delivered.doubtful;
         untaken.retain(|order| values.contradicts(&order.order().action));
         let outlook = Outlook::new(plan.survey(), plan.fates(), plan.choices());

@@ -10,9 +10,10 @@ use crate::{
 };
 use futures_util::{StreamExt, stream};
 use quorate_crypto::PublicKey;
+use quorate_recovery::Recovery;
 use quorate_types::{
     Action, Grantee, GroupName, KeyGrant, KeyName, Millis, Revised, SetAccess, SetGroup,
-    SetKeyState, authority::meet::effect,
+    SetKeyState, VerifiedOrder, authority::meet::effect,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,8 @@ pub struct AccessList {
 pub(super) struct Values {
     states: BTreeMap<KeyName, Current>,
     access: BTreeMap<KeyName, SetAccess>,
+    /// The grants with which each moved version of a key was created.
+    births: BTreeMap<KeyName, Vec<SetAccess>>,
     groups: BTreeMap<GroupName, SetGroup>,
     revoked: BTreeSet<PublicKey>,
 }
@@ -82,6 +85,18 @@ impl Values {
         Ok(values)
     }
 
+    /// Adds the grants of the orders that created the moved versions. They name no groups.
+    pub(super) fn with_births(mut self, recovery: &Recovery) -> Self {
+        let versions = recovery.plan().survey().versions();
+        let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
+        for version in moves.filter_map(|to| versions.get(&(to.name.clone(), to.version))) {
+            let birth = version.birth();
+            let access = SetAccess::initial(birth.create(), birth.order().order().issued_at);
+            self.births.entry(access.name.clone()).or_default().push(access);
+        }
+        self
+    }
+
     pub(super) fn state(&self, key: &KeyName) -> Option<(&Current, &SetKeyState)> {
         let current = self.states.get(key)?;
         match &current.value {
@@ -110,7 +125,10 @@ impl Values {
     pub(super) fn contradicts(&self, action: &Action) -> bool {
         let value = match action {
             Action::RevokeClient { client } => return !self.revoked.contains(client),
-            Action::SetAccess(a) => self.access.get(&a.name).cloned().map(Action::SetAccess),
+            Action::SetAccess(a) => {
+                let mut values = self.applied(&a.name).cloned().map(Action::SetAccess);
+                return values.any(|value| effect(&value, action).withdraws);
+            }
             Action::SetGroup(g) => self.groups.get(&g.name).cloned().map(Action::SetGroup),
             _ => None,
         };
@@ -124,7 +142,7 @@ impl Values {
             Action::SetGroup(group) => groups(access).any(|name| *name == group.name),
             // An issuer can admit any client.
             Action::RevokeClient { client } => {
-                access.grants.iter().any(|grant| client_of(grant) == Some(*client))
+                self.grants(key).into_iter().any(|grant| client_of(grant) == Some(*client))
                     || self.groups_of(access).any(|g| g.contains(client) || !g.issuers.is_empty())
             }
             action => action.key() == Some(key),
@@ -134,8 +152,8 @@ impl Values {
     pub(super) fn list(&self, keys: &[KeyName], now: Millis) -> AccessList {
         let mut list = AccessList::default();
         let mut by_group: BTreeMap<&GroupName, Grants> = BTreeMap::new();
-        for access in keys.iter().filter_map(|key| self.access.get(key)) {
-            for grant in &access.grants {
+        for key in keys {
+            for grant in self.grants(key) {
                 let grants = match &grant.to {
                     Grantee::Client { client, .. } if self.revoked.contains(client) => {
                         &mut list.revoked
@@ -144,7 +162,7 @@ impl Values {
                     Grantee::Client { client, .. } => list.clients.entry(*client).or_default(),
                     Grantee::Group(name) => by_group.entry(name).or_default(),
                 };
-                grants.push((access.name.clone(), grant.clone()));
+                grants.push((key.clone(), grant.clone()));
             }
         }
         for (name, grants) in by_group {
@@ -154,6 +172,25 @@ impl Values {
             list.groups.push((group, grants));
         }
         list
+    }
+
+    /// Iterates over the access that nodes apply to a key. Until its first access order, each version
+    /// has its own.
+    fn applied<'a>(&'a self, key: &KeyName) -> impl Iterator<Item = &'a SetAccess> + use<'a> {
+        let access = self.access.get(key);
+        let births = self.births.get(key).filter(|_| access.is_some_and(|a| a.revision == 0));
+        access.into_iter().chain(births.into_iter().flatten())
+    }
+
+    /// Returns each grant that applies to some version of a key, once.
+    fn grants(&self, key: &KeyName) -> Vec<&KeyGrant> {
+        let mut grants = Vec::new();
+        for grant in self.applied(key).flat_map(|access| &access.grants) {
+            if !grants.contains(&grant) {
+                grants.push(grant);
+            }
+        }
+        grants
     }
 
     fn groups_of<'a>(&'a self, access: &'a SetAccess) -> impl Iterator<Item = &'a SetGroup> {
@@ -237,6 +274,28 @@ mod tests {
         assert_eq!(list.revoked, [(key.clone(), grant(&revoked))]);
         assert_eq!(list.expired, [(key, ended)]);
         assert_eq!(list.groups[0].0.members, [live]);
+    }
+
+    #[test]
+    fn older_versions_keep_their_grants_until_an_access_order() {
+        let (old, new, key) = (member(), member(), "k".parse::<KeyName>().unwrap());
+        let access = |revision, to: &GroupMember| SetAccess {
+            name: key.clone(),
+            revision,
+            grants: vec![grant(to)],
+        };
+        for (revision, has_old) in [(0, true), (1, false)] {
+            let values = Values {
+                access: [(key.clone(), access(revision, &new))].into(),
+                births: [(key.clone(), vec![access(0, &old), access(0, &new)])].into(),
+                ..Values::default()
+            };
+            let list = values.list(std::slice::from_ref(&key), Millis(10));
+            assert_eq!(list.clients[&new.client], [(key.clone(), grant(&new))]);
+            assert_eq!(list.clients.contains_key(&old.client), has_old);
+            assert_eq!(values.concerns(&Action::RevokeClient { client: old.client }, &key), has_old);
+            assert_eq!(values.contradicts(&Action::SetAccess(access(2, &new))), has_old);
+        }
     }
 
     #[test]
