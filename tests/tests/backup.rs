@@ -222,4 +222,7 @@ fn destroyed_key_is_in_no_later_generation() {
     assert!(shown.contains("recoverable by 2 custodians of generation 1"), "{shown}");
     assert!(shown.contains("never dealt to generation 2"), "{shown}");
     assert!(!shown.contains("custodians of generation 2"), "{shown}");
+    // One version says nothing about the committees of the others.
+    let one = ok(&cluster.operator(&["key", "show", "gone", "--version", "1"]));
+    assert!(!one.contains("never dealt"), "{one}");
 }

@@ -145,6 +145,8 @@ struct ShowReport {
     state: Option<State>,
     /// The versions up to the key's own, ascending.
     versions: Vec<Key>,
+    /// All versions in today's epochs. Empty with `--version`, or if they were not read.
+    in_force: Vec<Key>,
     /// `None` with `--version`.
     history: Option<History>,
     backups: Backups,
@@ -184,8 +186,12 @@ impl ShowReport {
         );
         let state = state?;
         // Pins keep the epoch of a version's last use, and operators want to see today's.
-        if let Some(operator) = reader.operator.as_ref().filter(|_| key.version().get() > 1) {
-            drop(operator.versions_in_force(key.name()).await);
+        let is_deleted = state.as_ref().is_some_and(State::is_deleted);
+        let is_needed = key.version().get() > 1 || is_deleted && args.version.is_none();
+        let mut in_force = Vec::new();
+        if let Some(operator) = reader.operator.as_ref().filter(|_| is_needed) {
+            let read = operator.versions_in_force(key.name()).await;
+            in_force = read.ok().filter(|_| args.version.is_none()).unwrap_or_default();
         }
         let versions = match (client.versions(&key).await, args.version) {
             // A pinned version can be shown offline, even if its predecessors are unavailable.
@@ -202,13 +208,14 @@ impl ShowReport {
             let rotation = read_rotation(cx, &key).await;
             history = Some(History { rotation, exports: Exports::read(client, &versions).await });
         }
-        Ok(Self { cluster: client.cluster(), key, grants, state, versions, history, backups })
+        Ok(Self { cluster: client.cluster(), key, grants, state, versions, in_force, history, backups })
     }
 
     fn backups(&self) -> KeyBackups<'_> {
         let account = self.backups.about(self.key.name(), backups::least_threshold(&self.versions));
         let Some(state) = self.state.as_ref().filter(|_| self.is_deleted()) else { return account };
-        let committees: Vec<_> = self.versions.iter().map(|v| &v.public().committee).collect();
+        // A pinned epoch may name a former committee. Without committees, no generation is left out.
+        let committees: Vec<_> = self.in_force.iter().map(|v| &v.public().committee).collect();
         account.after_destruction(&committees, |member| {
             // A replacement's receipt says nothing about the share of the node that it replaced.
             let report = state.reported.nodes.iter().find(|report| {
@@ -219,7 +226,7 @@ impl ShowReport {
     }
 
     fn is_deleted(&self) -> bool {
-        self.state.as_ref().is_some_and(|state| state.reported.state.deletion.is_some())
+        self.state.as_ref().is_some_and(State::is_deleted)
     }
 
     fn backup_lines(&self) -> Vec<String> {
@@ -317,6 +324,10 @@ impl Render for ShowReport {
 }
 
 impl State {
+    fn is_deleted(&self) -> bool {
+        self.reported.state.deletion.is_some()
+    }
+
     async fn read(reader: &Reader, key: &Key) -> Result<Option<Self>, Failure> {
         let reported = match reader.client.key_state(key.name().as_str()).await {
             // A pinned key can be shown offline, but only nodes know its state.

@@ -27,10 +27,11 @@ impl Backups {
 }
 
 impl KeyBackups<'_> {
-    /// Leaves out the generations to which fewer than `t` members of each of the key's committees
-    /// can have dealt. `destroyed_at` gives the time in a member's verified receipt.
+    /// Leaves out the generations to which no member of any of the key's committees can have dealt.
+    /// `destroyed_at` gives the time in a member's verified receipt.
     ///
-    /// No clocks are compared: a node never dates a receipt before a backup order that it holds.
+    /// Every member's receipt must precede the generation, since `t - 1` of them may be backdated.
+    /// An honest node never dates a receipt before a backup order that is valid by its clock.
     #[must_use]
     pub fn after_destruction(
         mut self,
@@ -38,8 +39,8 @@ impl KeyBackups<'_> {
         destroyed_at: impl Fn(&Member) -> Option<Millis>,
     ) -> Self {
         let could_deal = |ordered_at: Millis, committee: &Committee| {
-            let had_share = |m: &&Member| destroyed_at(m).is_none_or(|at| at >= ordered_at);
-            committee.members().iter().filter(had_share).count() >= committee.threshold().as_usize()
+            let had_share = |m: &Member| destroyed_at(m).is_none_or(|at| at >= ordered_at);
+            committee.members().iter().any(had_share)
         };
         for coalition in std::mem::take(&mut self.generations) {
             let is_too_late = self.first_covered(coalition.account).is_some_and(|ordered_at| {

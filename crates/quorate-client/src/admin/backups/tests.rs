@@ -275,11 +275,11 @@ fn generation_after_the_destruction_does_not_count() {
         scene.key().after_destruction(&[&committee], receipt)
     };
     let before = Millis(NOW.0 - 1);
-    let gone = account(3, before);
+    let gone = account(5, before);
     assert!(gone.is_unrecoverable() && gone.json()["generation"].is_null());
     assert!(gone.deletion_lines()[0].starts_with("never dealt to generation 1"));
-    // Three members were left, or the nodes held the order already.
-    assert!(!account(2, before).is_unrecoverable() && !account(5, NOW).is_unrecoverable());
+    // One member was left and two others may lie, or the nodes held the order already.
+    assert!(!account(4, before).is_unrecoverable() && !account(5, NOW).is_unrecoverable());
 }
 
 #[test]
