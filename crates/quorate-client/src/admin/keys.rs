@@ -183,6 +183,9 @@ impl Admin<'_> {
     }
 
     async fn may_exist(&self, key: &KeySummary) -> bool {
+        if has_epoch(key) {
+            return true;
+        }
         // A list misses a key's record if the members were slow just then.
         let Ok(name) = KeyName::new(key.name.as_str()) else { return false };
         let enough = match self.operator.key_in_force(&name).await {
@@ -195,5 +198,23 @@ impl Admin<'_> {
         let Ok(status) = self.operator.status().await else { return true };
         let answers = |index: u32| status.nodes.iter().any(|n| n.node == index && n.reachable);
         key.committee.iter().filter(|index| !answers(**index)).count() >= enough
+    }
+}
+
+/// Returns whether a node has an epoch of the key, whose record may be at an absent node alone.
+fn has_epoch(key: &KeySummary) -> bool {
+    key.epoch != 0 || !key.serving.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pending_key_with_an_epoch_may_exist() {
+        let pending = KeySummary { state: "pending".into(), ..KeySummary::default() };
+        assert!(!has_epoch(&pending));
+        assert!(has_epoch(&KeySummary { epoch: 1, ..pending.clone() }));
+        assert!(has_epoch(&KeySummary { serving: vec![2], ..pending }));
     }
 }
