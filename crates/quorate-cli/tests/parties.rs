@@ -149,7 +149,6 @@ fn wrong_page_is_refused_and_writes_nothing() {
     for (out, cause) in [
         (restore("operator", &seed), "is a custodian's page"),
         (restore("client", &seed), "is a custodian's page"),
-        (restore("operator", &bare), "has had an operator with this key"),
         (quorate(None, &["custodian", "check", "--paper", &key]), "an operator's key"),
         (
             laid.operator(&["backup", "start", "--threshold", "2", "--custodian", &seed, &card]),
@@ -161,6 +160,12 @@ fn wrong_page_is_refused_and_writes_nothing() {
     }
     assert!(!laid.at("new").exists());
     ok(&restore("operator", &key));
+
+    // The roster may be older than the operator, so a key that it lacks causes only a warning.
+    fs::remove_dir_all(laid.at("new")).expect("a home");
+    let said = ok(&restore("operator", &bare));
+    assert!(said.contains("has had an operator with this key"), "{said}");
+    assert!(laid.at("new").join("quorate.toml").exists());
 }
 
 #[test]

@@ -145,7 +145,7 @@ pub(crate) struct Restore {
 /// Restores a home from paper. A role in the page's title overrides `role`.
 ///
 /// # Errors
-/// Fails if a line is mistyped, the key does not fit the role, or something is in the home already.
+/// Fails if a line is mistyped, the page is a custodian's, or something is in the home already.
 pub(crate) fn restore(args: &Restore, role: Role) -> Result<KeygenReport, Failure> {
     let (lines, stated) = match &args.page {
         Some(path) => read_key(path)?,
@@ -154,39 +154,31 @@ pub(crate) fn restore(args: &Restore, role: Role) -> Result<KeygenReport, Failur
     let role = stated.unwrap_or(role);
     let key = paper::read(&lines).map_err(Failure::usage)?;
     let cluster = keygen::read_cluster(&args.home)?;
-    // Before anything is written, since a home with the wrong key would block the next try.
-    let doubt = cluster.as_ref().map_or(Ok(None), |cluster| check_role(cluster, &key, role))?;
+    let doubt = cluster.as_ref().and_then(|cluster| doubt(cluster, &key, role));
     let mut report = keygen::restore(&args.home, role, &key, cluster)?;
     report.doubt = doubt;
     Ok(report)
 }
 
-/// Refuses an operator's key that no roster has had, and returns a warning for lesser contradictions.
-fn check_role(
-    cluster: &Cluster,
-    key: &IdentityKey,
-    role: Role,
-) -> Result<Option<&'static str>, Failure> {
+/// A warning if the rosters contradict the role of a restored key. They may be older than the key.
+fn doubt(cluster: &Cluster, key: &IdentityKey, role: Role) -> Option<&'static str> {
     let public = key.public();
     let is_operator = cluster.roster().is_operator(&public);
     // Earlier rosters distinguish a replaced operator from a key that never was one.
     let mut rosters = (1..=cluster.roster().version).filter_map(|version| cluster.at(version));
     let was_operator = rosters.any(|(roster, _)| roster.is_operator(&public));
-    Ok(match role {
+    match role {
         Role::Operator if is_operator => None,
         Role::Operator if was_operator => {
             Some("this roster has no operator with this key: it was replaced")
         }
-        Role::Operator => {
-            return Err(Failure::usage(
-                "no roster of this cluster has had an operator with this key; nothing is written. If \
-             it is a client's, use `quorate client restore`. If its operator came later, name a \
-             newer --roster, or none",
-            ));
-        }
+        Role::Operator => Some(
+            "no roster of this cluster has had an operator with this key. If it is a client's, make \
+             its home with `quorate client restore`",
+        ),
         Role::Client if is_operator => Some(
             "this is an operator's key: make the operator's home with `quorate operator restore`",
         ),
         Role::Client => None,
-    })
+    }
 }
