@@ -208,7 +208,16 @@ impl ShowReport {
             let rotation = read_rotation(cx, &key).await;
             history = Some(History { rotation, exports: Exports::read(client, &versions).await });
         }
-        Ok(Self { cluster: client.cluster(), key, grants, state, versions, in_force, history, backups })
+        Ok(Self {
+            cluster: client.cluster(),
+            key,
+            grants,
+            state,
+            versions,
+            in_force,
+            history,
+            backups,
+        })
     }
 
     fn backups(&self) -> KeyBackups<'_> {

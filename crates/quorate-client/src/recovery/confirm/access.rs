@@ -293,7 +293,10 @@ mod tests {
             let list = values.list(std::slice::from_ref(&key), Millis(10));
             assert_eq!(list.clients[&new.client], [(key.clone(), grant(&new))]);
             assert_eq!(list.clients.contains_key(&old.client), has_old);
-            assert_eq!(values.concerns(&Action::RevokeClient { client: old.client }, &key), has_old);
+            assert_eq!(
+                values.concerns(&Action::RevokeClient { client: old.client }, &key),
+                has_old
+            );
             assert_eq!(values.contradicts(&Action::SetAccess(access(2, &new))), has_old);
         }
     }
