@@ -260,7 +260,7 @@ impl Plan {
         if saved.is_empty() {
             return Err(PlanError::Nothing);
         }
-        let (carried, heads) = carried::select(&survey, saved.keys().copied());
+        let (carried, heads) = carried::select(&survey, saved.keys().copied(), choices.now);
         // A lost version stays out of the seal. That voids it, so clients stop encrypting to it.
         // The newest epoch is in it, so that a second recovery would still know the committee.
         let epochs = saved.values().flatten().flat_map(|v| [v.birth().epoch(), v.newest()]);

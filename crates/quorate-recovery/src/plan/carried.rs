@@ -1,7 +1,7 @@
 //! Selects the earlier orders that the new nodes take over.
 
 use crate::survey::Survey;
-use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, RotateKey, VerifiedOrder, fork};
+use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, Millis, RotateKey, VerifiedOrder, fork};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The end of a key's chain, which the recovery's orders continue.
@@ -10,7 +10,7 @@ pub(super) struct Head {
     /// Zeros if the chain is not carried. Only a move that names zeros may begin a chain, so no
     /// coordinator shuts out earlier orders by delivering a later one first.
     pub(super) order: Hash,
-    /// The highest version that is known to have been ordered.
+    /// The highest version that is known to have been ordered, or was due by a carried schedule.
     pub(super) newest: KeyVersion,
     /// The highest epoch number that a known order has reserved.
     pub(super) last_number: u64,
@@ -23,6 +23,7 @@ pub(super) struct Head {
 pub(super) fn select<'a>(
     survey: &'a Survey,
     saved: impl Iterator<Item = &'a KeyName>,
+    now: Millis,
 ) -> (Vec<&'a VerifiedOrder>, BTreeMap<&'a KeyName, Head>) {
     let general = || survey.orders().filter(|order| order.order().action.key().is_none());
     let policy = members(&general().collect::<Vec<_>>(), &ChainId::Policy);
@@ -30,7 +31,7 @@ pub(super) fn select<'a>(
     let mut others: Vec<_> = general().filter(|order| is_unchained(order)).collect();
     let mut heads = BTreeMap::new();
     for key in saved {
-        let (chains, head) = key_chains(survey, key);
+        let (chains, head) = key_chains(survey, key, now);
         chained.extend(chains);
         others.extend(survey.orders_of(key).filter(|order| is_unchained(order)));
         heads.extend(head.map(|head| (key, head)));
@@ -51,7 +52,7 @@ fn is_unchained(order: &VerifiedOrder) -> bool {
 
 /// Returns a key's two chains if they are whole. Otherwise the new nodes begin the key's chain with the
 /// recovery's own order, like any node that joins a committee.
-fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
+fn key_chains<'a>(survey: &'a Survey, key: &KeyName, now: Millis) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
     let orders: Vec<_> = survey.orders_of(key).collect();
     let of = |chain: ChainId| members(&orders, &chain);
     let (own, schedules) = (of(ChainId::Key(key.clone())), of(ChainId::Rotation(key.clone())));
@@ -67,7 +68,25 @@ fn key_chains<'a>(survey: &'a Survey, key: &KeyName) -> (Vec<&'a VerifiedOrder>,
     let is_whole = !whole.is_empty() && newest.get() <= ordered.max(scheduled);
     let order = whole.last().filter(|_| is_whole).map(|head| head.hash()).unwrap_or_default();
     let chains = if is_whole { interleave(&whole, &schedule) } else { Vec::new() };
+    // A scheduled version may be lost without a trace, and its number must not be used again.
+    let newest = last_due(&chains, now).map_or(newest, |due| due.max(newest));
     (chains, Some(Head { order, newest, last_number: last_number.unwrap_or(0) }))
+}
+
+/// Returns the last version that a schedule among `orders` was due to have created by `now`.
+///
+/// Nodes accept no version above the last of the newest schedule.
+fn last_due(orders: &[&VerifiedOrder], now: Millis) -> Option<KeyVersion> {
+    let most = orders.iter().rev().find_map(|order| order.rotation())?.last();
+    let (mut end, mut last) = (now, None);
+    for order in orders.iter().rev() {
+        let Some(schedule) = order.rotation() else { continue };
+        let elapsed = RotateKey { until: schedule.until.min(end), ..schedule.clone() };
+        last = last.max(elapsed.last_in_time());
+        // A schedule ends the one before it.
+        end = end.min(order.order().issued_at);
+    }
+    KeyVersion::new(last?.get().min(most))
 }
 
 /// Returns the orders of one chain, without the branches that operators have dropped at a fork.

@@ -212,6 +212,23 @@ fn a_fork_is_carried_as_operators_resolved_it() {
 }
 
 #[test]
+fn versions_that_were_due_keep_their_numbers() {
+    // The number of versions, the end of the schedule, or the time of the plan limits them.
+    let (soon, late) = (START.plus(3_600_000), NOW.plus(Millis::DAY));
+    for (from, until, newest) in [(START, NOW, 4), (START, soon, 3), (NOW, late, 2), (late, late, 1)]
+    {
+        let mut world = World::new();
+        let first = world.create_held("payroll");
+        let create = world.terms("payroll", SUITE, 2);
+        let rotate = RotateKey { create, from, every: 3600, times: 3, until };
+        world.order(Hash::default(), Action::RotateKey(rotate));
+        let ordered = world.recover();
+        assert_eq!(ordered.recovery.moves()[0].reshare().unwrap().newest.get(), newest);
+        Nodes::new(&ordered).recover(&ordered.disks(&[1, 2, 3], &[&first]), 0, &[&first]);
+    }
+}
+
+#[test]
 fn a_schedule_precedes_the_orders_that_need_it() {
     let mut world = World::new();
     let first = world.create_held("payroll");
