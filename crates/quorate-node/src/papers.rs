@@ -17,7 +17,7 @@ use crate::{
 use quorate_recovery::{BackupOrder, Decree, Paper, Papers, Pause, VerifiedDecree};
 use quorate_rpc::Fault;
 use quorate_store::{Store, Tree};
-use quorate_types::{Cluster, Format, Hash, Millis};
+use quorate_types::{Cluster, Format, Hash, Millis, order::ORDER_CLOCK_SLACK};
 use std::sync::{Arc, Mutex};
 
 /// The stored papers, as verified under one roster chain. The lock also serialises changes.
@@ -31,12 +31,14 @@ impl Shelf {
     }
 }
 
-/// Returns the latest time at which a stored decree was issued.
-pub(crate) fn latest_issue(store: &dyn Store) -> Read<Millis> {
+/// Returns the latest time at which a stored decree was issued. Dates further ahead of `now` than
+/// clocks may differ are ignored.
+pub(crate) fn latest_issue(store: &dyn Store, now: Millis) -> Read<Millis> {
     let mut latest = Millis::default();
     for record in Scan::new(store, Tree::Orders, tag::PAPER) {
         if let Ok(Paper::Decree(signed)) = Paper::from_bytes(&record?.1)
             && let Ok(decree) = Decree::from_bytes(&signed.0.body)
+            && decree.issued_at <= now.plus(ORDER_CLOCK_SLACK)
         {
             latest = latest.max(decree.issued_at);
         }

@@ -101,8 +101,9 @@ fn destroy(deletion: &Deletion, name: &KeyName, due: Millis) -> Result<(), Fault
                 return Ok(());
             }
             // A receipt dated before a backup order thus shows that this node has dealt nothing of
-            // the key under it, even if the author's clock was ahead.
-            let at = local.now().wall.max(papers::latest_issue(store).map_err(failed)?);
+            // the key under it, even if the author's clock was a little ahead.
+            let now = local.now().wall;
+            let at = now.max(papers::latest_issue(store, now).map_err(failed)?);
             let destroyed = Destroyed { key: name.clone(), order: order.hash, at };
             let tombstone = Tombstone { destroyed, done: false };
             // Aliases become free for other keys. The name does not, since the tombstone keeps it.

@@ -569,3 +569,17 @@ fn receipt_is_not_dated_before_a_backup_order() {
     world.destroy(0).unwrap();
     assert_eq!(receipt(&world, 0).expect("a receipt").destroyed.at, early.issued_at);
 }
+
+#[test]
+fn backup_order_from_the_far_future_dates_no_receipt() {
+    use super::backups::{Custodians, keep, signed};
+    let world = World::with_key();
+    let at = world.clock.now().wall.plus(WEEK);
+    order(&world, 0, 1, |s| s.deletion = Some(at));
+    world.clock.jump_to(at.0);
+    let mut early = Custodians::new().order(&world, 1);
+    early.issued_at = at.plus(ORDER_CLOCK_SLACK + 1);
+    keep(&world.nodes[0], &signed(&early, &[101, 102]), &[]).unwrap();
+    world.destroy(0).unwrap();
+    assert_eq!(receipt(&world, 0).expect("a receipt").destroyed.at, at);
+}
