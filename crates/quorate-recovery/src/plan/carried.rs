@@ -1,7 +1,9 @@
 //! Selects the earlier orders that the new nodes take over.
 
 use crate::survey::Survey;
-use quorate_types::{Action, ChainId, Hash, KeyName, KeyVersion, Millis, RotateKey, VerifiedOrder, fork};
+use quorate_types::{
+    Action, ChainId, Hash, KeyName, KeyVersion, Millis, RotateKey, VerifiedOrder, fork,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The end of a key's chain, which the recovery's orders continue.
@@ -52,7 +54,11 @@ fn is_unchained(order: &VerifiedOrder) -> bool {
 
 /// Returns a key's two chains if they are whole. Otherwise the new nodes begin the key's chain with the
 /// recovery's own order, like any node that joins a committee.
-fn key_chains<'a>(survey: &'a Survey, key: &KeyName, now: Millis) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
+fn key_chains<'a>(
+    survey: &'a Survey,
+    key: &KeyName,
+    now: Millis,
+) -> (Vec<&'a VerifiedOrder>, Option<Head>) {
     let orders: Vec<_> = survey.orders_of(key).collect();
     let of = |chain: ChainId| members(&orders, &chain);
     let (own, schedules) = (of(ChainId::Key(key.clone())), of(ChainId::Rotation(key.clone())));

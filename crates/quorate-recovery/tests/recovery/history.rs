@@ -215,7 +215,8 @@ fn a_fork_is_carried_as_operators_resolved_it() {
 fn versions_that_were_due_keep_their_numbers() {
     // The number of versions, the end of the schedule, or the time of the plan limits them.
     let (soon, late) = (START.plus(3_600_000), NOW.plus(Millis::DAY));
-    for (from, until, newest) in [(START, NOW, 4), (START, soon, 3), (NOW, late, 2), (late, late, 1)]
+    for (from, until, newest) in
+        [(START, NOW, 4), (START, soon, 3), (NOW, late, 2), (late, late, 1)]
     {
         let mut world = World::new();
         let first = world.create_held("payroll");
