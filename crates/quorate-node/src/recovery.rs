@@ -1,6 +1,6 @@
 //! A node's part in backups and recoveries (`docs/protocol/recovery.md`).
 //!
-//! A running node answers the calls of `Recovery.Call`. On a stopped node's machine, [`prepare`] makes
+//! A running node answers the calls of `Recovery.Call`. On a stopped node's machine, `prepare` makes
 //! a new home and an offer, and [`Dealing`] deals the old disks. Both work through [`disk`].
 //!
 //! Not a stable interface.
