@@ -215,7 +215,10 @@ impl Suites {
         assert_eq!(public_keys(cluster), self.public_keys);
         for key in SIGNING_SUITES {
             let (message, signature) = (PLAINTEXT.as_bytes(), file(cluster, &format!("{key}.sig")));
-            ok(&cluster.client(&["sign", "--key", key, "--out", &signature], message));
+            // On a busy machine the pairing of ECDSA signers outlasts a call, and the next continues it.
+            let sign = || cluster.client(&["sign", "--key", key, "--out", &signature], message);
+            let is_final = |out: &std::process::Output| out.status.code() != Some(4);
+            ok(&(1..12).map(|_| sign()).find(is_final).unwrap_or_else(sign));
             ok(&cluster.client(&["verify", "--key", key, "--signature", &signature], message));
         }
     }

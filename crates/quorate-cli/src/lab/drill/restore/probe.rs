@@ -57,7 +57,13 @@ async fn use_key(client: &Client, key: &Key, original: &Key) -> Result<Vec<u8>, 
             Ok(derived.iter().flat_map(|output| output.expose().to_vec()).collect())
         }
         Purpose::Sign if key.ecdsa_public_key().is_some() => {
-            original.verify_ecdsa(MESSAGE, &client.sign_ecdsa(name, MESSAGE).await?)?;
+            let mut signed = client.sign_ecdsa(name, MESSAGE).await;
+            for _ in 1..PAIRING_CALLS {
+                if matches!(signed, Err(Error::NoQuorum { .. })) {
+                    signed = client.sign_ecdsa(name, MESSAGE).await;
+                }
+            }
+            original.verify_ecdsa(MESSAGE, &signed?)?;
             Ok(Vec::new())
         }
         Purpose::Sign => {
@@ -67,4 +73,7 @@ async fn use_key(client: &Client, key: &Key, original: &Key) -> Result<Vec<u8>, 
     }
 }
 
+/// The most calls for a first ECDSA signature. All signers share this machine, so pairing them can
+/// outlast a call; the next one continues it.
+const PAIRING_CALLS: usize = 12;
 const MESSAGE: &[u8] = b"quorate drill restore";
