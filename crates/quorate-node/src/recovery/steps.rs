@@ -81,6 +81,14 @@ pub(super) fn activate(core: &Core, epochs: Vec<Activation>) -> Result<Vec<Outco
 
 /// Stores the records of epochs. Blocks.
 pub(super) fn retire(core: &Core, epochs: Vec<Retirement>) -> Result<Vec<Outcome>, Fault> {
+    // The record of an earlier recovery would come into force here, and shut this one's epoch out.
+    let (index, me) = (core.local.index(), core.local.me.identity);
+    let is_member = |epoch: &Retirement| {
+        epoch.record.certificate.public.committee.member(index).is_some_and(|m| m.identity == me)
+    };
+    if !epochs.iter().all(is_member) {
+        return Err(unmet("it is no member of these epochs, which belong to another recovery"));
+    }
     let request = |Retirement { record, birth }| RetireRequest { record, birth: Some(birth) };
     let items: Vec<_> = epochs.into_iter().map(|epoch| request(epoch).to_bytes()).collect();
     Ok(outcomes(ceremonies::run(core, StepKind::Retire, &items)?, |_| Some(Outcome::Done)))

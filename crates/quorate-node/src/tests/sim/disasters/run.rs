@@ -15,7 +15,7 @@ use quorate_recovery::{
     Authored, Call, Conductor, Ending, Finish, Outcome, Paper, Parcel, Pool, Recovery, Reply,
     VersionId,
 };
-use quorate_types::{Format, Order, VerifiedOrder};
+use quorate_types::{Format, VerifiedOrder};
 use rand::RngExt;
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ impl Run<'_> {
             let cluster = self.recovery.cluster();
             let finish =
                 Finish { fingerprint: *cluster.fingerprint(), roster: cluster.roster_hash() };
-            self.call_all(&Call::Finish(Authored::sign(finish, &key(101))), |_| false)?;
+            self.call_all(&Call::Finish(Authored::sign(finish, &key(101))))?;
         }
         Ok(endings)
     }
@@ -72,16 +72,10 @@ impl Run<'_> {
         let earlier = recovery.plan().survey().papers().to_list().into_iter();
         let own = Paper::Decree(recovery.decree().signed().clone());
         for paper in std::iter::once(own).chain(earlier.map(|(_, paper)| paper)) {
-            self.call_all(&Call::Keep { paper, nonce: [0; 32], vouchers: Vec::new() }, |_| false)?;
+            self.call_all(&Call::Keep { paper, nonce: [0; 32], vouchers: Vec::new() })?;
         }
         let own = recovery.holds().iter().chain(recovery.moves()).map(VerifiedOrder::signed);
-        let orders: Vec<_> = recovery.carried().iter().chain(own).cloned().collect();
-        // As for the command, a refused earlier order of a chain is only a warning. A node refuses
-        // those if a record has reached it first and has begun the chain.
-        let is_chained =
-            |at: usize| Order::from_bytes(&orders[at].0.body).unwrap().chain().is_some();
-        let is_optional = |at: usize| at < recovery.carried().len() && is_chained(at);
-        self.call_all(&Call::Orders(orders.clone()), is_optional)
+        self.call_all(&Call::Orders(recovery.carried().iter().chain(own).cloned().collect()))
     }
 
     pub(super) fn conduct(&mut self, parcels: &[Parcel]) -> Result<Endings, Stop> {
@@ -111,16 +105,13 @@ impl Run<'_> {
         Ok(endings)
     }
 
-    /// Sends a call that every node must accept, except for the items that are optional.
-    fn call_all(
-        &mut self,
-        request: &Call,
-        is_optional: impl Fn(usize) -> bool,
-    ) -> Result<(), Stop> {
+    /// Sends a call that every node must accept in full.
+    fn call_all(&mut self, request: &Call) -> Result<(), Stop> {
         for node in 0..self.scene.site.machines.len() {
             let reply = self.call(node, request.clone())?.map_err(Stop::Refused)?;
-            let Reply::Items(outcomes) = reply else { continue };
-            if (0..outcomes.len()).any(|at| outcomes[at] != Outcome::Done && !is_optional(at)) {
+            if let Reply::Items(outcomes) = reply
+                && outcomes.iter().any(|outcome| *outcome != Outcome::Done)
+            {
                 return Err(Stop::Refused(format!("node {node} answers {outcomes:?}")));
             }
         }
