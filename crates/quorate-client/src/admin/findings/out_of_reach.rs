@@ -52,7 +52,8 @@ fn loss(node: &NodeStatus) -> Option<Obstacle> {
     hint::obstacle(node).filter(|obstacle| has_own_finding(*obstacle))
 }
 
-/// Replaces the findings about a node and its log with one that has all their facts.
+/// Replaces the findings about a node with one. Those about its log stay: monitors select them by
+/// their subject.
 fn merge(found: &mut Vec<Finding>, node: &NodeStatus, obstacle: Obstacle) {
     let subject = format!("{} ", node.name);
     let mut text = format!("{subject}{}", obstacle.as_str());
@@ -60,19 +61,12 @@ fn merge(found: &mut Vec<Finding>, node: &NodeStatus, obstacle: Obstacle) {
     if !cause.is_empty() {
         text = format!("{text}: {cause}");
     }
-    let mut severity = Severity::Warning;
-    let is_own = |finding: &mut Finding| {
-        matches!(finding.about, "nodes" | "logs") && finding.text.starts_with(&subject)
-    };
-    for log in found.extract_if(.., is_own).filter(|finding| finding.about == "logs") {
-        severity = severity.max(log.severity);
-        text = format!("{text}; it {}", &log.text[subject.len()..]);
-    }
+    found.retain(|finding| finding.about != "nodes" || !finding.text.starts_with(&subject));
     let mend = match obstacle {
         Obstacle::Silent => "start it; if it is permanently lost, quorate recovery plan",
         _ => "keep its disk for quorate recovery plan",
     };
-    found.push(Finding { severity, about: "nodes", text, mend: mend.into() });
+    found.push(Finding { severity: Severity::Warning, about: "nodes", text, mend: mend.into() });
 }
 
 const RECOVER: &str = "keep every disk and replace no node: quorate recovery plan";
@@ -118,13 +112,14 @@ mod tests {
     fn recovery_is_the_only_remedy_below_threshold() {
         let nodes: Vec<_> = (1..=5).map(|index| node(index, index < 5)).collect();
         let lines = lines(&nodes);
-        assert_eq!(lines.len(), 5, "the key and four nodes: {lines:?}");
+        assert_eq!(lines.len(), 6, "the key, a log and four nodes: {lines:?}");
         for line in &lines {
             assert!(line.ends_with("quorate recovery plan"), "{line}");
             assert!(!line.contains("cluster replace") && !line.contains("down"), "{line}");
         }
-        assert!(lines[1].starts_with("node-1 is in quarantine for good: ALARM"), "{lines:?}");
-        assert!(lines[1].contains("its log is behind; it has forked"), "{lines:?}");
+        assert!(lines[1].starts_with("node-1 has forked"), "{lines:?}");
+        assert!(lines[2].starts_with("node-1 is in quarantine for good: ALARM"), "{lines:?}");
+        assert!(lines[2].contains("its log is behind"), "{lines:?}");
     }
 
     #[test]
@@ -132,7 +127,7 @@ mod tests {
         let down = |index| NodeStatus { reachable: index > 3, ..node(index, false) };
         let lines = lines(&(1..=5).map(down).collect::<Vec<_>>());
         assert!(lines[0].contains("start nodes that are down"), "{lines:?}");
-        assert!(lines[2].starts_with("node-2 does not answer: start it"), "{lines:?}");
+        assert!(lines[3].starts_with("node-2 does not answer: start it"), "{lines:?}");
     }
 
     #[test]
