@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "audit",
     "authority",
     "ceremony",
@@ -11,6 +11,7 @@ const FILES: [&str; 18] = [
     "custody",
     "cosigning",
     "history",
+    "issuer",
     "log",
     "lookup",
     "node",

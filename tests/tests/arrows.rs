@@ -128,6 +128,12 @@ const TABLE: &[Row] = &[
         ],
         never: &["quorate-store", "quorate-ceremony", "quorate-node", "sled"],
     },
+    // Parses strangers' tokens, and holds no key but its own.
+    Row {
+        crate_name: "quorate-issuer",
+        may: &["quorate-rpc", "quorate-host", "quorate-types", "quorate-crypto"],
+        never: SERVERS,
+    },
     // Gateways reach a cluster as any application does: through the SDK.
     Row { crate_name: "quorate-gateway", may: SDK, never: SERVERS },
     Row { crate_name: "age-plugin-quorate", may: SDK, never: SERVERS },
@@ -147,6 +153,7 @@ const TABLE: &[Row] = &[
 /// Outside crates that one crate of ours fences in: nothing else, ours or not, may name them.
 const FENCED: &[(&str, &str)] = &[
     ("sled", "quorate-store"),
+    ("jsonwebtoken", "quorate-issuer"),
     ("vsss-rs", "quorate-crypto"),
     ("frost-ed25519", "quorate-crypto"),
     ("dkls23-core", "quorate-crypto"),

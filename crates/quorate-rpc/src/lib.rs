@@ -13,7 +13,7 @@
 //! * many calls on one stream: [`Pipeline`], [`PipelineHandler`]
 //! * errors on the wire: [`Fault`], the only mapping to and from gRPC status
 //! * health checks and reflection: [`describe`]
-//! * POST to a server outside the cluster: [`web`]
+//! * GET and POST to a server outside the cluster: [`web`]
 
 mod accept;
 mod admission;

@@ -1,9 +1,9 @@
-//! HTTP and HTTPS POST to servers outside the cluster, such as witnesses and webhooks.
+//! HTTP and HTTPS calls to servers outside the cluster: witnesses, webhooks, OIDC providers.
 //!
 //! Each call has its own connection, a time limit and a limit for the response. It follows no
 //! redirect and uses no proxy, so it reaches only the host that the URL names.
 
-use http::{Request, Uri, header};
+use http::{Method, Request, Uri, header};
 use hyper::{body::Body, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use rustls::{
@@ -14,6 +14,7 @@ use rustls::{
 use std::{
     fmt,
     future::poll_fn,
+    net::IpAddr,
     path::{Path, PathBuf},
     pin::Pin,
     sync::Arc,
@@ -29,7 +30,7 @@ use tokio_rustls::TlsConnector;
 /// The largest body of a response, in bytes.
 pub const MAX_RESPONSE: usize = 64 * 1024;
 
-/// The reason why a POST has no response.
+/// The reason why a call has no response.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum WebError {
@@ -111,7 +112,39 @@ impl WebTarget {
         body: String,
         timeout: Duration,
     ) -> Result<WebResponse, WebError> {
-        let mut request = Request::post(&self.path)
+        self.call(Method::POST, headers, body, timeout).await
+    }
+
+    /// Sends a GET and reads the whole response within `timeout`.
+    ///
+    /// # Errors
+    /// As [`Self::post`].
+    pub async fn get(
+        &self,
+        headers: &[(&str, &str)],
+        timeout: Duration,
+    ) -> Result<WebResponse, WebError> {
+        self.call(Method::GET, headers, String::new(), timeout).await
+    }
+
+    /// Returns whether the network can neither read nor change a call: it uses HTTPS, or stays at a
+    /// loopback address.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        let is_loopback = |address: IpAddr| address.is_loopback();
+        self.tls.is_some() || self.host.to_str().parse().is_ok_and(is_loopback)
+    }
+
+    async fn call(
+        &self,
+        method: Method,
+        headers: &[(&str, &str)],
+        body: String,
+        timeout: Duration,
+    ) -> Result<WebResponse, WebError> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(&self.path)
             .header(header::HOST, &self.authority)
             .header(header::USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")));
         for (name, value) in headers {

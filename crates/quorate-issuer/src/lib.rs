@@ -1,0 +1,1 @@
+//! Turns OIDC tokens into statements of membership in a group.
