@@ -11,6 +11,7 @@
 mod batch;
 pub(crate) mod budgets;
 mod decide;
+mod digests;
 mod proofs;
 mod recovery;
 pub(crate) mod replay;

@@ -24,7 +24,7 @@
 //!   common parts [`terms`], [`rights`] and [`demands`]; the lists [`history`] and
 //!   [`order_buckets`]; the first orders of a cluster [`cluster_bundle`]
 //! * **Epochs:** [`dealing`], [`context`], [`certificate`]
-//! * **Log:** [`audit_entry`], [`tally`], [`log_receipt`], [`log_statement`], [`uses`]
+//! * **Log:** [`audit_entry`], [`digests`], [`tally`], [`log_receipt`], [`log_statement`], [`uses`]
 //! * **Statements:** [`canary`], [`custody`], [`share_proof`], [`inquiry`], [`refusal_detail`]
 //!
 //! # Glossary
@@ -131,7 +131,7 @@ pub use encoding::{armor, codec, text};
 pub use epochs::schedule;
 pub use epochs::{certificate, context, dealing};
 pub use identity::{client_card, keyfile, paper, pass, signed};
-pub use log::{audit_entry, log_receipt, log_statement, tally, uses};
+pub use log::{audit_entry, digests, log_receipt, log_statement, tally, uses};
 pub use orders::{
     access, action, cluster_bundle, demands, export, fork, group, history, import, key_state,
     order, order_buckets, reshare, rights, rotate, terms,

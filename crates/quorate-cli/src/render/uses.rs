@@ -2,7 +2,7 @@
 
 use crate::io::output::count;
 use quorate_client::audit::{Coverage, Outcome, Tally, Unread, Use, UseEntry};
-use quorate_types::{Decision, Millis, NodeIndex, Roster, uses::LEGAL_PREFIX};
+use quorate_types::{Decision, Millis, NodeIndex, Roster, digests::ItemDigest, uses::LEGAL_PREFIX};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -40,7 +40,8 @@ pub fn line(used: &Use, roster: &Roster) -> String {
 #[must_use]
 pub fn json(used: &Use, roster: &Roster) -> Value {
     let request = used.request.as_ref();
-    let entries: Vec<Value> = used.entries.iter().map(|e| entry(e, roster)).collect();
+    let is_disputed = used.has_disputed_digests();
+    let entries: Vec<Value> = used.entries.iter().map(|e| entry(e, is_disputed, roster)).collect();
     json!({
         "event": "use", "id": used.id.to_string(), "at": used.at.0, "time": rfc3339(used.at),
         "key": used.key.as_str(), "version": used.version.get(), "operation": used.operation(),
@@ -53,8 +54,12 @@ pub fn json(used: &Use, roster: &Roster) -> Value {
         "order": used.export.map(|order| order.to_string()),
         "outcome": used.outcome().as_str(), "granted_at": used.granted_at(),
         "threshold": used.threshold, "coverage": used.coverage.as_str(), "entries": entries,
-        "tally": used.tally.as_ref().map(tally_json),
+        "tally": used.tally.as_ref().map(tally_json), "digests": used.digests().map(digests_json),
     })
+}
+
+pub(crate) fn digests_json(digests: &[ItemDigest]) -> Value {
+    digests.iter().map(ToString::to_string).collect()
 }
 
 /// The figures of a tally, such as `COUNTED 812 refusals of client 5f0c2a91 since …`.
@@ -116,19 +121,28 @@ fn result(used: &Use, roster: &Roster) -> String {
         Coverage::Undecided => "undecided, ",
         _ => "",
     };
+    let dispute = if used.has_disputed_digests() { ", DIGESTS DIFFER" } else { "" };
     // For example: `granted at 3 (node-1, node-2, node-4), 3 needed`.
-    format!("{verdict}granted at {} ({}){needed}", used.granted_at(), names(used.granted_by()))
+    format!(
+        "{verdict}granted at {} ({}){needed}{dispute}",
+        used.granted_at(),
+        names(used.granted_by())
+    )
 }
 
-fn entry(entry: &UseEntry, roster: &Roster) -> Value {
+fn entry(entry: &UseEntry, is_disputed: bool, roster: &Roster) -> Value {
     let epoch = match entry.decision {
         Decision::Granted(epoch) => Some(epoch.number),
         Decision::Refused(_) => None,
     };
-    json!({
+    let mut fields = json!({
         "node": entry.node.get(), "name": name(roster, entry.node), "index": entry.index,
         "at": entry.at.0, "epoch": epoch, "refusal": reason(entry),
-    })
+    });
+    if is_disputed {
+        fields["digests"] = json!(entry.digests.as_deref().map(digests_json));
+    }
+    fields
 }
 
 fn reason(entry: &UseEntry) -> Option<&'static str> {

@@ -97,6 +97,12 @@ impl Reader {
         Searched::Found(Vec::new(), covered)
     }
 
+    /// Returns the verified entries of a bundle, if it can be read now. Blocks.
+    pub(crate) fn bundle(&self, log: &AuditLog, tile: u64) -> Option<Vec<Vec<u8>>> {
+        let _permit = self.searches.try_acquire().ok()?;
+        self.read(log, tile, true).map(|(leaves, _)| leaves)
+    }
+
     /// Summarises some of the bundles that have left the store, so that no reader waits for that.
     pub(super) fn summarise(&self, log: &AuditLog) {
         let begun = Instant::now();

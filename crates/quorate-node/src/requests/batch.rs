@@ -4,7 +4,7 @@
 use super::{
     Answered, Granted, Incoming, Logged, Requests, admit, budgets, check_item_sizes,
     decide::{self, Examined},
-    detail, evaluate, log_vouched,
+    detail, digests, evaluate, log_vouched,
     proofs::Proofs,
     refuse,
 };
@@ -15,7 +15,7 @@ use crate::{
     log::receipts,
 };
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::Decision;
+use quorate_types::{Decision, Event};
 use std::time::Instant;
 
 /// A request that is granted or refused, and not logged yet.
@@ -24,6 +24,8 @@ struct Decided {
     verdict: Result<Granted, Denial>,
     /// The decision for the audit log; `None` for a refusal that is not logged.
     entry: Option<Decision>,
+    /// The events with the digests of a granted request's items, which precede its entry.
+    digests: Vec<Event>,
 }
 
 /// Answers requests, in their order. Blocks, so it must not run on an async thread.
@@ -35,18 +37,18 @@ pub(crate) fn answer_all(requests: &Requests, batch: &[&Incoming]) -> Vec<Result
         batch.iter().map(|incoming| examine(requests, incoming, &mut proofs)).collect();
     // Verify all proofs at once, and then finish each decision.
     let mut proved = proofs.verify();
-    let decided: Vec<_> = (examined.into_iter())
-        .map(|examined| {
+    let decided: Vec<_> = (examined.into_iter().zip(batch))
+        .map(|(examined, incoming)| {
             let (request, examined) = examined?;
             let verdict = decide::conclude(requests, &request, examined, &mut proved);
-            Decided::new(requests, request, verdict)
+            Decided::new(requests, request, verdict, &incoming.items)
         })
         .collect();
     // The entries are durable before share or nonces are touched, so the log misses no use.
     let (mut next_index, _permit) = permit.lend(|| log_all(&requests.access, &decided));
     let answer = |decided: Result<Decided, Fault>| {
-        let Decided { request, verdict, entry } = decided?;
-        let index = next_index.clone();
+        let Decided { request, verdict, entry, digests } = decided?;
+        let index = next_index.clone().map(|first| first + digests.len() as u64);
         // Only logged decisions take an index. If the write has failed, they fail with it.
         if entry.is_some() {
             next_index = Ok(index.clone()? + 1);
@@ -82,23 +84,31 @@ impl Decided {
         requests: &Requests,
         request: Authentic,
         verdict: Result<Granted, Denial>,
+        items: &[Vec<u8>],
     ) -> Result<Self, Fault> {
         let entry = match &verdict {
             Ok(granted) => Some(Decision::Granted(granted.epoch()?)),
             Err(denial) => budgets::admit(requests, &request, denial)
                 .then_some(Decision::Refused(denial.reason)),
         };
-        Ok(Self { request, verdict, entry })
+        // The items of a refused request are unchecked, and its entry has a budget.
+        let digests = match &verdict {
+            Ok(_) => digests::events(request.head.operation, items)?,
+            Err(_) => Vec::new(),
+        };
+        Ok(Self { request, verdict, entry, digests })
     }
 }
 
 /// Logs the decisions as consecutive entries, and returns the first one's index once all are durable.
 fn log_all(access: &Access, decided: &[Result<Decided, Fault>]) -> Result<u64, Fault> {
     let mut events = Vec::with_capacity(decided.len());
-    for Decided { request, verdict, entry } in decided.iter().flatten() {
+    for Decided { request, verdict, entry, digests } in decided.iter().flatten() {
         if let Ok(granted) = verdict {
             log_vouched(access, request, granted.vouched.as_ref())?;
         }
+        // The digests come first, so a cosignature of the use covers them too.
+        events.extend_from_slice(digests);
         events.extend(entry.clone().map(|decision| request.event(decision)));
     }
     // Strangers must cause no flush. Without entries, nobody reads the index.

@@ -55,14 +55,16 @@ fn liars_in_a_batch_fail_alone() {
     assert_eq!(SignedRefusal::from_bytes(refusal).unwrap().refusal.item, Some(1));
 
     let log = node.audit();
-    assert_eq!(log.len(), before + 4);
-    for (entry, at) in log[before..].iter().zip([0, 2, 4, 7]) {
+    assert_eq!(log.len(), before + 6, "digests precede the two granted requests");
+    for (entry, at) in
+        [1, 2, 3, 5].map(|offset| &log[before + offset]).into_iter().zip([0, 2, 4, 7])
+    {
         let Event::Request { head, decision, .. } = &entry.event else { panic!("no request") };
         assert_eq!(*head, batch[at].head);
         assert_eq!(matches!(decision, Decision::Granted(_)), expected[at] == "granted");
     }
     assert_eq!(*node.watch.used_at.lock().unwrap(), [log.len() as u64; 2], "the log comes first");
-    for (at, ask, index) in [(0, first, before), (7, last, before + 3)] {
+    for (at, ask, index) in [(0, first, before + 1), (7, last, before + 5)] {
         let receipt = LogReceipt::from_bytes(&results[at].as_ref().unwrap().receipt).unwrap();
         assert_eq!(receipt.index, index as u64);
         let alone = world.bring(0, &ask).unwrap();

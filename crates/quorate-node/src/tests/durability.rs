@@ -21,7 +21,7 @@ fn audit_entry_is_durable_before_share_is_used() {
     let before = world.nodes[0].audit().len() as u64;
     let ask = world.ask();
     let (sealed, _) = world.open(0, &world.bring(0, &ask).unwrap());
-    assert_eq!(*world.nodes[0].watch.used_at.lock().unwrap(), [before + 1]);
+    assert_eq!(*world.nodes[0].watch.used_at.lock().unwrap(), [before + 2], "digests and use");
     let audit = world.nodes[0].audit();
     let Event::Request { head, signature, decision } = &audit.last().unwrap().event else {
         panic!("not a request")
@@ -97,7 +97,7 @@ async fn dropped_handler_finishes_its_work() {
         }
     };
     tokio::time::timeout(Duration::from_secs(10), patience).await.unwrap();
-    assert_eq!(node.audit().len() - before, 3);
+    assert_eq!(node.audit().len() - before, 2 * 3, "digests and use");
     // Nothing is held: the next one is served.
     Node::evaluate(&api, message(&world, &world.ask())).await.unwrap();
 }
@@ -122,5 +122,5 @@ async fn dropped_calls_neither_pile_up_nor_block_status() {
     let before = node.audit().len();
     drop(held);
     Node::evaluate(&api, message(&world, &world.ask())).await.unwrap();
-    assert!(node.audit().len() - before <= 4, "three had been begun");
+    assert!(node.audit().len() - before <= 2 * 4, "three had been begun");
 }

@@ -14,7 +14,7 @@ fn one_id_with_other_content_is_a_replay() {
     // An identical request is a retry, and is logged as another use.
     let before = world.nodes[0].audit().len();
     world.open(0, &world.bring(0, &ask).unwrap());
-    assert_eq!(world.nodes[0].audit().len(), before + 1);
+    assert_eq!(world.nodes[0].audit().len(), before + 2, "digests and use");
     // Other nodes have not seen either; each takes the first that it sees.
     world.open(1, &world.bring(1, &other).unwrap());
     assert_eq!(world.refused(1, &ask).reason, RefusalReason::Replayed);
@@ -28,7 +28,7 @@ fn whoever_repeats_a_request_fills_no_disk() {
     for _ in 0..20 {
         world.bring(0, &ask).unwrap();
     }
-    assert_eq!(world.nodes[0].audit().len() - before, 8);
+    assert_eq!(world.nodes[0].audit().len() - before, 2 * 8, "digests and use");
     assert_eq!(world.refused(0, &ask).reason, RefusalReason::Replayed);
 }
 

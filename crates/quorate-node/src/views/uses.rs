@@ -1,5 +1,6 @@
 //! Answers a reader's signed query with a signed page of the log's uses.
 
+mod digests;
 mod search;
 mod sight;
 

@@ -75,7 +75,8 @@ pub enum Event {
     /// The node accepted an issuer's statement about a client, before the client's first use of a
     /// key under it.
     Vouched {
-        /// The canonical bytes of the `SignedMembership`.
+        /// The canonical bytes of the `SignedMembership`, or of a
+        /// [`DigestList`](crate::digests::DigestList) about the request that follows.
         statement: Vec<u8>,
     },
     /// An alarm: an identity, possibly the node's own, has signed two progress statements that

@@ -191,6 +191,16 @@ impl UseQuery {
     /// it, where they would refuse a new field.
     pub const KNOWS_TALLIES: [u8; 8] = *b"tallies1";
 
+    /// The second eight bytes of the nonce of a reader who wants each use with its
+    /// [digests](crate::log::digests). An earlier reader would blame the node for such entries.
+    pub const WANTS_DIGESTS: [u8; 8] = *b"digests1";
+
+    /// Returns whether the page may contain the digests that precede its uses.
+    #[must_use]
+    pub fn wants_digests(&self) -> bool {
+        self.nonce[8..16] == Self::WANTS_DIGESTS
+    }
+
     /// Returns whether the query selects an entry of the log of `node`.
     #[must_use]
     pub fn selects(&self, logged: &LoggedUse, node: &PublicKey) -> bool {

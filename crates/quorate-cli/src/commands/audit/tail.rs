@@ -156,6 +156,18 @@ fn describe(entry: &AuditEntry) -> (String, Value) {
 }
 
 fn vouched(statement: &[u8]) -> (String, Value) {
+    if let Ok(list) = quorate_types::digests::DigestList::from_bytes(statement) {
+        let digests = list.digests();
+        let more = if digests.len() > 1 {
+            format!(" and {} more", digests.len() - 1)
+        } else {
+            String::new()
+        };
+        return (
+            format!("digests for the next request: {}{more}", digests[0]),
+            json!({ "event": "digests", "digests": render::uses::digests_json(digests) }),
+        );
+    }
     let Ok(signed) = SignedMembership::from_bytes(statement) else {
         return ("a statement that does not parse".into(), json!({ "event": "vouched" }));
     };

@@ -4,10 +4,14 @@ use super::Coverage;
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Decision, Hash, HeadWithClaims, KeyName, KeyVersion, Member, Millis, NodeIndex,
+    digests::ItemDigest,
     tally::Tally,
     uses::{LEGAL_PREFIX, LoggedUse},
 };
-use std::collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry},
+    sync::Arc,
+};
 
 /// A request or an export, as the logs show it.
 #[derive(Clone, Debug)]
@@ -48,6 +52,9 @@ pub struct UseEntry {
     pub at: Millis,
     /// The node's decision.
     pub decision: Decision,
+    /// The digest of each item, as this node has computed it. Refusals, derivations, draws of nonces
+    /// and the entries of earlier releases have none.
+    pub digests: Option<Arc<[ItemDigest]>>,
 }
 
 /// The outcome of a use over all nodes.
@@ -121,10 +128,31 @@ impl Use {
             .collect()
     }
 
-    pub(super) fn new(logged: LoggedUse, node: &Member, index: u64, logged_at: Millis) -> Self {
+    /// Returns the digests of the items, if a node has logged them and no other contradicts it.
+    #[must_use]
+    pub fn digests(&self) -> Option<&[ItemDigest]> {
+        let first = self.entries.iter().find_map(|entry| entry.digests.as_deref());
+        first.filter(|_| !self.has_disputed_digests())
+    }
+
+    /// Returns whether entries have different digests. The client has signed the items, so a node
+    /// lies.
+    #[must_use]
+    pub fn has_disputed_digests(&self) -> bool {
+        let mut lists = self.entries.iter().filter_map(|entry| entry.digests.as_deref());
+        lists.next().is_some_and(|first| lists.any(|other| other != first))
+    }
+
+    pub(super) fn new(
+        logged: LoggedUse,
+        node: &Member,
+        index: u64,
+        logged_at: Millis,
+        digests: Option<Arc<[ItemDigest]>>,
+    ) -> Self {
         let tally = logged.tally(&node.identity);
         let LoggedUse { id, at, key, version, request, export, decision, .. } = logged;
-        let entries = vec![UseEntry { node: node.index, index, at: logged_at, decision }];
+        let entries = vec![UseEntry { node: node.index, index, at: logged_at, decision, digests }];
         // A use begins with one node's entry. Threshold and coverage are determined later.
         Self {
             id,
@@ -151,7 +179,11 @@ impl Use {
         if other.tally.is_none() {
             self.tally = None;
         }
-        for entry in other.entries {
+        for mut entry in other.entries {
+            // Honest nodes log the same digests, of which one copy is enough.
+            if let Some(known) = self.entries.iter().find(|known| known.digests == entry.digests) {
+                entry.digests.clone_from(&known.digests);
+            }
             // The limit is for each node, so one that floods a use displaces no other's entry.
             let repeats = self.entries.iter().filter(|known| known.node == entry.node).count();
             if repeats < MAX_REPEATS && !self.entries.contains(&entry) {

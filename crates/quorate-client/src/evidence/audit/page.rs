@@ -12,10 +12,15 @@ use quorate_host::cores;
 use quorate_rpc::Deadline;
 use quorate_types::{
     AuditEntry, Event, Fingerprint, Format, Hash, Member,
+    digests::{DigestList, ItemDigest},
     uses::{LoggedUse, PageEntry, UsePage, UseQuery, UseSelection},
 };
 use rand::Rng;
-use std::{collections::HashSet, ops::Range};
+use std::{
+    collections::{HashMap, HashSet},
+    ops::Range,
+    sync::Arc,
+};
 
 /// Creates a query with a fresh nonce.
 pub(super) fn query(
@@ -27,6 +32,7 @@ pub(super) fn query(
     let mut nonce = [0; 32];
     rand::rng().fill_bytes(&mut nonce);
     nonce[..UseQuery::KNOWS_TALLIES.len()].copy_from_slice(&UseQuery::KNOWS_TALLIES);
+    nonce[8..16].copy_from_slice(&UseQuery::WANTS_DIGESTS);
     let limit = u16::try_from(limit).unwrap_or(u16::MAX);
     UseQuery {
         reader: client.identity(),
@@ -85,6 +91,9 @@ pub(super) struct Verifier {
     signed: HashSet<SignedRequest>,
 }
 
+/// The entries of a page that contain digests, by index.
+type Lists = HashMap<u64, DigestList>;
+
 type SignedRequest = (Hash, [u8; 64]);
 
 impl Verifier {
@@ -101,9 +110,16 @@ impl Verifier {
     ) -> Result<(u64, Vec<Use>), String> {
         // Check the page as a whole first. The entries cost a signature check each.
         let size = self.verify_inclusion(node, page)?;
-        check_progress(query, page, size)?;
-        let opened = cores::spread(&page.entries, |_, entries| {
-            entries.iter().map(|entry| self.open(node, query, entry)).collect()
+        let (mut lists, mut entries) = (Lists::new(), Vec::new());
+        for entry in &page.entries {
+            match DigestList::from_leaf(&entry.leaf) {
+                Some(list) => drop(lists.insert(entry.index, list)),
+                None => entries.push(entry),
+            }
+        }
+        check_progress(query, page, &entries, size)?;
+        let opened = cores::spread(&entries, |_, entries| {
+            entries.iter().map(|entry| self.open(node, query, entry, &lists)).collect()
         });
         if self.signed.len() > MAX_REMEMBERED {
             self.signed.clear();
@@ -142,6 +158,7 @@ impl Verifier {
         node: &Member,
         query: &UseQuery,
         leaf: &PageEntry,
+        lists: &Lists,
     ) -> Result<(Use, Option<SignedRequest>), String> {
         let index = leaf.index;
         let unwanted = || format!("sent entry {index}, which the query does not select");
@@ -167,12 +184,29 @@ impl Verifier {
             .map_err(|_| format!("invented entry {index}: its client did not sign the request"))?;
             signed = Some((logged.id, signature.0));
         }
-        Ok((Use::new(logged, node, index, entry.at), signed))
+        let digests = digests_before(index, &logged, lists);
+        Ok((Use::new(logged, node, index, entry.at, digests), signed))
     }
 }
 
+/// Returns a digest for each item of a use, from the entries directly before it.
+fn digests_before(index: u64, logged: &LoggedUse, lists: &Lists) -> Option<Arc<[ItemDigest]>> {
+    let start = index.checked_sub(DigestList::entries_before(logged) as u64)?;
+    let mut digests = Vec::new();
+    for index in start..index {
+        digests.extend_from_slice(lists.get(&index)?.digests());
+    }
+    // A short list would let a node leave out the one item that matters.
+    (digests.len() == usize::from(logged.request.as_ref()?.head.item_count)).then(|| digests.into())
+}
+
 /// Checks that the log has not shrunk, and that the search has advanced.
-fn check_progress(query: &UseQuery, page: &UsePage, size: u64) -> Result<(), String> {
+fn check_progress(
+    query: &UseQuery,
+    page: &UsePage,
+    uses: &[&PageEntry],
+    size: u64,
+) -> Result<(), String> {
     let Range { start, end } = query.indices;
     // Apart from the open end, a query contains only indices that the node has reported before.
     let known = if end == u64::MAX { start } else { end };
@@ -186,7 +220,8 @@ fn check_progress(query: &UseQuery, page: &UsePage, size: u64) -> Result<(), Str
     } else {
         rest.start > start && rest.end == end
     };
-    let repeats = page.entries.iter().any(|entry| rest.contains(&entry.index));
+    // Digests lie before their use, and so may lie in the remaining range of a backward search.
+    let repeats = uses.iter().any(|entry| rest.contains(&entry.index));
     if !rest.is_empty() && (repeats || !has_advanced) {
         return Err("sent a page that does not advance the search".into());
     }

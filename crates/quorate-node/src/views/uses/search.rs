@@ -1,6 +1,6 @@
 //! Finds the entries of one page, in the store and in the archive.
 
-use super::sight::Sight;
+use super::{digests::Digests, sight::Sight};
 use crate::{
     archive::Searched,
     core::Core,
@@ -12,14 +12,15 @@ use quorate_rpc::Fault;
 use quorate_store::Search;
 use quorate_types::{
     AuditEntry, Format, Millis,
-    request::MAX_TTL,
+    digests::PER_ENTRY,
+    request::{MAX_ITEMS, MAX_TTL},
     uses::{LoggedUse, MAX_CLOCK_WINDOW, MAX_PAGE, PageEntry, UseQuery},
 };
 use std::{ops::Range, time::Instant};
 
 /// The result of searching a bounded part of the log.
 pub(super) struct Hits {
-    /// The matching entries, by ascending index.
+    /// The matching entries and, if the reader wants them, their digests, by ascending index.
     pub(super) entries: Vec<PageEntry>,
     /// The indices that remain.
     pub(super) rest: Range<u64>,
@@ -40,9 +41,12 @@ pub(super) fn run(
     let rest = query.indices.start..query.indices.end.min(size);
     let mut hits = Hits { entries: Vec::new(), rest, unseen_until: None };
     let limit = usize::from(query.limit).clamp(1, MAX_PAGE);
-    let (mut searches, mut bytes) = (0, 0);
+    // A page must have room for the next use with all its digests.
+    let room = MAX_PAGE - if query.wants_digests() { MAX_ITEMS.div_ceil(PER_ENTRY) } else { 0 };
+    let mut digests = Digests::new(core);
+    let (mut searches, mut uses, mut bytes, mut is_full) = (0, 0, 0, false);
     let begun = Instant::now();
-    while !hits.rest.is_empty() && hits.entries.len() < limit && bytes < PAGE_BYTES {
+    while !hits.rest.is_empty() && !is_full {
         let first = core.local.store.audit_first();
         let next = if query.newest_first { hits.rest.end - 1 } else { hits.rest.start };
         let (mut candidates, mut covered) = if next < first {
@@ -60,11 +64,18 @@ pub(super) fn run(
             candidates.reverse();
         }
         for (index, leaf) in candidates {
-            if is_shown(&core.local, query, sight, &leaf)? {
+            if let Some(logged) = shown(&core.local, query, sight, &leaf)? {
+                if query.wants_digests() {
+                    let before = digests.before(index, &logged)?;
+                    bytes += before.iter().map(|entry| entry.leaf.len()).sum::<usize>();
+                    hits.entries.extend(before);
+                }
+                uses += 1;
                 bytes += leaf.len();
                 hits.entries.push(PageEntry { index, leaf });
             }
-            if hits.entries.len() == limit || bytes >= PAGE_BYTES {
+            is_full = uses == limit || hits.entries.len() >= room || bytes >= PAGE_BYTES;
+            if is_full {
                 // The next page continues after this entry, not after all that was searched.
                 covered = index..index + 1;
                 break;
@@ -139,16 +150,19 @@ fn archive_end(local: &Local, first: u64) -> Result<Millis, Fault> {
     Ok(oldest.map_or(local.now().wall, |entry| entry.at).plus(MAX_CLOCK_WINDOW))
 }
 
-fn is_shown(
+/// Returns the use in a leaf, if the query selects it and the reader may see it.
+fn shown(
     local: &Local,
     query: &UseQuery,
     sight: &mut Sight<'_>,
     leaf: &[u8],
-) -> Result<bool, Fault> {
+) -> Result<Option<LoggedUse>, Fault> {
     let entry = AuditEntry::from_bytes(leaf).ok();
     match entry.and_then(|entry| LoggedUse::from_entry(local.fingerprint(), &entry)) {
-        Some(logged) if query.selects(&logged, &local.me.identity) => sight.sees(&logged),
-        _ => Ok(false),
+        Some(logged) if query.selects(&logged, &local.me.identity) => {
+            Ok(sight.sees(&logged)?.then_some(logged))
+        }
+        _ => Ok(None),
     }
 }
 

@@ -1,0 +1,5 @@
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    quorate_fuzz::format::<quorate_types::digests::DigestList>(data)
+});
