@@ -4,6 +4,7 @@
 //! result in a `feed`. `server` answers from those feeds, so a slow cluster never delays the page.
 //! The page itself is in `console/page/` and is embedded as written.
 
+mod activity;
 mod evidence;
 mod feed;
 mod guard;
@@ -11,6 +12,7 @@ mod key;
 mod keys;
 mod moves;
 mod orders;
+mod records;
 mod server;
 mod sources;
 mod state;

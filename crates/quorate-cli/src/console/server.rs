@@ -1,8 +1,9 @@
-//! The console's HTTP server: the embedded page, and three JSON routes behind the token.
+//! The console's HTTP server: the embedded page, and its JSON routes behind the token.
 
 use super::{
+    activity::Filter,
     guard::{self, Guard, Refusal},
-    key, keys,
+    key, keys, records,
     sources::Sources,
     state,
 };
@@ -11,7 +12,7 @@ use http::{HeaderValue, Request, Response, StatusCode, Uri, header, request::Par
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use percent_encoding::percent_decode_str;
-use quorate_client::{Error, admin::hint};
+use quorate_client::{Error, Operator, admin::hint, audit::Outcome};
 use quorate_types::KeyName;
 use serde_json::{Value, json};
 use std::{convert::Infallible, sync::Arc};
@@ -80,13 +81,36 @@ impl Server {
             "/api/key" => {
                 let name = parameter(uri, "name").and_then(|name| KeyName::new(name).ok());
                 let name = name.ok_or((StatusCode::BAD_REQUEST, "no key can have this name"))?;
-                Ok(match key::fetch(&self.sources, &name).await {
-                    Ok(key) => document(&key),
-                    Err(error) => failure(status(&error), &error.to_string()),
-                })
+                Ok(fetched(key::fetch(&self.sources, &name).await))
             }
+            "/api/uses" => self.uses(uri),
+            "/api/history" => Ok(fetched(Box::pin(records::history(self.operator()?)).await)),
+            "/api/clients" => Ok(fetched(Box::pin(records::clients(self.operator()?)).await)),
+            "/api/operators" => Ok(fetched(Box::pin(records::operators(self.operator()?)).await)),
             _ => Err((StatusCode::NOT_FOUND, "the console has no such page")),
         }
+    }
+
+    fn operator(&self) -> Result<&Operator, Refusal> {
+        let operator = self.sources.is_operator.then_some(&self.sources.operator);
+        operator.ok_or((StatusCode::FORBIDDEN, "this needs an operator's home"))
+    }
+
+    fn uses(&self, uri: &Uri) -> Result<Response<String>, Refusal> {
+        let outcome = match parameter(uri, "outcome").as_deref() {
+            None | Some("") => None,
+            Some("granted") => Some(Outcome::Granted),
+            Some("refused") => Some(Outcome::Refused),
+            Some(_) => return Err((StatusCode::BAD_REQUEST, "outcome must be granted or refused")),
+        };
+        // A chart has sixty bars, so it covers as many hours as a bar covers minutes.
+        let hours = parameter(uri, "hours").map_or(Some(1), |hours| hours.parse().ok());
+        let hours = hours.filter(|hours| (1..=24).contains(hours));
+        let hours = hours.ok_or((StatusCode::BAD_REQUEST, "hours must be from 1 to 24"))?;
+        let filter =
+            Filter { words: parameter(uri, "q").unwrap_or_default().to_lowercase(), outcome };
+        let orders = self.sources.orders.value().unwrap_or_default();
+        Ok(document(&self.sources.uses.json(|window| window.search(&filter, hours, &orders))))
     }
 }
 
@@ -95,6 +119,11 @@ fn parameter(uri: &Uri, name: &str) -> Option<String> {
     let (_, value) = pairs.find(|(key, _)| *key == name)?;
     // `+` is replaced before decoding, or an escaped plus sign would become a space too.
     Some(percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned())
+}
+
+fn fetched(result: Result<Value, Error>) -> Response<String> {
+    result
+        .map_or_else(|error| failure(status(&error), &error.to_string()), |value| document(&value))
 }
 
 fn status(error: &Error) -> StatusCode {
@@ -136,11 +165,14 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/style.css", "text/css; charset=utf-8", include_str!("page/style.css")),
     ("/icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
     ("/app.js", SCRIPT, include_str!("page/app.js")),
+    ("/chart.js", SCRIPT, include_str!("page/chart.js")),
     ("/dom.js", SCRIPT, include_str!("page/dom.js")),
     ("/evidence.js", SCRIPT, include_str!("page/evidence.js")),
     ("/keys.js", SCRIPT, include_str!("page/keys.js")),
     ("/map.js", SCRIPT, include_str!("page/map.js")),
     ("/overview.js", SCRIPT, include_str!("page/overview.js")),
     ("/parts.js", SCRIPT, include_str!("page/parts.js")),
+    ("/records.js", SCRIPT, include_str!("page/records.js")),
+    ("/verdict.js", SCRIPT, include_str!("page/verdict.js")),
     ("/world.js", SCRIPT, include_str!("page/world.js")),
 ];

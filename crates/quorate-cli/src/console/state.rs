@@ -5,7 +5,8 @@ use crate::{io::output::joined, time::now};
 use quorate_client::{
     ListedKey, NodeStatus,
     admin::{
-        Finding, hint,
+        Finding,
+        hint::{self, Hint},
         internal::{Known, backup_findings, findings, notice_horizon, out_of_reach},
     },
 };
@@ -37,11 +38,13 @@ pub(super) fn json(sources: &Sources) -> Value {
     out_of_reach::revise(&mut found, &nodes, &keys);
     found.sort_by_key(|finding| Reverse(finding.severity));
     let is_out_of_reach = out_of_reach::applies(&nodes, &keys);
+    let obstacles = hint::obstacles(&nodes);
+    let unusable = keys.iter().filter(|k| k.is_expected(&obstacles) && k.spare(&obstacles) < 0);
     // Every role gets these feeds. Operators get three more.
     let feeds = json!({
         "nodes": sources.nodes.json(|nodes| nodes.iter().map(|n| health(n, is_out_of_reach)).collect()),
         "keys": sources.keys.json(|keys| json!(keys.iter().filter(|k| !k.is_destroyed()).count())),
-        "uses": sources.uses.json(|window| window.json(Some(&orders))),
+        "uses": sources.uses.json(|window| window.json(&orders)),
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
         "backups": sources.backups.json(|b| joined([b.json(), json!({ "line": b.line(now()) })])),
     });
@@ -63,6 +66,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         },
         "feeds": joined([feeds, operator_feeds.into()]),
         "findings": found.iter().map(Finding::json).collect::<Vec<_>>(),
+        "unusable": unusable.count(),
         "endings": endings(sources, roster, &keys, &running),
     })
 }

@@ -1,16 +1,20 @@
-//! Follows the nodes' logs, and keeps the newest uses and those below their threshold.
+//! Follows the nodes' logs, and keeps the newest uses, refusals and those below their threshold.
 
-use super::orders::Orders;
-use crate::{render::uses::tally_json, timing::CONSOLE_REVIEW};
+use super::{
+    activity::{Activity, Cell, Counted, Filter, client_of},
+    orders::Orders,
+};
+use crate::{render::uses::tally_json, time::now, timing::CONSOLE_REVIEW};
 use quorate_client::{
     Client, Error,
-    audit::{Coverage, Unread, Use, UseFilter, Uses},
+    audit::{Coverage, Outcome, Unread, Use, UseFilter, Uses},
 };
 use quorate_types::{Decision, Hash, Millis};
 use serde_json::{Value, json};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Instant,
 };
 
@@ -18,6 +22,7 @@ use std::{
 pub(super) struct Follower {
     stream: Option<Uses>,
     window: Window,
+    counted: Counted,
     /// The times of uses from before the start that have no verdict yet. The stream lacks them.
     open: BTreeMap<Hash, Millis>,
     reviewed: Option<Instant>,
@@ -26,11 +31,14 @@ pub(super) struct Follower {
 /// The uses that the page shows, newest first.
 #[derive(Clone, Default)]
 pub(super) struct Window {
-    recent: Vec<Use>,
+    recent: Vec<Arc<Use>>,
+    /// Kept apart, so that they can be found among many granted uses.
+    refused: Vec<Arc<Use>>,
     /// Kept apart, so that ordinary traffic cannot push an alarm out of sight.
-    below: Vec<Use>,
+    below: Vec<Arc<Use>>,
     /// Kept apart too: a node that hides a use may also withhold its log.
-    undecided: Vec<Use>,
+    undecided: Vec<Arc<Use>>,
+    activity: Activity,
     unread: Vec<Unread>,
     /// Whether the logs have entries that are not read yet.
     pub(super) is_behind: bool,
@@ -48,7 +56,10 @@ impl Follower {
                 let cursor = client.use_cursor().await?;
                 let past = client.last_uses(&any_use, PAST).await?.uses;
                 self.open = past.iter().filter(|u| is_open(u)).map(|u| (u.id, u.at)).collect();
-                self.window.add(past);
+                if let Some(oldest) = past.get(PAST - 1) {
+                    self.window.activity.known_since = oldest.at;
+                }
+                self.window.add(past, &mut self.counted);
                 self.stream.insert(client.follow_uses(&any_use, &cursor).await?)
             }
         };
@@ -59,7 +70,7 @@ impl Follower {
                 self.window.is_behind = false;
                 break;
             };
-            self.window.add(batch);
+            self.window.add(batch, &mut self.counted);
         }
         self.window.unread = stream.unread();
         if self.reviewed.is_none_or(|at| at.elapsed() > CONSOLE_REVIEW) {
@@ -81,7 +92,7 @@ impl Follower {
         for decided in found.iter().filter(|used| !is_open(used)) {
             self.open.remove(&decided.id);
         }
-        self.window.add(found);
+        self.window.add(found, &mut self.counted);
         Ok(())
     }
 }
@@ -91,34 +102,61 @@ fn is_open(used: &Use) -> bool {
 }
 
 impl Window {
-    fn add(&mut self, mut batch: Vec<Use>) {
+    fn add(&mut self, mut batch: Vec<Use>, counted: &mut Counted) {
         // A use comes again when a late log completes it, and its last form counts.
         let mut ids = BTreeSet::new();
         batch.reverse();
         batch.retain(|used| ids.insert(used.id));
+        self.activity.add(&batch, counted, now());
+        let batch: Vec<_> = batch.into_iter().map(Arc::new).collect();
         let with = |coverage| batch.iter().filter(|u| u.coverage == coverage).cloned().collect();
-        let (below, undecided) = (with(Coverage::BelowThreshold), with(Coverage::Undecided));
-        let lists = [&mut self.below, &mut self.undecided, &mut self.recent];
-        for (list, new) in lists.into_iter().zip([below, undecided, batch]) {
+        let refused = batch.iter().filter(|u| u.outcome() == Outcome::Refused).cloned().collect();
+        let lists = [
+            (&mut self.below, with(Coverage::BelowThreshold), KEPT),
+            (&mut self.undecided, with(Coverage::Undecided), KEPT),
+            (&mut self.refused, refused, PAST),
+            (&mut self.recent, batch, PAST),
+        ];
+        for (list, new, limit) in lists {
             // Removing the old form first also clears an alarm that a late log has resolved.
             list.retain(|used| !ids.contains(&used.id));
             list.extend(new);
             list.sort_by_key(|used| Reverse(used.at));
-            list.truncate(KEPT);
+            list.truncate(limit);
         }
     }
 
-    pub(super) fn json(&self, orders: Option<&Orders>) -> Value {
+    /// Returns what every view needs: the alarms, the last hour, and the very newest uses.
+    pub(super) fn json(&self, orders: &Orders) -> Value {
+        let list = |uses: &[Arc<Use>], most| {
+            list_json(uses.iter().take(most).map(Arc::as_ref), Some(orders))
+        };
         json!({
-            "recent": list_json(&self.recent, orders), "below": list_json(&self.below, orders),
-            "undecided": list_json(&self.undecided, orders),
+            "recent": list(&self.recent, LATEST), "below": list(&self.below, KEPT),
+            "undecided": list(&self.undecided, KEPT),
+            "chart": self.activity.chart(1, &Filter::default(), orders, now()),
             "kept": KEPT, "unread": unread_json(&self.unread), "behind": self.is_behind,
+        })
+    }
+
+    /// Returns the uses and refusals that pass a filter, and their chart with bars of `minutes`.
+    pub(super) fn search(&self, filter: &Filter, minutes: u64, orders: &Orders) -> Value {
+        let list = |uses: &[Arc<Use>]| {
+            let found = uses.iter().filter(|used| filter.admits(&Cell::new(used), orders));
+            list_json(found.take(KEPT).map(Arc::as_ref), Some(orders))
+        };
+        json!({
+            "recent": list(&self.recent), "refused": list(&self.refused), "searched": PAST,
+            "chart": self.activity.chart(minutes, filter, orders, now()),
         })
     }
 }
 
-pub(super) fn list_json(uses: &[Use], orders: Option<&Orders>) -> Value {
-    uses.iter().map(|used| use_json(used, orders)).collect()
+pub(super) fn list_json<'a>(
+    uses: impl IntoIterator<Item = &'a Use>,
+    orders: Option<&Orders>,
+) -> Value {
+    uses.into_iter().map(|used| use_json(used, orders)).collect()
 }
 
 fn use_json(used: &Use, orders: Option<&Orders>) -> Value {
@@ -133,7 +171,7 @@ fn use_json(used: &Use, orders: Option<&Orders>) -> Value {
     }
     // A tally is signed by its node, and its claims are only the figures.
     let request = used.request.as_ref().filter(|_| used.tally.is_none());
-    let client = used.tally.as_ref().map_or(used.client(), |tally| tally.party.identity());
+    let client = client_of(used);
     json!({
         "id": used.id.to_string(), "at": used.at.0, "key": used.key.as_str(),
         "version": used.version.get(), "operation": used.operation(),
@@ -155,7 +193,9 @@ pub(super) fn unread_json(unread: &[Unread]) -> Value {
 
 /// The uses in each list of the page. `quorate audit query` has all.
 const KEPT: usize = 100;
-/// The uses from before the start that are searched for alarms, the most that the SDK returns.
+/// The uses on the overview.
+const LATEST: usize = 5;
+/// The uses that filters search, and that are read from before the start: the most that the SDK returns.
 const PAST: usize = 1000;
 /// The batches that are read before the page gets an update.
 const BATCHES: usize = 16;

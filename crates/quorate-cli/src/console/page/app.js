@@ -5,15 +5,21 @@ import { alarms, evidence, uses } from "./evidence.js";
 import { key, keys } from "./keys.js";
 import { overview } from "./overview.js";
 import { heading, utc } from "./parts.js";
+import { clients, history as orders, operators } from "./records.js";
+import { ranked } from "./verdict.js";
 
-const VIEWS = { overview, keys, key, uses, evidence };
+const VIEWS = { overview, keys, key, uses, clients, operators, history: orders, evidence };
 const LOADING = { state: "loading" };
 
-// Milliseconds. The state comes from the program's memory; a key's view costs calls to every node.
+// Milliseconds. The state comes from the program's memory; a record costs calls to every node.
 const STATE_INTERVAL = 1000;
 const STATE_TIMEOUT = 5000;
-const KEY_INTERVAL = 10_000;
-const KEY_TIMEOUT = 60_000;
+const RECORD_INTERVAL = 10_000;
+const RECORD_TIMEOUT = 60_000;
+
+// The views that the program searches in its memory, and those that it fetches on request.
+const SEARCHED = ["keys", "uses"];
+const RECORDS = ["key", "clients", "operators", "history"];
 
 const element = (id) => document.getElementById(id);
 const main = document.querySelector("main");
@@ -21,7 +27,7 @@ const main = document.querySelector("main");
 let route;
 /** The last state, the time of its arrival, and the error of the last attempt. */
 let latest = {};
-/** The feed of the list of keys or of one key, whichever the route shows. */
+/** The feed that only this route shows. */
 let detail = LOADING;
 let paused = false;
 /** Ends the polling for the previous route, whose late answers must not be drawn. */
@@ -58,12 +64,12 @@ function restartPolling() {
     });
   }
   const failed = (error) => ({ ...detail, state: detail.data ? "stale" : "failed", error: error.message });
-  if (route.view === "keys") {
-    poll(`keys?${route.parameters}`, STATE_INTERVAL, STATE_TIMEOUT, ({ body, error }) => {
+  if (SEARCHED.includes(route.view)) {
+    poll(`${route.view}?${route.parameters}`, STATE_INTERVAL, STATE_TIMEOUT, ({ body, error }) => {
       detail = error ? failed(error) : body;
     });
-  } else if (route.view === "key") {
-    poll(`key?${route.parameters}`, KEY_INTERVAL, KEY_TIMEOUT, ({ body, error }) => {
+  } else if (RECORDS.includes(route.view)) {
+    poll(`${route.view}?${route.parameters}`, RECORD_INTERVAL, RECORD_TIMEOUT, ({ body, error }) => {
       detail = error ? failed(error) : { state: "fresh", at: body.at, data: body };
     });
   }
@@ -72,8 +78,8 @@ function restartPolling() {
 function draw() {
   const state = latest.state && (latest.error ? asStale(latest.state) : latest.state);
   const raised = state ? alarms(state) : [];
-  const alarm = ([view, text]) =>
-    h("p.notice.bad", h("strong", text), " ", view !== route.view && h("a", { href: `#${view}` }, "Show"));
+  const alarm = ({ view, text }) =>
+    h("p.notice.bad", h("strong", text, "."), " ", view !== route.view && h("a", { href: `#${view}` }, "Show"));
   const interruption = interruptionText();
   update(element("notices"), interruption && h("p.notice.warn", interruption), raised.map(alarm));
   if (!state) {
@@ -81,13 +87,14 @@ function draw() {
     return;
   }
   update(main, VIEWS[route.view](state, detail, route.parameters));
+  document.body.dataset.role = state.role;
   const { name, fingerprint, version } = state.roster;
   update(
     element("identity"),
     h("p", `Read only, as ${state.role} `, h("code", state.identity.slice(0, 16)), `. Roster ${version}.`),
     h("p", "Fingerprint ", h("code", fingerprint)),
   );
-  document.title = `${raised.length > 0 ? "Alarm · " : ""}${name} · Quorate`;
+  document.title = `${ranked(state)[0]?.severity === "critical" ? "Alarm · " : ""}${name} · Quorate`;
   if (performance.getEntriesByName("first-view").length === 0) performance.mark("first-view");
 }
 
@@ -115,14 +122,15 @@ function navigate() {
   const [name, query] = location.hash.slice(1).split("?");
   const view = Object.hasOwn(VIEWS, name) ? name : "overview";
   // The old rows stay during a search, so the list does not flicker.
-  const staysInList = view === "keys" && route?.view === view;
+  const staysInList = view !== "key" && route?.view === view;
   if (!staysInList) detail = LOADING;
   if (!staysInList && route) main.focus({ preventScroll: true });
   route = { view, parameters: new URLSearchParams(query) };
   for (const link of document.querySelectorAll("header nav a")) {
     link.ariaCurrent = link.hash === (view === "key" ? "#keys" : `#${view}`) ? "page" : null;
   }
-  restartPolling();
+  // The page searches records itself, so a keystroke need not fetch them again.
+  if (token || !staysInList || !RECORDS.includes(view)) restartPolling();
   draw();
 }
 
@@ -134,21 +142,25 @@ function setDark(dark) {
 addEventListener("hashchange", () => {
   navigate();
   // After typing, the field no longer follows its attribute, and "Back" must still restore it.
-  if (element("search")) element("search").value = route.parameters.get("q") ?? "";
+  for (const control of main.querySelectorAll(".filter")) {
+    control.value = route.parameters.get(control.name) ?? control.options?.[0].value ?? "";
+  }
   scrollTo(0, 0);
 });
 addEventListener("resize", draw);
 document.addEventListener("visibilitychange", () => document.hidden || restartPolling());
 
 main.addEventListener("input", ({ target }) => {
-  history.replaceState(null, "", `#keys?${new URLSearchParams({ q: target.value })}`);
+  if (!target.matches(".filter")) return;
+  const chosen = [...main.querySelectorAll(".filter")].map(({ name, value }) => [name, value]);
+  history.replaceState(null, "", `#${route.view}?${new URLSearchParams(chosen)}`);
   navigate();
 });
 
 addEventListener("keydown", (event) => {
-  if (event.key !== "/" || event.target.id === "search" || event.ctrlKey || event.metaKey) return;
+  if (event.key !== "/" || event.target.matches("input") || event.ctrlKey || event.metaKey) return;
   event.preventDefault();
-  if (route.view !== "keys") {
+  if (!element("search")) {
     history.pushState(null, "", "#keys");
     navigate();
   }

@@ -70,7 +70,8 @@ function patch(old, model) {
     return;
   }
   for (const name of old.getAttributeNames()) {
-    if (!model.hasAttribute(name)) old.removeAttribute(name);
+    // The viewer, not the model, unfolds a <details>.
+    if (!model.hasAttribute(name) && name !== "open") old.removeAttribute(name);
   }
   for (const { name, value } of model.attributes) old.setAttribute(name, value);
   patchChildren(old, model);

@@ -1,33 +1,41 @@
 // The views of uses, log checkpoints and canaries, and the alarms that follow from them.
 
+import { chart } from "./chart.js";
 import { h } from "./dom.js";
 import {
-  card, count, empty, hash, heading, keyLink, nodeName, note, number, pairs, status, table, time, utc, verified,
+  card, count, empty, hash, heading, keyLink, nodeName, note, number, pairs, search, select, status, table, time,
+  utc, verified,
 } from "./parts.js";
 
-/** The alarms that stand above every view, each as [view, text]. */
+/** The alarms that stand above every view, in the form of the cluster's findings. */
 export function alarms({ roster, feeds }) {
   const found = [];
+  const raise = (view, text, mend) => found.push({ severity: "critical", about: "alarms", view, text, mend });
   const { below = [], unread = [], kept } = feeds.uses.data ?? {};
-  if (below.length > 0) {
-    const uses = `${below.length === kept ? "At least " : ""}${count(below.length, "use")}`;
-    found.push(["uses", `${uses} logged by fewer nodes than the key's threshold.`]);
-  }
   for (const log of unread.filter((log) => log.fault)) {
-    found.push(["uses", `The log of ${nodeName(roster, log.node)} does not verify.`]);
+    raise("uses", `The log of ${nodeName(roster, log.node)} does not verify`, KEEP_EVIDENCE);
   }
   for (const log of feeds.logs?.data?.filter((log) => log.alarm) ?? []) {
-    found.push(["evidence", `${nodeName(roster, log.node)} ${log.alarm}.`]);
+    raise("evidence", `${nodeName(roster, log.node)} ${log.alarm}`, KEEP_EVIDENCE);
+  }
+  if (below.length > 0) {
+    const uses = `${below.length === kept ? "At least " : ""}${count(below.length, "use")}`;
+    const mend = "ask the client whether the request failed; with its journal, quorate audit reconcile";
+    raise("uses", `${uses} logged by fewer nodes than the key's threshold`, mend);
   }
   const fallen = feeds.canaries.data?.filter((canary) => canaryTone(canary) === "bad") ?? [];
   for (const canary of fallen) {
-    found.push(["evidence", `The canary of ${nodeName(roster, canary.node)} is ${canary.state}.`]);
+    const mend = "ask the node's administrator why: quorate canary list";
+    raise("evidence", `The canary of ${nodeName(roster, canary.node)} is ${canary.state}`, mend);
   }
   for (const [name, feed] of Object.entries(feeds)) {
-    if (feed.state === "invalid") found.push(["overview", `Verification of the ${name} failed.`]);
+    const mend = "compare with a console that asks the nodes themselves: quorate --direct console";
+    if (feed.state === "invalid") raise("overview", `Verification of the ${name} failed`, mend);
   }
   return found;
 }
+
+const KEEP_EVIDENCE = "keep the node's disk, and check the logs: quorate audit verify";
 
 /** Gaps in the evidence, in the form of the cluster's findings. */
 export function warnings({ roster, feeds }) {
@@ -42,9 +50,18 @@ export function warnings({ roster, feeds }) {
   ];
 }
 
-export function uses(state) {
+const OUTCOMES = [["", "Any outcome"], ["refused", "Refused"], ["granted", "Granted"]];
+const PERIODS = [["1", "Last hour"], ["6", "Last 6 hours"], ["24", "Last 24 hours"]];
+
+export function uses(state, found, parameters) {
   const feed = state.feeds.uses;
-  const { recent, below = [], undecided = [], unread = [], behind } = feed.data ?? {};
+  const { below = [], undecided = [], unread = [], behind } = feed.data ?? {};
+  const { recent, refused = [], searched, chart: counts } = found.data ?? {};
+  const onlyRefused = parameters.get("outcome") === "refused";
+  const isFiltered = parameters.get("q") || parameters.get("outcome");
+  const nothing = isFiltered ? `None of the newest ${number(searched)} matches. "quorate audit query" searches whole logs.` : undefined;
+  const filter = (name, label, options) => select({ class: "filter", name, "aria-label": label }, options, parameters.get(name));
+  const allRefusals = new URLSearchParams({ ...Object.fromEntries(parameters), outcome: "refused" });
   return [
     heading("Uses", "A node logs each request before it answers. New uses appear here as they are logged."),
     below.length > 0 && card(
@@ -57,11 +74,27 @@ export function uses(state) {
       empty("Too few nodes show these uses, but a log that could complete them is unread."),
       usesTable(state, "undecided", undecided),
     ),
+    h(
+      "div.controls",
+      { id: "filters" },
+      search(parameters, "Search uses", "Key, client or operation"),
+      filter("outcome", "Outcome", OUTCOMES),
+      filter("hours", "Period of the chart", PERIODS),
+    ),
     card(
-      { id: "recent", title: "Newest uses", trust: verified(), feeds: [feed] },
+      { id: "activity", title: "Over time", trust: verified(), feeds: [found] },
       behind && h("p.notice.warn", "The console is still catching up with the logs."),
       unreadLogs(state.roster, unread),
-      recent && usesTable(state, "recent", recent),
+      counts && chart(counts),
+    ),
+    (refused.length > 0 || onlyRefused) && card(
+      { id: "refused", title: "Newest refusals", trust: verified(), feeds: [found] },
+      found.data && usesTable(state, "refused", onlyRefused ? refused : refused.slice(0, 3), nothing),
+      !onlyRefused && refused.length > 3 && h("p.pager", h("a", { href: `#uses?${allRefusals}` }, "More refusals")),
+    ),
+    !onlyRefused && card(
+      { id: "recent", title: "Newest uses", trust: verified(), feeds: [found] },
+      recent && usesTable(state, "recent", recent, nothing),
     ),
   ];
 }
@@ -72,17 +105,21 @@ export function unreadLogs(roster, unread) {
   );
 }
 
-export function usesTable(state, id, uses) {
-  if (uses.length === 0) return empty("No use is logged.");
+export function usesTable(state, id, uses, nothing = "No use is logged.") {
+  if (uses.length === 0) return empty(nothing);
   const row = (use) => ({
     id: `${id}-${use.id}`,
-    tone: use.coverage === "below_threshold" && "alarm",
+    tone: use.coverage === "below_threshold" ? "alarm" : use.granted.length === 0 && "refused",
     cells: [
       [keyLink(use.key), note(use.operation, use.items > 1 && ` × ${use.items}`, `, version ${use.version}`)],
       [time(use.at), note(h("time", utc(use.at)))],
       use.client && [use.client === state.identity ? "you" : use.client_name, note(hash(use.client))],
       details(use),
-      [coverage(use), note(use.granted.map((node) => nodeName(state.roster, node)).join(", "))],
+      [
+        coverage(use),
+        note(use.granted.map((node) => nodeName(state.roster, node)).join(", ")),
+        use.refusals.map((reason) => note(use.granted.length > 0 && "Also refused: ", reason)),
+      ],
     ],
   });
   return h("div.uses", { id: `${id}-table` }, table(["Key", "When", "Client", "Context", "Logged"], uses.map(row)));
@@ -106,7 +143,8 @@ function tally({ refusals, party, since, other_keys: otherKeys }) {
   ];
 }
 
-function coverage({ coverage, granted, refusals, threshold }) {
+function coverage({ coverage, granted, threshold }) {
+  if (granted.length === 0) return status("bad", "Refused");
   const nodes = count(granted.length, "node");
   switch (coverage) {
     case "quorum":
@@ -116,7 +154,7 @@ function coverage({ coverage, granted, refusals, threshold }) {
     case "in_flight":
       return status("plain", `At ${nodes} so far`);
     case "not_needed":
-      return status("plain", granted.length > 0 ? "Prepares a signature" : `Refused: ${refusals.join("; ")}`);
+      return status("plain", "Prepares a signature");
     default:
       return status("warn", `At ${nodes}, undecided`);
   }

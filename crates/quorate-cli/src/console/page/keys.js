@@ -3,8 +3,8 @@
 import { h } from "./dom.js";
 import { unreadLogs, usesTable } from "./evidence.js";
 import {
-  card, count, custodians, empty, heading, isCurrent, keyLink, lag, note, number, pairs, place, reported, status,
-  table, time, utc, verified,
+  card, count, custodians, empty, heading, isCurrent, keyLink, lag, note, number, pairs, place, reported, search,
+  status, table, time, utc, verified,
 } from "./parts.js";
 
 export function keys(_state, feed, parameters) {
@@ -18,16 +18,7 @@ export function keys(_state, feed, parameters) {
   };
   return [
     heading("Keys", "Open a key to see its holders, grants and uses, verified."),
-    h("input", {
-      id: "search",
-      type: "search",
-      value: query,
-      placeholder: "Name, alias, tag, purpose or state",
-      autocomplete: "off",
-      spellcheck: "false",
-      "aria-label": "Search keys",
-      "aria-keyshortcuts": "/",
-    }),
+    search(parameters, "Search keys", "Name, alias, tag, purpose or state"),
     card({ id: "list", title: title ?? "Keys", trust: reported(), feeds: [feed] }, list && content()),
   ];
 }

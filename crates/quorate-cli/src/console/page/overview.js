@@ -1,27 +1,35 @@
-// The first view: a verdict, the nodes, findings, what ends soon, moves and the latest uses.
+// The first view: a verdict, the worst finding with its cure, and then the rest of the cluster.
 
+import { chart } from "./chart.js";
 import { h } from "./dom.js";
-import { alarms, usesTable, warnings } from "./evidence.js";
+import { usesTable } from "./evidence.js";
 import { map } from "./map.js";
 import {
   card, count, custodians, empty, heading, isCurrent, keyLink, nodeName, note, number, place, reported, status,
   time, verified,
 } from "./parts.js";
+import { cure, ranked, sentence, verdict } from "./verdict.js";
 
 export function overview(state) {
   const { roster, feeds } = state;
   const nodes = roster.nodes.map((entry) => withHealth(entry, feeds.nodes));
   const places = new Set(nodes.flatMap((node) => [node.location, node.home]));
-  const findings = [...warnings(state), ...state.findings];
+  const findings = ranked(state);
+  const { title, tone, cause } = verdict(state, nodes, findings);
+  const worst = cause ?? findings.find(({ severity }) => severity !== "notice");
+  const others = findingsCard(feeds, findings.filter((finding) => finding !== worst), worst);
   const uses = feeds.uses.data;
   return [
     heading(
-      verdict(state, nodes, findings),
+      h("span", { class: tone }, title),
       `Cluster ${roster.name}: ${count(nodes.length, "node")} in ${count(places.size, "jurisdiction")}`,
       feeds.keys.data !== null && [", ", h("a", { href: "#keys" }, count(feeds.keys.data, "key"))],
       feeds.keys.data !== null && state.role === "client" && " granted to you",
       `. Changes need ${roster.quorum} of ${count(roster.operators, "operator")}.`,
     ),
+    worst && worstCard(worst),
+    // On a bad day, the findings come before the map.
+    tone && others,
     card(
       {
         id: "nodes",
@@ -31,11 +39,12 @@ export function overview(state) {
       },
       h("div.atlas", map(nodes), h("ul.list", { tabindex: nodes.length > 6 && 0 }, nodes.map(nodeItem))),
     ),
-    h("div.columns", findingsCard(feeds, findings), endingsCard(state), feeds.moves && movesCard(state)),
+    card({ id: "activity", title: "The last hour", trust: verified(), feeds: [feeds.uses] }, uses && chart(uses.chart)),
+    h("div.columns", { id: "outlook" }, !tone && others, endingsCard(state), feeds.moves && movesCard(state)),
     backupsCard(feeds.backups),
     card(
       { id: "latest", title: "Latest uses", trust: verified(), feeds: [feeds.uses] },
-      uses && usesTable(state, "latest", uses.recent.slice(0, 5)),
+      uses && usesTable(state, "latest", uses.recent),
     ),
   ];
 }
@@ -48,18 +57,6 @@ function withHealth(entry, feed) {
   // An old report of health must not look like health.
   if (!isCurrent(feed)) tone = "plain";
   return { ...health, ...entry, tone };
-}
-
-/** Never reassures on missing data. */
-function verdict(state, nodes, findings) {
-  const feed = state.feeds.nodes;
-  if (alarms(state).length > 0 || findings.some(({ severity }) => severity === "critical")) {
-    return "The cluster needs attention";
-  }
-  if (feed.state === "loading") return "Asking the cluster …";
-  if (!isCurrent(feed)) return "The cluster's present state is unknown";
-  const serving = nodes.filter((node) => node.serves).length;
-  return serving === nodes.length ? "All nodes serve" : `Nodes serving: ${serving} of ${nodes.length}`;
 }
 
 function nodeItem(node) {
@@ -75,14 +72,24 @@ function nodeItem(node) {
 
 const SEVERITY_TONES = { critical: "bad", warning: "warn", notice: "plain" };
 
-function findingsCard(feeds, findings) {
-  const item = ({ severity, text, mend }) =>
-    h("li", h("div", status(SEVERITY_TONES[severity], severity), " · ", text, note(mend)));
+function worstCard(finding) {
+  const tone = SEVERITY_TONES[finding.severity];
+  return h(
+    `section.worst.${tone}`,
+    { id: "worst", "aria-label": "The worst finding" },
+    h("p", status(tone, finding.severity), " · ", h("strong", sentence(finding.text))),
+    h("p", h("strong", "What to do: "), cure(finding)),
+  );
+}
+
+function findingsCard(feeds, findings, worst) {
+  const item = (finding) =>
+    h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
   const sources = [feeds.nodes, feeds.keys, feeds.uses, feeds.canaries, feeds.backups, feeds.logs].filter(Boolean);
   return card(
-    { id: "findings", title: "Findings", trust: reported(), feeds: sources },
+    { id: "findings", title: worst ? "Other findings" : "Findings", trust: reported(), feeds: sources },
     h("ul.list", findings.map(item)),
-    findings.length === 0 && sources.every(isCurrent) && empty("Nothing needs attention."),
+    findings.length === 0 && sources.every(isCurrent) && empty(worst ? "Nothing else needs attention." : "Nothing needs attention."),
   );
 }
 

@@ -8,7 +8,28 @@ export const empty = (text) => h("p.empty", text);
 export const note = (...content) => h("small", content);
 export const heading = (title, ...lead) => h("div.heading", h("h1", title), h("p", lead));
 export const hash = (hex) => h("code", { title: hex }, hex.slice(0, 16));
-export const keyLink = (name) => h("a", { href: `#key?${new URLSearchParams({ name })}` }, name);
+export const link = (view, parameters, text) => h("a", { href: `#${view}?${new URLSearchParams(parameters)}` }, text);
+export const keyLink = (name) => link("key", { name }, name);
+
+/** The search field of a view. A control of the class "filter" keeps its value in the address. */
+export function search(parameters, label, placeholder) {
+  return h("input.filter", {
+    id: "search",
+    name: "q",
+    type: "search",
+    value: parameters.get("q") ?? "",
+    placeholder,
+    autocomplete: "off",
+    spellcheck: "false",
+    "aria-label": label,
+    "aria-keyshortcuts": "/",
+  });
+}
+
+/** A choice among [value, text] pairs. */
+export function select(attributes, options, chosen) {
+  return h("select", attributes, options.map(([value, text]) => h("option", { value, selected: value === chosen && "" }, text)));
+}
 
 /** A state in words. The tone ("good", "warn", "bad" or "plain") only adds colour and shape. */
 export const status = (tone, text) => h(`span.status.${tone}`, text);

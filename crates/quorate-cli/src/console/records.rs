@@ -1,0 +1,76 @@
+//! The pages of history, clients and operators, fetched on request from verified orders and rosters.
+
+use crate::{
+    io::output::joined,
+    render::{self, history::Entry, past::Past, roster_history},
+    time::now,
+};
+use quorate_client::{
+    Error, Operator,
+    operator::{AccessOrders, ClientEntry, HistoryBounds, NEVER},
+};
+use quorate_types::{Order, SetGroup, VerifiedOrder, history::Topic};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Describes the newest orders as `order list` and `order show` do, the newest first.
+pub(super) async fn history(operator: &Operator) -> Result<Value, Error> {
+    let mut bounds = HistoryBounds::default();
+    bounds.last = Some(LAST_ORDERS);
+    let orders = operator.history_within(&[Topic::All], bounds).await?;
+    let parsed: Vec<&Order> = orders.iter().map(VerifiedOrder::order).collect();
+    let past = Past::fetch(operator, &parsed).await?;
+    let cluster = operator.cluster();
+    let row = |order: &VerifiedOrder| {
+        let Entry { lines, json, .. } = Entry::new(order, &past, &cluster);
+        json!({
+            "hash": json["hash"], "at": order.order().issued_at.0, "lines": lines,
+            "changes": json["changes"], "signed_by": json["signed_by"], "fell": json["fell"],
+        })
+    };
+    let rows: Value = orders.iter().rev().map(row).collect();
+    Ok(json!({ "at": now().0, "orders": rows, "limit": LAST_ORDERS }))
+}
+
+pub(super) async fn clients(operator: &Operator) -> Result<Value, Error> {
+    let orders = AccessOrders::all(operator).await?;
+    let (mut clients, groups) = (orders.clients(), orders.groups());
+    clients.sort_by(|a, b| (a.revoked, &a.name).cmp(&(b.revoked, &b.name)));
+    Ok(json!({
+        "at": now().0,
+        "clients": clients.iter().map(|entry| client(entry, &groups)).collect::<Value>(),
+        "groups": groups.iter().map(render::access::group_json).collect::<Value>(),
+    }))
+}
+
+fn client(entry: &ClientEntry, groups: &[SetGroup]) -> Value {
+    // Each version's order repeats a grant, and the latest end counts.
+    let mut ends = BTreeMap::new();
+    for (key, until) in &entry.grants {
+        let end = ends.entry(key.as_str()).or_insert(*until);
+        *end = (*end).max(*until);
+    }
+    let grants = (ends.iter().take(SHOWN_GRANTS))
+        .map(|(key, until)| json!({ "key": key, "until": (*until != NEVER).then_some(until.0) }));
+    let groups = groups.iter().filter(|group| group.contains(&entry.client));
+    json!({
+        "name": entry.name.as_ref().map(|name| name.as_str()), "key": entry.client.to_string(),
+        "revoked": entry.revoked, "keys": ends.len(), "grants": grants.collect::<Value>(),
+        "groups": groups.map(|group| group.name.as_str()).collect::<Value>(),
+    })
+}
+
+/// Lists the operators and the changes of the roster, with the history that shows who signs.
+pub(super) async fn operators(operator: &Operator) -> Result<Value, Error> {
+    let history = history(operator).await?;
+    let cluster = operator.cluster();
+    let operators = (cluster.roster().operators.iter())
+        .map(|entry| json!({ "name": entry.name.as_str(), "key": entry.key.to_string() }));
+    let (_, rosters) = roster_history::describe(&cluster);
+    Ok(joined([history, json!({ "operators": operators.collect::<Value>(), "rosters": rosters })]))
+}
+
+/// The orders in the history. `quorate order list` has all.
+const LAST_ORDERS: usize = 200;
+/// The keys that are named for each client.
+const SHOWN_GRANTS: usize = 12;
