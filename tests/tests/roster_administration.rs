@@ -26,7 +26,7 @@ async fn decide(first: Admin<'_>, second: Admin<'_>, next: NextRoster) -> Submit
     let consent = RosterConsent::default();
     let draft = Box::pin(first.draft_roster(next)).await.unwrap();
     assert!(matches!(draft.seal(), SealState::Drafted(_)), "{:?}", draft.seal());
-    let alone = first.sign_roster(&draft);
+    let alone = first.sign_roster(&draft).unwrap();
     assert_eq!((alone.signatures, alone.needed), (1, 2));
     let refused = Box::pin(first.submit_roster(&alone.chain, consent)).await;
     assert!(matches!(refused, Err(RosterChangeError::Call(_))), "{refused:?}");
@@ -34,7 +34,7 @@ async fn decide(first: Admin<'_>, second: Admin<'_>, next: NextRoster) -> Submit
     let review = Box::pin(second.review_roster(alone.chain, consent)).await.unwrap();
     assert_eq!(review.roster(), draft.roster());
     assert!(matches!(review.seal(), SealState::Compared { late, .. } if late.is_empty()));
-    let both = second.sign_roster(&review);
+    let both = second.sign_roster(&review).unwrap();
     assert_eq!((both.signatures, both.needed), (2, 2));
     Box::pin(first.submit_roster(&both.chain, consent)).await.unwrap()
 }
@@ -93,7 +93,7 @@ fn program_cannot_lose_a_key_unawares() {
         let mut next = admin.next_roster().await.unwrap();
         next.remove_node(1).unwrap();
         let draft = Box::pin(admin.draft_roster(next.clone())).await.unwrap();
-        let chain = admin.sign_roster(&draft).chain;
+        let chain = admin.sign_roster(&draft).unwrap().chain;
 
         // The same roster, with a nonce like that of the end of a fork.
         let mut disguised = chain.clone();
@@ -133,7 +133,8 @@ fn program_hears_of_an_unsealed_unproven_roster() {
         let (admin, consent) = (Admin::new(&operator).on_notice(&keep), RosterConsent::default());
         let mut next = admin.next_roster().await.unwrap();
         next.remove_node(5).unwrap();
-        let chain = admin.sign_roster(&Box::pin(admin.draft_roster(next)).await.unwrap()).chain;
+        let chain =
+            admin.sign_roster(&Box::pin(admin.draft_roster(next)).await.unwrap()).unwrap().chain;
         Box::pin(admin.review_roster(chain.clone(), consent)).await.unwrap();
         Box::pin(admin.submit_roster(&chain, consent)).await.unwrap();
         let notices = notices.lock().unwrap();

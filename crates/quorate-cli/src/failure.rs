@@ -96,6 +96,12 @@ fn kind(code: u8) -> &'static str {
     }
 }
 
+impl From<quorate_client::ssh_agent::AgentError> for Failure {
+    fn from(error: quorate_client::ssh_agent::AgentError) -> Self {
+        Self::new(format!("nothing is signed: {error}"))
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let details = Details { nodes: nodes(&error), advice: help(&error) };

@@ -96,7 +96,7 @@ fn start_log(verbose: u8) {
 }
 
 /// Prints the SDK's warnings that users need without `-v`, in the form of the command's own: an
-/// unwritable home, a canary, and the reason why a first ECDSA signature waits.
+/// unwritable home, a canary, and the reason why a first ECDSA signature or an SSH agent waits.
 fn plain_warnings(
     writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
 ) -> impl Subscriber + Send + Sync {
@@ -107,7 +107,7 @@ fn plain_warnings(
     tracing_subscriber::fmt()
         .with_env_filter(
             "off,quorate_client::state=warn,quorate_client::disk::statements=warn,\
-             quorate_client::canary=warn,quorate_client::pairing=warn",
+             quorate_client::canary=warn,quorate_client::pairing=warn,quorate_client::ssh_agent=warn",
         )
         .with_writer(writer)
         .with_ansi(false)

@@ -42,6 +42,7 @@ mod operation;
 pub mod operator;
 pub mod recovery;
 mod request;
+pub mod ssh_agent;
 mod timing;
 mod transfer;
 mod trust;

@@ -1,6 +1,6 @@
 //! The operator's interface: it submits orders and rosters, and inspects the cluster.
 //!
-//! This module signs nothing. [`crate::admin`] drafts and signs orders on top of it.
+//! [`crate::admin`] drafts and signs orders on top of it.
 
 mod arrivals;
 mod authority;
@@ -39,6 +39,7 @@ use crate::{
         api::{ClusterStatus, CoordinatorTransport, OrdersApi},
         failover::first_success,
     },
+    ssh_agent::{AgentError, SshAgent},
     timing::CALL_TIMEOUT,
 };
 use parties::{Links, Parties, Selection};
@@ -123,6 +124,26 @@ impl Operator {
     #[must_use]
     pub fn identity(&self) -> &IdentityKey {
         &self.identity
+    }
+
+    /// Adds this operator's signature: the identity's, and that of the SSH key to which the newest
+    /// roster binds it. The call blocks while the agent waits for a touch.
+    ///
+    /// # Errors
+    /// [`AgentError`]; `signed` is then unchanged.
+    pub fn sign(
+        &self,
+        signed: &mut quorate_types::Signed,
+        label: quorate_crypto::hash::Label,
+    ) -> Result<(), AgentError> {
+        let cluster = self.cluster();
+        SshAgent::from_env().sign_as(
+            &self.identity,
+            cluster.roster(),
+            signed,
+            label,
+            cluster.fingerprint(),
+        )
     }
 
     /// Returns this operator for a spawned task. Both use the same connections.

@@ -3,6 +3,14 @@
 use quorate_types::Millis;
 use std::time::{Duration, SystemTime};
 
+// An operator's SSH agent.
+
+/// The limit for one answer. A person has to find and touch a key, or type a PIN.
+pub(crate) const AGENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The wait after which the person is told to touch the key. A key that needs no touch is faster.
+pub(crate) const AGENT_HINT: Duration = Duration::from_secs(1);
+
 // Requests to a quorum.
 
 /// The default limit for one operation at one coordinator. It leaves time to replace slow nodes

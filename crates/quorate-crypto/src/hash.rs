@@ -144,6 +144,8 @@ labels! {
     EXPORT_INFO = "export/info.";
     /// Hash of a roster that is not the genesis roster.
     ROSTER_HASH = "roster/hash.";
+    /// Seed of a key under which half of an operator's SSH signature travels.
+    SSH_SLOT = "roster/ssh-slot.";
     /// Hash of an order.
     ORDER_HASH = "order/hash.";
     /// Hash of the summary or a page of a seal.

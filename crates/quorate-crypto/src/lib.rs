@@ -45,6 +45,8 @@ pub mod schnorr;
 pub mod secret;
 pub mod sharing;
 pub mod sign;
+#[doc(hidden)]
+pub mod ssh;
 pub mod stream;
 pub mod tdh2;
 pub mod voprf;

@@ -87,6 +87,12 @@ impl PublicKey {
         Ok(())
     }
 
+    /// Verifies a signature strictly, over a message that has another protocol's format.
+    pub(crate) fn has_signed(&self, message: &[u8], signature: &[u8; 64]) -> bool {
+        let signature = ed25519_dalek::Signature::from_bytes(signature);
+        decode(&self.0).is_ok_and(|key| key.verify_strict(message, &signature).is_ok())
+    }
+
     fn memo_key(&self, signature: &Signature, input: &[u8]) -> [u8; 32] {
         // Key and signature have fixed lengths, so no two triples have the same hash input.
         let hash = Sha256::new().chain_update(self.0).chain_update(signature.0);
@@ -197,7 +203,7 @@ fn decode(bytes: &[u8; 32]) -> Result<VerifyingKey, SignatureError> {
     Ok(key)
 }
 
-fn signed_input(label: Label, fingerprint: &[u8; 32], bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn signed_input(label: Label, fingerprint: &[u8; 32], bytes: &[u8]) -> Vec<u8> {
     let label = label.as_bytes();
     let mut input = Vec::with_capacity(label.len() + 32 + bytes.len());
     input.extend_from_slice(label);

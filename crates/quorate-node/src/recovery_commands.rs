@@ -186,7 +186,7 @@ fn print_stakes(dealing: &Dealing) {
     let roster = cluster.roster();
     let signers = recovery.decree().signed().signers(cluster.fingerprint(), roster);
     let signers = roster.operators.iter().filter(|operator| signers.contains(&operator.key));
-    let signers: Vec<String> = signers.map(|operator| operator.name.to_string()).collect();
+    let signers: Vec<String> = signers.map(|operator| operator.plain_name().to_string()).collect();
     println!("cluster {}, fingerprint {}", roster.cluster, cluster.fingerprint());
     println!("signed by {}", signers.join(", "));
     println!("These nodes will hold the keys:");

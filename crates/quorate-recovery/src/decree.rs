@@ -198,7 +198,7 @@ impl SignedDecree {
     /// Returns the operators of a roster whose signatures are valid.
     #[must_use]
     pub fn signers(&self, fingerprint: &Fingerprint, roster: &Roster) -> Vec<PublicKey> {
-        self.0.valid(Label::SIG_DECREE, fingerprint, |key| roster.is_operator(key)).collect()
+        roster.operator_signers(&self.0, Label::SIG_DECREE, fingerprint)
     }
 }
 

@@ -161,7 +161,7 @@ async fn sign_appointment(
     out: Option<&Path>,
 ) -> Result<CanaryReport, Failure> {
     context::require_operator(operator)?;
-    canary.approve(operator.cluster().fingerprint(), operator.identity());
+    operator.sign(canary.signed_appointment(), quorate_crypto::hash::Label::SIG_APPOINTMENT)?;
     // Too few signatures are no error if the file can go on to the next operator.
     match (canary.verify(&operator.cluster()), out) {
         (Ok(_), None) => publish(operator.client(), &canary).await,

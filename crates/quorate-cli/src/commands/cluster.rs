@@ -1,6 +1,7 @@
 //! The subcommands of `quorate cluster`.
 
 pub(crate) mod check;
+mod hardware;
 pub(crate) mod init;
 pub(crate) mod members;
 mod newcomer;

@@ -65,7 +65,7 @@ pub(super) async fn operators(operator: &Operator) -> Result<Value, Error> {
     let history = history(operator).await?;
     let cluster = operator.cluster();
     let operators = (cluster.roster().operators.iter())
-        .map(|entry| json!({ "name": entry.name.as_str(), "key": entry.key.to_string() }));
+        .map(|entry| json!({ "name": entry.plain_name().as_str(), "key": entry.key.to_string() }));
     let (_, rosters) = roster_history::describe(&cluster);
     Ok(joined([history, json!({ "operators": operators.collect::<Value>(), "rosters": rosters })]))
 }

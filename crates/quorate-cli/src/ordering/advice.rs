@@ -10,6 +10,7 @@ impl From<AdminError> for Failure {
     fn from(error: AdminError) -> Self {
         let code = match error {
             AdminError::Call(error) => return error.into(),
+            AdminError::Agent(error) => return error.into(),
             AdminError::Unproven(..) => code::NO_QUORUM,
             // The command line is right, and the cluster's state is in the way.
             AdminError::TooFewServing { .. }

@@ -90,9 +90,7 @@ fn signers(order: &VerifiedOrder, cluster: &Cluster) -> Vec<String> {
         return Vec::new();
     };
     // Anyone who passes an order on can attach further, invalid signatures.
-    let valid: Vec<_> = (order.signed().0)
-        .valid(Label::SIG_ORDER, cluster.fingerprint(), |key| roster.is_operator(key))
-        .collect();
+    let valid = roster.operator_signers(&order.signed().0, Label::SIG_ORDER, cluster.fingerprint());
     let signers = roster.operators.iter().filter(|operator| valid.contains(&operator.key));
-    signers.map(|operator| operator.name.to_string()).collect()
+    signers.map(|operator| operator.plain_name().to_string()).collect()
 }

@@ -25,7 +25,9 @@ pub fn differences(before: &Roster, after: &Roster) -> Vec<String> {
     let operators = [&before.operators, &after.operators];
     lines.extend(parties(
         "operator",
-        operators.map(|all| all.iter().map(|o| (o.name.to_string(), o.key.to_string())).collect()),
+        operators.map(|all| {
+            all.iter().map(|o| (o.plain_name().to_string(), operator_keys(o))).collect()
+        }),
     ));
     if (before.quorum, before.operators.len()) != (after.quorum, after.operators.len()) {
         lines.push(format!(
@@ -40,6 +42,14 @@ pub fn differences(before: &Roster, after: &Roster) -> Vec<String> {
         lines.push(format!("  THE CLUSTER'S NAME was {}", before.cluster));
     }
     lines
+}
+
+/// Names the keys with which an operator signs.
+pub(crate) fn operator_keys(operator: &quorate_types::OperatorEntry) -> String {
+    match operator.ssh_fingerprint() {
+        Some(ssh) => format!("{} with the SSH key {ssh}", operator.key),
+        None => operator.key.to_string(),
+    }
 }
 
 fn nodes(before: &Roster, after: &Roster) -> Vec<String> {

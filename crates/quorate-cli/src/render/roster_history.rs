@@ -9,11 +9,9 @@ use serde_json::{Value, json};
 pub(crate) fn describe(cluster: &Cluster) -> (Vec<String>, Vec<Value>) {
     let step = |(version, signed): (u32, &SignedRoster)| {
         let (before, after) = (cluster.roster_at(version - 1)?.0, cluster.roster_at(version)?.0);
-        let is_operator = |key: &PublicKey| before.is_operator(key);
-        let valid: Vec<_> =
-            signed.0.valid(Label::SIG_ROSTER, cluster.fingerprint(), is_operator).collect();
+        let valid = before.operator_signers(&signed.0, Label::SIG_ROSTER, cluster.fingerprint());
         let signers = before.operators.iter().filter(|operator| valid.contains(&operator.key));
-        let signers: Vec<_> = signers.map(|operator| operator.name.as_str()).collect();
+        let signers: Vec<_> = signers.map(|operator| operator.plain_name().to_string()).collect();
         let changes = changes(cluster, before, after);
         let line = format!(
             "version {version:<5}{}, signed by {}: {}",
@@ -32,11 +30,16 @@ pub(crate) fn describe(cluster: &Cluster) -> (Vec<String>, Vec<Value>) {
 
 fn changes(cluster: &Cluster, before: &Roster, after: &Roster) -> Vec<String> {
     let (old, new) = (parties(before), parties(after));
-    let only_in = |ours: &[Party<'_>], theirs: &[Party<'_>], verb: &str| -> Vec<String> {
+    let only_in = |ours: &[Party], theirs: &[Party], verb: &str| -> Vec<String> {
         let missing = ours.iter().filter(|party| !theirs.contains(party));
         missing.map(|(role, name, _)| format!("{role} {name} {verb}")).collect()
     };
     let mut changes = [only_in(&old, &new, "leaves"), only_in(&new, &old, "joins")].concat();
+    let rebound = after.operators.iter().filter(|o| before.is_operator(&o.key) && !before.keeps(o));
+    changes.extend(rebound.map(|o| match o.ssh_fingerprint() {
+        Some(key) => format!("operator {} signs with the SSH key {key}", o.plain_name()),
+        None => format!("operator {} signs without an SSH key", o.plain_name()),
+    }));
     changes.extend((before.quorum != after.quorum).then(|| format!("{} must sign", after.quorum)));
     changes.extend(cluster.seals(after).then(|| "sealed".into()));
     if changes.is_empty() {
@@ -46,11 +49,12 @@ fn changes(cluster: &Cluster, before: &Roster, after: &Roster) -> Vec<String> {
 }
 
 /// A role, a name and a key.
-type Party<'a> = (&'static str, &'a PartyName, PublicKey);
+type Party = (&'static str, PartyName, PublicKey);
 
-fn parties(roster: &Roster) -> Vec<Party<'_>> {
-    let nodes = roster.nodes.iter().map(|n| ("node", &n.name, n.identity));
-    let coordinators = roster.coordinators.iter().map(|c| ("coordinator", &c.name, c.tls_key));
-    let operators = roster.operators.iter().map(|o| ("operator", &o.name, o.key));
+fn parties(roster: &Roster) -> Vec<Party> {
+    let nodes = roster.nodes.iter().map(|n| ("node", n.name.clone(), n.identity));
+    let coordinators =
+        roster.coordinators.iter().map(|c| ("coordinator", c.name.clone(), c.tls_key));
+    let operators = roster.operators.iter().map(|o| ("operator", o.plain_name(), o.key));
     nodes.chain(coordinators).chain(operators).collect()
 }

@@ -17,6 +17,9 @@ pub enum AdminError {
     /// A call to the cluster failed.
     #[error(transparent)]
     Call(#[from] Error),
+    /// The operator's SSH key has not signed.
+    #[error(transparent)]
+    Agent(#[from] crate::ssh_agent::AgentError),
     /// The options break the rule that the text states.
     #[error("{0}")]
     Invalid(String),

@@ -19,7 +19,10 @@ pub use self::{
 };
 
 use super::Admin;
-use crate::error::Error;
+use crate::{
+    error::Error,
+    ssh_agent::{AgentError, SshAgent},
+};
 use quorate_crypto::hash::Label;
 use quorate_types::{Cluster, Format, Millis, Roster, RosterChain, Signed, SignedRoster};
 use std::sync::Arc;
@@ -153,15 +156,32 @@ impl Admin<'_> {
 
     /// Adds this operator's signature to a roster that it has drafted or
     /// [reviewed](Admin::review_roster). The signature is its decision, so check the draft first.
-    #[must_use]
-    pub fn sign_roster(&self, draft: &RosterDraft) -> SignedChain {
+    ///
+    /// # Errors
+    /// [`AgentError`] if the operator's SSH key does not sign.
+    pub fn sign_roster(&self, draft: &RosterDraft) -> Result<SignedChain, AgentError> {
         let fingerprint = draft.follows.fingerprint();
         let mut chain = draft.chain.clone();
         let SignedRoster(last) = chain.last_mut().expect("a draft's chain ends in its roster");
-        last.sign(self.operator.identity(), Label::SIG_ROSTER, fingerprint);
+        let (agent, identity) = (SshAgent::from_env(), self.operator.identity());
+        let follows = draft.follows.roster();
+        agent.sign_as(identity, follows, last, Label::SIG_ROSTER, fingerprint)?;
+        // A discarded side of a fork may bind another SSH key. If that key is lost, the
+        // operator still counts on this side, and the result shows what is lacking.
+        for roster in &draft.discarded {
+            if !roster
+                .operator_signers(last, Label::SIG_ROSTER, fingerprint)
+                .contains(&identity.public())
+            {
+                match agent.sign_as(identity, roster, last, Label::SIG_ROSTER, fingerprint) {
+                    Ok(()) | Err(AgentError::NoAgent | AgentError::KeyAbsent(_)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
         let count = |roster: &Roster| {
-            let valid = last.valid(Label::SIG_ROSTER, fingerprint, |key| roster.is_operator(key));
-            (valid.count(), usize::from(roster.quorum))
+            let valid = roster.operator_signers(last, Label::SIG_ROSTER, fingerprint);
+            (valid.len(), usize::from(roster.quorum))
         };
         // The preceding roster's operators authorise this one. Every discarded roster must consent
         // too, or one side of a fork could oust the other's operators.
@@ -169,7 +189,7 @@ impl Admin<'_> {
             .map(count)
             .max_by_key(|(present, needed)| needed.saturating_sub(*present))
             .unwrap_or((0, 1));
-        SignedChain { chain: RosterChain(chain), signatures, needed }
+        Ok(SignedChain { chain: RosterChain(chain), signatures, needed })
     }
 
     fn require_operator(&self) -> Result<(), RosterChangeError> {

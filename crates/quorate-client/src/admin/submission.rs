@@ -27,7 +27,7 @@ impl Admin<'_> {
         let cluster = self.operator.cluster();
         check_rules(order, cluster.roster()).map_err(AdminError::invalid)?;
         let mut signed = SignedOrder(Signed::unsigned(order.to_bytes()));
-        signed.0.sign(self.operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
+        self.operator.sign(&mut signed.0, Label::SIG_ORDER)?;
         self.operator.keep_withdrawal(&signed);
         Ok(signed)
     }
@@ -55,7 +55,7 @@ impl Admin<'_> {
         if !approve(&order) {
             return Err(AdminError::invalid("the order is not approved"));
         }
-        signed.0.sign(self.operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
+        self.operator.sign(&mut signed.0, Label::SIG_ORDER)?;
         self.operator.keep_withdrawal(signed);
         Ok(())
     }

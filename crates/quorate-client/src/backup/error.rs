@@ -18,6 +18,9 @@ pub enum BackupError {
     /// A call to the cluster failed.
     #[error(transparent)]
     Call(#[from] Error),
+    /// The operator's SSH key has not signed.
+    #[error(transparent)]
+    Agent(#[from] crate::ssh_agent::AgentError),
     /// Most nodes list this many backup orders or notes that none has delivered.
     #[error("{0} backup orders or notes that the nodes list were not delivered")]
     Withheld(usize),

@@ -84,13 +84,12 @@ impl Backups<'_> {
             return Err(DecreeError::Cluster(proposal.decree.fingerprint).into());
         }
         proposal.decree.check()?;
-        proposal.signed.sign(identity, cluster.fingerprint());
-        Ok(())
+        Ok(self.operator.sign(&mut proposal.signed.0, quorate_crypto::hash::Label::SIG_DECREE)?)
     }
 }
 
 pub(super) fn signers(signed: &SignedDecree, cluster: &Cluster) -> Vec<PartyName> {
     let valid = signed.signers(cluster.fingerprint(), cluster.roster());
     let operators = cluster.roster().operators.iter();
-    operators.filter(|o| valid.contains(&o.key)).map(|o| o.name.clone()).collect()
+    operators.filter(|o| valid.contains(&o.key)).map(|o| o.plain_name()).collect()
 }

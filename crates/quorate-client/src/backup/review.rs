@@ -92,7 +92,7 @@ impl Arrangement {
         // Operators' approval protects nothing from people who need no order to get the keys.
         let (operators, k) = (&self.cluster.roster().operators, generation.threshold().as_usize());
         let names = generation.custodians().iter().map(|card| &card.body().name);
-        let both = names.filter(|name| operators.iter().any(|o| o.name == **name)).count();
+        let both = names.filter(|name| operators.iter().any(|o| o.plain_name() == **name)).count();
         if both >= k {
             warnings.push(format!(
                 "{both} custodians have the names of operators, who can fetch the files: these \

@@ -289,7 +289,7 @@ impl Review {
             let mut signed = (earlier.order(&draft, current, &self.values, &mut result.outdated))
                 .unwrap_or_else(|| Signed::unsigned(draft.to_bytes()));
             let mut alone = Signed::unsigned(signed.body.clone());
-            alone.sign(identity, Label::SIG_ORDER, cluster.fingerprint());
+            operator.sign(&mut alone, Label::SIG_ORDER)?;
             alone.signers().iter().for_each(|signer| signed.add(*signer));
             volume.push(&SignedOrder(alone));
             let signed = SignedOrder(signed);
@@ -301,13 +301,13 @@ impl Review {
             let lacks = |key| signed.0.signers().iter().all(|signer| signer.key != key);
             missed.extend(others.iter().map(|entry| entry.key).filter(|key| lacks(*key)));
         }
-        result.outdated.remove(&own.name);
+        result.outdated.remove(&own.plain_name());
         others.retain(|entry| missed.contains(&entry.key));
-        result.others = others.into_iter().map(|entry| entry.name.clone()).collect();
+        result.others = others.into_iter().map(|entry| entry.plain_name()).collect();
         // The next operator must know the late finds, or would restore other states.
         self.late.iter().chain(&self.untaken).for_each(|order| volume.push(order.signed()));
         seen::record(&mut volume, recovery, &self.values, identity);
-        folder.write_confirmation(&own.name, &volume.finish())?;
+        folder.write_confirmation(&own.plain_name(), &volume.finish())?;
         Ok(complete)
     }
 

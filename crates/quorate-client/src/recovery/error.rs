@@ -13,6 +13,9 @@ pub enum RecoveryError {
     /// A call to the cluster has failed, or too few nodes take part.
     #[error(transparent)]
     Call(#[from] Error),
+    /// The operator's SSH key has not signed.
+    #[error(transparent)]
+    Agent(#[from] crate::ssh_agent::AgentError),
     /// A file cannot be read or written.
     #[error(transparent)]
     File(#[from] FileError),

@@ -45,7 +45,5 @@ pub(super) fn find<'a>(
 fn has_signer(cluster: &Cluster, signed: &SignedOrder, order: &Order) -> bool {
     // The sources may end before the order's roster.
     let roster = cluster.roster_at(order.roster_version).map_or(cluster.roster(), |(at, _)| at);
-    let mut valid =
-        signed.0.valid(Label::SIG_ORDER, cluster.fingerprint(), |k| roster.is_operator(k));
-    valid.next().is_some()
+    !roster.operator_signers(&signed.0, Label::SIG_ORDER, cluster.fingerprint()).is_empty()
 }

@@ -3,6 +3,7 @@
 use super::{Folder, Outlook, PartlySigned, RecoveryError, Sources, partly_signed, pledge::Pledge};
 use crate::{
     disk::{home::Home, withdrawals::is_withdrawal},
+    ssh_agent::SshAgent,
     timing::now,
 };
 use quorate_crypto::IdentityKey;
@@ -156,13 +157,17 @@ impl Proposal {
         let own = roster.operators.iter().find(|operator| operator.key == identity.public());
         let own = own.ok_or(RecoveryError::NotOperator)?;
         self.check(home, options)?;
+        let (agent, fingerprint) = (SshAgent::from_env(), self.plan.decree().fingerprint);
+        let approval = self.plan.sign_with(identity, |signed, label| {
+            agent.sign_as(identity, &roster, signed, label, &fingerprint)
+        })?;
         self.unwritten.iter().try_for_each(|file| folder.write_plan(file))?;
         // The note comes first: a crash must leave no signature that the home has forgotten.
         let (pledge, hashes) = (self.pledge(home), (self.hash(), self.plan.decree().roster_hash));
         pledge.write(hashes, folder, false)?;
         let mut volume = Volume::default();
-        volume.push(&self.plan.sign(identity));
-        folder.write_signatures(&own.name, &volume.finish())?;
+        volume.push(&approval);
+        folder.write_signatures(&own.plain_name(), &volume.finish())?;
 
         let signatures = folder.signatures();
         let keys = self.plan.signers(&signatures);
@@ -173,7 +178,7 @@ impl Proposal {
         }
         let names = |has_signed: bool| {
             let operators = roster.operators.iter().filter(|o| keys.contains(&o.key) == has_signed);
-            operators.map(|operator| operator.name.clone()).collect()
+            operators.map(|operator| operator.plain_name()).collect()
         };
         Ok(Signers { signed: names(true), others: names(false), lacking })
     }

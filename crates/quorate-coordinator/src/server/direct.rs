@@ -110,6 +110,6 @@ fn name(cluster: &Cluster, public: &PublicKey) -> PartyName {
     let operator = cluster.roster().operators.iter().find(|o| o.key == *public);
     operator.map_or_else(
         || PartyName::new("direct").expect("a word of letters is a name"),
-        |operator| operator.name.clone(),
+        |operator| operator.plain_name(),
     )
 }

@@ -204,12 +204,11 @@ fn who_signed_both(
     let cluster = local.cluster();
     // Only valid signatures of current operators count.
     let signers = |signed: &SignedOrder| -> BTreeSet<PublicKey> {
-        signed
-            .0
-            .valid(Label::SIG_ORDER, local.fingerprint(), |k: &PublicKey| {
-                cluster.roster().is_operator(k)
-            })
-            .collect()
+        BTreeSet::from_iter(cluster.roster().operator_signers(
+            &signed.0,
+            Label::SIG_ORDER,
+            local.fingerprint(),
+        ))
     };
     let Some(first) = records::order(&*local.store, first)? else { return Ok("nobody".into()) };
     let first_signers = signers(&first);
@@ -217,7 +216,7 @@ fn who_signed_both(
     let operators = cluster.roster().operators.iter();
     let double_signers: Vec<String> = operators
         .filter(|o| first_signers.contains(&o.key) && second_signers.contains(&o.key))
-        .map(|o| o.name.to_string())
+        .map(|o| o.plain_name().to_string())
         .collect();
     Ok(if double_signers.is_empty() { "nobody".into() } else { double_signers.join(", ") })
 }

@@ -17,9 +17,7 @@ use quorate_recovery::{
 };
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Tree};
-use quorate_types::{
-    Attested, Cluster, Event, Format, Hash, Signed, Signer, authority::belief::Belief,
-};
+use quorate_types::{Attested, Cluster, Event, Format, Hash, Signed, authority::belief::Belief};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Peers' registers, which answer `Call::Read(nonce)`. Nothing is verified yet.
@@ -188,10 +186,12 @@ fn merge(
     let mut merged = Signed::unsigned(new.0.body.clone());
     // The known copy comes last, so that its signatures stay as they are.
     for copy in [new].into_iter().chain(known) {
-        let valid = rosters.iter().flat_map(|roster| copy.signers(cluster.fingerprint(), roster));
-        let valid: BTreeSet<_> = valid.collect();
-        for signer in copy.0.signers().iter().filter(|signer| valid.contains(&signer.key)) {
-            merged.add(Signer { key: signer.key, signature: signer.signature });
+        for roster in &rosters {
+            let valid = copy.signers(cluster.fingerprint(), roster);
+            let operators = valid.iter().filter_map(|key| roster.operator(key));
+            operators
+                .flat_map(|operator| operator.entries_in(&copy.0))
+                .for_each(|entry| merged.add(entry));
         }
     }
     let merged = SignedDecree(merged);

@@ -9,10 +9,10 @@ use crate::{
 };
 use quorate_crypto::{IdentityKey, PublicKey, Signature, hash::Label};
 use quorate_types::{
-    Cluster, CodecError, Format, Hash, Order, Part, Reader, Signed, SignedOrder, SignedRoster,
-    Signer, VerifiedOrder, Writer,
+    Cluster, CodecError, Format, Hash, OperatorEntry, Order, Part, Reader, Roster, Signed,
+    SignedOrder, SignedRoster, Signer, VerifiedOrder, Writer,
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, convert::Infallible};
 
 /// One operator's signatures on everything in a plan. They are signed as a whole too, so that nobody
 /// can make a second copy in which some are wrong.
@@ -22,27 +22,43 @@ pub type Signatures = Authored<Approval>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Approval {
     recovery: Hash,
-    roster: Signature,
-    decree: Signature,
-    /// On the holds, then on the moves.
-    orders: Vec<Signature>,
+    /// On the roster, the decree, the holds and the moves. Each takes one place, or three if the
+    /// operator has an SSH key ([`OperatorEntry::signer_keys`]).
+    signatures: Vec<Signature>,
+}
+
+// The positions of the signed bodies in an approval.
+const ROSTER: usize = 0;
+const DECREE: usize = 1;
+const ORDERS: usize = 2;
+
+impl Approval {
+    /// Adds the operator's signature on the body at `position`.
+    fn add_to(&self, signed: &mut Signed, position: usize, operator: &OperatorEntry) {
+        let keys = operator.signer_keys();
+        let signatures = self.signatures.iter().skip(position * keys.len());
+        for (key, signature) in keys.into_iter().zip(signatures) {
+            signed.add(Signer { key, signature: *signature });
+        }
+    }
 }
 
 impl Part for Approval {
     fn write(&self, w: &mut Writer) {
         self.recovery.write(w);
-        self.roster.write(w);
-        self.decree.write(w);
-        w.bytes(&self.orders.iter().flat_map(|signature| signature.0).collect::<Vec<u8>>());
+        // Every approval has at least two signatures, which need no length before them.
+        let (first, rest) = self.signatures.split_at(ORDERS);
+        first.iter().for_each(|signature| signature.write(w));
+        w.bytes(&rest.iter().flat_map(|signature| signature.0).collect::<Vec<u8>>());
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
         let recovery = Part::read(r)?;
-        let (roster, decree) = (Part::read(r)?, Part::read(r)?);
-        let (orders, []) = r.bytes(MAX_FRAME, "signatures")?.as_chunks::<64>() else {
+        let mut signatures = vec![Signature::read(r)?, Signature::read(r)?];
+        let (rest, []) = r.bytes(MAX_FRAME, "signatures")?.as_chunks::<64>() else {
             return Err(CodecError::invalid("signatures", "have 64 bytes each"));
         };
-        let orders = orders.iter().copied().map(Signature).collect();
-        Ok(Self { recovery, roster, decree, orders })
+        signatures.extend(rest.iter().copied().map(Signature));
+        Ok(Self { recovery, signatures })
     }
 }
 
@@ -51,18 +67,38 @@ impl Format for Approval {
 }
 
 impl Plan {
-    /// Signs the roster, the decree and every order.
+    /// Signs the roster, the decree and every order, as an operator without an SSH key.
     #[must_use]
     pub fn sign(&self, operator: &IdentityKey) -> Signatures {
-        let cluster = self.decree.fingerprint.as_bytes();
-        let sign = |label, bytes: Vec<u8>| operator.sign(label, cluster, &bytes);
-        let approval = Approval {
-            recovery: identifier(&self.decree),
-            roster: sign(Label::SIG_ROSTER, self.roster.to_bytes()),
-            decree: sign(Label::SIG_DECREE, self.decree.to_bytes()),
-            orders: self.orders().map(|order| sign(Label::SIG_ORDER, order.to_bytes())).collect(),
-        };
-        Authored::sign(approval, operator)
+        let Ok(signatures) = self.sign_with(operator, |_, _| Ok::<_, Infallible>(()));
+        signatures
+    }
+
+    /// Signs like [`Self::sign`], and lets `add` put the SSH key's signature on each body.
+    ///
+    /// # Errors
+    /// Those of `add`.
+    pub fn sign_with<E>(
+        &self,
+        operator: &IdentityKey,
+        mut add: impl FnMut(&mut Signed, Label) -> Result<(), E>,
+    ) -> Result<Signatures, E> {
+        let own = self.survey.cluster().roster().operator(&operator.public());
+        let first = [
+            (Label::SIG_ROSTER, self.roster.to_bytes()),
+            (Label::SIG_DECREE, self.decree.to_bytes()),
+        ];
+        let orders = self.orders().map(|order| (Label::SIG_ORDER, order.to_bytes()));
+        let mut signatures = Vec::new();
+        for (label, body) in first.into_iter().chain(orders) {
+            let mut signed = Signed::unsigned(body);
+            add(&mut signed, label)?;
+            signatures.push(operator.sign(label, self.decree.fingerprint.as_bytes(), &signed.body));
+            let entries = own.into_iter().flat_map(|own| own.entries_in(&signed));
+            let ssh = entries.filter(|entry| entry.key != operator.public());
+            signatures.extend(ssh.map(|entry| entry.signature));
+        }
+        Ok(Authored::sign(Approval { recovery: identifier(&self.decree), signatures }, operator))
     }
 
     /// Returns the operators whose signatures are among `files`.
@@ -80,7 +116,7 @@ impl Plan {
         let signatures = draft.signatures(before, files);
         let (cluster, decree) = draft.verify(before, &signatures)?;
         let verify = |(at, order): (usize, &Order)| {
-            let signed = join(order, &signatures, |all| all.orders.get(at).copied());
+            let signed = join(order, ORDERS + at, before.roster(), &signatures);
             VerifiedOrder::verify(&cluster, &SignedOrder(signed))
                 .map_err(|error| PlanError::Rule(error.to_string()))
         };
@@ -101,13 +137,19 @@ impl Draft {
         before: &Cluster,
         files: &Remains,
     ) -> BTreeMap<PublicKey, Approval> {
-        let (recovery, cluster) = (identifier(&self.decree), before.fingerprint().as_bytes());
-        let (roster, decree) = (self.roster.to_bytes(), self.decree.to_bytes());
-        let is_valid = |(operator, all): &(PublicKey, Approval)| {
+        let (recovery, roster) = (identifier(&self.decree), before.roster());
+        let bodies = [
+            (ROSTER, Label::SIG_ROSTER, self.roster.to_bytes()),
+            (DECREE, Label::SIG_DECREE, self.decree.to_bytes()),
+        ];
+        let is_valid = |(key, all): &(PublicKey, Approval)| {
+            let Some(operator) = roster.operator(key) else { return false };
             all.recovery == recovery
-                && before.roster().is_operator(operator)
-                && operator.verify(Label::SIG_ROSTER, cluster, &roster, &all.roster).is_ok()
-                && operator.verify(Label::SIG_DECREE, cluster, &decree, &all.decree).is_ok()
+                && bodies.iter().all(|(position, label, body)| {
+                    let mut signed = Signed::unsigned(body.clone());
+                    all.add_to(&mut signed, *position, operator);
+                    roster.operator_signers(&signed, *label, before.fingerprint()).contains(key)
+                })
         };
         files.all().map(|s: Signatures| (*s.author(), s.body().clone())).filter(is_valid).collect()
     }
@@ -122,9 +164,9 @@ impl Draft {
         if signatures.len() < usize::from(needed) {
             return Err(PlanError::Unsigned { needed, got: signatures.len() });
         }
-        let roster = SignedRoster(join(&self.roster, signatures, |all| Some(all.roster)));
+        let roster = SignedRoster(join(&self.roster, ROSTER, before.roster(), signatures));
         let cluster = before.extended(&[roster])?.ok_or(PlanError::Differs)?;
-        let decree = SignedDecree(join(&self.decree, signatures, |all| Some(all.decree)));
+        let decree = SignedDecree(join(&self.decree, DECREE, before.roster(), signatures));
         let decree = VerifiedDecree::verify(&cluster, &decree)?;
         if self.decree.roster_hash != cluster.roster_hash() {
             return Err(PlanError::Differs);
@@ -135,12 +177,15 @@ impl Draft {
 
 fn join(
     body: &impl Format,
+    position: usize,
+    roster: &Roster,
     signatures: &BTreeMap<PublicKey, Approval>,
-    select: impl Fn(&Approval) -> Option<Signature>,
 ) -> Signed {
     let mut signed = Signed::unsigned(body.to_bytes());
-    for (key, all) in signatures {
-        select(all).into_iter().for_each(|signature| signed.add(Signer { key: *key, signature }));
+    for operator in &roster.operators {
+        if let Some(all) = signatures.get(&operator.key) {
+            all.add_to(&mut signed, position, operator);
+        }
     }
     signed
 }

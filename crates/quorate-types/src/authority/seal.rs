@@ -141,7 +141,8 @@ pub fn founding_nonce(mut random: [u8; 32]) -> [u8; 32] {
 #[must_use]
 pub fn changes_signers(before: &Roster, after: &Roster) -> bool {
     let signers = |roster: &Roster| {
-        let operators: BTreeSet<_> = roster.operators.iter().map(|o| o.key).collect();
+        let operators: BTreeSet<_> =
+            roster.operators.iter().map(|o| (o.key, o.ssh_key())).collect();
         let nodes: BTreeSet<_> = roster.nodes.iter().map(|n| n.identity).collect();
         (operators, roster.quorum, nodes)
     };
@@ -203,7 +204,7 @@ impl Cluster {
     pub fn trusts_former_signers(&self) -> bool {
         let newest = self.roster();
         self.since_seal().any(|roster| {
-            roster.operators.iter().any(|operator| !newest.is_operator(&operator.key))
+            roster.operators.iter().any(|operator| !newest.keeps(operator))
                 || roster.nodes.iter().any(|n| newest.node_by_identity(&n.identity).is_none())
         })
     }

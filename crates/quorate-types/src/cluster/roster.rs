@@ -6,6 +6,7 @@
 
 mod cards;
 mod cluster;
+mod hardware;
 
 pub use cards::{CoordinatorCard, NodeCard};
 pub use cluster::Cluster;
@@ -135,7 +136,8 @@ impl Part for CoordinatorEntry {
 /// An operator's entry in the roster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorEntry {
-    /// The operator's name, for people.
+    /// The operator's name, which ends in the id of its SSH key if it has one. People are shown
+    /// [`Self::plain_name`].
     pub name: PartyName,
     /// The key with which the operator signs orders and rosters.
     pub key: PublicKey,
@@ -238,11 +240,13 @@ impl Roster {
         }
         // One key in two roles could sign for both, so names and keys are unique across all
         // parties.
-        let parties = (self.nodes.iter().map(|n| (&n.name, &n.identity, Some(&n.endpoint))))
-            .chain(self.coordinators.iter().map(|c| (&c.name, &c.tls_key, Some(&c.endpoint))))
-            .chain(self.operators.iter().map(|o| (&o.name, &o.key, None)));
+        let parties = (self.nodes.iter().map(|n| (n.name.clone(), &n.identity, Some(&n.endpoint))))
+            .chain(
+                self.coordinators.iter().map(|c| (c.name.clone(), &c.tls_key, Some(&c.endpoint))),
+            )
+            .chain(self.operators.iter().map(|o| (o.plain_name(), &o.key, None)));
         for (name, key, endpoint) in parties {
-            if !names.insert(name) {
+            if !names.insert(name.clone()) {
                 return broken_rule(format!("the name {name} occurs twice"));
             }
             if !keys.insert(key) {
@@ -252,7 +256,7 @@ impl Roster {
                 return broken_rule(format!("the endpoint of {name} occurs twice"));
             }
         }
-        Ok(())
+        self.check_ssh_keys()
     }
 }
 

@@ -102,11 +102,10 @@ impl Cluster {
             return None;
         }
         // `extend` counted the other side's operators. This counts those of our side.
-        let signers = end
-            .signed
-            .0
-            .valid(Label::SIG_ROSTER, self.fingerprint(), |key| self.roster().is_operator(key))
-            .count();
+        let signers = self
+            .roster()
+            .operator_signers(&end.signed.0, Label::SIG_ROSTER, self.fingerprint())
+            .len();
         Some((chain, signers))
     }
 

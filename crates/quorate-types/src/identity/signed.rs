@@ -67,8 +67,14 @@ impl Signed {
         &self.signers
     }
 
+    /// Returns the unverified signature under this key.
+    pub(crate) fn signature_by(&self, key: &PublicKey) -> Option<Signature> {
+        self.signers.iter().find(|signer| signer.key == *key).map(|signer| signer.signature)
+    }
+
     /// Returns the signers who are `allowed` and whose signature over the body is valid. Each
-    /// signature is verified strictly and separately.
+    /// signature is verified strictly and separately. To count operators, use
+    /// [`Roster::operator_signers`](crate::Roster::operator_signers), which demands their SSH keys too.
     pub fn valid<'a>(
         &'a self,
         label: Label,

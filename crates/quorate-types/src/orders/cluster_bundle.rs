@@ -90,8 +90,8 @@ impl ClusterBundle {
         // Being listed is not enough: anybody can put a founder's public key into a roster.
         if let Some(founder) = founders.iter().find(|founder| !signers.contains(founder)) {
             let operator = genesis.operators.iter().find(|operator| operator.key == *founder);
-            return Err(RosterError::Rule(match operator {
-                Some(OperatorEntry { name, .. }) => {
+            return Err(RosterError::Rule(match operator.map(OperatorEntry::plain_name) {
+                Some(name) => {
                     format!("{name}, a founder, has not signed it yet: quorate cluster sign")
                 }
                 None => {
@@ -116,10 +116,7 @@ impl ClusterBundle {
 pub fn founders_of(cluster: &Cluster) -> Vec<PublicKey> {
     let roster = cluster.genesis();
     // The chain is never empty. Only its first roster's own operators count as signers.
-    cluster.chain()[0]
-        .0
-        .valid(Label::SIG_ROSTER, cluster.fingerprint(), |key| roster.is_operator(key))
-        .collect()
+    roster.operator_signers(&cluster.chain()[0].0, Label::SIG_ROSTER, cluster.fingerprint())
 }
 
 /// Parses a founder from a command line: `NAME=KEY`, as `quorate operator keygen` prints it, or the

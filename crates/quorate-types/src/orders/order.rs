@@ -272,10 +272,8 @@ impl VerifiedOrder {
         // The order's bytes name cluster and roster by their hashes, so they decide all the rest.
         let hash = VALID_ORDERS.check(&[&signed.to_bytes()], || {
             // `Signed` has one entry for each key, so this counts distinct operators.
-            let valid = signed
-                .0
-                .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| roster.is_operator(k))
-                .count();
+            let valid =
+                roster.operator_signers(&signed.0, Label::SIG_ORDER, cluster.fingerprint()).len();
             if valid < usize::from(roster.quorum) {
                 return Err(OrderError::Signatures { needed: roster.quorum, got: valid });
             }
@@ -308,11 +306,9 @@ impl VerifiedOrder {
     #[must_use]
     pub fn is_signed_under(&self, roster: &Roster) -> bool {
         // Callers pass the newest roster to learn whether today's operators support the order.
-        let valid = self
-            .signed
-            .0
-            .valid(Label::SIG_ORDER, &self.order.fingerprint, |key| roster.is_operator(key))
-            .count();
+        let valid = roster
+            .operator_signers(&self.signed.0, Label::SIG_ORDER, &self.order.fingerprint)
+            .len();
         valid >= usize::from(roster.quorum)
     }
 

@@ -100,6 +100,12 @@ impl Canary {
         self.appointment.sign(operator, Label::SIG_APPOINTMENT, fingerprint);
     }
 
+    /// Returns the appointment, to be signed by an operator with an SSH key. Not a stable interface.
+    #[doc(hidden)]
+    pub fn signed_appointment(&mut self) -> &mut Signed {
+        &mut self.appointment
+    }
+
     /// Signs the [`DECLARATION`] for `life` milliseconds, with the latest of the nodes' `stamps`.
     #[must_use]
     pub fn declared(
@@ -154,9 +160,7 @@ impl Canary {
         cluster: &Fingerprint,
         roster: &Roster,
     ) -> Result<(), CanaryError> {
-        let signers =
-            self.appointment.valid(Label::SIG_APPOINTMENT, cluster, |key| roster.is_operator(key));
-        let got = signers.count();
+        let got = roster.operator_signers(&self.appointment, Label::SIG_APPOINTMENT, cluster).len();
         if got < usize::from(roster.quorum) {
             return Err(CanaryError::Operators { needed: roster.quorum, got });
         }

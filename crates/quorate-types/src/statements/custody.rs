@@ -168,15 +168,16 @@ impl KeyCustody {
     /// Returns the operators who signed an order, by their names at that time.
     #[must_use]
     pub fn signers(&self, order: &VerifiedOrder) -> Vec<PartyName> {
+        let Some((roster, _)) = self.cluster.roster_at(order.order().roster_version) else {
+            return Vec::new();
+        };
         // A verified order can carry invalid signatures beside its quorum.
-        let keys: Vec<PublicKey> = order
-            .signed()
-            .0
-            .valid(Label::SIG_ORDER, self.cluster.fingerprint(), |_| true)
-            .collect();
-        let roster = self.cluster.roster_at(order.order().roster_version);
-        let operators = roster.into_iter().flat_map(|(roster, _)| &roster.operators);
-        operators.filter(|o| keys.contains(&o.key)).map(|o| o.name.clone()).collect()
+        let keys: Vec<PublicKey> = roster.operator_signers(
+            &order.signed().0,
+            Label::SIG_ORDER,
+            self.cluster.fingerprint(),
+        );
+        roster.operators.iter().filter(|o| keys.contains(&o.key)).map(|o| o.plain_name()).collect()
     }
 
     /// Returns the key's state, if operators have ordered one.

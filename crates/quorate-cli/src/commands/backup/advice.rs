@@ -18,6 +18,7 @@ impl From<BackupError> for Failure {
             .replace("or acknowledge it", "or use --acknowledge-fragile");
         let (code, advice) = match error {
             BackupError::Call(error) => return error.into(),
+            BackupError::Agent(error) => return error.into(),
             BackupError::NotObeyed { missing, withdraws, .. } => {
                 return incomplete(text + &still_dealing(withdraws, missing.len()), missing);
             }

@@ -62,10 +62,10 @@ pub(crate) async fn show(cx: &Context, file: &Path) -> Result<Report, Failure> {
     let (review, cluster) = (Backups::new(&operator).review(&proposal).await, operator.cluster());
     let (signers, roster) = (proposal.signers(&cluster), cluster.roster());
     let mut lines = describe::order(&proposal, review.replaces.as_ref(), &cluster);
-    for name in roster.operators.iter().map(|operator| &operator.name) {
+    for name in roster.operators.iter().map(|operator| operator.plain_name()) {
         lines.push(describe::field(
             name.as_str(),
-            if signers.contains(name) { "signed" } else { "-" },
+            if signers.contains(&name) { "signed" } else { "-" },
         ));
     }
     let needed = count(roster.quorum, "signature needed", "signatures needed");

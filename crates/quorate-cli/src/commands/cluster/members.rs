@@ -2,6 +2,7 @@
 //! or coordinators.
 
 use super::{
+    hardware::{self, OperatorHardware},
     newcomer,
     roster::{Changing, change, report::RosterReport},
 };
@@ -28,6 +29,11 @@ pub(crate) enum ClusterOperator {
     Replace(OperatorReplace),
     /// Set the number of operators that must sign an order
     Threshold(OperatorThreshold),
+    /// Make an operator sign with a key in ssh-agent, such as a security key, or end that
+    ///
+    /// The operator's identity file then reads as before, but authorises nothing alone. The own key is
+    /// tried first. Another operator's is accepted only if the rest can sign without that operator.
+    Hardware(OperatorHardware),
 }
 
 #[derive(Debug, Default, Args)]
@@ -124,6 +130,7 @@ pub(crate) async fn operator(
             })
             .await
         }
+        ClusterOperator::Hardware(args) => hardware::run(cx, args).await,
         ClusterOperator::Threshold(OperatorThreshold { quorum, how }) => {
             change(cx, &how.out, !how.yes, |next| {
                 next.set_quorum(*quorum);

@@ -96,7 +96,7 @@ pub(crate) async fn sign(cx: &Context, args: &ClusterSign) -> Result<SignReport,
     if !args.yes {
         ask()?;
     }
-    let signed = admin(&operator).sign_roster(&draft);
+    let signed = admin(&operator).sign_roster(&draft)?;
     write(&args.file, &signed.chain)?;
     Ok(SignReport::Roster { version: draft.roster().version, signed })
 }
@@ -146,8 +146,17 @@ pub(super) async fn change(
     asks: bool,
     edit: impl FnOnce(&mut NextRoster) -> Result<(), Failure>,
 ) -> Result<RosterReport, Failure> {
-    let operator = cx.operator()?;
-    let admin = admin(&operator);
+    change_as(&cx.operator()?, out, asks, edit).await
+}
+
+/// Does the same for an operator whose home is open.
+pub(super) async fn change_as(
+    operator: &Operator,
+    out: &RosterOut,
+    asks: bool,
+    edit: impl FnOnce(&mut NextRoster) -> Result<(), Failure>,
+) -> Result<RosterReport, Failure> {
+    let admin = admin(operator);
     let mut next = admin.next_roster().await?;
     let before = &next.roster().clone();
     if out.roster_out.is_none() && before.quorum > 1 {
@@ -160,7 +169,7 @@ pub(super) async fn change(
     edit(&mut next)?;
     let checked = admin.check_roster(next).await?;
     // Before the seal, which leaves out whatever is ordered after it.
-    let ending = Ending::for_roster(&operator, checked.roster()).await;
+    let ending = Ending::for_roster(operator, checked.roster()).await;
     let draft = admin.seal_roster(checked).await?;
     // Show the consequences, including those that the roster's text does not state.
     let roster = draft.roster();
@@ -175,7 +184,7 @@ pub(super) async fn change(
         ask()?;
     }
     // Sign, then pass the chain on in a file or submit it.
-    let chain = admin.sign_roster(&draft).chain;
+    let chain = admin.sign_roster(&draft)?.chain;
     if let Some(file) = out.roster_out.clone() {
         write(&file, &chain)?;
         let (version, needed) = (roster.version, before.quorum);
@@ -185,7 +194,7 @@ pub(super) async fn change(
     if !asks {
         eprintln!("{shown}");
     }
-    deliver(&operator, &chain, Some(ending)).await
+    deliver(operator, &chain, Some(ending)).await
 }
 
 fn ask() -> Result<(), Failure> {
@@ -196,7 +205,7 @@ fn ask() -> Result<(), Failure> {
 /// an operator or a coordinator.
 fn may_lock_out(before: &Roster, after: &Roster) -> bool {
     before.quorum != after.quorum
-        || before.operators.iter().any(|o| !after.is_operator(&o.key))
+        || before.operators.iter().any(|o| !after.keeps(o))
         || before.coordinators.iter().any(|c| !after.is_coordinator(&c.tls_key))
 }
 

@@ -43,7 +43,11 @@ impl Render for ShowReport {
             lines.push(format!("coordinator  {} at {}", c.name, c.endpoint));
         }
         for o in &roster.operators {
-            lines.push(format!("operator     {} {}", o.name, o.key));
+            lines.push(format!(
+                "operator     {} {}",
+                o.plain_name(),
+                render::roster::operator_keys(o)
+            ));
         }
         lines.push(format!("orders       need {} of these operators", roster.quorum));
         let (changes, _) = render::roster_history::describe(cluster);
@@ -69,7 +73,8 @@ impl Render for ShowReport {
                 "tls_key": c.tls_key.to_string(),
             })).collect::<Vec<_>>(),
             "operators": roster.operators.iter().map(|o| json!({
-                "name": o.name.as_str(), "key": o.key.to_string(),
+                "name": o.plain_name().as_str(), "key": o.key.to_string(),
+                "ssh_key": o.ssh_fingerprint(),
             })).collect::<Vec<_>>(),
             "quorum": roster.quorum,
         })

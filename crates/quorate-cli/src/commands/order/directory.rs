@@ -51,10 +51,10 @@ impl OrderFile {
 
     /// The number of valid signatures by operators.
     fn signatures(&self, cluster: &Cluster) -> usize {
-        self.signed
-            .0
-            .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| cluster.roster().is_operator(k))
-            .count()
+        cluster
+            .roster()
+            .operator_signers(&self.signed.0, Label::SIG_ORDER, cluster.fingerprint())
+            .len()
     }
 }
 
@@ -138,15 +138,14 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
     let mut newly = 0;
     for entry in &mut batch {
         // Skipping signed orders lets an interrupted run be repeated without rewriting their files.
-        if entry
-            .signed
-            .0
-            .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| *k == me)
-            .next()
-            .is_none()
-        {
+        let signers = cluster.roster().operator_signers(
+            &entry.signed.0,
+            Label::SIG_ORDER,
+            cluster.fingerprint(),
+        );
+        if !signers.contains(&me) {
             // Sign the bytes that were shown. The file may have changed during the question.
-            entry.signed.0.sign(operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
+            operator.sign(&mut entry.signed.0, Label::SIG_ORDER)?;
             ordering::write(&entry.file, &entry.signed)?;
             operator.keep_withdrawal(&entry.signed);
             newly += 1;

@@ -74,11 +74,8 @@ pub(crate) async fn show(cx: &Context, args: &OrderShow) -> Result<ShowReport, F
 /// Only valid signatures of current operators count, whatever else the file holds.
 fn signers(signed: &SignedOrder, cluster: &Cluster) -> Vec<PartyName> {
     let roster = cluster.roster();
-    let valid: Vec<_> = signed
-        .0
-        .valid(Label::SIG_ORDER, cluster.fingerprint(), |k| roster.is_operator(k))
-        .collect();
-    roster.operators.iter().filter(|o| valid.contains(&o.key)).map(|o| o.name.clone()).collect()
+    let valid = roster.operator_signers(&signed.0, Label::SIG_ORDER, cluster.fingerprint());
+    roster.operators.iter().filter(|o| valid.contains(&o.key)).map(|o| o.plain_name()).collect()
 }
 
 /// An order in a file, with what it would change.
@@ -109,8 +106,8 @@ impl Review {
         let mut lines = Vec::new();
         // List every operator, so that the reader sees whose signature is missing.
         for o in &roster.operators {
-            let mark = if signers.contains(&o.name) { "signed" } else { "-" };
-            lines.push(format!("  {:<14}{mark}", o.name.as_str()));
+            let mark = if signers.contains(&o.plain_name()) { "signed" } else { "-" };
+            lines.push(format!("  {:<14}{mark}", o.plain_name().as_str()));
         }
         lines.push(match outdated(order, cluster) {
             Some(text) if is_marked(order) && stated_effect(order).withdraws => {
@@ -244,7 +241,7 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
         return Err(Failure::new("not signed"));
     }
     // The signature covers the bytes that were shown, even if the file has changed since.
-    signed.0.sign(operator.identity(), Label::SIG_ORDER, cluster.fingerprint());
+    operator.sign(&mut signed.0, Label::SIG_ORDER)?;
     write(&args.file, &signed)?;
     operator.keep_withdrawal(&signed);
     Ok(SignReport { signatures: signers(&signed, cluster).len(), needed: cluster.roster().quorum })

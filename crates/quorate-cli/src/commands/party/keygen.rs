@@ -8,8 +8,9 @@ use clap::Args;
 use quorate_client::{
     Home, NewHome, Role,
     founding::{self, OPERATOR_CARD},
+    ssh_agent::{self, SshAgent},
 };
-use quorate_crypto::{IdentityKey, PublicKey, envelope::Cost};
+use quorate_crypto::{IdentityKey, PublicKey, envelope::Cost, ssh::SshKeyId};
 use quorate_types::{
     ClientCard, Cluster, OperatorCard, OperatorEntry, PartyName, RosterChain,
     armor::{self, Title},
@@ -47,6 +48,10 @@ pub(crate) struct Keygen {
     /// Seal the key under a passphrase (asked for, or in QUORATE_PASSPHRASE_FILE)
     #[arg(long)]
     pub(crate) passphrase: bool,
+    /// For an operator: an SSH public key that must sign too, through ssh-agent (ed25519, ecdsa,
+    /// ed25519-sk or ecdsa-sk)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ssh_key: Option<PathBuf>,
 }
 
 /// Creates an identity, and with a roster a complete home. An operator's key precedes the roster
@@ -92,7 +97,7 @@ fn make_home(
     key: &IdentityKey,
     cluster: Option<Cluster>,
 ) -> Result<KeygenReport, Failure> {
-    let name = PartyName::new(&args.name).map_err(Failure::usage)?;
+    let name = name(args, role, key)?;
     let passphrase = args.passphrase.then(passphrase::ask_new).transpose()?;
     let Some(cluster) = cluster else {
         write_key(&args.dir, key, passphrase.as_ref().map(|p| p.as_slice()))?;
@@ -108,6 +113,25 @@ fn make_home(
     }
     create(args, role, &cluster, key, passphrase.as_ref().map(|p| p.as_slice()))?;
     report(args, role, &name, key, Some(&cluster))
+}
+
+/// Returns the party's name. With an SSH key it ends in the key's id, and the key has signed a test.
+fn name(args: &Keygen, role: Role, key: &IdentityKey) -> Result<PartyName, Failure> {
+    let name = PartyName::new(&args.name).map_err(Failure::usage)?;
+    let Some(file) = &args.ssh_key else { return Ok(name) };
+    if role != Role::Operator {
+        return Err(Failure::usage("--ssh-key is for operators: a client signs every request"));
+    }
+    let entry = OperatorEntry { name, key: key.public() };
+    let entry = entry.with_ssh_key(Some(read_ssh_key(file)?)).map_err(Failure::usage)?;
+    SshAgent::from_env().try_key(&entry)?;
+    Ok(entry.name)
+}
+
+/// Reads the file of an SSH public key.
+pub(crate) fn read_ssh_key(file: &Path) -> Result<SshKeyId, Failure> {
+    ssh_agent::parse_public_key(&text_file::read(file)?)
+        .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))
 }
 
 /// Completes a home whose identity exists. The identity file changes only to add a new passphrase.
@@ -194,11 +218,20 @@ fn report(
     key: &IdentityKey,
     cluster: Option<&Cluster>,
 ) -> Result<KeygenReport, Failure> {
-    let public = key.public();
+    let (public, mut name) = (key.public(), name.clone());
     let (path, card) = match role {
         Role::Operator => {
-            let card = OperatorCard::sign(OperatorEntry { name: name.clone(), key: public }, key);
-            (args.dir.join(OPERATOR_CARD), armor::write(Title::OPERATOR, &card))
+            let path = args.dir.join(OPERATOR_CARD);
+            let mut entry = OperatorEntry { name: name.clone(), key: public };
+            // A second run only adds the roster, and must not take the SSH key off the card.
+            if let Ok(earlier) = text_file::read_armored::<OperatorCard>(Title::OPERATOR, &path)
+                && earlier.entry.key == public
+                && entry.ssh_key().is_none()
+            {
+                entry = entry.with_ssh_key(earlier.entry.ssh_key()).map_err(Failure::usage)?;
+            }
+            name = entry.name.clone();
+            (path, armor::write(Title::OPERATOR, &OperatorCard::sign(entry, key)))
         }
         Role::Client => {
             let card = ClientCard::sign(name.clone(), key);
@@ -214,7 +247,7 @@ fn report(
     }
     Ok(KeygenReport {
         role,
-        name: name.clone(),
+        name,
         public,
         card: path,
         cluster: cluster.cloned(),

@@ -107,7 +107,10 @@ fn page(home: &Home, key: &IdentityKey) -> Zeroizing<String> {
     // Rosters do not list clients, so a client's name is unknown here.
     let name = match role {
         Role::Operator => {
-            format!("operator     {}\n", operator.map_or("", |o| o.name.as_str()))
+            format!(
+                "operator     {}\n",
+                operator.map(|o| o.plain_name().to_string()).unwrap_or_default()
+            )
         }
         Role::Client => String::new(),
     };

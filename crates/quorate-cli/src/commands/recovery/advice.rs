@@ -13,6 +13,7 @@ impl From<RecoveryError> for Failure {
     fn from(error: RecoveryError) -> Self {
         let (code, advice) = match error {
             RecoveryError::Call(error) => return call(error),
+            RecoveryError::Agent(error) => return error.into(),
             RecoveryError::LosesKeys(lost) => {
                 return Self::usage(format!(
                     "nothing is signed: {} would be lost. Look for more disks, snapshots and backups, \

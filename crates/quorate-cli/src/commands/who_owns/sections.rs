@@ -99,7 +99,7 @@ pub(super) fn details(custody: &KeyCustody, now: Millis) -> Vec<Section> {
 /// Names the owner of a public key, as far as signed orders and rosters do.
 pub(super) fn party(custody: &KeyCustody, key: &PublicKey) -> String {
     if let Some(operator) = custody.cluster.roster().operators.iter().find(|o| o.key == *key) {
-        return format!("operator {}", operator.name);
+        return format!("operator {}", operator.plain_name());
     }
     let granted = custody.access().grants.into_iter().find_map(|grant| match grant.to {
         Grantee::Client { client, name } if client == *key => Some(format!("client {name}")),
@@ -166,7 +166,8 @@ fn holders(custody: &KeyCustody) -> Section {
     let mut rows: Vec<_> = members.collect();
     // Below the members, list who could use the key together, and which losses it survives.
     let exposure = Exposure::new(roster, committee);
-    let operators = names(roster.operators.iter().map(|operator| &operator.name));
+    let operators: Vec<_> = roster.operators.iter().map(|operator| operator.plain_name()).collect();
+    let operators = names(operators.iter());
     rows.extend([
         row(
             "Threshold",

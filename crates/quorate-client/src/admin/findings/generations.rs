@@ -105,8 +105,8 @@ fn former_operators(
     let first = papers.decrees().filter(names_it).map(|o| o.decree().roster_version).min()?;
     let (newest, mut names, mut severity) = (cluster.roster(), BTreeSet::new(), Severity::Notice);
     for (roster, _) in (first..newest.version).filter_map(|version| cluster.roster_at(version)) {
-        let former = || roster.operators.iter().filter(|o| !newest.is_operator(&o.key));
-        names.extend(former().map(|operator| operator.name.as_str()));
+        let former = || roster.operators.iter().filter(|o| !newest.keeps(o));
+        names.extend(former().map(|operator| operator.plain_name().to_string()));
         if former().count() >= usize::from(roster.quorum) {
             severity = Severity::Warning;
         }

@@ -244,8 +244,11 @@ impl NextRoster {
 
     fn operator_at(&self, name: &str) -> Result<usize, RosterChangeError> {
         let all = &self.roster.operators;
-        let found = all.iter().position(|o| o.name.as_str() == name || o.key.to_string() == name);
-        found.ok_or_else(|| unknown("operator", name, all.iter().map(|o| &o.name)))
+        let plain: Vec<_> = all.iter().map(OperatorEntry::plain_name).collect();
+        let found = all.iter().zip(&plain).position(|(o, plain)| {
+            [plain.as_str(), o.name.as_str(), &o.key.to_string()].contains(&name)
+        });
+        found.ok_or_else(|| unknown("operator", name, plain.iter()))
     }
 
     fn coordinator_at(&self, name: &str) -> Result<usize, RosterChangeError> {

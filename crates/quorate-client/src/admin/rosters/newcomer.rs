@@ -40,11 +40,11 @@ pub(super) fn refuse_unproven(
     newcomers: &[NewOperator],
 ) -> Result<(), RosterChangeError> {
     let names: Vec<PartyName> =
-        newcomers.iter().filter(|n| !n.proven).map(|n| n.entry.name.clone()).collect();
+        newcomers.iter().filter(|n| !n.proven).map(|n| n.entry.plain_name()).collect();
     if names.is_empty() {
         return Ok(());
     }
-    let can_sign = next.operators.iter().filter(|o| has_key(cluster, newcomers, o)).count();
+    let can_sign = next.operators.iter().filter(|o| has_key(cluster, next, newcomers, o)).count();
     // Unproven keys are harmless while the proven ones alone can sign a correction.
     if can_sign >= usize::from(next.quorum) {
         return Ok(());
@@ -54,18 +54,20 @@ pub(super) fn refuse_unproven(
 
 /// Returns whether somebody is known to hold the key: it came with a card, founded the cluster, or
 /// has signed a roster.
-fn has_key(cluster: &Cluster, newcomers: &[NewOperator], operator: &OperatorEntry) -> bool {
+fn has_key(
+    cluster: &Cluster,
+    next: &Roster,
+    newcomers: &[NewOperator],
+    operator: &OperatorEntry,
+) -> bool {
     if let Some(new) = newcomers.iter().find(|n| n.entry.key == operator.key) {
         return new.proven;
     }
-    let is_founder = cluster.at(1).is_some_and(|(first, _)| first.is_operator(&operator.key));
+    let is_founder = cluster.at(1).is_some_and(|(first, _)| first.keeps(operator));
     // One valid signature on any roster of the chain is proof enough.
     is_founder
         || cluster.chain().iter().any(|roster| {
-            roster
-                .0
-                .valid(Label::SIG_ROSTER, cluster.fingerprint(), |key| *key == operator.key)
-                .next()
-                .is_some()
+            next.operator_signers(&roster.0, Label::SIG_ROSTER, cluster.fingerprint())
+                .contains(&operator.key)
         })
 }

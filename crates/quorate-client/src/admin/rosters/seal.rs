@@ -103,7 +103,7 @@ pub(super) async fn attach(
         (None, true) => return Ok(SealState::Skipped),
         _ => {}
     }
-    let removes_operator = before.operators.iter().any(|o| !next.is_operator(&o.key));
+    let removes_operator = before.operators.iter().any(|o| !next.keeps(o));
     let removes_node = before.nodes.iter().any(|n| next.node_by_identity(&n.identity).is_none());
     let loses_keys = edited.accept_lost_keys && removes_node;
     // Also with an explicit seal: a node that leaves with it could not act on its adoptions.
@@ -221,8 +221,7 @@ pub(super) async fn refuse_outdated(
         Err(error) => (Vec::new(), Some(error.to_string())),
     };
     let before = cluster.roster();
-    let can_void =
-        next.quorum > before.quorum || before.operators.iter().any(|o| !next.is_operator(&o.key));
+    let can_void = next.quorum > before.quorum || before.operators.iter().any(|o| !next.keeps(o));
     if let Some(why) = unseen.filter(|_| can_void && late.is_empty()) {
         return Err(RosterChangeError::LateOrdersUnknown(why));
     }

@@ -148,7 +148,7 @@ impl Admin<'_> {
         }
         let before = cluster.roster_at(roster.version - 1).map_or(roster, |(before, _)| before);
         // Other rosters take nobody's authority away, and can be submitted while no node is up.
-        let removes_operator = before.operators.iter().any(|o| !roster.is_operator(&o.key));
+        let removes_operator = before.operators.iter().any(|o| !roster.keeps(o));
         if !removes_operator && !cluster.seals(roster) {
             return (Vec::new(), None);
         }

@@ -71,7 +71,7 @@ impl Operator {
         let acknowledged = nodes.iter().filter(|(_, s)| s.is_current).map(|(n, _)| *n).collect();
         let roster = cluster.roster();
         let before = cluster.roster_at(roster.version - 1).map(|(before, _)| &before.operators[..]);
-        let removes = before.unwrap_or_default().iter().any(|o| !roster.is_operator(&o.key));
+        let removes = before.unwrap_or_default().iter().any(|o| !roster.keeps(o));
         let shortfall = match removes {
             true => self.shortfall(&answers, Claim::RemovesOperator, false, &acknowledged),
             false => acknowledged.is_empty().then(|| self.lacking(&answers, &acknowledged, 1)),

@@ -49,7 +49,7 @@ struct Confirmation {
     operator: PartyName,
     seen: BTreeMap<Revised, Action>,
     /// The orders that are valid now, each with the operator's verified signature.
-    orders: BTreeMap<KeyName, (Order, Signer)>,
+    orders: BTreeMap<KeyName, (Order, Vec<Signer>)>,
 }
 
 impl EarlierSigners {
@@ -69,9 +69,9 @@ impl EarlierSigners {
         outdated: &mut BTreeSet<PartyName>,
     ) -> Option<Signed> {
         let key = draft.action.key()?;
-        let mut candidates: BTreeMap<Vec<u8>, Signed> = BTreeMap::new();
+        let mut candidates: BTreeMap<Vec<u8>, (usize, Signed)> = BTreeMap::new();
         for earlier in &self.0 {
-            let Some((order, signer)) = earlier.orders.get(key) else { continue };
+            let Some((order, entries)) = earlier.orders.get(key) else { continue };
             let is_same = order.action == draft.action
                 && Lineage::from_order(order) == Lineage::from_order(draft)
                 && current.objection(order).is_none();
@@ -79,13 +79,14 @@ impl EarlierSigners {
                 outdated.insert(earlier.operator.clone());
             } else if is_same {
                 let body = order.to_bytes();
-                candidates
-                    .entry(body.clone())
-                    .or_insert_with(|| Signed::unsigned(body))
-                    .add(*signer);
+                let (operators, signed) =
+                    candidates.entry(body.clone()).or_insert_with(|| (0, Signed::unsigned(body)));
+                let known = signed.signers().len();
+                entries.iter().for_each(|entry| signed.add(*entry));
+                *operators += usize::from(signed.signers().len() > known);
             }
         }
-        candidates.into_values().max_by_key(|signed| signed.signers().len())
+        candidates.into_values().max_by_key(|(operators, _)| *operators).map(|(_, signed)| signed)
     }
 }
 
@@ -104,12 +105,13 @@ impl Confirmation {
                     && order.expires_at > now()
             })?;
             let Action::SetKeyState(state) = &order.action else { return None };
-            signed.valid(Label::SIG_ORDER, cluster.fingerprint(), |key| *key == author).next()?;
-            let signer = *signed.signers().iter().find(|signer| signer.key == author)?;
-            Some((state.name.clone(), (order, signer)))
+            let valid =
+                cluster.roster().operator_signers(&signed, Label::SIG_ORDER, cluster.fingerprint());
+            let name = state.name.clone();
+            valid.contains(&author).then(|| (name, (order, operator.entries_in(&signed))))
         };
         Some(Self {
-            operator: operator.name.clone(),
+            operator: operator.plain_name(),
             seen,
             orders: file.all().filter_map(order).collect(),
         })

@@ -148,8 +148,7 @@ impl Cluster {
             return does_not_follow(version, "it names another roster before it");
         }
         // The operators of the old roster decide on the new one, so a newcomer cannot admit itself.
-        let signed =
-            next.0.valid(Label::SIG_ROSTER, &self.fingerprint, |k| current.is_operator(k)).count();
+        let signed = current.operator_signers(&next.0, Label::SIG_ROSTER, &self.fingerprint).len();
         if signed < usize::from(current.quorum) {
             return does_not_follow(
                 version,

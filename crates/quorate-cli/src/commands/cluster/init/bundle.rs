@@ -27,6 +27,7 @@ use quorate_client::{
         internal::{Known, findings},
     },
     founding::OPERATOR_CARD,
+    ssh_agent::SshAgent,
 };
 use quorate_crypto::{IdentityKey, hash::Label};
 use quorate_types::{
@@ -105,8 +106,11 @@ pub(crate) fn sign(cx: &Context, file: &Path, yes: bool) -> Result<SignedBundle,
     }
     let pinned = cluster.fingerprint();
     // The fingerprint covers only the roster's body, so another signature does not change it.
-    bundle.rosters.0[0].0.sign(&key, Label::SIG_ROSTER, pinned);
-    bundle.orders.iter_mut().for_each(|order| order.0.sign(&key, Label::SIG_ORDER, pinned));
+    let (agent, roster) = (SshAgent::from_env(), cluster.roster());
+    agent.sign_as(&key, roster, &mut bundle.rosters.0[0].0, Label::SIG_ROSTER, pinned)?;
+    for order in &mut bundle.orders {
+        agent.sign_as(&key, roster, &mut order.0, Label::SIG_ORDER, pinned)?;
+    }
     // Rebuilt so that the home and the count include the new signature.
     let cluster = Cluster::from_genesis(&bundle.rosters.0).map_err(|e| bad(&e))?;
     text_file::write(file, &bundle.to_text())?;
@@ -148,7 +152,13 @@ fn first_orders(
         let life = timing::FIRST_ORDERS_DAYS;
         let order = compose::order(cluster, action, predecessor, now(), life, &mut rand::rng())?;
         let mut signed = Signed::unsigned(order.to_bytes());
-        signed.sign(key, Label::SIG_ORDER, cluster.fingerprint());
+        SshAgent::from_env().sign_as(
+            key,
+            cluster.roster(),
+            &mut signed,
+            Label::SIG_ORDER,
+            cluster.fingerprint(),
+        )?;
         // The hash excludes signatures, so the chain stays intact when other operators sign.
         predecessor = order_hash(cluster.fingerprint(), &signed.body);
         orders.push(SignedOrder(signed));
@@ -170,7 +180,9 @@ fn summary(bundle: &ClusterBundle, cluster: &Cluster) -> Result<Vec<String>, Fai
         format!("  node {:<3} {} at {}", n.index.get(), render::node(roster, n.index), n.endpoint)
     }));
     lines.extend(roster.coordinators.iter().map(|c| format!("  {} at {}", c.name, c.endpoint)));
-    lines.extend(roster.operators.iter().map(|o| format!("  operator {}={}", o.name, o.key)));
+    lines.extend(roster.operators.iter().map(|o| {
+        format!("  operator {}={}", o.plain_name(), crate::render::roster::operator_keys(o))
+    }));
     let m = roster.quorum;
     let k = roster.operators.len();
     lines.push(format!("  {m} of {k} operators make an order"));

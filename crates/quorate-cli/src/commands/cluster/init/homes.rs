@@ -22,6 +22,7 @@ use quorate_client::{
         internal::{self, Known, findings},
     },
     home::{Home, NewHome, Role},
+    ssh_agent::SshAgent,
 };
 use quorate_coordinator::init::{Init as CoordinatorInit, init as init_coordinator};
 use quorate_crypto::{IdentityKey, MAX_COMMITTEE, hash::Label};
@@ -69,7 +70,7 @@ pub(crate) fn run(args: &ClusterInit) -> Result<InitReport, Failure> {
     Ok(InitReport {
         args: args.clone(),
         cluster,
-        elsewhere: elsewhere.map(|(operator, _)| operator.name.clone()).collect(),
+        elsewhere: elsewhere.map(|(operator, _)| operator.plain_name()).collect(),
         has_client: founding.client.is_some(),
         backup: None,
     })
@@ -256,7 +257,7 @@ pub(super) fn roster(args: &ClusterInit, founding: &Founding) -> Result<Cluster,
     let pinned = fingerprint(&body);
     let mut signed = Signed::unsigned(body);
     for key in local_operator_keys(founding) {
-        signed.sign(key, Label::SIG_ROSTER, &pinned);
+        SshAgent::from_env().sign_as(key, &roster, &mut signed, Label::SIG_ROSTER, &pinned)?;
     }
     // Verify the result as every party will when it loads the roster.
     Cluster::verify(&pinned, &[SignedRoster(signed)]).map_err(Failure::new)

@@ -106,7 +106,8 @@ fn next_steps(before: &Roster, cluster: &Cluster) -> Vec<String> {
         format!(
             "next: give {} this home's roster.json: quorate operator keygen --dir DIR --name {} \
              --roster FILE",
-            o.name, o.name
+            o.plain_name(),
+            o.plain_name()
         )
     }));
     // A change of nodes can require shares to move.

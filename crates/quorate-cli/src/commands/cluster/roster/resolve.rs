@@ -39,7 +39,7 @@ pub(crate) async fn run(cx: &Context, args: &ClusterResolve) -> Result<ResolveRe
     if !args.how.yes {
         ask()?;
     }
-    let signed = admin(&operator).sign_roster(&draft);
+    let signed = admin(&operator).sign_roster(&draft)?;
     if let Some(file) = args.how.out.roster_out.clone() {
         write(&file, &signed.chain)?;
         return Ok(ResolveReport::Written { file, version: draft.roster().version, signed });
