@@ -19,6 +19,8 @@ pub mod code {
     pub const VERIFICATION: u8 = 5;
     /// With `--check`: the command did its work, and found something that needs attention.
     pub const ATTENTION: u8 = 6;
+    /// `audit find`: the logs rule out a use.
+    pub const NOT_FOUND: u8 = 7;
     /// The reader closed the output early, as `head` does. Shells report the same code for SIGPIPE.
     /// No message is printed.
     pub const UNREAD: u8 = 141;

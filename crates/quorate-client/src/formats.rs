@@ -63,7 +63,10 @@ fn decoded<const N: usize>(line: &str, what: &str) -> Result<[u8; N], FormatErro
 }
 
 /// Feeds a whole file to `take`, in chunks.
-fn absorb(file: &mut impl std::io::Read, mut take: impl FnMut(&[u8])) -> std::io::Result<()> {
+pub(crate) fn absorb(
+    file: &mut impl std::io::Read,
+    mut take: impl FnMut(&[u8]),
+) -> std::io::Result<()> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         match file.read(&mut buffer) {

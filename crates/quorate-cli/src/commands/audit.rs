@@ -5,6 +5,7 @@ mod cursor;
 pub(crate) mod event;
 pub(crate) mod export;
 pub(crate) mod filter;
+mod find;
 mod orders;
 pub(crate) mod query;
 pub(crate) mod reconcile;
@@ -15,8 +16,8 @@ pub(crate) mod watch;
 pub(crate) mod witnesses;
 
 use self::{
-    archive::AuditArchive, export::AuditExport, query::AuditQuery, reconcile::AuditReconcile,
-    tail::AuditTail, verify::AuditVerify, watch::AuditWatch,
+    archive::AuditArchive, export::AuditExport, find::AuditFind, query::AuditQuery,
+    reconcile::AuditReconcile, tail::AuditTail, verify::AuditVerify, watch::AuditWatch,
 };
 use super::running::{Running, boxed};
 use crate::context::Context;
@@ -26,6 +27,11 @@ use clap::Subcommand;
 pub(crate) enum Audit {
     /// List the uses of keys from all logs, and flag those that too few nodes have logged
     Query(AuditQuery),
+    /// Show who has decrypted or signed what a file contains, and when
+    ///
+    /// Exits with code 0 if a use was found, with 7 if the logs rule one out, and with 6 if they
+    /// cannot tell.
+    Find(AuditFind),
     /// Compare clients' journals with the logs: uses that nobody asked for, answers never logged
     Reconcile(AuditReconcile),
     /// Write uses and orders as JSON Lines, CEF or OpenTelemetry logs
@@ -52,6 +58,7 @@ impl Audit {
     pub(crate) fn start<'a>(&'a self, cx: &'a Context) -> Running<'a> {
         match self {
             Self::Query(args) => boxed(query::run(cx, args)),
+            Self::Find(args) => boxed(find::run(cx, args)),
             Self::Reconcile(args) => boxed(reconcile::run(cx, args)),
             Self::Export(args) => boxed(export::run(cx, args)),
             Self::Watch(args) => boxed(watch::run(cx, args)),

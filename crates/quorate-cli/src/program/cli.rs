@@ -60,7 +60,8 @@ impl Cli {
 }
 
 pub(crate) const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 usage, 3 refused by policy, \
-    4 no quorum, 5 verification failed, 6 something needs attention (with --check)";
+    4 no quorum, 5 verification failed, 6 something needs attention (with --check), \
+    7 not found (audit find)";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

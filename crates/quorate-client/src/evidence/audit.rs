@@ -21,22 +21,27 @@
 //! ```
 
 mod coverage;
+mod find;
 mod logs;
 mod merged;
 mod page;
 mod reconcile;
 mod report;
+mod sought;
 mod stream;
 
 pub use coverage::Coverage;
+pub use find::{Doubt, FoundUses, Match, Trace, Verdict};
 pub use logs::Unread;
 pub use merged::{Outcome, Use, UseEntry};
 pub use quorate_types::{
+    digests::ItemDigest,
     tally::{RefusedParty, Tally},
     uses::UseCursor,
 };
 pub use reconcile::ReconcileScope;
 pub use report::{Listed, Reconciliation, UnloggedAnswer};
+pub use sought::{MAX_SEARCHED, Sought};
 pub use stream::Uses;
 
 use crate::{client::Client, error::Error};

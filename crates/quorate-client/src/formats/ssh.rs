@@ -268,7 +268,7 @@ fn public_blob(public_key: &[u8; 32]) -> Vec<u8> {
     ssh_strings(&[ALGORITHM, public_key])
 }
 
-fn take<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn take<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     // An SSH string is a big-endian length of four bytes, followed by that many bytes.
     let (length, tail) = rest.split_first_chunk::<4>()?;
     let (part, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;

@@ -130,6 +130,11 @@ impl Client {
     }
 }
 
+/// Returns the bytes that the signature of a certificate, request or revocation list covers.
+pub(crate) fn signed_body(der: &[u8]) -> Option<Vec<u8>> {
+    read::Envelope::from_der(der).map(|envelope| envelope.body)
+}
+
 fn invalid(rule: impl Into<String>) -> Error {
     Error::Invalid(rule.into())
 }
