@@ -4,7 +4,12 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PROTO = HERE.parent.parent / "proto"
-FILES = ("quorate/v1/types.proto", "quorate/v1/client.proto", "quorate/v1/authority.proto")
+FILES = (
+    "quorate/v1/types.proto",
+    "quorate/v1/client.proto",
+    "quorate/v1/authority.proto",
+    "quorate/v1/issuer.proto",
+)
 
 
 def generate() -> None:

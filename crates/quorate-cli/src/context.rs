@@ -6,7 +6,8 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{
-    Client, ClientBuilder, Error, Home, JOURNAL_VARIABLE, Operator,
+    Client, ClientBuilder, Error, Home, JOURNAL_VARIABLE, OIDC_TOKEN_VARIABLE, Operator,
+    TokenSource,
     operator::{Beside, Via},
 };
 use quorate_coordinator::{
@@ -49,6 +50,9 @@ pub(crate) struct Context {
     /// are not upgraded yet
     #[arg(long, global = true, display_order = RARE + 1)]
     pub(crate) unproven: bool,
+    /// Read the OIDC token from this file, in a home that `issuer home` has written
+    #[arg(long, global = true, env = OIDC_TOKEN_VARIABLE, value_name = "FILE", display_order = RARE + 2)]
+    pub(crate) oidc_token_file: Option<PathBuf>,
 }
 
 /// A home that reads a report which is open to clients, and says more to operators.
@@ -129,6 +133,9 @@ impl Context {
     /// Opens the home as several clients with separate connections. Asks for a passphrase only once.
     pub(crate) fn clients(&self, count: usize) -> Result<Vec<Client>, Failure> {
         let home = self.home()?;
+        if home.workload().is_some() {
+            return (0..count).map(|_| self.open_client(&home, None)).collect();
+        }
         let passphrase = passphrase(&home)?;
         // Unseal once, since deriving the key from a passphrase is slow by design.
         let identity =
@@ -140,6 +147,9 @@ impl Context {
 
     fn client_builder(&self, home: &Home) -> Result<ClientBuilder, Failure> {
         let mut builder = Client::builder().home(home.dir());
+        if let (Some(workload), Some(path)) = (home.workload(), &self.oidc_token_file) {
+            builder = builder.workload(workload.clone().token(TokenSource::File(path.clone())));
+        }
         if let Some(endpoint) = self.coordinator_endpoint(home)? {
             builder = builder.coordinator(endpoint);
         }

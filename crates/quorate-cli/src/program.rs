@@ -55,7 +55,7 @@ pub fn main() -> ExitCode {
             }
         };
     ineffective.iter().for_each(|line| tell(format_args!("warning: {line}")));
-    start_log(cli.context.verbose);
+    start_log(cli.verbosity());
     match runtime.block_on(cli.run()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => fail(&failure, cli.context.output),

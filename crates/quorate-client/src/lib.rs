@@ -17,6 +17,7 @@
 //! | encrypt with only 32 bytes of overhead | [`Client::wrap`] |
 //! | see who used a key, and find uses that you never asked for | [`Client::uses`], [`Client::reconcile`] |
 //! | show who holds a key | [`Client::custody`], [`Client::canaries`], [`Operator::prove_shares`] |
+//! | start with an OIDC token in place of a secret | [`Workload`] |
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | create, rotate, grant and reshare keys | [`admin`] |
 //! | back up keys to offline custodians | [`backup`] |
@@ -46,6 +47,7 @@ pub mod ssh_agent;
 mod timing;
 mod transfer;
 mod trust;
+mod workload;
 
 pub use client::{Client, builder::ClientBuilder};
 #[doc(hidden)] // the command reads and writes these files too
@@ -89,6 +91,7 @@ pub use trust::{
     access::{GrantStatus, KeyAccess},
     key_state::{KeyState, NodeKeyState},
 };
+pub use workload::{OIDC_TOKEN_VARIABLE, TokenSource, Workload};
 
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_crypto::{IdentityKey, PublicKey, SecretBytes, wrap::Nonce};

@@ -140,6 +140,9 @@ impl Client {
                 Err(Failed::Moved(error)) => error,
                 Err(Failed::Error(error)) if error.may_succeed_elsewhere() => error,
                 // Any other failure would be the same through every coordinator.
+                Err(Failed::Error(error)) => {
+                    return Err(self.0.statements.explain_denial(error).into());
+                }
                 Err(failed) => return Err(failed),
             };
             failures.add(error);

@@ -104,6 +104,15 @@ pub(crate) const RENEW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The least time between two refreshes, so that a failing issuer is not called for each request.
 pub(crate) const REFRESH_INTERVAL_MILLIS: u64 = 10_000;
 
+/// The limit for fetching a workload's token from its platform.
+pub(crate) const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The limit for one address of an issuer, which may need two calls to the token's provider.
+pub(crate) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The time between a workload's looks at the clock, and the least between two of its exchanges.
+pub(crate) const RENEWAL_TICK_MILLIS: u64 = 1000;
+
 // Operators' calls.
 
 /// The limit for an order with its ceremony, which has five durable steps and may need several

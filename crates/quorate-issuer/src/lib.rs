@@ -1,1 +1,19 @@
 //! Turns OIDC tokens into statements of membership in a group.
+//!
+//! A workload connects with a key of its own, and sends the token that its platform gave it. If a
+//! provider in the [`Rules`] has signed the token and a rule admits its claims, the [`Issuer`] signs
+//! that this key belongs to the rule's group. It stores nothing and contacts no node.
+//!
+//! Not a stable interface: run `quorate issuer serve`.
+#![doc(hidden)]
+
+mod claims;
+mod keys;
+mod rules;
+mod service;
+#[cfg(test)]
+mod tests;
+mod token;
+
+pub use rules::{Rules, RulesError};
+pub use service::Issuer;

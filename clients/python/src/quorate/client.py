@@ -111,6 +111,7 @@ class Client:
         return cls(Home(home, passphrase, state=state), timeout=timeout)
 
     def close(self) -> None:
+        self._memberships.close()
         for link in self._links:
             if isinstance(link, Coordinator):
                 link.close()

@@ -89,6 +89,12 @@ class PartyError(QuorateError):
         self.weight = -1 if self.silent else 0
 
 
+class IssuerError(PartyError):
+    """The workload has no valid statement: its token is missing or refused, or the issuer is away."""
+
+    elsewhere = False
+
+
 def heaviest(failures: Sequence[QuorateError]) -> QuorateError:
     """Picks the error to raise after all coordinators failed. If none answered, it names them all."""
     silent = [error for error in failures if isinstance(error, PartyError) and error.silent]

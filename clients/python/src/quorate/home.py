@@ -26,6 +26,7 @@ from .hashing import H, Identity
 from .memberships import Memberships
 from .roster import Cluster, parse_chain
 from .wire import Reader, Signed, armor, check_endpoint, prefixed, u8, u16, unarmor
+from .workload import Renewal, Workload
 
 T = TypeVar("T")
 
@@ -85,7 +86,8 @@ class Home:
     """`quorate.toml`, `identity.key`, `roster.json`, `pins/`, `memberships/`; the roster is verified.
 
     It may be read-only. Pins and newer rosters then go to the folder `state`, by default the one that
-    `QUORATE_STATE` names; without one they stay in memory.
+    `QUORATE_STATE` names; without one they stay in memory. A home with the table `[workload]` has no
+    `identity.key`, and gets a new identity in memory each time it is opened.
     """
 
     def __init__(
@@ -109,7 +111,7 @@ class Home:
         for newer in (folder / ROSTER for folder in own):
             if newer.exists():
                 self.cluster = max(self.cluster, self._roster(newer), key=lambda known: len(known.chain))
-        self.identity = self._identity(passphrase)
+        self.identity = Identity(os.urandom(32)) if self._workload else self._identity(passphrase)
 
     def __repr__(self) -> str:
         return f"Home({self.path})"
@@ -148,7 +150,7 @@ class Home:
             config = tomllib.loads(self._read(path, MAX_CONFIG, hint))
         except tomllib.TOMLDecodeError as error:
             raise HomeError(f"{path}: {error}") from None
-        unknown = set(config) - {"fingerprint", "role", "threshold", "coordinators", "renew"}
+        unknown = set(config) - {"fingerprint", "role", "threshold", "coordinators", "renew", "workload"}
         if unknown:
             raise HomeError(f"{path}: unknown settings: {', '.join(sorted(unknown))}")
         fingerprint = config.get("fingerprint")
@@ -160,6 +162,10 @@ class Home:
         if not isinstance(renew, list) or not all(isinstance(word, str) for word in renew):
             raise HomeError(f"{path}: renew: expected a program and its arguments, as a list of texts")
         self._renew = tuple(renew)
+        try:
+            self._workload = Workload.parse(config["workload"], self.path) if "workload" in config else None
+        except CodecError as error:
+            raise HomeError(f"{path}: workload: {error}") from None
         coordinators = []
         try:
             for entry in config.get("coordinators", []):
@@ -172,6 +178,8 @@ class Home:
 
     def memberships(self) -> Memberships:
         """Returns the issuers' statements about this identity."""
+        if self._workload:
+            return Renewal(self._workload, self.identity, self.fingerprint)
         return Memberships(self.path / "memberships", self._renew)
 
     def _identity(self, passphrase: bytes | None) -> Identity:

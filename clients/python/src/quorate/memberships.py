@@ -34,7 +34,10 @@ class Membership:
 
     @classmethod
     def parse(cls, text: str) -> Membership:
-        data = unarmor(TITLE, text)
+        return cls.from_bytes(unarmor(TITLE, text))
+
+    @classmethod
+    def from_bytes(cls, data: bytes) -> Membership:
         r = Reader(data)
         r.kind("QMBR")
         group = r.text(64, "group")
@@ -79,6 +82,9 @@ class Memberships:
             with self._lock:
                 holding = self._holding(now)
         return holding
+
+    def close(self) -> None:
+        """Ends any work in the background."""
 
     def _holding(self, now: int) -> list[bytes]:
         return [said.data for said in self._known if now <= said.until]

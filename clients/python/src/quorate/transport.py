@@ -354,9 +354,9 @@ class Coordinator:
             self._connection = None
 
     def call(self, method: str, request: Message, answer: type[M], timeout: float) -> M:
-        """A unary call of the service `quorate.v1.Keys`, or `Authority.ReadSeal`."""
+        """A unary call of the service `quorate.v1.Keys`, `Authority.ReadSeal` or `Issuer.ExchangeToken`."""
         deadline = time.monotonic() + timeout
-        service = "Authority" if method == "ReadSeal" else "Keys"
+        service = {"ReadSeal": "Authority", "ExchangeToken": "Issuer"}.get(method, "Keys")
         data, path = request.SerializeToString(), f"/quorate.v1.{service}/{method}"
         # `Evaluate` carries the statements in its message instead.
         stated = [] if method == "Evaluate" else self._statements()

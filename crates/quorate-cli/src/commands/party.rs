@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod group;
 pub(crate) mod grpc;
+pub(crate) mod issuer;
 pub(crate) mod keygen;
 pub(crate) mod paper;
 

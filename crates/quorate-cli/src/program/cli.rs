@@ -16,7 +16,7 @@ use crate::{
         },
         key::Key,
         order::Order,
-        party::{Client, Operator, group::Group},
+        party::{Client, Operator, group::Group, issuer::Issuer},
         recovery::Recovery,
         running::{Running, boxed},
         share::Share,
@@ -50,6 +50,12 @@ pub(crate) struct Cli {
 }
 
 impl Cli {
+    /// Returns how much to log. A server logs its events even without `-v`.
+    pub(crate) fn verbosity(&self) -> u8 {
+        let is_server = matches!(self.command, Command::Issuer(Issuer::Serve(_)));
+        self.context.verbose.max(is_server.into())
+    }
+
     /// Runs the command, and prints its report.
     pub(crate) async fn run(&self) -> Result<(), Failure> {
         let Some(report) = self.command.start(&self.context).await? else { return Ok(()) };
@@ -81,6 +87,9 @@ pub(crate) enum Command {
     /// Manage groups of clients, which get grants together
     #[command(subcommand)]
     Group(Group),
+    /// Admit pods, CI jobs and people to groups by their OIDC tokens
+    #[command(subcommand)]
+    Issuer(Issuer),
     /// Create, grant, rotate, import, export and delete keys
     #[command(subcommand)]
     Key(Key),
@@ -160,6 +169,7 @@ impl Command {
             Self::Operator(command) => command.start(cx),
             Self::Client(command) => command.start(cx),
             Self::Group(args) => boxed(commands::party::group::run(cx, args)),
+            Self::Issuer(command) => command.start(cx),
             Self::Key(command) => command.start(cx),
             Self::Share(command) => command.start(cx),
             Self::Order(command) => command.start(cx),

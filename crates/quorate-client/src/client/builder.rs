@@ -14,13 +14,15 @@ use crate::{
     },
     timing::{CALL_TIMEOUT, now},
     trust::state::Trusted,
+    workload::{Workload, renewal::Renewal},
 };
 use quorate_crypto::IdentityKey;
 use quorate_types::{Cluster, Endpoint, Millis, request::MAX_TTL};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use zeroize::Zeroizing;
 
-/// The options of a client. It needs either a home directory, or an identity and a cluster.
+/// The options of a client. It needs either a home directory, or a cluster with an identity or a
+/// [`Workload`].
 #[derive(Default)]
 pub struct ClientBuilder {
     home: Option<PathBuf>,
@@ -28,6 +30,7 @@ pub struct ClientBuilder {
     journal: Option<PathBuf>,
     passphrase: Option<Zeroizing<Vec<u8>>>,
     identity: Option<IdentityKey>,
+    workload: Option<Workload>,
     cluster: Option<Cluster>,
     coordinators: Vec<Endpoint>,
     direct: bool,
@@ -74,6 +77,14 @@ impl ClientBuilder {
     #[must_use]
     pub fn identity(mut self, identity: IdentityKey) -> Self {
         self.identity = Some(identity);
+        self
+    }
+
+    /// Gets statements of membership from an issuer, for an OIDC token. Unless
+    /// [`identity`](Self::identity) is set, the client makes a new identity in memory.
+    #[must_use]
+    pub fn workload(mut self, workload: Workload) -> Self {
+        self.workload = Some(workload);
         self
     }
 
@@ -139,9 +150,11 @@ impl ClientBuilder {
         let state = self.state.take();
         let home =
             self.home.take().map(|dir| Home::open_with_state(dir, state.as_deref())).transpose()?;
+        let workload = self.workload.take().or_else(|| home.as_ref()?.workload().cloned());
         // The home's key is read only if it is used, so a sealed one needs no passphrase otherwise.
         let identity = match (self.identity.take(), &home) {
             (Some(identity), _) => identity,
+            (None, _) if workload.is_some() => IdentityKey::generate(&mut rand::rng()),
             (None, Some(home)) => home.identity(self.passphrase.as_deref().map(|p| &p[..]))?,
             (None, None) => return Err(missing("an identity")),
         };
@@ -152,7 +165,13 @@ impl ClientBuilder {
         };
         let clock = self.clock.unwrap_or(now);
         // The transports share these statements, so that each is renewed only once.
-        let statements = home.as_ref().map_or_else(Arc::default, |h| Arc::new(h.statements(clock)));
+        let statements = Arc::new(match workload {
+            Some(workload) => {
+                let renewal = Renewal::new(workload, &identity, *cluster.fingerprint(), clock)?;
+                Statements::from_workload(renewal, clock)
+            }
+            None => home.as_ref().map(|home| home.statements(clock)).unwrap_or_default(),
+        });
         let routes = self.routes(&identity, &cluster, home.as_ref(), &statements)?;
         // Nodes accept no request for longer, so a longer wait would be useless.
         let longest = Duration::from_millis(u64::from(MAX_TTL));

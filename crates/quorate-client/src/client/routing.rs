@@ -70,11 +70,12 @@ impl Inner {
 
     /// Adds advice to the error of a call for which no party was reachable.
     pub(crate) fn explain_outage(&self, error: Error) -> Error {
-        match self.routes.coordinators_asked() {
+        let error = match self.routes.coordinators_asked() {
             Some(asked) => error.with_outage_advice(asked),
             None if self.routes.dials_roster() => error.with_roster_advice(),
             None => error,
-        }
+        };
+        self.statements.explain_denial(error)
     }
 
     /// Searches for a newer roster, if `error` suggests that parties of `before` were replaced. Returns

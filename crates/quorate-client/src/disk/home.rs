@@ -16,6 +16,8 @@
 //!
 //! A home may be read-only: see [`Home::open_with_state`].
 
+mod workload;
+
 pub use crate::error::HomeError;
 
 use crate::{
@@ -27,6 +29,7 @@ use crate::{
         withdrawals,
     },
     error::{PinError, home::CONFIG},
+    workload::{Workload, WorkloadSettings},
 };
 use quorate_crypto::{IdentityKey, envelope::Cost};
 use quorate_types::{
@@ -73,6 +76,7 @@ struct ConfigFile {
     threshold: Option<u16>,
     #[serde(default)]
     renew: Vec<String>,
+    workload: Option<WorkloadSettings>,
     #[serde(default)]
     coordinators: Vec<CoordinatorAddress>,
 }
@@ -110,6 +114,7 @@ pub struct Home {
     state: Option<PathBuf>,
     config: HomeConfig,
     renew: Vec<String>,
+    workload: Option<Workload>,
     cluster: Cluster,
 }
 
@@ -132,8 +137,14 @@ impl Home {
                 .collect(),
             ..new_config(new.role, new.cluster, new.threshold)
         };
-        let home =
-            Self { dir, state: None, config, renew: Vec::new(), cluster: new.cluster.clone() };
+        let home = Self {
+            dir,
+            state: None,
+            config,
+            renew: Vec::new(),
+            workload: None,
+            cluster: new.cluster.clone(),
+        };
         home.write_all_but_identity()?;
         Ok(home)
     }
@@ -154,7 +165,14 @@ impl Home {
             return Err(HomeError::Exists(dir));
         }
         let config = new_config(role, cluster, threshold);
-        let home = Self { dir, state: None, config, renew: Vec::new(), cluster: cluster.clone() };
+        let home = Self {
+            dir,
+            state: None,
+            config,
+            renew: Vec::new(),
+            workload: None,
+            cluster: cluster.clone(),
+        };
         // Fail before writing anything if the key is missing or readable by others.
         home.identity_text()?;
         match home.write_all_but_identity() {
@@ -192,15 +210,15 @@ impl Home {
     ) -> Result<Self, HomeError> {
         let dir = dir.into();
         let path = dir.join(CONFIG);
-        let (config, renew, mut cluster) = match file::read(&path, MAX_CONFIG)? {
+        let (config, renew, workload, mut cluster) = match file::read(&path, MAX_CONFIG)? {
             None => {
                 // Without a configuration the folder may be a home that waits for its bundle.
                 let home = founding::complete(&dir)?;
-                (home.config, home.renew, home.cluster)
+                (home.config, home.renew, home.workload, home.cluster)
             }
             Some(text) => {
                 let bad = |error: String| HomeError::Config { path: path.clone(), error };
-                let ConfigFile { fingerprint, role, threshold, renew, coordinators } =
+                let ConfigFile { fingerprint, role, threshold, renew, workload, coordinators } =
                     toml::from_str(&text)
                         .map_err(|e| bad(e.to_string().trim_end().replace('\n', " ")))?;
                 // The configuration pins the fingerprint, against which the roster is verified.
@@ -208,7 +226,8 @@ impl Home {
                 let fingerprint: Fingerprint =
                     config.fingerprint.parse().map_err(|e| bad(format!("fingerprint: {e}")))?;
                 let cluster = read_roster(&dir.join(ROSTER), &fingerprint)?;
-                (config, renew, cluster)
+                let workload = workload.map(|settings| settings.check(&dir)).transpose();
+                (config, renew, workload.map_err(|e| bad(format!("workload: {e}")))?, cluster)
             }
         };
         let fingerprint = *cluster.fingerprint();
@@ -222,7 +241,7 @@ impl Home {
                 cluster = known;
             }
         }
-        Ok(Self { dir, state, config, renew, cluster })
+        Ok(Self { dir, state, config, renew, workload, cluster })
     }
 
     /// Returns the home's directory.
@@ -269,7 +288,7 @@ impl Home {
     /// # Errors
     /// [`HomeError`].
     pub fn is_sealed(&self) -> Result<bool, HomeError> {
-        Ok(keyfile::is_sealed(&self.identity_text()?))
+        Ok(self.workload.is_none() && keyfile::is_sealed(&self.identity_text()?))
     }
 
     /// Reads the owner's identity key. Refuses a file that other users can read.
@@ -366,6 +385,10 @@ impl Home {
 
     fn identity_text(&self) -> Result<Zeroizing<String>, HomeError> {
         let path = self.dir.join(IDENTITY);
+        if self.workload.is_some() {
+            let hint = "workloads make their identities in memory, so this needs another home";
+            return Err(HomeError::Missing { path, hint });
+        }
         // A sealed key is checked too, since any reader could guess passphrases offline.
         if let Some(mode) = file::open_to_others(&path)? {
             return Err(HomeError::Permissions { path, mode });

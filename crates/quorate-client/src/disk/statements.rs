@@ -15,8 +15,9 @@ use crate::{
         file::{self, FileError},
         state_folder,
     },
-    error::Error,
+    error::{Error, kind::ErrorKind},
     timing::{REFRESH_INTERVAL_MILLIS, now},
+    workload::renewal::Renewal,
 };
 use quorate_host::sync;
 use quorate_rpc::Deadline;
@@ -62,6 +63,8 @@ pub enum StatementError {
 pub(crate) struct Statements {
     dir: Option<PathBuf>,
     renew: Vec<String>,
+    /// The statements of a workload, which replace those in files.
+    workload: Option<Arc<Renewal>>,
     /// The clock that decides which statements are valid.
     clock: fn() -> Millis,
     cache: Mutex<Cache>,
@@ -86,6 +89,7 @@ impl Default for Statements {
         Self {
             dir: None,
             renew: Vec::new(),
+            workload: None,
             clock: now,
             cache: Mutex::default(),
             refreshing: Arc::default(),
@@ -99,10 +103,23 @@ impl Statements {
         Self { dir: Some(dir), renew, clock, ..Self::default() }
     }
 
+    /// Uses the statements that a workload gets for its token.
+    pub(crate) fn from_workload(renewal: Renewal, clock: fn() -> Millis) -> Self {
+        Self { workload: Some(Arc::new(renewal)), clock, ..Self::default() }
+    }
+
+    /// Replaces the cluster's denial by its cause, if a workload has no statement.
+    pub(crate) fn explain_denial(&self, error: Error) -> Error {
+        let workload = self.workload.as_ref().filter(|_| error.kind() == ErrorKind::Denied);
+        workload.and_then(|workload| workload.failure()).unwrap_or(error)
+    }
+
     /// Returns the valid statements for a request, and reads or renews them if that is due.
     pub(crate) async fn for_request(self: &Arc<Self>, deadline: Deadline) -> Vec<Vec<u8>> {
         let now = (self.clock)();
-        if self.is_due(now) {
+        if let Some(workload) = &self.workload {
+            workload.prepare(deadline).await;
+        } else if self.is_due(now) {
             if self.known(now).is_empty() {
                 // Without a statement the nodes may refuse the client as unknown, so wait for one.
                 // A quarter of the time stays reserved for the request.
@@ -118,6 +135,9 @@ impl Statements {
 
     /// Returns the cached statements that have not expired.
     pub(crate) fn known(&self, now: Millis) -> Vec<SignedMembership> {
+        if let Some(workload) = &self.workload {
+            return workload.known(now);
+        }
         self.lock().statements.iter().filter(|s| now <= s.membership.until).cloned().collect()
     }
 
