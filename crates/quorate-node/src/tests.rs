@@ -21,6 +21,7 @@ mod forgeries;
 mod forks;
 mod history;
 mod inquiry;
+mod item_digests;
 mod metrics;
 mod orders;
 mod power;

@@ -87,6 +87,7 @@ fn decoders() -> Vec<Decoder> {
         decoder(&header),
         (head_decoder, CiphertextHead { header, kem: [8; 240] }.to_bytes()),
         decoder(&AuditEntry { at: NOW, event: granted }),
+        (canonical::<digests::DigestList>, [&b"QDIG\0\x01\0\x01"[..], &[7; 16]].concat()),
         decoder(&sighting().newest),
         decoder(&sighting()),
         decoder(&witness()),

@@ -324,6 +324,16 @@ fn audit_entries() {
 }
 
 #[test]
+fn item_digests() {
+    use quorate_types::digests::{DigestList, ItemDigest};
+    let [event] =
+        DigestList::events(&[b"a", b"b"].map(|item| ItemDigest::new(item))).try_into().unwrap();
+    let leaf = AuditEntry { at: NOW, event }.to_bytes();
+    pinned("audit-digests", &leaf);
+    pinned_format("digest-list", &DigestList::from_leaf(&leaf).unwrap());
+}
+
+#[test]
 fn receipts_and_uses() {
     let (fingerprint, request, client) =
         (*cluster().fingerprint(), Hash([7; 32]), key(50).public());

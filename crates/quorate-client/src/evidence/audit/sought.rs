@@ -100,7 +100,7 @@ impl Sought {
             return Ok(vec![ciphertext]);
         }
         let is_cut = bytes.len() as u64 > MAX_SEARCHED;
-        let text = text::decode(&bytes).ok().filter(|text| !text.contains('\0'));
+        let text = as_text(&bytes);
         let mut found = ciphertexts::find(text.as_ref().map_or(&bytes[..], String::as_bytes));
         // An archive may contain a ciphertext, and be signed itself.
         let is_sealed = !found.is_empty() && (text.is_some() || bytes.starts_with(b"age-"));
@@ -155,6 +155,14 @@ impl Sought {
     fn unusable(what: &'static str, obstacle: &'static str) -> Self {
         Self { obstacle: Some(obstacle), ..Self::new(what, Vec::new()) }
     }
+}
+
+/// Decodes a text in UTF-8 or UTF-16.
+fn as_text(bytes: &[u8]) -> Option<String> {
+    // Random bytes can pass for UTF-16, but then yield hardly any ASCII.
+    let is_mostly_ascii = |text: &str| 2 * text.bytes().filter(u8::is_ascii).count() > text.len();
+    let text = text::decode(bytes).ok().filter(|text| !text.contains('\0'))?;
+    (str::from_utf8(bytes).is_ok() || is_mostly_ascii(&text)).then_some(text)
 }
 
 /// Decodes base64 that white space may interrupt.
