@@ -11,11 +11,9 @@ from typing import Any
 
 import grpc
 import pytest
-import requests
 import yaml
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 
+from apiserver import ApiServer
 from harness import (
     BIN,
     PATIENCE,
@@ -64,47 +62,14 @@ class Plugin:
         eventually(lambda: text in self.call("Status").healthz)
 
 
-class Kubernetes:
+class Kubernetes(ApiServer):
     """An API server with etcd, which encrypts as deploy/kubernetes/encryption-config.yaml says."""
 
     def __init__(self, launch: Launcher, plugin: Plugin) -> None:
-        self.path = launch.path
-        self.etcd = self._start_etcd(launch)
         config = (DEPLOY / "kubernetes/encryption-config.yaml").read_text()
         config = config.replace("/run/quorate-kms2/kms2.sock", str(plugin.socket))
-        signing_key = ec.generate_private_key(ec.SECP256R1()).private_bytes(
-            serialization.Encoding.PEM,
-            serialization.PrivateFormat.TraditionalOpenSSL,
-            serialization.NoEncryption(),
-        )
-        port = free_port()
-        self.server = launch.server(
-            program("kube-apiserver"),
-            f"--encryption-provider-config={write_secret(self.path / 'encryption.yaml', config)}",
-            f"--etcd-servers={self.etcd}",
-            f"--cert-dir={self.path}",
-            f"--secure-port={port}",
-            "--bind-address=127.0.0.1",
-            "--advertise-address=127.0.0.1",
-            "--endpoint-reconciler-type=none",
-            "--watch-cache=false",
-            "--disable-admission-plugins=ServiceAccount",
-            "--service-account-issuer=tests",
-            f"--service-account-key-file={write_secret(self.path / 'accounts.pem', signing_key)}",
-            f"--service-account-signing-key-file={self.path / 'accounts.pem'}",
-            f"--token-auth-file={write_secret(self.path / 'tokens.csv', 'admin,admin,1,system:masters')}",
-            endpoint=port,
-        )
-
-    def request(self, path: str, body: Any = None) -> requests.Response:
-        return requests.request(
-            "POST" if body else "GET",
-            f"https://127.0.0.1:{self.server.endpoint}{path}",
-            json=body,
-            headers={"Authorization": "Bearer admin"},
-            verify=str(self.path / "apiserver.crt"),
-            timeout=PATIENCE,
-        )
+        path = write_secret(launch.path / "encryption.yaml", config)
+        super().__init__(launch, f"--encryption-provider-config={path}")
 
     def create_secret(self, name: str) -> bytes:
         """Creates a Secret and returns the bytes that etcd stores for it."""
@@ -117,22 +82,6 @@ class Kubernetes:
     def can_read(self, name: str) -> bool:
         secret = self.request(f"/api/v1/namespaces/default/secrets/{name}").json()
         return secret.get("data") == {"password": "aHVudGVyMg=="}
-
-    def _start_etcd(self, launch: Launcher) -> str:
-        port = free_port()
-        clients = f"http://127.0.0.1:{port}"
-        peers = f"http://127.0.0.1:{free_port()}"
-        launch.server(
-            program("etcd"),
-            f"--data-dir={self.path / 'etcd'}",
-            f"--listen-client-urls={clients}",
-            f"--advertise-client-urls={clients}",
-            f"--listen-peer-urls={peers}",
-            f"--initial-advertise-peer-urls={peers}",
-            f"--initial-cluster=default={peers}",
-            endpoint=port,
-        )
-        return clients
 
 
 def manifests() -> list[Any]:

@@ -9,6 +9,7 @@ import hashlib
 import io
 import json
 import os
+import re
 import secrets
 import shutil
 import signal
@@ -22,7 +23,7 @@ from typing import Any
 
 import jwt
 import pytest
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from fake import FakeCluster, Link
 from nacl.signing import VerifyKey
 
@@ -31,6 +32,7 @@ from quorate import (
     Client,
     EcdsaSignature,
     HomeError,
+    IssuerError,
     NoQuorumError,
     PartyError,
     RefusedError,
@@ -668,3 +670,51 @@ def test_keys_outlast_the_operator_who_made_them(cluster: RealCluster, tmp_path:
         cluster.start("quorate-coordinator", "coordinator")
     with Client.open(cluster.home) as client:
         assert cluster.until(lambda: client.decrypt_batch(offline))[0] == [b"offline"] * 2
+
+
+def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_path: Path) -> None:
+    key, token, log = Ed25519PrivateKey.generate(), tmp_path / "token", tmp_path / "log"
+    jwk = jwt.algorithms.OKPAlgorithm.to_jwk(key.public_key(), as_dict=True)
+    (tmp_path / "keys.json").write_text(json.dumps({"keys": [jwk]}))
+    rule = "audience = 'quorate'\nclaims.sub = 'pod-*'\ngroup = 'pods'"
+    rules = tmp_path / "rules.toml"
+    rules.write_text(f"[[provider]]\nissuer = 'sso'\nkeys_file = 'keys.json'\n[[provider.rule]]\n{rule}")
+
+    def project(subject: str, seconds: int, audience: str = "quorate") -> None:
+        claims = {"iss": "sso", "aud": audience, "sub": subject, "exp": time.time() + seconds}
+        (tmp_path / "new").write_text(jwt.encode(claims, key, "EdDSA"))
+        (tmp_path / "new").replace(token)
+
+    def logged(pattern: str) -> str:
+        if match := re.search(pattern, log.read_text()):
+            return match[0]
+        raise RuntimeError(log.read_text())
+
+    cluster.operator("group", "issuer", "pods", Home(cluster.home).identity.public.hex())
+    cluster.operator("key", "create", "carts")
+    cluster.operator("key", "grant", "carts", "--group", "pods")
+    sealed = cluster.run("--home", str(cluster.operator_home), "encrypt", "--key", "carts", stdin=b"hello")
+    command = [f"{BIN}/quorate", "--home", cluster.home, "issuer", "serve", rules, "--listen=127.0.0.1:0"]
+    with log.open("wb") as output:
+        issuer = subprocess.Popen(command, stderr=output)
+    try:
+        address = cluster.until(lambda: logged(r"127\.0\.0\.1:\d+(?= )"))
+        options = (f"--address={address}", f"--token-file={token}")
+        cluster.rust("issuer", "home", str(tmp_path / "pod"), *options)
+        cluster.operator("issuer", "home", str(tmp_path / "misled"), *options)
+        project("pod-1", 3600, "vault")
+        with Client.open(tmp_path / "misled") as misled, pytest.raises(IssuerError, match="was not sent"):
+            misled.decrypt(sealed)
+        with Client.open(tmp_path / "pod") as pod:
+            with pytest.raises(IssuerError, match="another audience"):
+                pod.decrypt(sealed)
+            # Both exchanges happen while the client is idle.
+            cluster.until(lambda: project("pod-2", 6) or logged("name=pod-2"))
+            project("pod-3", 3600)
+            cluster.until(lambda: logged("name=pod-3"))
+            issuer.terminate()
+            assert issuer.wait(60) == 0
+            assert cluster.until(lambda: pod.decrypt(sealed)) == b"hello"
+    finally:
+        issuer.kill()
+        issuer.wait()

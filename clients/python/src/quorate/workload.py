@@ -161,13 +161,13 @@ class Renewal(Memberships):
         failures = []
         for address in self._workload.addresses:
             try:
-                return self._ask(address, request)
+                return self._ask_issuer(address, request)
             except PartyError as error:
                 failures.append(error)
         # A refusal explains more than silence does.
         raise max(failures, key=lambda error: error.weight)
 
-    def _ask(self, address: str, request: issuer_pb2.ExchangeTokenRequest) -> list[Membership]:
+    def _ask_issuer(self, address: str, request: issuer_pb2.ExchangeTokenRequest) -> list[Membership]:
         party = f"issuer {address}"
         # The handshake fails unless the server proves the issuer's key, so nobody else gets the token.
         link = Coordinator(party, address, {self._workload.issuer: "issuer"}, self._identity)
