@@ -2,9 +2,10 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "audit",
     "authority",
+    "board",
     "ceremony",
     "chain",
     "client",

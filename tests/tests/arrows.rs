@@ -32,6 +32,7 @@ const TABLE: &[Row] = &[
         may: &["quorate-types", "quorate-crypto"],
         never: IMPURE,
     },
+    Row { crate_name: "quorate-board", may: &["quorate-types", "quorate-crypto"], never: IMPURE },
     Row {
         crate_name: "quorate-ceremony",
         may: &["quorate-recovery", "quorate-types", "quorate-crypto"],
@@ -72,6 +73,7 @@ const TABLE: &[Row] = &[
         crate_name: "quorate-quorum",
         may: &[
             "quorate-host",
+            "quorate-board",
             "quorate-recovery",
             "quorate-witness",
             "quorate-audit",
@@ -85,6 +87,7 @@ const TABLE: &[Row] = &[
         crate_name: "quorate-node",
         may: &[
             "quorate-commit",
+            "quorate-board",
             "quorate-recovery",
             "quorate-witness",
             "quorate-rpc",
@@ -102,6 +105,7 @@ const TABLE: &[Row] = &[
         crate_name: "quorate-coordinator",
         may: &[
             "quorate-commit",
+            "quorate-board",
             "quorate-recovery",
             "quorate-witness",
             "quorate-quorum",
@@ -117,6 +121,7 @@ const TABLE: &[Row] = &[
     Row {
         crate_name: "quorate-client",
         may: &[
+            "quorate-board",
             "quorate-recovery",
             "quorate-witness",
             "quorate-quorum",

@@ -6,6 +6,7 @@ mod advice;
 mod awaited;
 pub(crate) mod checks;
 pub(crate) mod compose;
+pub(crate) mod posting;
 pub(crate) mod proof;
 pub(crate) mod revision;
 mod unfinished;

@@ -11,6 +11,7 @@ pub(crate) mod ordered;
 mod orders;
 mod parties;
 pub(crate) mod past;
+pub(crate) mod postings;
 pub(crate) mod reconciliation;
 pub(crate) mod roster;
 pub(crate) mod roster_history;

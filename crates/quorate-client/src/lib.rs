@@ -29,6 +29,7 @@
 
 pub mod admin;
 pub mod backup;
+pub mod board;
 mod ciphertext;
 mod client;
 mod compat;

@@ -215,3 +215,9 @@ pub(crate) const SHARE_WARNING_DAYS: u64 = 400;
 pub fn notice_horizon(now: Millis) -> Millis {
     now.plus(GRANT_EXPIRY_NOTICE.as_secs() * 1000)
 }
+
+/// The wait for one node's answer about the board. People wait for the slowest node.
+pub(crate) const BOARD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time after which an operator also calls a node directly. A freeze must arrive within a second.
+pub(crate) const BOARD_DETOUR: Duration = Duration::from_millis(300);

@@ -4,6 +4,7 @@
 pub mod audit;
 pub(crate) mod authority;
 pub(crate) mod backups;
+pub(crate) mod board;
 pub(crate) mod custody;
 pub mod healthcheck;
 pub(crate) mod history;

@@ -1,6 +1,7 @@
 //! Finds out what a node has missed, and brings it the rosters, orders and epochs.
 
 mod behind;
+pub(crate) mod board;
 mod chains;
 mod missed;
 mod superseded;
@@ -21,6 +22,7 @@ pub(crate) struct CatchUp {
     nodes: Arc<Nodes>,
     orders: Arc<NodeOrders>,
     directory: Arc<KeyDirectory>,
+    pub(crate) board: board::Spreader,
     /// Nodes that wait for the next comparison of all epochs.
     unswept: Mutex<BTreeSet<NodeIndex>>,
     /// Nodes whose catch-up is running in a background task.
@@ -33,7 +35,15 @@ impl CatchUp {
         orders: Arc<NodeOrders>,
         directory: Arc<KeyDirectory>,
     ) -> Self {
-        Self { nodes, orders, directory, unswept: Mutex::default(), catching_up: Mutex::default() }
+        let board = board::Spreader::new(Arc::clone(&nodes));
+        Self {
+            nodes,
+            orders,
+            directory,
+            board,
+            unswept: Mutex::default(),
+            catching_up: Mutex::default(),
+        }
     }
 
     fn catching_up(&self) -> MutexGuard<'_, BTreeSet<NodeIndex>> {

@@ -37,6 +37,7 @@ use quorate_rpc::{
         audit_server::AuditServer,
         authority_server::AuthorityServer,
         backups_server::BackupsServer,
+        board_server::BoardServer,
         custody_server::CustodyServer,
         history_server::HistoryServer,
         keys_server::{self, KeysServer},
@@ -211,6 +212,8 @@ impl Coordinator {
 pub(crate) fn spawn_visits(state: &Arc<State>, stop: &CancellationToken) {
     tokio::spawn(watch(Arc::clone(&state.catch_up), stop.clone()));
     tokio::spawn(visit_all(Arc::clone(&state.catch_up), stop.clone()));
+    let boards = crate::catch_up::board::run(Arc::clone(&state.catch_up));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(boards));
 }
 
 /// Starts the tasks that only a coordinator of the roster runs.
@@ -287,7 +290,7 @@ pub(crate) fn serve<'a>(
         let history = HistoryServer::new(HistoryService(Arc::clone(state)))
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
-        let builder = add_backups(builder, state)
+        let builder = add_board(add_backups(builder, state), state)
             .add_service(&status, log)
             .add_service(&orders, schedules)
             .add_service(&orders, history)
@@ -310,6 +313,15 @@ pub(crate) fn serve<'a>(
         health.report(true).await;
         Ok((builder.serve(listener, stop.clone().cancelled_owned())?, health))
     })
+}
+
+fn add_board(port: ServerBuilder, state: &Arc<State>) -> ServerBuilder {
+    let current = Arc::clone(state);
+    // A reading asks every node of the largest roster at once.
+    let class = Class::new("board", 512, timing::ORDER_QUEUE_WAIT, timing::ORDER_CALL_TIMEOUT)
+        .reserved_for(move |key| current.cluster().roster().is_operator(key));
+    let board = BoardServer::new(crate::api::board::BoardService(Arc::clone(state)));
+    port.add_service(&class, board.max_decoding_message_size(MAX_REQUEST_BYTES))
 }
 
 fn add_backups(port: ServerBuilder, state: &Arc<State>) -> ServerBuilder {

@@ -218,3 +218,18 @@ pub const HEALTHCHECK_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// The pause before a member is shown a dealer's policy again. An order reaches all nodes within it.
 pub(crate) const POLICY_RETRY: Duration = Duration::from_millis(300);
+
+/// The time between two comparisons of the nodes' boards. A relayed posting ends it early.
+pub(crate) const BOARD_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The time that an author gets to reach all nodes before the boards are compared.
+pub(crate) const BOARD_LINGER: Duration = Duration::from_millis(500);
+
+/// The wait for a node's digests. It is short, since a node that hangs delays every catch-up.
+pub(crate) const BOARD_DIGEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The wait for a listing or for postings, from a node that has just answered.
+pub(crate) const BOARD_READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time after which postings that a node did not take are offered again.
+pub(crate) const BOARD_RETRY: Duration = Duration::from_secs(30);

@@ -128,6 +128,8 @@ labels! {
     RECOVERY_CONTEXT = "recovery/context.";
     /// Check of a frame in a volume, against accidental damage only.
     VOLUME_FRAME = "volume/frame.";
+    /// Hash of a format of the board, which begins with its kind.
+    BOARD_HASH = "board/hash.";
     /// Key files and sealed blobs under a passphrase.
     ENVELOPE = "envelope/key.";
     /// Check of a line of a key on paper, against typing errors.
@@ -224,6 +226,8 @@ labels! {
     SIG_ORDER = "sig/order.";
     /// Signature: a backup order or a recovery order, by operators.
     SIG_DECREE = "sig/decree.";
+    /// Signature: a posting on the board, by operators or by the parties that it names.
+    SIG_POSTING = "sig/posting.";
     /// Signature: a parcel, a disk's inventory, a berth, or a custodian's card or note, by its author.
     SIG_RECOVERY = "sig/recovery.";
     /// Signature: a request, by a client.

@@ -4,6 +4,7 @@
 //! dropped at any await, but that thread finishes even if the caller disconnects.
 
 mod authority;
+mod board;
 mod chains;
 mod cosigning;
 mod custody;

@@ -34,6 +34,7 @@ mod log;
 pub mod node;
 mod orders;
 mod papers;
+mod postings;
 mod quarantine;
 mod records;
 #[doc(hidden)]

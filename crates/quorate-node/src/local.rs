@@ -1,8 +1,9 @@
 //! The node itself, as every subject needs it.
 //!
-//! [`Local`] owns the identity, the roster chain, the store and the clock, and what all work
+//! [`Local`] owns the identity, the roster chain, the board, the store and the clock, and what all work
 //! shares: the locks of keys, the permits to compute, and the counters of metrics.
 
+pub(crate) mod board;
 pub(crate) mod counters;
 pub(crate) mod locks;
 pub(crate) mod permits;
@@ -34,6 +35,7 @@ pub(crate) struct Local {
     pub(crate) me: NodeEntry,
     fingerprint: Fingerprint,
     cluster: RwLock<Arc<Cluster>>,
+    pub(crate) board: board::Board,
     pub(crate) store: Arc<dyn Store>,
     clock: Arc<dyn Clock>,
     /// How far a caller's clock may differ from this one.
@@ -60,6 +62,7 @@ impl Local {
             me: place.me,
             fingerprint: *place.cluster.fingerprint(),
             cluster: RwLock::new(Arc::new(place.cluster)),
+            board: board::Board::default(),
             store,
             clock,
             window,
@@ -91,6 +94,7 @@ impl Local {
     /// Replaces the roster chain with one that is already durable.
     pub(crate) fn set_cluster(&self, cluster: Cluster) {
         *sync::write(&self.cluster) = Arc::new(cluster);
+        self.board.forget();
     }
 
     /// Returns whether the newest roster no longer names this node with its identity.

@@ -14,6 +14,9 @@
 /// Not a stable interface: it serves the other crates of Quorate.
 #[doc(hidden)]
 pub mod authority;
+/// Not a stable interface: it serves the other crates of Quorate.
+#[doc(hidden)]
+pub mod board;
 mod budget;
 pub mod carrier;
 mod custody;

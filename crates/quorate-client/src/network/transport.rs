@@ -162,6 +162,17 @@ pub trait Transport: Send + Sync {
         Box::pin(async { Err(Fault::new(FaultKind::Unimplemented, "this transport has no seals")) })
     }
 
+    /// Makes a canonical call about the board at one node. Not a stable interface.
+    #[doc(hidden)]
+    fn board(
+        &self,
+        _node: NodeIndex,
+        _call: Vec<u8>,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async { Err(Fault::new(FaultKind::Unimplemented, "this transport has no board")) })
+    }
+
     /// Delivers canaries, and fetches the nodes' reports about theirs.
     fn canaries(
         &self,

@@ -8,7 +8,7 @@ use crate::{
 use quorate_rpc::{
     Class, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, ServerBuilder, bounded,
     v1::{
-        audit_server::AuditServer, authority_server::AuthorityServer,
+        audit_server::AuditServer, authority_server::AuthorityServer, board_server::BoardServer,
         ceremony_server::CeremonyServer, chains_server::ChainsServer,
         cosigning_server::CosigningServer, custody_server::CustodyServer,
         epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer,
@@ -27,6 +27,7 @@ pub(super) struct Classes {
     searches: Class,
     cosigning: Class,
     ceremony: Class,
+    board: Class,
     pub(super) status: Class,
 }
 
@@ -43,21 +44,31 @@ impl Classes {
         let cosigning = Class::new("cosigning", 256, QUEUE_TIMEOUT, 2 * CARRIER_POLL);
         // These calls stay open while a round waits for a processor.
         let rounds = Class::new("rounds", 128, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
+        // A freeze must not wait behind ceremonies.
+        let board = Class::new("board", 64, REQUEST_TIMEOUT, REQUEST_TIMEOUT);
         // Any client can connect, and must not take the places of coordinators and operators.
-        let [requests, rounds, ceremony, cosigning, status] =
-            [requests, rounds, ceremony, cosigning, Class::status()]
+        let [requests, rounds, ceremony, cosigning, board, status] =
+            [requests, rounds, ceremony, cosigning, board, Class::status()]
                 .map(|class| for_conductors(class, core));
-        Self { requests, rounds, searches, cosigning, ceremony, status }
+        Self { requests, rounds, searches, cosigning, ceremony, board, status }
     }
 
     pub(super) fn into_vec(self) -> Vec<Class> {
-        vec![self.requests, self.rounds, self.searches, self.cosigning, self.ceremony, self.status]
+        vec![
+            self.requests,
+            self.rounds,
+            self.searches,
+            self.cosigning,
+            self.ceremony,
+            self.board,
+            self.status,
+        ]
     }
 }
 
 /// Adds every service of a node, each under its class and its limit on the size of messages.
 pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) -> ServerBuilder {
-    let Classes { requests, rounds, searches, cosigning, ceremony, status } = classes;
+    let Classes { requests, rounds, searches, cosigning, ceremony, board, status } = classes;
     // Questions about the log are short, but a page of entries with its proof is not.
     let log = LogServer::new(api.clone())
         .max_decoding_message_size(MAX_REQUEST_BYTES)
@@ -81,6 +92,10 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(SchedulesServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(
+            board,
+            BoardServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
+        )
         .add_service(ceremony, bounded!(RecoveryServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(
             searches,

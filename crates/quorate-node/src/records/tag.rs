@@ -60,6 +60,10 @@ tags! {
     /// The tag alone → the hash of the backup order that the node took in time, or on its peers' word.
     OBEYED = 55,
 
+    // The board
+    /// `section u8 ‖ posting hash` → the `Stored` posting.
+    POSTING = 56,
+
     // Forks
     /// `order hash` → a `SignedOrder` whose place another order has, as evidence.
     REFUSED_ORDER = b'x',

@@ -266,6 +266,19 @@ impl Transport for CoordinatorTransport {
         })
     }
 
+    fn board(
+        &self,
+        node: quorate_types::NodeIndex,
+        call: Vec<u8>,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async move {
+            let request = &v1::BoardRequest { node: node.get().into(), call };
+            let call = |channel| quorate_quorum::board::call(channel, request.clone(), deadline);
+            self.failover.call(deadline, call).await
+        })
+    }
+
     fn canaries(
         &self,
         request: v1::CanariesRequest,

@@ -205,6 +205,15 @@ impl Transport for NodesTransport {
         })
     }
 
+    fn board(
+        &self,
+        node: quorate_types::NodeIndex,
+        call: Vec<u8>,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(self.pool.call_board(node, call, deadline))
+    }
+
     fn canaries(
         &self,
         request: v1::CanariesRequest,

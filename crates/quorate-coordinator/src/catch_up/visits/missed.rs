@@ -112,6 +112,8 @@ enum Delivered {
 /// Brings a node the orders, rosters and epochs that it has missed.
 async fn bring(catch_up: &CatchUp, node: NodeIndex, patience: Duration) -> Delivered {
     let orders = catch_up.bring_orders(node, Deadline::after(patience)).await;
+    // A missing posting could be a freeze or a veto.
+    let orders = catch_up.board.spread(&[node], Deadline::after(patience)).await && orders;
     // Epochs are brought even if orders remain, so that the node erases superseded shares.
     let deadline = Deadline::after(patience);
     let delivered = if catch_up.orders.inventory.is_large() {

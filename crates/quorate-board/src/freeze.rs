@@ -1,0 +1,236 @@
+//! Freezes: one operator stops the use of a key, a client or everything, and a quorum confirms or
+//! lifts that.
+
+use crate::{
+    notice::{Kind, Notice, Remark, Section, unknown},
+    sheet::{Held, Sheet},
+};
+use quorate_crypto::PublicKey;
+use quorate_types::{CodecError, Format, Hash, KeyName, Millis, Part, Reader, Writer};
+use std::collections::BTreeMap;
+
+/// The longest freeze by one operator, in milliseconds: a weekend, in which a quorum can meet.
+pub const MAX_LONE_FREEZE: u64 = 3 * Millis::DAY;
+
+/// The most freezes that one thaw lifts.
+pub const MAX_LIFTED: usize = 1024;
+
+/// What a freeze stops.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Target {
+    /// Every use of every key.
+    Everything,
+    /// Every use of this key, in all its versions.
+    Key(KeyName),
+    /// Every request of this client.
+    Client(PublicKey),
+}
+
+impl Part for Target {
+    fn write(&self, w: &mut Writer) {
+        match self {
+            Self::Everything => w.u8(1),
+            Self::Key(name) => {
+                w.u8(2);
+                name.write(w);
+            }
+            Self::Client(key) => {
+                w.u8(3);
+                key.write(w);
+            }
+        }
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        match r.u8("target of a freeze")? {
+            1 => Ok(Self::Everything),
+            2 => Part::read(r).map(Self::Key),
+            3 => Part::read(r).map(Self::Client),
+            other => Err(unknown("target of a freeze", other)),
+        }
+    }
+}
+
+/// Stops uses from its first signature until its posting expires.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Freeze {
+    /// What it stops.
+    pub target: Target,
+    /// Why. Every refused client reads this.
+    pub reason: Remark,
+    /// Whether a quorum's signatures make it last until it is lifted.
+    pub may_last: bool,
+}
+
+impl Kind for Freeze {
+    const SECTION: Section = Section::Freezes;
+
+    fn lasts(&self) -> bool {
+        self.may_last
+    }
+
+    fn max_life(&self) -> u64 {
+        MAX_LONE_FREEZE
+    }
+}
+
+impl Part for Freeze {
+    fn write(&self, w: &mut Writer) {
+        self.target.write(w);
+        self.reason.write(w);
+        w.bool(self.may_last);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { target: Part::read(r)?, reason: Part::read(r)?, may_last: r.bool("may last")? })
+    }
+}
+
+/// Lifts freezes: any with a quorum's signatures, and before that those that only its signers signed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Thaw {
+    /// The hashes of the freezes.
+    pub lifts: Vec<Hash>,
+    /// An operator whose signature freezes nothing, from the confirmation until the posting's expiry.
+    pub bars: Option<PublicKey>,
+    /// Whether it needs a quorum. Otherwise its author takes back their own freezes.
+    pub by_quorum: bool,
+}
+
+impl Kind for Thaw {
+    const SECTION: Section = Section::Freezes;
+
+    // Without it, old listings could vouch for the freeze again.
+    fn lasts(&self) -> bool {
+        self.by_quorum
+    }
+}
+
+impl Part for Thaw {
+    fn write(&self, w: &mut Writer) {
+        w.list(&self.lifts);
+        w.option(self.bars.as_ref());
+        w.bool(self.by_quorum);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            lifts: r.list(MAX_LIFTED, "freezes")?,
+            bars: r.option("barred operator")?,
+            by_quorum: r.bool("by quorum")?,
+        })
+    }
+}
+
+/// The freezes and thaws of a sheet, indexed for the path of a request.
+#[derive(Clone, Debug, Default)]
+pub struct Freezes {
+    by_target: BTreeMap<Target, Vec<Held>>,
+    /// The thaws that name each freeze.
+    thaws: BTreeMap<Hash, Vec<Held>>,
+    /// The end of each operator's bar.
+    barred: BTreeMap<PublicKey, Millis>,
+}
+
+impl Freezes {
+    /// Indexes the section of freezes.
+    #[must_use]
+    pub fn new(sheet: &Sheet) -> Self {
+        let mut index = Self::default();
+        for held in sheet.0.values() {
+            let Notice::Thaw(thaw) = held.posting.notice() else { continue };
+            for freeze in &thaw.lifts {
+                index.thaws.entry(*freeze).or_default().push(held.clone());
+            }
+            if let Some(operator) = thaw.bars.filter(|_| held.confirmed.is_some()) {
+                let end = index.barred.entry(operator).or_default();
+                *end = held.posting.posting().expires_at.max(*end);
+            }
+        }
+        for held in sheet.0.values() {
+            if let Notice::Freeze(freeze) = held.posting.notice() {
+                index.by_target.entry(freeze.target.clone()).or_default().push(held.clone());
+            }
+        }
+        index
+    }
+
+    /// Returns the freeze in force on a target that ends last.
+    #[must_use]
+    pub fn on(&self, target: &Target, now: Millis) -> Option<&Held> {
+        let acting = self.by_target.get(target)?.iter().filter(|held| self.acts(held, now));
+        acting.max_by_key(|held| held.ends().unwrap_or(Millis(u64::MAX)))
+    }
+
+    /// Returns all freezes in force.
+    pub fn in_force(&self, now: Millis) -> impl Iterator<Item = &Held> {
+        self.by_target.values().flatten().filter(move |held| self.acts(held, now))
+    }
+
+    /// Returns whether a freeze is in force, whether or not the sheet has it.
+    #[must_use]
+    pub fn acts(&self, freeze: &Held, now: Millis) -> bool {
+        let hash = freeze.posting.hash();
+        !freeze.is_over(now)
+            && !self.is_lifted(&hash)
+            && (freeze.confirmed.is_some() || self.upholders(freeze, now).next().is_some())
+    }
+
+    /// Returns whether a quorum has lifted a freeze, which then never acts again.
+    #[must_use]
+    pub fn is_lifted(&self, freeze: &Hash) -> bool {
+        self.thaws.get(freeze).is_some_and(|thaws| thaws.iter().any(|t| t.confirmed.is_some()))
+    }
+
+    /// Returns the signers of a freeze who are not barred, and have not taken it back.
+    pub fn upholders<'a>(
+        &'a self,
+        freeze: &'a Held,
+        now: Millis,
+    ) -> impl Iterator<Item = &'a PublicKey> {
+        let thaws = self.thaws.get(&freeze.posting.hash()).map_or(&[][..], Vec::as_slice);
+        freeze.posting.operators().iter().filter(move |signer| {
+            self.barred_until(signer, now).is_none()
+                && !thaws.iter().any(|thaw| thaw.posting.operators().contains(signer))
+        })
+    }
+
+    /// Returns the end of an operator's bar, while it lasts.
+    #[must_use]
+    pub fn barred_until(&self, operator: &PublicKey, now: Millis) -> Option<Millis> {
+        self.barred.get(operator).copied().filter(|end| now <= *end)
+    }
+}
+
+/// A node's freeze by its own administrator, which no operator can lift. It is also the annex of
+/// that node's listing of freezes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnFreeze {
+    /// The time at which it began, by the node's clock.
+    pub since: Millis,
+    /// Its end; `None` if it lasts until the administrator lifts it.
+    pub until: Option<Millis>,
+    /// The name that the administrator gave.
+    pub by: Remark,
+    /// Why.
+    pub reason: Remark,
+}
+
+impl Part for OwnFreeze {
+    fn write(&self, w: &mut Writer) {
+        self.since.write(w);
+        w.option(self.until.as_ref());
+        self.by.write(w);
+        self.reason.write(w);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            since: Part::read(r)?,
+            until: r.option("end of the freeze")?,
+            by: Part::read(r)?,
+            reason: Part::read(r)?,
+        })
+    }
+}
+
+impl Format for OwnFreeze {
+    const KIND: &'static str = "QOFZ";
+}

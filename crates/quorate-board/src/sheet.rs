@@ -1,0 +1,126 @@
+//! The postings of one section, as one node holds them.
+
+use crate::{
+    call::Entry,
+    posting::{SignedPosting, VerifiedPosting},
+};
+use quorate_types::{CodecError, Format, Hash, Millis, Part, Reader, Writer};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The most postings in a section.
+pub const MAX_POSTINGS: usize = 16 * 1024;
+
+/// The most unconfirmed postings of one signer in a section, so that nobody fills it alone.
+pub const MAX_PER_SIGNER: usize = 256;
+
+/// A posting at a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// The posting, verified under the node's newest roster.
+    pub posting: Arc<VerifiedPosting>,
+    /// The time at which the node took it, by the node's clock.
+    pub arrived: Millis,
+    /// The time at which the node saw it with a quorum of its newest operators before its expiry,
+    /// or took enough peers' word for that. It stays confirmed when those operators leave.
+    pub confirmed: Option<Millis>,
+}
+
+impl Held {
+    /// Returns whether the posting is on the board at this time.
+    #[must_use]
+    pub fn is_live(&self, now: Millis) -> bool {
+        !self.is_over(now) && (self.confirmed.is_some() || !self.posting.sponsors().is_empty())
+    }
+
+    /// Returns whether its time is over.
+    #[must_use]
+    pub fn is_over(&self, now: Millis) -> bool {
+        self.ends().is_some_and(|end| now > end)
+    }
+
+    /// Returns the time at which it leaves the board; `None` if it lasts.
+    #[must_use]
+    pub fn ends(&self) -> Option<Millis> {
+        let lasts = self.confirmed.is_some() && self.posting.notice().lasts();
+        (!lasts).then_some(self.posting.posting().expires_at)
+    }
+
+    /// Returns the node's statement about it.
+    #[must_use]
+    pub fn entry(&self) -> Entry {
+        Entry {
+            hash: self.posting.hash(),
+            copy: self.posting.copy_hash(),
+            arrived: self.arrived,
+            confirmed: self.confirmed,
+        }
+    }
+
+    /// Returns the form in which a node stores it.
+    #[must_use]
+    pub fn stored(&self) -> Stored {
+        let signed = self.posting.signed().clone();
+        Stored { signed, arrived: self.arrived, confirmed: self.confirmed }
+    }
+}
+
+/// The postings of a section by hash, also those that are no longer [live](Held::is_live).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sheet(pub BTreeMap<Hash, Held>);
+
+impl Sheet {
+    /// Returns the postings that are on the board at this time.
+    pub fn live(&self, now: Millis) -> impl Iterator<Item = &Held> {
+        self.0.values().filter(move |held| held.is_live(now))
+    }
+
+    /// Checks that there is room for a posting that the sheet does not have.
+    ///
+    /// # Errors
+    /// The limit that it would pass.
+    pub fn check_room(&self, new: &Held, now: Millis) -> Result<(), String> {
+        if self.live(now).count() >= MAX_POSTINGS {
+            return Err(format!("a node keeps at most {MAX_POSTINGS} postings of this kind"));
+        }
+        let open = || self.live(now).filter(|held| held.confirmed.is_none());
+        let has_room = |signer| {
+            open().filter(|held| held.posting.signers().contains(signer)).count() < MAX_PER_SIGNER
+        };
+        if new.confirmed.is_some() || new.posting.sponsors().iter().any(has_room) {
+            return Ok(());
+        }
+        Err(format!(
+            "its signer has {MAX_PER_SIGNER} open postings of this kind; wait until some expire"
+        ))
+    }
+}
+
+/// A posting in a node's store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stored {
+    /// The posting.
+    pub signed: SignedPosting,
+    /// [`Held::arrived`].
+    pub arrived: Millis,
+    /// [`Held::confirmed`].
+    pub confirmed: Option<Millis>,
+}
+
+impl Part for Stored {
+    fn write(&self, w: &mut Writer) {
+        self.signed.write(w);
+        self.arrived.write(w);
+        w.option(self.confirmed.as_ref());
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            signed: Part::read(r)?,
+            arrived: Part::read(r)?,
+            confirmed: r.option("confirmed")?,
+        })
+    }
+}
+
+impl Format for Stored {
+    const KIND: &'static str = "QHPO";
+}

@@ -1,0 +1,37 @@
+//! The text of postings, as their signers read it.
+
+use quorate_board::{Notice, VerifiedPosting};
+use quorate_crypto::PublicKey;
+use quorate_types::Cluster;
+
+/// Describes all that a posting does. The first line is its title.
+pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
+    #[allow(clippy::match_single_binding, reason = "open")]
+    let mut lines = match posting.notice() {
+        // Freezes
+        Notice::Freeze(_) | Notice::Thaw(_) => vec!["freeze".into()],
+
+        // Cooling-off
+
+        // The inbox
+
+        // Mandates
+
+        // Approvals
+
+        // The kinds are open.
+        _ => vec!["an order of a kind that this command cannot show: do not sign it".into()],
+    };
+    let signers: Vec<String> = posting.signers().iter().map(|key| signer(cluster, key)).collect();
+    lines.push(format!("  order {}, signed by {}", posting.hash().short(), signers.join(", ")));
+    lines
+}
+
+/// Returns an operator's name in the newest roster that has it, or else the key.
+pub(crate) fn signer(cluster: &Cluster, key: &PublicKey) -> String {
+    let rosters = (1..=cluster.roster().version).rev().filter_map(|at| cluster.roster_at(at));
+    let mut operators = rosters.flat_map(|(roster, _)| &roster.operators);
+    operators
+        .find(|o| o.key == *key)
+        .map_or_else(|| key.to_string(), |o| o.plain_name().to_string())
+}

@@ -1,0 +1,13 @@
+//! The board: freezes, cooling-off, the inbox, mandates and approvals (`docs/protocol/board.md`).
+//!
+//! Nodes keep signed *postings* beside their orders. One operator's signature puts a posting on the
+//! board, and a quorum's confirms it.
+
+mod exchange;
+
+#[doc(hidden)]
+pub use exchange::Posted;
+
+/// Not a stable interface.
+#[doc(hidden)]
+pub use quorate_quorum::board::Reading;

@@ -1,0 +1,232 @@
+//! Reads a section of the board from every node, and posts at every node.
+
+use crate::{
+    client::Client,
+    error::{Error, Missing, NodeRef},
+    operator::Operator,
+    timing::{BOARD_DETOUR, BOARD_TIMEOUT},
+};
+use futures_util::{
+    StreamExt,
+    future::{Either, join_all},
+    stream::FuturesUnordered,
+};
+use quorate_board::{
+    Notice, Posting, Section, SignedPosting, VerifiedPosting,
+    call::{Call, Entry, MAX_STATEMENTS, Query, Reply, Viewer},
+};
+use quorate_crypto::hash::Label;
+use quorate_quorum::{
+    Pool,
+    board::{Reading, listing, parse},
+};
+use quorate_rpc::{Deadline, Fault, FaultKind};
+use quorate_types::{Cluster, Format, Hash, NodeIndex, SignedMembership};
+use std::{collections::BTreeMap, time::Duration};
+
+/// What the nodes have signed about a posting that was sent to them. Not a stable interface.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Posted {
+    /// The posting, as it was sent.
+    pub posting: VerifiedPosting,
+    /// The nodes that hold it durably.
+    pub holders: BTreeMap<NodeIndex, Entry>,
+    /// The other nodes, each with an unsigned reason.
+    pub missing: Vec<Missing>,
+}
+
+impl Posted {
+    /// Returns the number of nodes at which a quorum's signatures have confirmed the posting.
+    #[must_use]
+    pub fn confirmations(&self) -> usize {
+        self.holders.values().filter(|entry| entry.confirmed.is_some()).count()
+    }
+}
+
+impl Client {
+    /// Reads what this identity may see of a section, or of one posting in it. The caller decides
+    /// whether enough nodes have answered. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if no node answers, unless the cluster is too old to have a board.
+    #[doc(hidden)]
+    pub async fn read_board(&self, section: Section, only: Option<Hash>) -> Result<Reading, Error> {
+        let query = self.board_query(section, only).await?;
+        let ask = |node, call: Call| async move { self.call_board(node, &call).await };
+        let reading = Reading::read(&self.cluster(), &query, &Reading::default(), ask).await;
+        if reading.by.is_empty() && !reading.is_unknown() {
+            return Err(failure(reading.silent.into_values()));
+        }
+        Ok(reading)
+    }
+
+    /// Sends a posting to every node, through all coordinators at once. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if the posting is invalid, or no node takes it.
+    #[doc(hidden)]
+    pub async fn post(&self, signed: &SignedPosting) -> Result<Posted, Error> {
+        self.post_beside(signed, None).await
+    }
+
+    /// Posts, and also calls directly those nodes for which no coordinator answers soon.
+    async fn post_beside(
+        &self,
+        signed: &SignedPosting,
+        direct: Option<&Pool>,
+    ) -> Result<Posted, Error> {
+        let section = Posting::from_bytes(&signed.0.body)?.notice.section();
+        let query = self.board_query(section, Some(signed.hash())).await?;
+        let cluster = self.cluster();
+        let posting = VerifiedPosting::verify(&cluster, signed).map_err(invalid)?;
+        let call = Call::Post(query.clone(), posting.signed().clone(), Vec::new()).to_bytes();
+        let nodes: Vec<_> = cluster.roster().nodes.iter().map(|node| node.index).collect();
+        let posts = nodes.iter().map(|node| self.post_at(&cluster, *node, &query, &call, direct));
+        let (mut holders, mut faults) = (BTreeMap::new(), Vec::new());
+        for (node, result) in nodes.iter().zip(join_all(posts).await) {
+            match result {
+                Ok(entry) => drop(holders.insert(*node, entry)),
+                Err(fault) => faults.push((*node, fault)),
+            }
+        }
+        if holders.is_empty() {
+            return Err(failure(faults.into_iter().map(|(_, fault)| fault)));
+        }
+        let missing = faults.into_iter().map(|(node, fault)| Missing {
+            node: NodeRef::from_roster(cluster.roster(), node),
+            reason: reason(&fault),
+        });
+        Ok(Posted { posting, holders, missing: missing.collect() })
+    }
+
+    /// Returns the node's first signed entry that any route delivers.
+    async fn post_at(
+        &self,
+        cluster: &Cluster,
+        node: NodeIndex,
+        query: &Query,
+        call: &[u8],
+        direct: Option<&Pool>,
+    ) -> Result<Entry, Fault> {
+        let deadline = Deadline::after(BOARD_TIMEOUT);
+        let routes = self.0.routes.in_order();
+        let relayed =
+            routes.iter().map(|route| route.transport().board(node, call.to_vec(), deadline));
+        let detour = direct.map(|pool| async move {
+            tokio::time::sleep(BOARD_DETOUR).await;
+            pool.call_board(node, call.to_vec(), deadline).await
+        });
+        let mut calls: FuturesUnordered<_> =
+            relayed.map(Either::Left).chain(detour.map(Either::Right)).collect();
+        let mut faults = Vec::new();
+        while let Some(reply) = calls.next().await {
+            let entry = reply.and_then(|reply| {
+                let listing = listing(cluster, node, query, parse(&reply)?)?.body;
+                let entry = query.only.and_then(|hash| listing.entry(&hash).copied());
+                entry.ok_or_else(|| Fault::unavailable("it does not list the posting"))
+            });
+            match entry {
+                Ok(entry) => return Ok(entry),
+                Err(fault) => faults.push(fault),
+            }
+        }
+        Err(weightiest(faults.into_iter()))
+    }
+
+    async fn board_query(&self, section: Section, only: Option<Hash>) -> Result<Query, Error> {
+        // A coordinator that withholds the roster must not keep a freeze from the nodes.
+        let _ = tokio::time::timeout(BOARD_TIMEOUT, self.0.ask_roster_once()).await;
+        let key = self.0.identity.public();
+        let mut viewer = None;
+        if !self.cluster().roster().is_operator(&key) {
+            let statements = self.0.statements.for_request(Deadline::after(BOARD_TIMEOUT)).await;
+            let statements = statements.iter().take(MAX_STATEMENTS);
+            let statements = statements.map(|bytes| SignedMembership::from_bytes(bytes));
+            viewer = Some(Viewer { key, statements: statements.collect::<Result<_, _>>()? });
+        }
+        Ok(Query { nonce: rand::random(), section, only, viewer })
+    }
+
+    /// Makes one call to one node, through each route in turn. The fault is unsigned.
+    async fn call_board(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
+        let mut faults = Vec::new();
+        for route in self.0.routes.in_order() {
+            let deadline = Deadline::after(BOARD_TIMEOUT);
+            match route.transport().board(node, call.to_bytes(), deadline).await {
+                Ok(reply) => return parse(&reply),
+                Err(fault) => faults.push(fault),
+            }
+        }
+        Err(weightiest(faults.into_iter()))
+    }
+}
+
+impl Operator {
+    /// Drafts a posting that is open for `life`, and signs it. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if the posting breaks a rule, or this identity is no operator's.
+    #[doc(hidden)]
+    pub async fn draft_posting(
+        &self,
+        notice: Notice,
+        life: Duration,
+    ) -> Result<SignedPosting, Error> {
+        let client = self.client();
+        let _ = tokio::time::timeout(BOARD_TIMEOUT, client.0.ask_roster_once()).await;
+        let life = u64::try_from(life.as_millis()).unwrap_or(u64::MAX);
+        let posting = Posting::new(&self.cluster(), (client.0.clock)(), life, notice);
+        posting.check().map_err(invalid)?;
+        let mut signed = SignedPosting::unsigned(&posting);
+        self.sign_posting(&mut signed)?;
+        Ok(signed)
+    }
+
+    /// Adds this operator's signature to a posting. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if this identity is no operator's.
+    #[doc(hidden)]
+    pub fn sign_posting(&self, signed: &mut SignedPosting) -> Result<(), Error> {
+        let cluster = self.cluster();
+        if !cluster.roster().is_operator(&self.identity().public()) {
+            let text = "this needs an operator's signature, and this home's key is no operator's";
+            return Err(Error::Invalid(text.into()));
+        }
+        self.sign(&mut signed.0, Label::SIG_POSTING).map_err(|e| Error::Invalid(e.to_string()))
+    }
+
+    /// Sends a posting to every node: through all coordinators, and directly where they do not
+    /// answer for a node. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if the posting is invalid, or no node takes it.
+    #[doc(hidden)]
+    pub async fn post(&self, signed: &SignedPosting) -> Result<Posted, Error> {
+        let pool = Pool::from_roster(self.cluster().roster(), self.identity())?;
+        self.client().post_beside(signed, Some(&pool)).await
+    }
+}
+
+fn invalid(error: quorate_board::PostingError) -> Error {
+    Error::Invalid(error.to_string())
+}
+
+/// Prefers a refusal to an outage, since it says more.
+fn weightiest(faults: impl Iterator<Item = Fault>) -> Fault {
+    let weight = |fault: &Fault| (fault.kind.is_decision(), fault.kind == FaultKind::Unimplemented);
+    faults.max_by_key(weight).unwrap_or_else(|| Fault::unavailable("no coordinator is known"))
+}
+
+fn failure(faults: impl Iterator<Item = Fault>) -> Error {
+    let fault = weightiest(faults);
+    Error::party("the cluster", Fault::new(fault.kind, reason(&fault)))
+}
+
+fn reason(fault: &Fault) -> String {
+    match fault.kind {
+        FaultKind::Unimplemented => "it runs a release without this feature; upgrade it".into(),
+        _ => quorate_types::text::one_line(&fault.message),
+    }
+}

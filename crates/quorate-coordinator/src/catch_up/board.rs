@@ -1,0 +1,181 @@
+//! Brings each node the postings and signatures that its peers hold (`docs/protocol/board.md`).
+
+use super::CatchUp;
+use crate::{nodes::Nodes, timing};
+use futures_util::future::join_all;
+use quorate_board::{
+    Section, VerifiedPosting,
+    call::{Call, Query, Reply},
+};
+use quorate_host::sync::lock;
+use quorate_quorum::board::{Reading, listing, parse};
+use quorate_rpc::{Deadline, Fault};
+use quorate_types::{Cluster, Format, Hash, NodeIndex};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, timeout},
+};
+
+/// The last readings of the board, and the means to make the nodes' boards equal.
+#[derive(Debug)]
+pub(crate) struct Spreader {
+    nodes: Arc<Nodes>,
+    last: Mutex<BTreeMap<Section, Last>>,
+    posted: Notify,
+}
+
+#[derive(Debug)]
+struct Last {
+    /// The roster under which the postings were verified.
+    roster: Hash,
+    /// The nodes' digests before the reading.
+    digests: BTreeMap<NodeIndex, Hash>,
+    at: Instant,
+    reading: Arc<Reading>,
+}
+
+/// Keeps the boards equal, for as long as the coordinator runs.
+pub(crate) async fn run(catch_up: Arc<CatchUp>) {
+    let board = &catch_up.board;
+    loop {
+        board.spread(&board.nodes.all(), Deadline::after(timing::ORDER_TIMEOUT)).await;
+        let _ = timeout(timing::BOARD_INTERVAL, board.posted.notified()).await;
+        // The author is still calling the other nodes.
+        sleep(timing::BOARD_LINGER).await;
+    }
+}
+
+impl Spreader {
+    pub(crate) fn new(nodes: Arc<Nodes>) -> Self {
+        Self { nodes, last: Mutex::default(), posted: Notify::new() }
+    }
+
+    /// Makes the next comparison come soon.
+    pub(crate) fn note_posting(&self) {
+        self.posted.notify_one();
+    }
+
+    /// Returns the newest reading of a section, which is some seconds old.
+    #[allow(dead_code, reason = "open")]
+    pub(crate) fn reading(&self, section: Section) -> Option<Arc<Reading>> {
+        lock(&self.last).get(&section).map(|last| Arc::clone(&last.reading))
+    }
+
+    /// Brings these nodes what they lack. Returns whether the time sufficed.
+    pub(crate) async fn spread(&self, to: &[NodeIndex], deadline: Deadline) -> bool {
+        let cluster = self.nodes.cluster();
+        let nodes = self.nodes.all();
+        let soon = deadline.within(timing::BOARD_DIGEST_TIMEOUT);
+        let replies =
+            join_all(nodes.iter().map(|node| self.call(*node, Call::Digests, soon))).await;
+        let answered = nodes.into_iter().zip(replies).filter_map(|(node, reply)| match reply {
+            Ok(Reply::Digests(digests)) => Some((node, digests)),
+            _ => None,
+        });
+        let answered: BTreeMap<NodeIndex, Vec<Hash>> = answered.collect();
+        for section in Section::ALL {
+            let digests =
+                answered.iter().filter_map(|(n, d)| Some((*n, *d.get(section as usize)?)));
+            if let Some(reading) =
+                self.read(&cluster, section, digests.collect(), to, deadline).await
+            {
+                let bring = |node: &NodeIndex| self.bring(&cluster, &reading, *node, deadline);
+                join_all(to.iter().map(bring)).await;
+            }
+        }
+        Instant::now() < deadline.instant()
+    }
+
+    /// Reads a section, unless nothing has changed and no node can gain from it.
+    async fn read(
+        &self,
+        cluster: &Cluster,
+        section: Section,
+        digests: BTreeMap<NodeIndex, Hash>,
+        to: &[NodeIndex],
+        deadline: Deadline,
+    ) -> Option<Arc<Reading>> {
+        let roster = cluster.roster_hash();
+        let are_equal = digests.values().collect::<BTreeSet<_>>().len() <= 1;
+        let known = match lock(&self.last).get(&section).filter(|last| last.roster == roster) {
+            // Nodes may refuse a posting for good. A returning node never waits for the retry.
+            Some(last)
+                if last.digests == digests
+                    && (are_equal || (to.len() > 1 && last.at.elapsed() < timing::BOARD_RETRY)) =>
+            {
+                return None;
+            }
+            Some(last) => Arc::clone(&last.reading),
+            None => Arc::default(),
+        };
+        let query = Query { nonce: rand::random(), section, only: None, viewer: None };
+        let asked = &digests;
+        let ask = |node, call| async move {
+            if !asked.contains_key(&node) {
+                return Err(Fault::unavailable("it sent no digests"));
+            }
+            self.call(node, call, deadline.within(timing::BOARD_READ_TIMEOUT)).await
+        };
+        let reading = Arc::new(Reading::read(cluster, &query, &known, ask).await);
+        // A spreading to one node leaves the others to the next round.
+        let digests = if to.len() > 1 || are_equal { digests } else { BTreeMap::new() };
+        let last = Last { roster, digests, at: Instant::now(), reading: Arc::clone(&reading) };
+        lock(&self.last).insert(section, last);
+        Some(reading)
+    }
+
+    async fn bring(&self, cluster: &Cluster, reading: &Reading, node: NodeIndex, until: Deadline) {
+        let Some(own) = reading.by.get(&node) else { return };
+        let mut postings: Vec<&Arc<VerifiedPosting>> = reading.postings.values().collect();
+        // A posting can refer to an earlier one.
+        postings.sort_by_key(|posting| posting.posting().issued_at);
+        for posting in postings {
+            let entry = own.body.entry(&posting.hash());
+            let confirmers = reading.holders(posting.hash()).filter(|(_, e)| e.confirmed.is_some());
+            let mut confirmers: Vec<NodeIndex> = confirmers.map(|(peer, _)| peer).collect();
+            if confirmers.contains(&node) {
+                confirmers.clear();
+            }
+            if entry.is_some_and(|entry| entry.copy == posting.copy_hash()) && confirmers.is_empty()
+            {
+                continue;
+            }
+            match self.post(cluster, node, posting, &confirmers, until).await {
+                Ok(_) => {}
+                Err(fault) if fault.kind.is_decision() => {
+                    let posting = posting.hash().short();
+                    tracing::debug!(%node, %posting, %fault, "a node refuses a posting");
+                }
+                Err(_) => return,
+            }
+        }
+    }
+
+    /// Posts at one node, with the word of the peers that have confirmed the posting.
+    async fn post(
+        &self,
+        cluster: &Cluster,
+        node: NodeIndex,
+        posting: &VerifiedPosting,
+        confirmers: &[NodeIndex],
+        deadline: Deadline,
+    ) -> Result<Reply, Fault> {
+        let (section, only) = (posting.notice().section(), Some(posting.hash()));
+        let query = &Query { nonce: rand::random(), section, only, viewer: None };
+        let soon = deadline.within(timing::BOARD_DIGEST_TIMEOUT);
+        let vouchers = confirmers.iter().map(|peer| async move {
+            listing(cluster, *peer, query, self.call(*peer, Call::List(query.clone()), soon).await?)
+        });
+        let vouchers = join_all(vouchers).await.into_iter().flatten().collect();
+        self.call(node, Call::Post(query.clone(), posting.signed().clone(), vouchers), deadline)
+            .await
+    }
+
+    async fn call(&self, node: NodeIndex, call: Call, deadline: Deadline) -> Result<Reply, Fault> {
+        parse(&self.nodes.pool.call_board(node, call.to_bytes(), deadline).await?)
+    }
+}

@@ -1,0 +1,69 @@
+//! Answers the calls about the board (`docs/protocol/board.md`).
+
+mod sections;
+mod take;
+
+use crate::{core::Core, views::readers::Reader};
+use quorate_board::{
+    Held, Section, Sheet,
+    call::{self, Call, Listing, Query, Reply},
+};
+use quorate_rpc::Fault;
+use quorate_types::{Format, Millis};
+
+/// Answers a call whose viewer the caller may speak for. Whatever the reply states is durable. Blocks.
+pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
+    let reader = match call.viewer() {
+        Some(viewer) => {
+            let statements: Vec<_> = viewer.statements.iter().map(Format::to_bytes).collect();
+            Reader::new(core, viewer.key, &statements).ok_or_else(Fault::stranger)?
+        }
+        None => Reader::Party,
+    };
+    let now = core.local.now().wall;
+    match call {
+        Call::List(query) => list(core, query, &reader, now),
+        Call::Fetch(query, hashes) => {
+            let sheet = core.local.sheet(query.section)?;
+            let held = hashes.iter().filter_map(|hash| sheet.0.get(hash));
+            let shown = held.filter(|held| is_shown(core, held, &reader, now));
+            Ok(Reply::Postings(shown.map(|held| held.posting.signed().clone()).collect()))
+        }
+        Call::Post(query, posting, vouchers) => {
+            take::take(core, query, posting, vouchers, &reader)?;
+            list(core, query, &reader, now)
+        }
+        Call::Digests => {
+            let digest = |section| {
+                core.local
+                    .sheet(section)
+                    .map(|sheet| call::digest(sheet.live(now).map(Held::entry)))
+            };
+            Section::ALL.into_iter().map(digest).collect::<Result<_, _>>().map(Reply::Digests)
+        }
+    }
+}
+
+fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Reply, Fault> {
+    let sheet: &Sheet = &*core.local.sheet(query.section)?;
+    let held: Vec<&Held> = match &query.only {
+        Some(hash) => sheet.0.get(hash).into_iter().collect(),
+        None => sheet.0.values().collect(),
+    };
+    let held: Vec<&Held> = held.into_iter().filter(|h| is_shown(core, h, reader, now)).collect();
+    let listing = Listing {
+        roster: core.local.cluster().roster_hash(),
+        now,
+        entries: held.iter().map(|held| held.entry()).collect(),
+        annex: sections::annex(core, query.section, &held)?,
+    };
+    Ok(Reply::Listing(core.local.attest(&query.to_bytes(), listing)))
+}
+
+fn is_shown(core: &Core, held: &Held, reader: &Reader, now: Millis) -> bool {
+    held.is_live(now)
+        && match reader {
+            Reader::Party => true,
+            Reader::Client(client, groups) => sections::concerns(core, held, client, groups),
+        }
+}

@@ -1,0 +1,134 @@
+//! Decides whether a node takes a posting, and stores it.
+
+use super::sections;
+use crate::{
+    authority::admission, core::Core, local::board::place, log::unlogged, views::readers::Reader,
+};
+use quorate_board::{
+    Held, PostingError, Section, Sheet, SignedPosting, VerifiedPosting,
+    call::{Listing, Query},
+};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_store::{Batch, Tree};
+use quorate_types::{Attested, Cluster, Event, Format, Hash, Millis};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// The most postings that one commit removes, so that it remains below the store's limit.
+const MAX_REMOVED: usize = 64;
+
+/// Takes a posting or its new signatures: durable, and in the audit log, when this returns. Blocks.
+pub(super) fn take(
+    core: &Core,
+    query: &Query,
+    signed: &SignedPosting,
+    vouchers: &[Attested<Listing>],
+    caller: &Reader,
+) -> Result<(), Fault> {
+    let (local, section) = (&*core.local, query.section);
+    let _writer = local.board.writer(section);
+    // An earlier call may have failed between its commit and its audit entry.
+    unlogged::settle(&core.log)?;
+    let sheet = local.sheet(section)?;
+    let (cluster, now) = (local.cluster(), local.now().wall);
+    let new = VerifiedPosting::verify(&cluster, signed).map_err(|e| fault(&e))?;
+    if query.only != Some(new.hash()) || new.notice().section() != section {
+        return Err(Fault::invalid("the query does not name the posting"));
+    }
+    let known = sheet.0.get(&new.hash());
+    let mut held = match known {
+        Some(known) => {
+            let merged = known.posting.merged(&cluster, &new).map(Arc::new);
+            Held { posting: merged.unwrap_or_else(|| Arc::clone(&known.posting)), ..known.clone() }
+        }
+        None => Held { posting: Arc::new(new), arrived: now, confirmed: None },
+    };
+    let freshness = held.posting.posting().check_fresh(now);
+    if held.confirmed.is_none()
+        && ((freshness.is_ok() && held.posting.has_quorum())
+            || is_vouched(core, &cluster, query, vouchers)?)
+    {
+        held.confirmed = Some(now);
+    }
+    if held.confirmed.is_none() || held.is_over(now) {
+        freshness.map_err(|e| fault(&e))?;
+    }
+    if !held.is_live(now) {
+        return Err(Fault::denied("no operator of this node's newest roster has signed the order"));
+    }
+    if known == Some(&held) {
+        return Ok(());
+    }
+    sections::admit(core, &sheet, &held, caller)?;
+    if known.is_none() {
+        sheet.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
+    }
+    let is_news = known.is_none_or(|known| known.confirmed != held.confirmed);
+    store(core, section, &sheet, held, is_news, now)
+}
+
+/// Returns whether `t` peers under the same newest roster have confirmed the posting, so one honest
+/// peer.
+fn is_vouched(
+    core: &Core,
+    cluster: &Cluster,
+    query: &Query,
+    vouchers: &[Attested<Listing>],
+) -> Result<bool, Fault> {
+    let question = query.to_bytes();
+    let counts = |voucher: &&Attested<Listing>| {
+        let entry = query.only.and_then(|hash| voucher.body.entry(&hash));
+        voucher.node != core.local.index()
+            && voucher.body.roster == cluster.roster_hash()
+            && entry.is_some_and(|entry| entry.confirmed.is_some())
+            && voucher.answers(&question, cluster.fingerprint(), cluster.roster())
+    };
+    let peers: BTreeSet<_> = vouchers.iter().filter(counts).map(|voucher| voucher.node).collect();
+    // Finding the threshold can read all keys, so it waits for a peer.
+    Ok(!peers.is_empty() && peers.len() >= admission::peers_needed(&core.authority)?)
+}
+
+/// Commits a posting, and removes those that are over or superseded.
+fn store(
+    core: &Core,
+    section: Section,
+    before: &Arc<Sheet>,
+    held: Held,
+    is_news: bool,
+    now: Millis,
+) -> Result<(), Fault> {
+    let (local, hash) = (&*core.local, held.posting.hash());
+    let mut batch = Batch::new().put(Tree::Orders, place(section, &hash), held.stored().to_bytes());
+    let mut after = Sheet::clone(before);
+    after.0.insert(hash, held);
+    let superseded = sections::superseded(core, section, &after, now);
+    if superseded.contains(&hash) {
+        let text = "a later order has already lifted or replaced this one";
+        return Err(Fault::new(FaultKind::FailedPrecondition, text));
+    }
+    let over = after.0.iter().filter(|(_, held)| held.is_over(now)).map(|(hash, _)| *hash);
+    let removed: BTreeSet<Hash> = superseded.into_iter().chain(over).take(MAX_REMOVED).collect();
+    for hash in &removed {
+        after.0.remove(hash);
+        batch = batch.delete(Tree::Orders, place(section, hash));
+    }
+    // Released commands refuse a log with an unknown kind of entry, and only print this one.
+    let events =
+        Vec::from_iter((is_news && section.is_logged()).then_some(Event::Order { order: hash }));
+    let batch =
+        unlogged::mark(&*local.store, core.log.unlogged.sweep(Batch::new()).and(batch), &events);
+    if let Err(error) = local.store.commit(batch) {
+        local.board.forget();
+        return Err(local.store_fault(&error));
+    }
+    local.board.replace(section, before, after);
+    // After a crash here, the next start logs the posting from its mark.
+    unlogged::log(&core.log, events)
+}
+
+fn fault(error: &PostingError) -> Fault {
+    let kind = match error {
+        PostingError::Codec(_) | PostingError::Rule(_) => FaultKind::InvalidArgument,
+        _ => FaultKind::FailedPrecondition,
+    };
+    Fault::new(kind, error.to_string())
+}
