@@ -4,6 +4,8 @@ use rustix::{
     io::Errno,
     process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit},
 };
+use tracing::{Event, Subscriber};
+use tracing_subscriber::layer::{Context, Layer};
 
 /// Keeps secrets out of core files, and `/proc/PID/mem` away from other processes of the
 /// same user.
@@ -24,4 +26,23 @@ pub fn abort_on_panic() {
         print(panic);
         std::process::abort();
     }));
+}
+
+/// A layer that drops the events of a thread whose thread-locals are being destroyed.
+///
+/// sled logs from such a destructor. The formatter would then use its own destroyed buffer, and that
+/// panic aborts the process. Not a stable interface.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct SilentAtThreadExit;
+
+impl<S: Subscriber> Layer<S> for SilentAtThreadExit {
+    fn event_enabled(&self, _: &Event<'_>, _: Context<'_, S>) -> bool {
+        thread_local! {
+            // It has a destructor, and is first used just before the formatter's buffer. So no other
+            // destructor runs between theirs.
+            static ALIVE: String = const { String::new() };
+        }
+        ALIVE.try_with(|_| ()).is_ok()
+    }
 }
