@@ -56,4 +56,6 @@ pub use setup::enrol::{EnrolError, enrol};
 pub use setup::home::HomeError;
 pub use setup::init::{InitError, InitOptions, init};
 pub use setup::kek::{KekError, open_identity};
+#[doc(hidden)]
+pub use setup::kek_command;
 pub use setup::{config, enrol, founding, harden, home, init, kek, probe};

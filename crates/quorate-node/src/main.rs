@@ -11,8 +11,8 @@ use quorate_node::{
     Config, ConfigError, Honest, InitOptions, KekSource, LogFormat, Node, StartError,
     enrol::{enrol, keep_roster},
     founding::name_founders,
-    harden::{abort_on_panic, harden},
-    init, probe,
+    harden::{SilentAtThreadExit, abort_on_panic, harden},
+    init, kek, kek_command::KekCommand, probe,
 };
 use quorate_rpc::listen_address;
 use quorate_types::{
@@ -30,6 +30,7 @@ use std::{
     sync::Arc,
 };
 use tokio::signal::unix::{SignalKind, signal};
+use tracing_subscriber::{layer::SubscriberExt, util::SubscriberInitExt};
 
 /// A Quorate node: holds one share of each key.
 #[derive(Parser)]
@@ -66,6 +67,9 @@ enum Command {
     /// Prints the state, number of keys and version of the running node.
     #[command(after_help = examples::STATUS)]
     Status(HomeArgs),
+    /// Checks that a program prints this node's key-encryption key, before it replaces the key file.
+    #[command(after_help = examples::CHECK_KEK)]
+    CheckKek(CheckKekArgs),
     /// Brings keys back from old disks or custodians, on a node with a new identity.
     #[command(subcommand, after_help = examples::RECOVERY)]
     Recovery(recovery_commands::Command),
@@ -88,6 +92,8 @@ mod examples {
   quorate-node healthcheck --home /var/lib/quorate";
     pub(super) const STATUS: &str = "Examples:
   quorate-node status --home /var/lib/quorate";
+    pub(super) const CHECK_KEK: &str = "Examples:
+  quorate-node check-kek --home /var/lib/quorate --kek-command /etc/quorate/kek.new";
     pub(super) const RECOVERY: &str = "Examples:
   quorate-node recovery prepare --home new --from old --out node-3.qvol
   quorate-node recovery deal recovery --home new --from old";
@@ -134,6 +140,9 @@ struct InitArgs {
     /// The key-encryption key: a file of 32 bytes, made if it is missing. Default: HOME/kek.
     #[arg(long, conflicts_with = "passphrase_file")]
     kek_file: Option<PathBuf>,
+    /// A file that names a program which prints the key: command = ["PROGRAM", "ARGUMENT"].
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["kek_file", "passphrase_file"])]
+    kek_command: Option<PathBuf>,
     /// A file with a passphrase in place of a key file.
     #[arg(long)]
     passphrase_file: Option<PathBuf>,
@@ -144,6 +153,15 @@ struct InitArgs {
     /// then be started before the cluster exists: it waits for HOME/cluster.bundle, signed by all founders.
     #[arg(long, value_name = "NAME=KEY", value_parser = parse_founder, value_delimiter = ',')]
     founder: Vec<PublicKey>,
+}
+
+#[derive(Args)]
+struct CheckKekArgs {
+    #[command(flatten)]
+    home: HomeArgs,
+    /// The file that names the program.
+    #[arg(long, value_name = "FILE")]
+    kek_command: PathBuf,
 }
 
 #[derive(Args)]
@@ -195,7 +213,8 @@ fn main() -> ExitCode {
         Command::Run(args) => return run(args),
         Command::Healthcheck(args) => probe_node(&args.home, false),
         Command::Status(args) => probe_node(&args.home, true),
-        Command::Recovery(command) => recovery_commands::run(command),
+        Command::CheckKek(args) => check_kek(&args),
+Command::Recovery(command) => recovery_commands::run(command),
         Command::Config => {
             print!("{}", Config::MANUAL);
             Ok(ExitCode::SUCCESS)
@@ -231,8 +250,10 @@ impl Failure {
 }
 
 fn create_home(args: InitArgs) -> Result<ExitCode, Failure> {
+    // A missing key file would be made, so a mistyped path must fail here.
+    args.kek_command.as_deref().map(KekCommand::from_file).transpose().map_err(Failure::config)?;
     // A passphrase takes precedence. The default is a key file inside the home.
-    let kek = match (args.kek_file, args.passphrase_file) {
+    let kek = match (args.kek_file.or(args.kek_command), args.passphrase_file) {
         (_, Some(file)) => KekSource::PassphraseFile(absolute(&file)?),
         (Some(file), None) => KekSource::File(absolute(&file)?),
         (None, None) => KekSource::File("kek".into()),
@@ -261,6 +282,16 @@ fn create_home(args: InitArgs) -> Result<ExitCode, Failure> {
         let bundle = home.join(cluster_bundle::FILE);
         eprintln!("The node can be started. It waits for {}", bundle.display());
     }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check_kek(args: &CheckKekArgs) -> Result<ExitCode, Failure> {
+    let config = Config::load(&args.home.home).map_err(Failure::from_config)?;
+    let key = KekCommand::from_file(&args.kek_command).and_then(|command| command.fetch_twice());
+    kek::open_identity(&config.identity, &key.map_err(Failure::config)?).map_err(|error| {
+        Failure::config(format!("the program's key does not open this node, so keep the present one: {error}"))
+    })?;
+    println!("the program's key opens this node: {} can replace the key file", args.kek_command.display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -401,9 +432,8 @@ fn trace(config: &Config) -> Result<(), Box<dyn Error + Send + Sync>> {
         // If stderr is closed, printing an error about that would panic.
         .log_internal_errors(false);
     match config.log_format {
-        LogFormat::Text => lines.with_ansi(false).try_init(),
-        LogFormat::Json => lines.json().try_init(),
-    }
+        LogFormat::Text => lines.with_ansi(false).finish().with(SilentAtThreadExit).try_init()?, LogFormat::Json => lines.json().finish().with(SilentAtThreadExit).try_init()?, }
+Ok(())
 }
 
 #[cfg(test)]

@@ -9,5 +9,7 @@ pub mod harden;
 pub mod home;
 pub mod init;
 pub mod kek;
+#[doc(hidden)]
+pub mod kek_command;
 pub mod probe;
 pub(crate) mod receiving;

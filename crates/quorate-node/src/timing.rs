@@ -131,3 +131,10 @@ pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const STORE_RELEASE_POLL: Duration = Duration::from_millis(5);
 /// The time for which an idle worker waits for the next request. A stopping node waits for it too.
 pub(crate) const WORKER_LINGER: Duration = Duration::from_millis(10);
+/// The default time for a program to print the key-encryption key, in seconds. A provider's command
+/// starts an interpreter and makes a call.
+pub(crate) const KEK_COMMAND_SECONDS: u64 = 30;
+/// The longest such time that can be set, in seconds: enough for a person to approve the call.
+pub(crate) const MAX_KEK_COMMAND_SECONDS: u64 = 600;
+/// The pause while that program ends after it has closed its output.
+pub(crate) const KEK_COMMAND_POLL: Duration = Duration::from_millis(5);

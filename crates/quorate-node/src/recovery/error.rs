@@ -22,6 +22,12 @@ pub enum RecoveryError {
     /// The key-encryption key of an old home cannot be loaded.
     #[error("{1}; if the key has moved, correct the setting `kek` in {0}/node.toml")]
     OldKek(PathBuf, Box<KekError>),
+    /// An old home gets its key-encryption key from a program, which nobody has approved.
+    #[error(
+        "{0} gets its key from the program {1:?}. If that is the one you set up, repeat this command \
+         with QUORATE_RUN_KEK_COMMAND=1"
+    )]
+    OldKekCommand(PathBuf, Vec<String>),
     /// An earlier run ended before the new home was complete.
     #[error(
         "{0} is half prepared. If no node has ever run there, remove identity.key and node.toml from \

@@ -82,7 +82,8 @@ impl ConfigError {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub enum KekSource {
-    /// A file with the key, best on another medium than the store.
+    /// A file with the key, best on another medium than the store; or one that names a program that
+    /// prints the key.
     File(PathBuf),
     /// A file with a passphrase, from which Argon2id derives the key.
     PassphraseFile(PathBuf),
@@ -150,6 +151,8 @@ settings! {
         ///                                 cannot read it: the systemd credential of its name
         ///   { passphrase-file = "PATH" }  hardened with Argon2id
         ///   { credential = "NAME" }       32 random bytes from systemd (LoadCredentialEncrypted=)
+        /// In place of the 32 bytes, the file or credential can name a program that prints them:
+        ///   command = ["PROGRAM", "ARGUMENT"]
         kek: KekSource = KekSource::File("kek".into()), "kek = { file = \"kek\" }";
         /// The roster chain, genesis first, as the operators gave it out.
         roster: PathBuf = "roster.json".into(), "roster = \"roster.json\"";

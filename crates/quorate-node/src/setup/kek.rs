@@ -3,6 +3,7 @@
 use super::{
     config::KekSource,
     home::{self, HomeError},
+kek_command::KekCommand,
 };
 use quorate_crypto::{
     IdentityKey,
@@ -107,16 +108,34 @@ impl Membership {
 /// [`KekError`].
 pub fn load(source: &KekSource) -> Result<Kek, KekError> {
     match source {
-        KekSource::File(path) => Ok(Kek::from_file(&handed_over(path))?),
-        KekSource::Credential(name) => Ok(Kek::from_file(&credential(name)?)?),
+        KekSource::File(path) => from_key_file(&handed_over(path)),
+        KekSource::Credential(name) => from_key_file(&credential(name)?),
         KekSource::PassphraseFile(path) => {
             passphrase(path, home::read_secret(path, MAX_PASSPHRASE)?)
         }
     }
 }
 
+/// Reads the key in a file, or runs the program that the file names.
+fn from_key_file(file: &Path) -> Result<Kek, KekError> {
+    match KekCommand::from_key_file(file)? {
+        Some(command) => command.key().map(Kek::from_bytes),
+        None => Ok(Kek::from_file(file)?),
+    }
+}
+
+/// Returns the file that has the key or names its program, or `None` for a passphrase.
+pub(super) fn key_file(source: &KekSource) -> Result<Option<PathBuf>, KekError> {
+    match source {
+        KekSource::File(path) => Ok(Some(handed_over(path))),
+        KekSource::Credential(name) => credential(name).map(Some),
+        KekSource::PassphraseFile(_) => Ok(None),
+    }
+}
+
 /// Fetches the key-encryption key of a new node. A passphrase does not depend on its file's encoding.
 pub(crate) fn load_new(source: &KekSource) -> Result<Kek, KekError> {
+if let Some(command) = KekCommand::from_source(source)? { return command.fetch_twice(); }
     let KekSource::PassphraseFile(path) = source else { return load(source) };
     let raw = home::read_secret(path, MAX_PASSPHRASE)?;
     passphrase(path, decoded(&raw).unwrap_or(raw))
