@@ -8,7 +8,7 @@ mod route;
 mod runbook;
 
 pub(crate) use reader::Reader;
-pub(crate) use route::{RESCUE_ALONE, RESTORE_ALONE};
+pub(crate) use route::{RESCUE_ALONE, RESTORE_ALONE, RESTORE_TOGETHER};
 
 use crate::holders::wait_for;
 use quorate_tests::{Cluster, ok};

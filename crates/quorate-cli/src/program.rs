@@ -20,7 +20,8 @@ use std::{
 use tracing::Subscriber;
 use tracing_subscriber::{
     fmt::{MakeWriter, format::debug_fn},
-    layer::SubscriberExt, util::SubscriberInitExt,
+    layer::SubscriberExt,
+    util::SubscriberInitExt,
 };
 
 /// Runs the command line of this process, and prints a failure.
@@ -92,8 +93,10 @@ fn start_log(verbose: u8) {
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         // The subscriber reports a failed write with `eprintln!`, which panics on a closed stderr.
         .log_internal_errors(false)
-// `demo`, `dev` and `drill` run nodes in this process.
-.finish().with(quorate_node::harden::SilentAtThreadExit).init();
+        // `demo`, `dev` and `drill` run nodes in this process.
+        .finish()
+        .with(quorate_node::harden::SilentAtThreadExit)
+        .init();
 }
 
 /// Prints the SDK's warnings that users need without `-v`, in the form of the command's own: an

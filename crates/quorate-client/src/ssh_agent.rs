@@ -198,3 +198,40 @@ const SIGN_RESPONSE: u8 = 14;
 
 /// The most bytes of an answer that are read. OpenSSH has the same limit.
 const MAX_ANSWER: u32 = 256 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::net::UnixListener;
+
+    /// Returns why no signature comes from an agent that lists one key, and gives this answer.
+    fn failure(answer: Option<&'static [u8]>) -> AgentError {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("agent");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let key = IdentityKey::from_seed(&[1; 32]).public();
+        let blob = strings(&[b"ssh-ed25519", key.as_bytes()]);
+        let operator = OperatorEntry { name: "alice".parse().unwrap(), key };
+        let operator = operator.with_ssh_key(Some(SshKeyId::from_blob(&blob))).unwrap();
+        let list = [&[IDENTITIES_ANSWER, 0, 0, 0, 1][..], &strings(&[&blob, b"comment"])].concat();
+        std::thread::spawn(move || {
+            for answer in [Some(&list[..]), answer] {
+                let (mut stream, _) = listener.accept().unwrap();
+                answer
+                    .into_iter()
+                    .for_each(|answer| stream.write_all(&strings(&[answer])).unwrap());
+                let _ = io::copy(&mut stream, &mut io::sink());
+            }
+        });
+        let timeout = if answer.is_some() { AGENT_TIMEOUT } else { Duration::from_millis(200) };
+        SshAgent { socket: Some(socket), timeout }.try_key(&operator).unwrap_err()
+    }
+
+    #[test]
+    fn refusal_silence_and_nonsense_are_told_apart() {
+        assert!(matches!(failure(Some(&[FAILURE])), AgentError::Refused));
+        assert!(matches!(failure(None), AgentError::Timeout(_)));
+        assert!(matches!(failure(Some(b"")), AgentError::Protocol));
+        assert!(matches!(failure(Some(&[SIGN_RESPONSE, 0, 0, 0, 1, 0])), AgentError::Invalid(_)));
+    }
+}

@@ -12,7 +12,9 @@ use quorate_node::{
     enrol::{enrol, keep_roster},
     founding::name_founders,
     harden::{SilentAtThreadExit, abort_on_panic, harden},
-    init, kek, kek_command::KekCommand, probe,
+    init, kek,
+    kek_command::KekCommand,
+    probe,
 };
 use quorate_rpc::listen_address;
 use quorate_types::{
@@ -214,7 +216,7 @@ fn main() -> ExitCode {
         Command::Healthcheck(args) => probe_node(&args.home, false),
         Command::Status(args) => probe_node(&args.home, true),
         Command::CheckKek(args) => check_kek(&args),
-Command::Recovery(command) => recovery_commands::run(command),
+        Command::Recovery(command) => recovery_commands::run(command),
         Command::Config => {
             print!("{}", Config::MANUAL);
             Ok(ExitCode::SUCCESS)
@@ -289,9 +291,14 @@ fn check_kek(args: &CheckKekArgs) -> Result<ExitCode, Failure> {
     let config = Config::load(&args.home.home).map_err(Failure::from_config)?;
     let key = KekCommand::from_file(&args.kek_command).and_then(|command| command.fetch_twice());
     kek::open_identity(&config.identity, &key.map_err(Failure::config)?).map_err(|error| {
-        Failure::config(format!("the program's key does not open this node, so keep the present one: {error}"))
+        Failure::config(format!(
+            "the program's key does not open this node, so keep the present one: {error}"
+        ))
     })?;
-    println!("the program's key opens this node: {} can replace the key file", args.kek_command.display());
+    println!(
+        "the program's key opens this node: {} can replace the key file",
+        args.kek_command.display()
+    );
     Ok(ExitCode::SUCCESS)
 }
 
@@ -432,8 +439,10 @@ fn trace(config: &Config) -> Result<(), Box<dyn Error + Send + Sync>> {
         // If stderr is closed, printing an error about that would panic.
         .log_internal_errors(false);
     match config.log_format {
-        LogFormat::Text => lines.with_ansi(false).finish().with(SilentAtThreadExit).try_init()?, LogFormat::Json => lines.json().finish().with(SilentAtThreadExit).try_init()?, }
-Ok(())
+        LogFormat::Text => lines.with_ansi(false).finish().with(SilentAtThreadExit).try_init()?,
+        LogFormat::Json => lines.json().finish().with(SilentAtThreadExit).try_init()?,
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -42,8 +42,16 @@ impl Evaluator for Curious {
 
 /// The log of this process, which starts at its first use.
 static LOG: LazyLock<Lines> = LazyLock::new(|| {
-let lines = Lines::default(); let writer = lines.clone(); tracing_subscriber::fmt() .with_max_level(tracing::Level::TRACE) .with_ansi(false) .with_writer(move || writer.clone()).finish().with(SilentAtThreadExit).init();
-lines
+    let lines = Lines::default();
+    let writer = lines.clone();
+    tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::TRACE)
+        .with_ansi(false)
+        .with_writer(move || writer.clone())
+        .finish()
+        .with(SilentAtThreadExit)
+        .init();
+    lines
 });
 
 #[test]
@@ -57,14 +65,16 @@ fn logging_while_a_thread_ends_aborts_nothing() {
     thread_local!(static FAREWELL: Farewell = const { Farewell });
     let lines = LOG.clone();
     // Thread-locals are destroyed in reverse order, so the formatter's buffer goes first.
-    std::thread::spawn(|| FAREWELL.with(|_| tracing::trace!("from a living thread"))).join().unwrap();
+    std::thread::spawn(|| FAREWELL.with(|_| tracing::trace!("from a living thread")))
+        .join()
+        .unwrap();
     let text = String::from_utf8_lossy(&lines.0.lock().unwrap()).into_owned();
     assert!(text.contains("from a living thread") && !text.contains("from a destructor"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_secret_is_logged_at_any_level() {
-let lines = LOG.clone();
+    let lines = LOG.clone();
     let laid = Laid::out();
     let curious = Arc::new(Curious::default());
     let mut nodes = vec![laid.start_with(1, curious.clone()).await.unwrap()];

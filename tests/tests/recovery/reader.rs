@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
         &self.variables[name]
     }
 
-    pub(super) fn set(&mut self, name: &'static str, value: &str) {
+    pub(crate) fn set(&mut self, name: &'static str, value: &str) {
         self.variables.insert(name, value.to_owned());
     }
 

@@ -40,6 +40,10 @@ pub(crate) const RESCUE_ALONE: Route =
 pub(crate) const RESTORE_ALONE: Route =
     Route { sections: &[RANSOMWARE, COMMON], skipped: &[PLAN_FROM_OFFERS, BOB, REFRESH] };
 
+/// The same restore by two operators.
+pub(crate) const RESTORE_TOGETHER: Route =
+    Route { sections: &[RANSOMWARE, COMMON], skipped: &[PLAN_FROM_OFFERS, REFRESH] };
+
 impl Route {
     pub(super) fn steps(&self) -> Vec<Step> {
         let page = page();

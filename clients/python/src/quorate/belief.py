@@ -84,7 +84,7 @@ class Belief:
         return epoch.public.count_valid("sig/active.", actives) >= committee.threshold
 
     def _is_signed_under(self, order: Signed, roster: Roster) -> bool:
-        return order.count_valid("sig/order.", self.cluster.fingerprint, roster.is_operator) >= roster.quorum
+        return roster.count_signers(order, "sig/order.", self.cluster.fingerprint) >= roster.quorum
 
     def _order_hash(self, order: Signed) -> bytes:
         return H32("order/hash.", self.cluster.fingerprint, order.body)

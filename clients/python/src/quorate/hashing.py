@@ -75,14 +75,17 @@ def check_public_key(data: bytes, what: str = "public key") -> bytes:
 
 
 def verify(public: bytes, label: str, fingerprint: bytes, data: bytes, signature: bytes) -> bool:
-    """Ed25519 over `label ‖ fingerprint ‖ data`: RFC 8032, cofactorless, no points of small order."""
+    """Ed25519 over `label ‖ fingerprint ‖ data`."""
+    return verify_message(public, PREFIX + label.encode() + fingerprint + data, signature)
+
+
+def verify_message(public: bytes, message: bytes, signature: bytes) -> bool:
+    """Ed25519 by RFC 8032, cofactorless, no points of small order."""
     if len(signature) != 64 or signature[:32] in SMALL_ORDER:
         return False
     try:
         check_public_key(public)
-        Ed25519PublicKey.from_public_bytes(public).verify(
-            signature, PREFIX + label.encode() + fingerprint + data
-        )
+        Ed25519PublicKey.from_public_bytes(public).verify(signature, message)
     except (CodecError, InvalidSignature, ValueError):
         return False
     return True

@@ -175,7 +175,7 @@ class Front:
                 f"the order was signed under roster version {self.roster_version}, which is not known here"
             )
         roster = known[0]
-        got = signed.count_valid("sig/order.", self.fingerprint, roster.is_operator)
+        got = roster.count_signers(signed, "sig/order.", self.fingerprint)
         if got < roster.quorum:
             raise OrderError(
                 f"{got} of the {roster.quorum} operators that an order needs have signed it validly"

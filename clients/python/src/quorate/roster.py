@@ -6,8 +6,9 @@ import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from . import ssh
 from .errors import CodecError, RosterError
-from .hashing import H32
+from .hashing import H32, verify
 from .wire import Reader, Signed, armor, ascending, listed, u16, unarmor
 
 MAX_CHAIN = 1024
@@ -59,6 +60,14 @@ class Operator:
     @classmethod
     def read(cls, r: Reader) -> Operator:
         return cls(r.name(), r.public_key("operator's key"))
+
+    def has_signed(self, signed: Signed, label: str, fingerprint: bytes) -> bool:
+        """Whether the identity has signed, and also the SSH key if the name binds one."""
+        signature = dict(signed.signers).get(self.key)
+        if signature is None or not verify(self.key, label, fingerprint, signed.body, signature):
+            return False
+        ssh_key = ssh.key_id(self.name)
+        return ssh_key is None or ssh.has_signed(ssh_key, self.key, signed, label, fingerprint)
 
 
 @dataclass(frozen=True)
@@ -118,6 +127,10 @@ class Roster:
     def is_operator(self, key: bytes) -> bool:
         return any(o.key == key for o in self.operators)
 
+    def count_signers(self, signed: Signed, label: str, fingerprint: bytes) -> int:
+        """Counts the operators who have validly signed. Every quorum of operators is counted here."""
+        return sum(o.has_signed(signed, label, fingerprint) for o in self.operators)
+
     def is_party(self, key: bytes) -> bool:
         return (
             self.is_operator(key)
@@ -156,7 +169,7 @@ class Cluster:
             before, before_hash = self._rosters[-1]
             if roster.previous != before_hash:
                 raise RosterError(f"roster version {roster.version} names another roster before it")
-            got = signed.count_valid("sig/roster.", self.fingerprint, before.is_operator)
+            got = before.count_signers(signed, "sig/roster.", self.fingerprint)
             if got < before.quorum:
                 raise RosterError(
                     f"roster version {roster.version}: {got} of the {before.quorum} operators of version "

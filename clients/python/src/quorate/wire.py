@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from .errors import CodecError, KindError, TruncatedError, VersionError
-from .hashing import check_public_key, verify
+from .hashing import check_public_key
 
 T = TypeVar("T")
 
@@ -273,13 +273,6 @@ class Signed:
 
     def to_bytes(self) -> bytes:
         return prefixed(self.body) + listed([key + signature for key, signature in self.signers])
-
-    def count_valid(self, label: str, fingerprint: bytes, allowed: Callable[[bytes], bool]) -> int:
-        """Counts the allowed keys that signed the body. The list is strictly ascending, so none repeats."""
-        return sum(
-            allowed(key) and verify(key, label, fingerprint, self.body, signature)
-            for key, signature in self.signers
-        )
 
 
 @dataclass(frozen=True)

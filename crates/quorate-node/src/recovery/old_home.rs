@@ -43,10 +43,12 @@ impl OldHome {
     pub(super) fn open(path: &Path) -> Result<Self, RecoveryError> {
         let config = paths::load_config(path)?;
         // Whoever had the disk could have chosen the program.
-if let Ok(Some(command)) = crate::setup::kek_command::KekCommand::from_source(&config.kek) && std::env::var_os("QUORATE_RUN_KEK_COMMAND").is_none_or(|value| value != "1") {
-return Err(RecoveryError::OldKekCommand(path.to_owned(), command.words().to_vec()));
-}
-let kek = kek::unlock(&config.kek, &config.identity);
+        if let Ok(Some(command)) = crate::setup::kek_command::KekCommand::from_source(&config.kek)
+            && std::env::var_os("QUORATE_RUN_KEK_COMMAND").is_none_or(|value| value != "1")
+        {
+            return Err(RecoveryError::OldKekCommand(path.to_owned(), command.words().to_vec()));
+        }
+        let kek = kek::unlock(&config.kek, &config.identity);
         let kek = kek.map_err(|error| RecoveryError::OldKek(path.to_owned(), Box::new(error)))?;
         let (identity, membership) = kek::open(&config.identity, &kek)?;
         let no_roster = || RecoveryError::NoRoster(path.to_owned());

@@ -3,7 +3,7 @@
 use super::{
     config::KekSource,
     home::{self, HomeError},
-kek_command::KekCommand,
+    kek_command::KekCommand,
 };
 use quorate_crypto::{
     IdentityKey,
@@ -135,7 +135,9 @@ pub(super) fn key_file(source: &KekSource) -> Result<Option<PathBuf>, KekError> 
 
 /// Fetches the key-encryption key of a new node. A passphrase does not depend on its file's encoding.
 pub(crate) fn load_new(source: &KekSource) -> Result<Kek, KekError> {
-if let Some(command) = KekCommand::from_source(source)? { return command.fetch_twice(); }
+    if let Some(command) = KekCommand::from_source(source)? {
+        return command.fetch_twice();
+    }
     let KekSource::PassphraseFile(path) = source else { return load(source) };
     let raw = home::read_secret(path, MAX_PASSPHRASE)?;
     passphrase(path, decoded(&raw).unwrap_or(raw))

@@ -151,7 +151,9 @@ fn collect(child: &mut Child, limit: Duration) -> io::Result<Zeroizing<Vec<u8>>>
         match child.try_wait()? {
             Some(status) if status.success() => break,
             // A KMS may be out of reach for a while, so a supervisor should start the node again.
-            Some(status) => return Err(io::Error::new(ErrorKind::ResourceBusy, status.to_string())),
+            Some(status) => {
+                return Err(io::Error::new(ErrorKind::ResourceBusy, status.to_string()));
+            }
             None if begun.elapsed() > limit => return Err(late()),
             None => thread::sleep(KEK_COMMAND_POLL),
         }
@@ -201,7 +203,10 @@ mod tests {
     #[test]
     fn key_is_printed_raw_or_in_base64() {
         assert_eq!(load(r#"command = ["printf", "%032d", "0"]"#), Ok([b'0'; 32]));
-        assert_eq!(load(&format!("command = ['echo', '{}']", STANDARD.encode([7; 32]))), Ok([7; 32]));
+        assert_eq!(
+            load(&format!("command = ['echo', '{}']", STANDARD.encode([7; 32]))),
+            Ok([7; 32])
+        );
     }
 
     #[test]
@@ -218,7 +223,10 @@ mod tests {
             ("command = ['sh', '-c', 'printf %032d 7; exit 3']", "exit status: 3"),
             ("command = ['/no/such program']", "No such file"),
             ("command = ['sleep', '600']\ntimeout_seconds = 1", "no key within 1s"),
-            ("command = ['sh', '-c', 'exec sleep 600 >&-']\ntimeout_seconds = 1", "no key within 1s"),
+            (
+                "command = ['sh', '-c', 'exec sleep 600 >&-']\ntimeout_seconds = 1",
+                "no key within 1s",
+            ),
             ("command = []", "names a program"),
             ("command = ['true']\ntimeout_seconds = 0", "1 to 600"),
             ("command = 'cat key'", "expected a sequence"),

@@ -146,11 +146,15 @@ fn node_moves_its_key_to_a_program() {
     let (home, dir) = (laid.home(1), laid.dir.path());
     let (vault, next) = (dir.join("vault"), dir.join("kek.new"));
     let text = |path: &Path| path.to_str().unwrap().to_owned();
-    let stop = |child| { signal(&child, "-TERM"); assert_eq!(wait(child), 0); };
+    let stop = |child| {
+        signal(&child, "-TERM");
+        assert_eq!(wait(child), 0);
+    };
     stop(serve(&home));
     fs::write(&next, format!("command = ['cat', {vault:?}]")).unwrap();
     fs::set_permissions(&next, fs::Permissions::from_mode(0o400)).unwrap();
-    let check = || code(&output(&["check-kek", "--home", &text(&home), "--kek-command", &text(&next)]));
+    let check =
+        || code(&output(&["check-kek", "--home", &text(&home), "--kek-command", &text(&next)]));
     fs::write(&vault, [1; 32]).unwrap();
     assert_eq!(check(), 78, "another key");
     fs::write(&vault, fs::read(home.join("kek")).unwrap()).unwrap();
@@ -166,9 +170,18 @@ fn node_moves_its_key_to_a_program() {
     assert_eq!(code(&prepare().env("QUORATE_RUN_KEK_COMMAND", "1").output().unwrap()), 0);
 
     let init = |file: &Path| {
-        let words = "init --name n --endpoint n:1 --provider P --home-jurisdiction NO --location DE";
+        let words =
+            "init --name n --endpoint n:1 --provider P --home-jurisdiction NO --location DE";
         let mut command = node(&Vec::from_iter(words.split(' ')));
-        code(&command.arg("--home").arg(dir.join("n")).arg("--kek-command").arg(file).output().unwrap())
+        code(
+            &command
+                .arg("--home")
+                .arg(dir.join("n"))
+                .arg("--kek-command")
+                .arg(file)
+                .output()
+                .unwrap(),
+        )
     };
     assert_eq!((init(&next), next.exists()), (78, false), "a missing file is not made");
     assert_eq!((init(&home.join("kek")), dir.join("n/kek").exists()), (0, false));

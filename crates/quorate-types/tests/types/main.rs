@@ -12,6 +12,7 @@ mod custody;
 mod decoders;
 mod fixtures;
 mod fork;
+mod hardware;
 mod key_state;
 mod keyfile;
 mod order;
