@@ -89,8 +89,6 @@ class Site:
         run(QUORATE, "client", "keygen", "--dir", home, "--name=issuer", "--roster", roster)
         self.command = (QUORATE, "--home", home, "issuer")
         public = run(QUORATE, "--home", home, "client", "id").stdout.decode().strip()
-            "public_key"
-        ]
         self.cluster.operator("group", "issuer", "workloads", f"issuer={public}", "--longest=1h")
         self.key = self.cluster.create_key()
         self.cluster.operator("key", "grant", self.key, "--group=workloads")
