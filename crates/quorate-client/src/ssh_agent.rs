@@ -28,7 +28,7 @@ pub enum AgentError {
     )]
     NoAgent,
     /// The agent's socket is missing, or the connection broke.
-    #[error("the SSH agent at {}: {1}; check it with `ssh-add -l`", .0.display())]
+    #[error("the SSH agent at {0}: {1}; check it with `ssh-add -l`")]
     Unreachable(PathBuf, io::Error),
     /// The agent does not list the key whose fingerprint begins like this.
     #[error(

@@ -111,7 +111,8 @@ fn former_operators(
             severity = Severity::Warning;
         }
     }
-    let (number, names) = (account.generation.number(), Vec::from_iter(names));
+    let (number, names) =
+        (account.generation.number(), Vec::from_iter(names.iter().map(String::as_str)));
     (!names.is_empty()).then(|| {
         let text = format!(
             "former operators ({}) can still sign a recovery that looks valid to the custodians of \
