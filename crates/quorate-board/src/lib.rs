@@ -7,6 +7,10 @@
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod approvals;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod call;
 
 /// Not a stable interface.

@@ -108,6 +108,10 @@ notices! {
     // Mandates, from 48
 
     // Approvals, from 64
+    64 => ApprovalRule(crate::approvals::Rule),
+    65 => Use(crate::approvals::Use),
+    66 => Binding(crate::approvals::Binding),
+    67 => UseRejection(crate::approvals::Rejection),
 }
 
 /// A part of the board with limits of its own, so that a full one cannot keep a freeze out.

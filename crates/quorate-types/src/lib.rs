@@ -137,6 +137,7 @@ pub use orders::{
     order, order_buckets, reshare, rights, rotate, terms,
 };
 pub use requests::{answer, ciphertext, claims, ecdsa, legal, request, signing, suite};
+pub use statements::approval::Unapproved;
 #[doc(hidden)]
 pub use statements::share_age;
 #[doc(hidden)]

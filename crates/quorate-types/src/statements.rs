@@ -1,5 +1,6 @@
 //! What nodes and their administrators state about keys and shares, for others to verify.
 
+pub(crate) mod approval;
 pub mod canary;
 pub mod custody;
 pub mod inquiry;

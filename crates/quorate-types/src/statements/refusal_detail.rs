@@ -6,7 +6,7 @@ use crate::{
     ids::{Fingerprint, Hash, Millis, NodeIndex},
     orders::{access::Required, group::MembershipError},
     requests::claims::RequiredClaim,
-    statements::canary::CanaryState,
+    statements::{approval::Unapproved, canary::CanaryState},
 };
 use quorate_crypto::{IdentityKey, PublicKey, Signature, SignatureError, hash::Label};
 use std::fmt;
@@ -62,6 +62,8 @@ pub enum Why {
     Ends(Millis),
     /// The issuer's statement about the client is not valid.
     Statement(MembershipError),
+    /// The key demands approvals, and the request lacks them.
+    Approval(Unapproved),
     /// The request lacks this claim, or has another value for it.
     Claim(RequiredClaim),
     /// The key demands canaries, and the node's canary is in this state.
@@ -83,6 +85,7 @@ impl fmt::Display for Why {
             Self::Canary(state) => {
                 write!(f, "the key demands canaries, and the node's canary {state}")
             }
+            Self::Approval(defect) => fmt::Display::fmt(defect, f),
             Self::Ends(_) => write!(f, "the grant ends soon"),
             Self::Statement(error) => {
                 write!(f, "the issuer's statement about the client is not valid: {error}")
@@ -108,6 +111,10 @@ impl Part for Why {
             Self::Canary(state) => {
                 w.u8(32);
                 state.write(w);
+            }
+            Self::Approval(defect) => {
+                w.u8(44);
+                defect.write(w);
             }
             Self::Ends(at) => {
                 w.u8(4);
@@ -142,6 +149,7 @@ impl Part for Why {
             5 => Ok(Self::Statement(Part::read(r)?)),
             6 => Ok(Self::Claim(Part::read(r)?)),
             32 => Ok(Self::Canary(Part::read(r)?)),
+            44 => Ok(Self::Approval(Part::read(r)?)),
             // A newer node may state conditions that this version does not know.
             other => Err(CodecError::invalid(
                 "detail of a refusal",
