@@ -153,6 +153,11 @@ async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, 
             witnesses.testify(v1::TestifyRequest::default()).await.map(|_| true)?
         }
         "Witnesses.Sweep" => witnesses.sweep(v1::SweepRequest::default()).await.map(|_| true)?,
+        "Board.Call" => {
+            let call = quorate_types::Format::to_bytes(&quorate_board::call::Call::Digests);
+            let mut board = v1::board_client::BoardClient::new(channel);
+            board.call(v1::BoardRequest { node: 1, call }).await.map(|_| true)?
+        }
         "Recovery.Call" => {
             let call = quorate_recovery::Call::Read([0; 32]).to_bytes();
             let mut recovery = v1::recovery_client::RecoveryClient::new(channel);
@@ -199,6 +204,11 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
         "Node.KeyState" => {
             let state = node.key_state(v1::KeyStateRequest { name }).await?.into_inner();
             !state.nodes.is_empty()
+        }
+        "Board.Call" => {
+            let call = quorate_types::Format::to_bytes(&quorate_board::call::Call::Digests);
+            let mut board = v1::board_client::BoardClient::new(channel);
+            board.call(v1::BoardRequest { node: 0, call }).await.map(|_| true)?
         }
         "Recovery.Call" => {
             let call = quorate_types::Format::to_bytes(&quorate_recovery::Call::Read([0; 32]));
@@ -402,6 +412,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Tls",
             "Backups",
             "Recovery",
+            "Board",
             "Witnesses",
             "History",
             "Orders",
@@ -419,6 +430,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Node",
             "Readers",
             "Recovery",
+            "Board",
             "Chains",
             "Cosigning",
             "Rounds",

@@ -25,6 +25,7 @@ mod ecdsa;
 mod faults;
 mod files;
 mod forks;
+mod freezes;
 mod hardware;
 mod history;
 mod holders;

@@ -7,13 +7,16 @@ use crate::{
 };
 use quorate_crypto::PublicKey;
 use quorate_types::{CodecError, Format, Hash, KeyName, Millis, Part, Reader, Writer};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 /// The longest freeze by one operator, in milliseconds: a weekend, in which a quorum can meet.
 pub const MAX_LONE_FREEZE: u64 = 3 * Millis::DAY;
 
 /// The most freezes that one thaw lifts.
 pub const MAX_LIFTED: usize = 1024;
+
+/// The most freezes of one node's administrator.
+pub const MAX_OWN: usize = 256;
 
 /// What a freeze stops.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +28,38 @@ pub enum Target {
     Key(KeyName),
     /// Every request of this client.
     Client(PublicKey),
+}
+
+impl Target {
+    /// Returns whether it covers a use of this key, or by this client.
+    #[must_use]
+    pub fn covers(&self, key: Option<&KeyName>, client: Option<&PublicKey>) -> bool {
+        match self {
+            Self::Everything => true,
+            Self::Key(name) => key == Some(name),
+            Self::Client(frozen) => client == Some(frozen),
+        }
+    }
+
+    /// Returns what a refused client is told is frozen.
+    #[must_use]
+    pub fn noun(&self) -> &'static str {
+        match self {
+            Self::Everything => "every key",
+            Self::Key(_) => "the key",
+            Self::Client(_) => "this client",
+        }
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Everything => f.write_str("every key"),
+            Self::Key(name) => write!(f, "key {name}"),
+            Self::Client(key) => write!(f, "client {key}"),
+        }
+    }
 }
 
 impl Part for Target {
@@ -180,6 +215,13 @@ impl Freezes {
         self.thaws.get(freeze).is_some_and(|thaws| thaws.iter().any(|t| t.confirmed.is_some()))
     }
 
+    /// Returns the freezes that a quorum has lifted.
+    #[must_use]
+    pub fn lifted(&self) -> Vec<Hash> {
+        let hashes = self.by_target.values().flatten().map(|held| held.posting.hash());
+        hashes.filter(|hash| self.is_lifted(hash)).collect()
+    }
+
     /// Returns the signers of a freeze who are not barred, and have not taken it back.
     pub fn upholders<'a>(
         &'a self,
@@ -200,10 +242,11 @@ impl Freezes {
     }
 }
 
-/// A node's freeze by its own administrator, which no operator can lift. It is also the annex of
-/// that node's listing of freezes.
+/// A node's freeze by its own administrator, which no operator can lift.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnFreeze {
+    /// What it stops.
+    pub target: Target,
     /// The time at which it began, by the node's clock.
     pub since: Millis,
     /// Its end; `None` if it lasts until the administrator lifts it.
@@ -214,8 +257,17 @@ pub struct OwnFreeze {
     pub reason: Remark,
 }
 
+impl OwnFreeze {
+    /// Returns whether it is in force.
+    #[must_use]
+    pub fn acts(&self, now: Millis) -> bool {
+        self.until.is_none_or(|until| now <= until)
+    }
+}
+
 impl Part for OwnFreeze {
     fn write(&self, w: &mut Writer) {
+        self.target.write(w);
         self.since.write(w);
         w.option(self.until.as_ref());
         self.by.write(w);
@@ -223,6 +275,7 @@ impl Part for OwnFreeze {
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
         Ok(Self {
+            target: Part::read(r)?,
             since: Part::read(r)?,
             until: r.option("end of the freeze")?,
             by: Part::read(r)?,
@@ -231,6 +284,19 @@ impl Part for OwnFreeze {
     }
 }
 
-impl Format for OwnFreeze {
+/// The administrator's freezes in force: the annex of a node's listing of freezes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnFreezes(pub Vec<OwnFreeze>);
+
+impl Part for OwnFreezes {
+    fn write(&self, w: &mut Writer) {
+        w.list(&self.0);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        r.list(MAX_OWN, "freezes").map(Self)
+    }
+}
+
+impl Format for OwnFreezes {
     const KIND: &'static str = "QOFZ";
 }

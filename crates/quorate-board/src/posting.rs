@@ -278,6 +278,17 @@ impl VerifiedPosting {
         &self.signers
     }
 
+    /// Returns the names of the operators among the signers, in alphabetical order.
+    #[must_use]
+    pub fn names(&self, cluster: &Cluster) -> Vec<String> {
+        let named = cluster.roster_at(self.posting.roster_version).map(|(roster, _)| roster);
+        let operator = |key| cluster.roster().operator(key).or_else(|| named?.operator(key));
+        let operators = self.signers.iter().filter_map(operator);
+        let mut names: Vec<_> = operators.map(|entry| entry.plain_name().to_string()).collect();
+        names.sort_unstable();
+        names
+    }
+
     /// Returns the signers who are operators of the newest roster.
     #[must_use]
     pub fn operators(&self) -> &[PublicKey] {

@@ -11,6 +11,7 @@ pub(crate) mod check;
 pub(crate) mod cluster;
 pub(crate) mod custodian;
 pub(crate) mod data;
+pub(crate) mod freeze;
 pub(crate) mod key;
 mod legal;
 pub(crate) mod order;

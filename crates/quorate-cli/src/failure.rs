@@ -156,6 +156,9 @@ fn help(error: &Error) -> Option<&'static str> {
              the coordinator or this home may need a newer roster.json",
         );
     }
+    if let Some(Why::Frozen(_)) = error.unmet() {
+        return Some("operators see who can lift it with quorate freeze list");
+    }
     let lacks_canary = match error {
         Error::NoQuorum { missing, .. } => {
             missing.iter().any(|node| node.reason.contains("canary"))

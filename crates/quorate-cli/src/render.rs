@@ -4,6 +4,7 @@ pub mod access;
 pub(crate) mod backups;
 pub(crate) mod canaries;
 pub(crate) mod changes;
+mod freezes;
 pub(crate) mod history;
 pub(crate) mod key_state;
 mod moves;

@@ -96,3 +96,6 @@ pub(crate) const BENCH_SLICE: Duration = Duration::from_millis(500);
 
 /// The pause after an overload. Clients remember one for 3 seconds.
 pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
+
+/// The wait for a look-up beside a freeze, which goes on without it.
+pub(crate) const FREEZE_LOOKUP: Duration = Duration::from_secs(2);

@@ -4,6 +4,10 @@
 //! board, and a quorum's confirms it.
 
 mod exchange;
+mod freezes;
+
+pub use freezes::{FreezeList, Frozen};
+pub use quorate_board::freeze::Target as FreezeTarget;
 
 #[doc(hidden)]
 pub use exchange::Posted;

@@ -6,6 +6,7 @@
 mod authentic;
 pub(crate) mod clients;
 mod denial;
+pub(crate) mod freezes;
 pub(crate) mod grantees;
 pub(crate) mod groups;
 pub(crate) mod revisions;
@@ -36,6 +37,7 @@ pub(crate) struct Access {
     pub(crate) local: Arc<Local>,
     pub(crate) clients: Clients,
     pub(crate) groups: Groups,
+    pub(crate) freezes: freezes::Frost,
     usage: Usage,
 }
 
@@ -45,6 +47,7 @@ impl Access {
             local: Arc::clone(local),
             clients: Clients::default(),
             groups: Groups::default(),
+            freezes: freezes::Frost::default(),
             usage: Usage::default(),
         }
     }

@@ -193,6 +193,12 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
                     exports::admits(local, &item.subject).map_err(|open| (fault::EXPORTING, open))
                 }),
         };
+        let admission = admission.and_then(|()| match leaves_committee(&item.request, &state) {
+            // To the conductor, the node is away for this key.
+            true => crate::access::freezes::check_dealing(&core.access, &item.subject.key)
+                .map_err(|frozen| (fault::QUARANTINED, frozen)),
+            false => Ok(()),
+        });
         let awaits = authority::inheritance::is_awaited(&core.authority, &item.request, &state);
         let admission = match awaits.map_err(|e| e.fault(local))? {
             true => admission.and(Err((fault::AWAITS_POLICY, Fault::unavailable(AWAITS_POLICY)))),
@@ -214,13 +220,25 @@ fn threshold(request: &Request, state: &VersionState) -> Option<Threshold> {
     if let Some(record) = state.in_force() {
         return Some(record.certificate.public.committee.threshold());
     }
+    stated_committee(request, state).map(|committee| committee.threshold())
+}
+
+/// Returns whether a step could lead to a dealing for another committee than that in force.
+fn leaves_committee(request: &Request, state: &VersionState) -> bool {
+    let present = state.in_force().map(|record| &record.certificate.public.committee);
+    matches!(request, Request::Prepare(_) | Request::Deal(_))
+        && present.is_some()
+        && stated_committee(request, state).as_ref() != present
+}
+
+fn stated_committee(request: &Request, state: &VersionState) -> Option<quorate_types::Committee> {
     let order = match request {
         // At the first step the order may not be stored yet, so read it from the request.
         Request::Prepare(prepare) => Some(&prepare.order),
         _ => state.order.as_ref(),
     };
     let order = Order::from_bytes(&order?.0.body).ok()?;
-    Terms::stated(&order.action).map(|terms| terms.committee.threshold())
+    Terms::stated(&order.action).map(|terms| terms.committee.clone())
 }
 
 fn perform_all(authority: &Authority, items: Vec<Loaded>) -> Result<Vec<Performed>, Fault> {

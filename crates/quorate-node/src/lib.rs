@@ -58,4 +58,6 @@ pub use setup::init::{InitError, InitOptions, init};
 pub use setup::kek::{KekError, open_identity};
 #[doc(hidden)]
 pub use setup::kek_command;
+#[doc(hidden)]
+pub use setup::own_freezes;
 pub use setup::{config, enrol, founding, harden, home, init, kek, probe};

@@ -2,6 +2,7 @@
 //!
 //! Exit codes: see [`EXIT_CODES`]. A panic ends it with SIGABRT.
 
+mod freeze_commands;
 mod recovery_commands;
 
 use clap::{Args, Parser, Subcommand};
@@ -72,6 +73,15 @@ enum Command {
     /// Checks that a program prints this node's key-encryption key, before it replaces the key file.
     #[command(after_help = examples::CHECK_KEK)]
     CheckKek(CheckKekArgs),
+    /// Stops uses of keys at this node at once. No operator can undo that.
+    ///
+    /// The node also deals the keys to no other committee and to no custodian, and exports none.
+    /// Other nodes go on: a key stops when fewer than its threshold are left.
+    #[command(after_help = examples::FREEZE)]
+    Freeze(freeze_commands::FreezeArgs),
+    /// Ends the freezes of this node's administrator, or one of them.
+    #[command(after_help = examples::THAW)]
+    Thaw(freeze_commands::ThawArgs),
     /// Brings keys back from old disks or custodians, on a node with a new identity.
     #[command(subcommand, after_help = examples::RECOVERY)]
     Recovery(recovery_commands::Command),
@@ -96,6 +106,11 @@ mod examples {
   quorate-node status --home /var/lib/quorate";
     pub(super) const CHECK_KEK: &str = "Examples:
   quorate-node check-kek --home /var/lib/quorate --kek-command /etc/quorate/kek.new";
+    pub(super) const FREEZE: &str = "Examples:
+  quorate-node freeze --home /var/lib/quorate --reason stolen-operator-keys
+  quorate-node freeze --home /var/lib/quorate --key payroll --hours 12 --reason audit";
+    pub(super) const THAW: &str = "Examples:
+  quorate-node thaw --home /var/lib/quorate";
     pub(super) const RECOVERY: &str = "Examples:
   quorate-node recovery prepare --home new --from old --out node-3.qvol
   quorate-node recovery deal recovery --home new --from old";
@@ -216,6 +231,8 @@ fn main() -> ExitCode {
         Command::Healthcheck(args) => probe_node(&args.home, false),
         Command::Status(args) => probe_node(&args.home, true),
         Command::CheckKek(args) => check_kek(&args),
+        Command::Freeze(args) => freeze_commands::freeze(args),
+        Command::Thaw(args) => freeze_commands::thaw(args),
         Command::Recovery(command) => recovery_commands::run(command),
         Command::Config => {
             print!("{}", Config::MANUAL);

@@ -6,6 +6,7 @@
 
 mod health;
 pub(crate) mod metrics;
+mod own_freezes;
 mod seized;
 mod services;
 pub(crate) mod startup;
@@ -181,6 +182,8 @@ impl Node {
         let node = serve(core, store, &config, limits, failed).await?;
         let (core, store) = (&node.core, &node.store);
         tokio::spawn(tree::index(Arc::downgrade(&core.local), node.stop.clone()));
+        let follow = own_freezes::follow(Arc::downgrade(&core.access), home.to_owned());
+        tokio::spawn(node.stop.clone().run_until_cancelled_owned(follow));
         if let Some(settings) = archive {
             let archiver =
                 Archiver::new(settings, &core.archive, store, &config.store, node.stop.clone());
@@ -233,6 +236,7 @@ fn prepare(
         damaged => StartError::Load(Fault::new(FaultKind::DataLoss, damaged.to_string())),
     })?;
     core.receiving = receiving;
+    own_freezes::load(&core.access, home);
     // Rosters come before orders, which are verified against them.
     match rosters::load(&core.orders) {
         Ok(()) => {}

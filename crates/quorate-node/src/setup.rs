@@ -11,5 +11,7 @@ pub mod init;
 pub mod kek;
 #[doc(hidden)]
 pub mod kek_command;
+#[doc(hidden)]
+pub mod own_freezes;
 pub mod probe;
 pub(crate) mod receiving;

@@ -138,3 +138,6 @@ pub(crate) const KEK_COMMAND_SECONDS: u64 = 30;
 pub(crate) const MAX_KEK_COMMAND_SECONDS: u64 = 600;
 /// The pause while that program ends after it has closed its output.
 pub(crate) const KEK_COMMAND_POLL: Duration = Duration::from_millis(5);
+
+/// The time between two looks at the administrator's file of freezes, which must act within a second.
+pub(crate) const OWN_FREEZE_POLL: Duration = Duration::from_millis(200);

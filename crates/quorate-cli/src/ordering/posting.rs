@@ -25,7 +25,6 @@ enum Fate {
 }
 
 /// Signs a notice. Writes it to `--order-out` if that is given, and posts it otherwise.
-#[allow(dead_code, reason = "open")]
 pub(crate) async fn give(
     operator: &Operator,
     notice: Notice,
@@ -41,12 +40,15 @@ pub(crate) async fn give(
 
 /// Sends a posting with the signatures that it has.
 pub(crate) async fn post(operator: &Operator, signed: &SignedPosting) -> Result<Outcome, Failure> {
-    let posted = operator.post(signed).await?;
-    let posting = posted.posting.clone();
-    Ok(Outcome { cluster: operator.cluster(), posting, fate: Fate::Posted(Box::new(posted)) })
+    Ok(Outcome::from_posted(operator, operator.post(signed).await?))
 }
 
 impl Outcome {
+    pub(crate) fn from_posted(operator: &Operator, posted: Posted) -> Self {
+        let posting = posted.posting.clone();
+        Self { cluster: operator.cluster(), posting, fate: Fate::Posted(Box::new(posted)) }
+    }
+
     /// Returns whether it still needs signatures.
     fn is_pending(&self) -> bool {
         match &self.fate {
@@ -73,6 +75,8 @@ impl Render for Outcome {
                     posted.holders.len(),
                     roster.nodes.len()
                 ));
+                let missing = posted.missing.iter();
+                lines.extend(missing.map(|m| format!("{} lacks it: {}", m.node, m.reason)));
                 if self.is_pending() {
                     let (got, needed) = (self.posting.operators().len(), roster.quorum);
                     lines.push(format!(
@@ -93,7 +97,7 @@ impl Render for Outcome {
             ),
         };
         json!({
-            "done": !self.is_pending() && missing.is_empty(),
+            "done": !self.is_pending() && self.ends().is_none(),
             "order": self.posting.hash().to_string(),
             "holders": holders,
             "missing": missing,
@@ -101,16 +105,10 @@ impl Render for Outcome {
     }
 
     fn ends(&self) -> Option<Failure> {
-        let Fate::Posted(posted) = &self.fate else { return None };
-        // The board knows no committee, so no number of nodes short of all proves a restriction.
-        let missing: Vec<String> =
-            posted.missing.iter().map(|m| format!("{}: {}", m.node, m.reason)).collect();
-        (!missing.is_empty() && !self.is_pending()).then(|| {
-            let text = format!(
-                "it acts only at the nodes that hold it, until a coordinator reaches the others: {}",
-                missing.join("; ")
-            );
-            Failure::with_code(4, text)
-        })
+        let acts = !self.is_pending() || matches!(self.posting.notice(), Notice::Freeze(_));
+        // The board knows no committee, but no key's threshold is below 2.
+        let could_be_quorum = matches!(&self.fate, Fate::Posted(p) if p.missing.len() >= 2);
+        let text = "it acts only at the nodes that hold it, until a coordinator reaches the others";
+        (acts && could_be_quorum).then(|| Failure::with_code(4, text))
     }
 }

@@ -99,6 +99,9 @@ pub(crate) enum Command {
     /// Review, sign and submit orders: operators' signed instructions to the nodes
     #[command(subcommand)]
     Order(Order),
+    /// Stop a key, a client or everything at once; one operator is enough
+    #[command(subcommand)]
+    Freeze(commands::freeze::Freeze),
     /// Back up keys to offline custodians, and copy and verify the files
     #[command(subcommand)]
     Backup(Backup),
@@ -173,6 +176,7 @@ impl Command {
             Self::Key(command) => command.start(cx),
             Self::Share(command) => command.start(cx),
             Self::Order(command) => command.start(cx),
+            Self::Freeze(command) => command.start(cx),
             Self::Backup(command) => command.start(cx),
             Self::Custodian(command) => command.start(),
             Self::Recovery(command) => command.start(cx),

@@ -6,10 +6,10 @@ use quorate_types::Cluster;
 
 /// Describes all that a posting does. The first line is its title.
 pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
-    #[allow(clippy::match_single_binding, reason = "open")]
     let mut lines = match posting.notice() {
         // Freezes
-        Notice::Freeze(_) | Notice::Thaw(_) => vec!["freeze".into()],
+        Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting()),
+        Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
 
         // Cooling-off
 

@@ -46,6 +46,7 @@ pub(crate) fn share(orders: &Orders, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
     let state = records::load_state(store, &subject).map_err(failed)?;
     // Check before looking for a stored share, so that repeating a call bypasses nothing.
     may_use(&orders.quarantine, &state, &subject)?;
+    crate::access::freezes::check_export(&orders.access, &export.name)?;
     // The share is sealed once for each order. Later calls get the stored bytes.
     let key = place(tag::SEALED_SHARE, &export.name, export.version, &hash);
     let stored = records::get::<SealedShare>(store, Tree::Records, &key, "sealed share");

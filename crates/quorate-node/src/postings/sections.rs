@@ -12,8 +12,6 @@ use quorate_types::{GroupName, Hash, Millis};
 /// section before the change. Runs under the section's lock.
 pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) -> Result<(), Fault> {
     match held.posting.notice().section() {
-        // Freezes
-
         // Cooling-off
 
         // The inbox
@@ -44,6 +42,7 @@ pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[G
 pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet, now: Millis) -> Vec<Hash> {
     match section {
         // Freezes
+        Section::Freezes => quorate_board::freeze::Freezes::new(sheet).lifted(),
 
         // Cooling-off
 
@@ -62,6 +61,9 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet, now: Mill
 pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
     match section {
         // Freezes
+        Section::Freezes => {
+            Ok(quorate_types::Format::to_bytes(&core.access.freezes.own(core.local.now().wall)))
+        }
 
         // Cooling-off
 

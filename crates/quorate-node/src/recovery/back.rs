@@ -57,6 +57,8 @@ fn select(core: &Core, coverage: &Coverage, wanted: &[ShareId]) -> Result<Vec<Sh
     for id in wanted.iter().collect::<BTreeSet<_>>() {
         if let Some(reason) = obstacle(local, coverage, &id.key).map_err(failed)? {
             refusal.get_or_insert_with(|| unmet(&format!("key {} {reason}", id.key)));
+        } else if let Err(frozen) = crate::access::freezes::check_dealing(&core.access, &id.key) {
+            refusal.get_or_insert(frozen);
         } else if let Some(share) = active_share(local, id).map_err(failed)? {
             quarantine::check(&core.quarantine, Some(share.public.committee.threshold()))?;
             shares.push(share);

@@ -65,7 +65,8 @@ pub(crate) fn examine(
     // Earlier releases cannot read this operation, so it stays out of the uses of their keys.
     let is_loggable =
         head.operation != Operation::SignDigest || key.as_ref().is_some_and(|key| key.is_ecdsa());
-    let checked = check(requests, request, items, statements, key, proofs);
+    let frozen = access::freezes::denial(&requests.access, &head.key, &head.client)?;
+    let checked = check(requests, request, items, statements, key, frozen, proofs);
     Ok(checked.map_err(|denial| Denial { logged: denial.logged && is_loggable, ..denial }))
 }
 
@@ -75,6 +76,7 @@ fn check(
     items: &[Vec<u8>],
     statements: &[Vec<u8>],
     key: Option<Arc<ReadyKey>>,
+    frozen: Option<Denial>,
     proofs: &mut Proofs,
 ) -> Result<Examined, Denial> {
     let local = &*requests.local;
@@ -114,6 +116,7 @@ fn check(
     let Some(key) = &key else { return Err(RefusalReason::UnknownKey.into()) };
     // Check the grant before purpose and state, so that other clients learn neither.
     let covering = access::covering(&grants, head, &request.claims, local)?;
+    frozen.map_or(Ok(()), Err)?;
     if !key.create().purpose.allows(head.operation) {
         return Err(RefusalReason::WrongPurpose.into());
     }

@@ -5,12 +5,21 @@ use super::{
     config::Config,
     kek::{self, KekError},
 };
-use crate::timing::PROBE_TIMEOUT;
-use quorate_rpc::{
-    Channel, Deadline, DialOptions, Dialer, EndpointError, Fault, MAX_REQUEST_BYTES, TlsError,
-    bounded,
-    v1::{NodeHealth, NodeStatusRequest, node_client::NodeClient},
+use crate::timing::{OWN_FREEZE_POLL, PROBE_TIMEOUT};
+use quorate_board::{
+    Section,
+    call::{Call, Query, Reply},
+    freeze::{OwnFreeze, OwnFreezes},
 };
+use quorate_rpc::{
+    Channel, Deadline, DialOptions, Dialer, EndpointError, Fault, MAX_CEREMONY_BYTES,
+    MAX_REQUEST_BYTES, TlsError, bounded,
+    v1::{
+        BoardRequest, NodeHealth, NodeStatusRequest, board_client::BoardClient,
+        node_client::NodeClient,
+    },
+};
+use quorate_types::{Format, Hash};
 use std::net::{Ipv4Addr, SocketAddr};
 use thiserror::Error;
 
@@ -36,17 +45,45 @@ pub enum ProbeError {
 /// # Errors
 /// [`ProbeError`]; also if another key answers at the address.
 pub async fn status(config: &Config) -> Result<NodeHealth, ProbeError> {
+    let channel = dial(config)?;
+    let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
+    let request = Deadline::after(PROBE_TIMEOUT).request(NodeStatusRequest {})?;
+    let answer = node.status(request).await.map_err(Fault::from)?;
+    Ok(answer.into_inner())
+}
+
+/// Waits briefly until the running node obeys exactly these freezes of its administrator, and returns
+/// whether it does. Not a stable interface.
+///
+/// # Errors
+/// [`ProbeError`].
+#[doc(hidden)]
+pub async fn await_own_freezes(config: &Config, freezes: &[OwnFreeze]) -> Result<bool, ProbeError> {
+    let mut node = bounded!(BoardClient::new(dial(config)?), MAX_CEREMONY_BYTES);
+    // The connection proves the node, and no posting has this hash.
+    let only = Some(Hash::default());
+    let call = Call::List(Query { nonce: [0; 32], section: Section::Freezes, only, viewer: None });
+    let expected = OwnFreezes(freezes.to_vec()).to_bytes();
+    for _ in 0..PROBE_TIMEOUT.div_duration_f64(OWN_FREEZE_POLL) as u32 {
+        let request = BoardRequest { node: 0, call: call.to_bytes() };
+        let response = node.call(Deadline::after(PROBE_TIMEOUT).request(request)?).await;
+        let reply = Reply::from_bytes(&response.map_err(Fault::from)?.into_inner().reply);
+        if matches!(reply, Ok(Reply::Listing(listing)) if listing.body.annex == expected) {
+            return Ok(true);
+        }
+        tokio::time::sleep(OWN_FREEZE_POLL).await;
+    }
+    Ok(false)
+}
+
+fn dial(config: &Config) -> Result<Channel, ProbeError> {
     let identity =
         kek::open_identity(&config.identity, &kek::unlock(&config.kek, &config.identity)?)?;
     let address = reachable(config.listen).to_string();
     let options = DialOptions { connect_timeout: PROBE_TIMEOUT, ..DialOptions::default() };
     let dialer = Dialer::new(&identity, options)?;
     // Expect the node's own key, so that another process on the port cannot pass as healthy.
-    let channel: Channel = dialer.channel(&address, identity.public())?;
-    let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
-    let request = Deadline::after(PROBE_TIMEOUT).request(NodeStatusRequest {})?;
-    let answer = node.status(request).await.map_err(Fault::from)?;
-    Ok(answer.into_inner())
+    Ok(dialer.channel(&address, identity.public())?)
 }
 
 /// Replaces a wildcard address with IPv4 loopback, which a listener on `[::]` accepts too.

@@ -68,6 +68,8 @@ pub enum Why {
     Claim(RequiredClaim),
     /// The key demands canaries, and the node's canary is in this state.
     Canary(CanaryState),
+    /// A freeze stops the use.
+    Frozen(Box<Frozen>),
 }
 
 impl fmt::Display for Why {
@@ -87,6 +89,7 @@ impl fmt::Display for Why {
             }
             Self::Approval(defect) => fmt::Display::fmt(defect, f),
             Self::Ends(_) => write!(f, "the grant ends soon"),
+            Self::Frozen(frozen) => frozen.fmt(f),
             Self::Statement(error) => {
                 write!(f, "the issuer's statement about the client is not valid: {error}")
             }
@@ -115,6 +118,10 @@ impl Part for Why {
             Self::Approval(defect) => {
                 w.u8(44);
                 defect.write(w);
+            }
+            Self::Frozen(frozen) => {
+                w.u8(40);
+                frozen.write(w);
             }
             Self::Ends(at) => {
                 w.u8(4);
@@ -149,6 +156,7 @@ impl Part for Why {
             5 => Ok(Self::Statement(Part::read(r)?)),
             6 => Ok(Self::Claim(Part::read(r)?)),
             32 => Ok(Self::Canary(Part::read(r)?)),
+            40 => Ok(Self::Frozen(Box::new(Part::read(r)?))),
             44 => Ok(Self::Approval(Part::read(r)?)),
             // A newer node may state conditions that this version does not know.
             other => Err(CodecError::invalid(
@@ -156,6 +164,53 @@ impl Part for Why {
                 format!("{other} is not known here"),
             )),
         }
+    }
+}
+
+/// A freeze, as the node that refuses describes it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Frozen {
+    /// What is frozen, such as "the key".
+    pub what: String,
+    /// Who froze it.
+    pub by: String,
+    /// Their reason.
+    pub reason: String,
+    /// The end; `None` if it lasts until it is lifted.
+    pub until: Option<Millis>,
+}
+
+/// The longest text about a freeze, in bytes. The names of all operators fit.
+const MAX_FROZEN_TEXT: usize = 8192;
+
+impl Frozen {
+    /// Describes a freeze. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(what: &str, by: &str, reason: &str, until: Option<Millis>) -> Self {
+        Self { what: what.into(), by: by.into(), reason: reason.into(), until }
+    }
+}
+
+impl fmt::Display for Frozen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { what, by, reason, until } = self;
+        let until = until.map_or("it is lifted".into(), |until| until.to_string());
+        let text = format!("{what} is frozen by {by} until {until}: {reason}");
+        f.write_str(&crate::encoding::text::one_line(&text))
+    }
+}
+
+impl Part for Frozen {
+    fn write(&self, w: &mut Writer) {
+        [&self.what, &self.by, &self.reason].iter().for_each(|text| w.bytes(text.as_bytes()));
+        w.option(self.until.as_ref());
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        let mut text = || r.text(MAX_FROZEN_TEXT, "freeze").map(String::from);
+        let (what, by, reason) = (text()?, text()?, text()?);
+        Ok(Self { what, by, reason, until: r.option("end of the freeze")? })
     }
 }
 

@@ -1,0 +1,217 @@
+//! `quorate freeze`: one operator stops a key, a client or everything.
+
+use crate::{
+    commands::running::{Running, boxed},
+    context::Context,
+    failure::Failure,
+    io::output::{Render, table},
+    ordering::{
+        OrderOut,
+        posting::{self, Outcome},
+    },
+    time::seconds,
+    timing::FREEZE_LOOKUP,
+};
+use clap::{Args, Subcommand};
+use quorate_client::{
+    Error, Operator,
+    board::{FreezeList, FreezeTarget, Frozen},
+};
+use quorate_crypto::PublicKey;
+use quorate_types::{KeyName, ids::parse_public_key};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::timeout;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Freeze {
+    /// Stop every use of a key
+    Key {
+        /// The key's name or alias
+        name: KeyName,
+        /// Freeze the name even if the coordinator says that no key has it
+        #[arg(long)]
+        unchecked: bool,
+        #[command(flatten)]
+        terms: Terms,
+    },
+    /// Stop every request of a client
+    Client {
+        /// The client's name or public key
+        client: String,
+        #[command(flatten)]
+        terms: Terms,
+    },
+    /// Stop every use of every key
+    All(Terms),
+    /// List the freezes that nodes obey, also those of their administrators
+    List,
+    /// Lift freezes: your own at once, any other with a quorum
+    Lift(Lift),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Terms {
+    /// Why; every refused client reads this
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// The time after which it ends unless a quorum confirms it, at most 3d
+    #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = seconds)]
+    life: u32,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Lift {
+    /// The freezes, as `freeze list` shows them
+    #[arg(value_name = "ORDER", required_unless_present = "bar")]
+    orders: Vec<String>,
+    /// Void all that this operator freezes alone, until the order's last day (--order-days)
+    #[arg(long, value_name = "OPERATOR")]
+    bar: Option<String>,
+    #[command(flatten)]
+    out: OrderOut,
+}
+
+impl Freeze {
+    pub(crate) fn start<'a>(&'a self, cx: &'a Context) -> Running<'a> {
+        match self {
+            Self::Key { name, unchecked, terms } => boxed(key(cx, name, *unchecked, terms)),
+            Self::Client { client: name, terms } => boxed(client(cx, name, terms)),
+            Self::All(terms) => {
+                boxed(async move { freeze(&cx.operator()?, FreezeTarget::Everything, terms).await })
+            }
+            Self::List => boxed(async move { Ok(ListReport(cx.operator()?.freezes().await?)) }),
+            Self::Lift(args) => boxed(lift(cx, args)),
+        }
+    }
+}
+
+async fn key(
+    cx: &Context,
+    name: &KeyName,
+    is_unchecked: bool,
+    terms: &Terms,
+) -> Result<Outcome, Failure> {
+    let operator = cx.operator()?;
+    // A mistyped name would freeze nothing, but a failed look-up must not delay a freeze.
+    let name = match timeout(FREEZE_LOOKUP, operator.client().key(name.as_str())).await {
+        Ok(Ok(key)) => key.name().clone(),
+        Ok(Err(error @ Error::UnknownKey { .. })) if !is_unchecked => {
+            return Err(Failure::usage(format!("{error}; --unchecked freezes the name anyway")));
+        }
+        _ => {
+            eprintln!("warning: {name} could not be looked up; if it is an alias, nothing stops");
+            name.clone()
+        }
+    };
+    freeze(&operator, FreezeTarget::Key(name), terms).await
+}
+
+async fn client(cx: &Context, name: &str, terms: &Terms) -> Result<Outcome, Failure> {
+    let operator = cx.operator()?;
+    let key = match parse_public_key(name) {
+        Ok(key) => key,
+        Err(_) => {
+            let clients = operator.added_clients().await?;
+            let named = clients.iter().rev().find(|(known, _)| known.as_str() == name);
+            let unknown =
+                "no client has that name: see quorate client list, or give its public key";
+            named.ok_or_else(|| Failure::usage(unknown))?.1
+        }
+    };
+    freeze(&operator, FreezeTarget::Client(key), terms).await
+}
+
+async fn freeze(
+    operator: &Operator,
+    target: FreezeTarget,
+    terms: &Terms,
+) -> Result<Outcome, Failure> {
+    let life = Duration::from_secs(terms.life.into());
+    let posted = operator.freeze(target, &terms.reason, life).await?;
+    let hash = posted.posting.hash();
+    // Nodes also hold the freezes of a barred operator, without obeying them.
+    if let Ok(Ok(list)) = timeout(FREEZE_LOOKUP, operator.freezes()).await
+        && list.silent.is_empty()
+        && !list.freezes.iter().any(|freeze| freeze.order == Some(hash))
+    {
+        let text = "no node obeys the freeze: a quorum has barred you from freezing alone, so ask \
+                    another operator";
+        return Err(Failure::with_code(3, text));
+    }
+    Ok(Outcome::from_posted(operator, posted))
+}
+
+async fn lift(cx: &Context, args: &Lift) -> Result<Outcome, Failure> {
+    let operator = cx.operator()?;
+    let list = operator.freezes().await?;
+    let freezes = args.orders.iter().map(|id| find(&list, id)).collect::<Result<Vec<_>, _>>()?;
+    let bars = args.bar.as_deref().map(|name| operator_key(&operator, name)).transpose()?;
+    freezes.iter().for_each(|freeze| eprintln!("{}", freeze.line()));
+    let notice = Operator::thaw_notice(&freezes, bars);
+    // A freeze that its author takes back would act again if this expired first.
+    let days = if notice.lasts() { args.out.order_days } else { args.out.order_days.max(4) };
+    let out = OrderOut { order_out: args.out.order_out.clone(), order_days: days };
+    posting::give(&operator, notice, &out).await
+}
+
+fn find<'a>(list: &'a FreezeList, id: &str) -> Result<&'a Frozen, Failure> {
+    let id = id.to_lowercase();
+    let is_named = |f: &&Frozen| f.order.is_some_and(|order| order.to_string().starts_with(&id));
+    let mut named = list.freezes.iter().filter(is_named).filter(|_| id.len() >= 4);
+    match (named.next(), named.next()) {
+        (Some(freeze), None) => Ok(freeze),
+        _ => Err(Failure::usage("name a freeze by its order, as quorate freeze list shows it")),
+    }
+}
+
+fn operator_key(operator: &Operator, name: &str) -> Result<PublicKey, Failure> {
+    let cluster = operator.cluster();
+    let named = cluster.roster().operators.iter().find(|o| o.plain_name().as_str() == name);
+    let unknown = || Failure::usage("no operator has that name: see quorate cluster show");
+    named.map(|operator| operator.key).ok_or_else(unknown)
+}
+
+struct ListReport(FreezeList);
+
+impl Render for ListReport {
+    fn text(&self) -> String {
+        let row = |freeze: &Frozen| {
+            vec![
+                freeze.order.map_or("-".into(), |order| order.short()),
+                freeze.target.to_string(),
+                freeze.by.join(", "),
+                freeze.until.map_or("lifted".into(), |until| until.to_string()),
+                freeze.nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+                freeze.reason.clone(),
+            ]
+        };
+        let mut rows =
+            vec![["ORDER", "WHAT", "BY", "UNTIL", "NODES", "REASON"].map(String::from).to_vec()];
+        rows.extend(self.0.freezes.iter().map(row));
+        let first = if rows.len() > 1 { table(&rows) } else { "nothing is frozen".into() };
+        let silent =
+            self.0.silent.iter().map(|m| format!("{} did not answer: {}", m.node, m.reason));
+        [first].into_iter().chain(silent).collect::<Vec<_>>().join("\n")
+    }
+
+    fn json(&self) -> Value {
+        let freeze = |freeze: &Frozen| {
+            let (key, client) = match &freeze.target {
+                FreezeTarget::Key(name) => (Some(name.to_string()), None),
+                FreezeTarget::Client(key) => (None, Some(key.to_string())),
+                _ => (None, None),
+            };
+            json!({
+                "order": freeze.order.map(|order| order.to_string()), "key": key, "client": client,
+                "by": freeze.by, "reason": freeze.reason, "since": freeze.since.0,
+                "until": freeze.until.map(|until| until.0),
+                "nodes": freeze.nodes.iter().map(|node| node.get()).collect::<Vec<_>>(),
+            })
+        };
+        json!({
+            "freezes": self.0.freezes.iter().map(freeze).collect::<Vec<_>>(),
+            "silent": self.0.silent.iter().map(|m| m.node.index.get()).collect::<Vec<_>>(),
+        })
+    }
+}

@@ -1,0 +1,33 @@
+//! The text of freezes and thaws, as their signers read it.
+
+use super::postings::signer;
+use quorate_board::{
+    Posting,
+    freeze::{Freeze, Thaw},
+};
+use quorate_types::Cluster;
+
+pub(super) fn freeze(freeze: &Freeze, posting: &Posting) -> Vec<String> {
+    let mut lines = vec![
+        format!("freeze {}", freeze.target),
+        format!("  reason: {}", freeze.reason.as_str()),
+        format!("  it acts at once, until {}", posting.expires_at),
+    ];
+    lines
+        .extend(freeze.may_last.then(|| "  with a quorum's signatures, until it is lifted".into()));
+    lines
+}
+
+pub(super) fn thaw(thaw: &Thaw, posting: &Posting, cluster: &Cluster) -> Vec<String> {
+    let ids: Vec<String> = thaw.lifts.iter().map(|hash| hash.short()).collect();
+    let mut lines = Vec::new();
+    if !ids.is_empty() {
+        lines.push(format!("lift freeze {}", ids.join(", ")));
+    }
+    if let Some(operator) = &thaw.bars {
+        let name = signer(cluster, operator);
+        lines.push(format!("void what {name} freezes alone, until {}", posting.expires_at));
+    }
+    lines.push("  quorate freeze list shows what is frozen, and why".into());
+    lines
+}

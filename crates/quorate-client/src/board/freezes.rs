@@ -1,0 +1,161 @@
+//! Freezes: one operator stops a key, a client or everything (`docs/freezes.md`).
+
+use super::Posted;
+use crate::{
+    admin::{Finding, Severity},
+    error::{Error, Missing, NodeRef},
+    operator::Operator,
+};
+use quorate_board::{
+    Notice, Section,
+    freeze::{Freeze, Freezes, OwnFreezes, Target, Thaw},
+    notice::Remark,
+};
+use quorate_crypto::PublicKey;
+use quorate_quorum::board::Reading;
+use quorate_rpc::FaultKind;
+use quorate_types::{Cluster, Format, Hash, Millis, NodeIndex, text::one_line};
+use std::{collections::BTreeMap, time::Duration};
+
+/// A freeze that is in force at some nodes, by their signed word.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Frozen {
+    /// The hash of the operators' order; `None` for the freeze of a node's administrator.
+    pub order: Option<Hash>,
+    /// What it stops.
+    pub target: Target,
+    /// The names of those who froze it.
+    pub by: Vec<String>,
+    /// Their reason.
+    pub reason: String,
+    /// Its beginning.
+    pub since: Millis,
+    /// Its end; `None` if it lasts until it is lifted.
+    pub until: Option<Millis>,
+    /// The nodes that obey it.
+    pub nodes: Vec<NodeIndex>,
+    /// Whether this operator can take it back alone.
+    pub is_own: bool,
+}
+
+/// The freezes of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FreezeList {
+    /// The freezes, oldest first.
+    pub freezes: Vec<Frozen>,
+    /// The nodes that did not answer, and may obey others. Those of earlier releases obey none.
+    pub silent: Vec<Missing>,
+}
+
+impl Operator {
+    /// Stops every use of the target at once, for at most three days. With more than one operator,
+    /// a quorum that approves the order makes it last until it is lifted.
+    ///
+    /// # Errors
+    /// Fails if the reason or the time is too long, or no node takes the freeze. The caller checks
+    /// whether the nodes that hold it are enough.
+    pub async fn freeze(
+        &self,
+        target: Target,
+        reason: &str,
+        life: Duration,
+    ) -> Result<Posted, Error> {
+        let reason = Remark::new(reason).map_err(Error::Invalid)?;
+        let freeze = Freeze { target, reason, may_last: self.cluster().roster().quorum > 1 };
+        self.post(&self.draft_posting(Notice::Freeze(freeze), life).await?).await
+    }
+
+    /// Returns the notice that lifts freezes, and can bar an operator from freezing alone. Not a
+    /// stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn thaw_notice(freezes: &[&Frozen], bars: Option<PublicKey>) -> Notice {
+        let lifts = freezes.iter().filter_map(|freeze| freeze.order).collect();
+        let by_quorum = bars.is_some() || freezes.iter().any(|freeze| !freeze.is_own);
+        Notice::Thaw(Thaw { lifts, bars, by_quorum })
+    }
+
+    /// Asks every node which freezes it obeys.
+    ///
+    /// # Errors
+    /// Fails if no node answers.
+    pub async fn freezes(&self) -> Result<FreezeList, Error> {
+        let reading = self.client().read_board(Section::Freezes, None).await?;
+        Ok(FreezeList::new(&self.cluster(), &reading, &self.identity().public()))
+    }
+}
+
+impl FreezeList {
+    fn new(cluster: &Cluster, reading: &Reading, me: &PublicKey) -> Self {
+        let (mut posted, mut freezes) = (BTreeMap::new(), Vec::new());
+        for (node, listing) in &reading.by {
+            let (index, now) = (Freezes::new(&reading.sheet_of(*node)), listing.body.now);
+            for held in index.in_force(now) {
+                let Notice::Freeze(freeze) = held.posting.notice() else { continue };
+                let frozen = posted.entry(held.posting.hash()).or_insert_with(|| Frozen {
+                    order: Some(held.posting.hash()),
+                    target: freeze.target.clone(),
+                    by: held.posting.names(cluster),
+                    reason: freeze.reason.as_str().into(),
+                    since: held.posting.posting().issued_at,
+                    until: held.ends(),
+                    nodes: Vec::new(),
+                    is_own: held.confirmed.is_none() && index.upholders(held, now).eq([me]),
+                });
+                frozen.nodes.push(*node);
+            }
+            let own = OwnFreezes::from_bytes(&listing.body.annex).map_or(Vec::new(), |own| own.0);
+            let name = NodeRef::from_roster(cluster.roster(), *node).name;
+            let name = name.map_or(node.to_string(), |name| name.to_string());
+            freezes.extend(own.into_iter().map(|own| Frozen {
+                order: None,
+                target: own.target,
+                by: vec![format!("{}, administrator of {name}", own.by.as_str())],
+                reason: own.reason.as_str().into(),
+                since: own.since,
+                until: own.until,
+                nodes: vec![*node],
+                is_own: false,
+            }));
+        }
+        freezes.extend(posted.into_values());
+        freezes.sort_by_key(|freeze| freeze.since);
+        let silent = reading.silent.iter().filter(|(_, f)| f.kind != FaultKind::Unimplemented);
+        let silent = silent.map(|(node, fault)| Missing {
+            node: NodeRef::from_roster(cluster.roster(), *node),
+            reason: one_line(&fault.message),
+        });
+        Self { freezes, silent: silent.collect() }
+    }
+
+    /// Returns a finding for each freeze. An operator's stops uses; an administrator's takes one node
+    /// out of the quorums.
+    #[must_use]
+    pub fn findings(&self) -> Vec<Finding> {
+        self.freezes.iter().map(Frozen::finding).collect()
+    }
+}
+
+impl Frozen {
+    /// Returns the freeze in a sentence.
+    #[must_use]
+    pub fn line(&self) -> String {
+        let until = self.until.map_or("it is lifted".into(), |until| until.to_string());
+        let by = self.by.join(" and ");
+        format!("{} is frozen by {by} until {until} ({})", self.target, self.reason)
+    }
+
+    fn finding(&self) -> Finding {
+        let (severity, mend) = match (self.order.map(|order| order.short()), self.until) {
+            (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
+            (Some(id), None) => (Severity::Warning, format!("quorate freeze lift {id}")),
+            (Some(id), Some(_)) => (
+                Severity::Critical,
+                format!("keep it with quorate order approve {id}, or quorate freeze lift {id}"),
+            ),
+        };
+        Finding::new(severity, "freezes", self.line(), mend)
+    }
+}
