@@ -300,3 +300,49 @@ impl Part for OwnFreezes {
 impl Format for OwnFreezes {
     const KIND: &'static str = "QOFZ";
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Posting, SignedPosting, sheet::Stored};
+    use quorate_types::Fingerprint;
+
+    fn posting(notice: Notice) -> Posting {
+        let (issued_at, expires_at) = (Millis(2), Millis(3));
+        Posting {
+            fingerprint: Fingerprint([7; 32]),
+            roster_version: 1,
+            issued_at,
+            expires_at,
+            notice,
+        }
+    }
+
+    #[test]
+    fn stored_freezes_and_thaws_keep_their_bytes() {
+        let (target, reason) = (Target::Everything, Remark::new("why").unwrap());
+        let freeze = Notice::Freeze(Freeze { target, reason, may_last: true });
+        let thaw = Notice::Thaw(Thaw { lifts: vec![Hash([9; 32])], bars: None, by_quorum: true });
+        let head = format!("515053540001{}00000001{:016x}{:016x}", "07".repeat(32), 2, 3);
+        for (notice, tail) in [
+            (freeze, "01010000000377687901".into()),
+            (thaw, format!("020001{}0001", "09".repeat(32))),
+        ] {
+            let (posting, body) = (posting(notice), format!("{head}{tail}"));
+            assert_eq!(Posting::from_bytes(&hex::decode(&body).unwrap()), Ok(posting.clone()));
+            let signed = SignedPosting::unsigned(&posting);
+            let stored = Stored { signed, arrived: Millis(4), confirmed: Some(Millis(5)) };
+            let record =
+                format!("5148504f0001{:08x}{body}0000{:016x}01{:016x}", body.len() / 2, 4, 5);
+            assert_eq!(hex::encode(stored.to_bytes()), record);
+        }
+    }
+
+    #[test]
+    fn reason_cannot_control_a_terminal() {
+        for text in ["a\nb", "\u{1b}[2K", "a\u{202e}b", &"x".repeat(201)] {
+            assert!(Remark::new(text).is_err(), "{text:?}");
+        }
+        assert_eq!(Remark::new("größe <b>").unwrap().as_str(), "größe <b>");
+    }
+}
