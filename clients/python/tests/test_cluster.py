@@ -690,7 +690,8 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
             return match[0]
         raise RuntimeError(log.read_text())
 
-    cluster.operator("group", "issuer", "pods", Home(cluster.home).identity.public.hex())
+    public = Home(cluster.home).identity.public.hex()
+    cluster.operator("group", "issuer", "pods", public)
     cluster.operator("key", "create", "carts")
     cluster.operator("key", "grant", "carts", "--group", "pods")
     sealed = cluster.run("--home", str(cluster.operator_home), "encrypt", "--key", "carts", stdin=b"hello")
@@ -701,7 +702,8 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
         address = cluster.until(lambda: logged(r"127\.0\.0\.1:\d+(?= )"))
         options = (f"--address={address}", f"--token-file={token}")
         cluster.rust("issuer", "home", str(tmp_path / "pod"), *options)
-        cluster.operator("issuer", "home", str(tmp_path / "misled"), *options)
+        config = shutil.copytree(tmp_path / "pod", tmp_path / "misled") / "quorate.toml"
+        config.write_text(config.read_text().replace(public, Identity(bytes(32)).public.hex()))
         project("pod-1", 3600, "vault")
         with Client.open(tmp_path / "misled") as misled, pytest.raises(IssuerError, match="was not sent"):
             misled.decrypt(sealed)

@@ -8,7 +8,7 @@ use crate::{
     time::now,
 };
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_client::{Error, Home, TokenSource, Workload};
+use quorate_client::{Error, Home, IdentityKey, TokenSource, Workload};
 use quorate_issuer::Rules;
 use quorate_types::Endpoint;
 use serde_json::{Value, json};
@@ -39,6 +39,19 @@ impl Issuer {
             Self::Home(args) => boxed(ready(write_home(cx, args))),
         }
     }
+}
+
+/// Opens the issuer's own home.
+fn open_home(cx: &Context) -> Result<(Home, IdentityKey), Failure> {
+    let home = cx.home()?;
+    let identity = context::identity(&home)?;
+    // Whoever breaks into a server that faces strangers must not get an operator's key.
+    if home.cluster().roster().is_operator(&identity.public()) {
+        let text =
+            "this is an operator's home: make one for the issuer with `quorate client keygen`";
+        return Err(Failure::usage(text));
+    }
+    Ok((home, identity))
 }
 
 #[derive(Debug, Args)]
@@ -77,14 +90,7 @@ pub(crate) struct Serve {
 
 async fn serve(cx: &Context, args: &Serve) -> Result<(), Failure> {
     let rules = args.file.load()?;
-    let home = cx.home()?;
-    let identity = context::identity(&home)?;
-    // Whoever breaks into a server that faces strangers must not get an operator's key.
-    if home.cluster().roster().is_operator(&identity.public()) {
-        let text =
-            "this is an operator's home: make one for the issuer with `quorate client keygen`";
-        return Err(Failure::usage(text));
-    }
+    let (home, identity) = open_home(cx)?;
     let handle = |kind| signal(kind).map_err(|e| Failure::io("waiting for signals", &e));
     let mut terminate = handle(SignalKind::terminate())?;
     let mut interrupt = handle(SignalKind::interrupt())?;
@@ -121,8 +127,7 @@ pub(crate) struct WorkloadHome {
 }
 
 fn write_home(cx: &Context, args: &WorkloadHome) -> Result<Written, Failure> {
-    let home = cx.home()?;
-    let key = context::identity(&home)?.public();
+    let (home, identity) = open_home(cx)?;
     let token = match (args.token_file.clone(), args.github_audience.clone()) {
         (Some(path), _) => TokenSource::File(path),
         (None, audience) => {
@@ -130,7 +135,7 @@ fn write_home(cx: &Context, args: &WorkloadHome) -> Result<Written, Failure> {
         }
     };
     let (first, others) = args.address.split_first().expect("clap demands an address");
-    let workload = Workload::new(key, first.clone(), token);
+    let workload = Workload::new(identity.public(), first.clone(), token);
     let workload = others.iter().cloned().fold(workload, Workload::address);
     Home::create_for_workload(&args.dir, home.cluster(), &workload).map_err(Error::from)?;
     Ok(Written(args.dir.clone()))
