@@ -15,6 +15,10 @@ pub mod call;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod cooling;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod freeze;
 
 /// Not a stable interface.

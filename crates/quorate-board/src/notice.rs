@@ -102,6 +102,9 @@ notices! {
     2 => Thaw(crate::freeze::Thaw),
 
     // Cooling-off, from 16
+    16 => Rule(crate::cooling::Rule),
+    17 => Veto(crate::cooling::Veto),
+    18 => Announcement(crate::cooling::Announcement),
 
     // The inbox, from 32
 

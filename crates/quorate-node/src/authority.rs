@@ -12,6 +12,7 @@ mod inventory;
 pub(crate) mod seals;
 pub(crate) mod steps;
 pub(crate) mod values;
+pub(crate) mod widening;
 
 use crate::{access::Access, keys::Keys, local::Local};
 use admission::Vouched;

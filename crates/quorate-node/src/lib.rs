@@ -22,6 +22,7 @@ mod archive;
 mod authority;
 mod ceremonies;
 pub mod clock;
+mod cooling;
 mod core;
 mod cosigning;
 mod custody;

@@ -5,6 +5,7 @@
 
 pub(crate) mod board;
 pub(crate) mod counters;
+pub(crate) mod counts;
 pub(crate) mod locks;
 pub(crate) mod permits;
 
@@ -36,6 +37,8 @@ pub(crate) struct Local {
     fingerprint: Fingerprint,
     cluster: RwLock<Arc<Cluster>>,
     pub(crate) board: board::Board,
+    /// The count of cooling-off times, once it is read.
+    pub(crate) counts: RwLock<Option<counts::Counts>>,
     pub(crate) store: Arc<dyn Store>,
     clock: Arc<dyn Clock>,
     /// How far a caller's clock may differ from this one.
@@ -63,6 +66,7 @@ impl Local {
             fingerprint: *place.cluster.fingerprint(),
             cluster: RwLock::new(Arc::new(place.cluster)),
             board: board::Board::default(),
+            counts: RwLock::default(),
             store,
             clock,
             window,

@@ -6,6 +6,7 @@
 
 mod keep;
 pub(crate) mod room;
+mod widening;
 
 pub(crate) use keep::{Vouchers, keep};
 

@@ -1,5 +1,6 @@
 //! Answers the calls about the board (`docs/protocol/board.md`).
 
+mod cooling;
 mod sections;
 mod take;
 
@@ -31,6 +32,7 @@ pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
         }
         Call::Post(query, posting, vouchers) => {
             take::take(core, query, posting, vouchers, &reader)?;
+            cooling::follow(core, query.section, &posting.hash())?;
             list(core, query, &reader, now)
         }
         Call::Digests => {

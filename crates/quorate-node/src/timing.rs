@@ -141,3 +141,9 @@ pub(crate) const KEK_COMMAND_POLL: Duration = Duration::from_millis(5);
 
 /// The time between two looks at the administrator's file of freezes, which must act within a second.
 pub(crate) const OWN_FREEZE_POLL: Duration = Duration::from_millis(200);
+
+/// The time between two looks at the postings that wait for their cooling-off.
+pub(crate) const COOLING_TICK: Duration = Duration::from_secs(1);
+
+/// The most counted time of a cooling-off that a restart loses.
+pub(crate) const COOLING_SAVE: Duration = Duration::from_secs(30);

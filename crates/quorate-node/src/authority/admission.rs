@@ -2,6 +2,7 @@
 
 use super::Authority;
 use crate::{
+    cooling,
     keys::Keys,
     local::Local,
     records::{self, Read},
@@ -74,6 +75,9 @@ pub(crate) fn vouch(authority: &Authority, request: &VouchRequest) -> Result<(),
     }
     for (order, peers) in orders.into_iter().zip(counts).filter(|(_, peers)| *peers > 0) {
         authority.vouched.note(order, cluster.roster_hash(), peers);
+        if cooling::is_open(&authority.local, &order) && is_vouched(authority, &order, None)? {
+            cooling::pass(&authority.local, &order)?;
+        }
     }
     Ok(())
 }
@@ -82,12 +86,7 @@ pub(crate) fn vouch(authority: &Authority, request: &VouchRequest) -> Result<(),
 pub(crate) fn decide(authority: &Authority, order: &VerifiedOrder) -> Result<Admission, Fault> {
     let local = &*authority.local;
     let cluster = local.cluster();
-    let peers = authority.vouched.peers(&order.hash(), &cluster.roster_hash());
-    // Finding the threshold can read all keys, so it waits for an order that needs it.
-    let is_acknowledged = peers > 0
-        && peers
-            >= threshold(&authority.keys, order.order().action.key())
-                .map_err(|e| e.fault(local))?;
+    let is_acknowledged = is_vouched(authority, &order.hash(), order.order().action.key())?;
     // Earlier releases acknowledge nothing, and a node that joins among them needs their orders.
     let precedes_node = !cluster.has_seal()
         && cluster.joined_at(&local.me.identity).is_some_and(|v| order.order().roster_version < v)
@@ -97,10 +96,22 @@ pub(crate) fn decide(authority: &Authority, order: &VerifiedOrder) -> Result<Adm
     Ok(admission(&cluster, belief, order, local.now().wall, is_acknowledged || precedes_node))
 }
 
+/// Returns whether so many peers have acknowledged a hash that one of them is honest.
+pub(crate) fn is_vouched(
+    authority: &Authority,
+    hash: &Hash,
+    key: Option<&KeyName>,
+) -> Result<bool, Fault> {
+    let local = &*authority.local;
+    let peers = authority.vouched.peers(hash, &local.cluster().roster_hash());
+    // Finding the threshold can read all keys, so it waits for an order that needs it.
+    Ok(peers > 0 && peers >= threshold(&authority.keys, key).map_err(|e| e.fault(local))?)
+}
+
 /// Refuses an order unless the node may take all of it.
 pub(crate) fn check(authority: &Authority, order: &VerifiedOrder) -> Result<(), Fault> {
     match decide(authority, order)? {
-        Admission::Whole => Ok(()),
+        Admission::Whole => super::widening::check(authority, order),
         other => Err(refusal(&authority.local, order, other)),
     }
 }

@@ -2,13 +2,15 @@
 
 use super::{Authority, admission, consent, inheritance, inventory};
 use crate::{
+    cooling,
     keys::Keys,
+    local::Local,
     records::{self, Read, RecordError, tag, values, version_key},
 };
 use quorate_rpc::{Fault, v1::AskNodesResponse};
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    Format, Hash, Revised,
+    Cluster, Format, Hash, Revised,
     authority::{
         About, Acknowledgement, Holds, Query,
         query::{Committees, MAX_BESIDE, ValueReport},
@@ -67,8 +69,11 @@ fn acknowledgement(
     let seal = &authority.seal;
     // The committees are read last, so that none is missing to which the node dealt before it held
     // the orders.
-    let holds =
-        orders.iter().map(|order| acknowledged(&*local.store, order)).collect::<Read<_>>()?;
+    let holds = orders.iter().map(|order| match acknowledged(&*local.store, order)? {
+        Holds::No if has_waited(local, &cluster, order) => Ok(Holds::Whole),
+        holds => Ok(holds),
+    });
+    let holds = holds.collect::<Read<_>>()?;
     Ok(Acknowledgement {
         roster: cluster.roster_hash(),
         has_seal: !seal.is_missing() && seal.get().nonce() == cluster.sealing_roster().nonce,
@@ -76,6 +81,12 @@ fn acknowledgement(
         holds,
         committees: authority.keys.committees.get(&*local.store, asked)?,
     })
+}
+
+/// Returns whether a hash names one of the node's rosters, or a posting whose cooling-off is over.
+fn has_waited(local: &Local, cluster: &Cluster, hash: &Hash) -> bool {
+    let is_named = |version| cluster.roster_at(version).is_some_and(|(_, own)| own == *hash);
+    cooling::has_passed(local, hash) || (2..=cluster.roster().version).any(is_named)
 }
 
 fn acknowledged(store: &dyn Store, order: &Hash) -> Read<Holds> {

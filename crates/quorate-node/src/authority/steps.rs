@@ -17,6 +17,9 @@ pub(crate) fn guard(
     state: &VersionState,
     mut step: Step,
 ) -> Result<Step, Fault> {
+    if let Err(fault) = super::widening::check_step(authority, request, &step) {
+        return if fault.kind.is_decision() { Ok(refuse(step, fault.message)) } else { Err(fault) };
+    }
     let cluster = authority.local.cluster();
     // Under the first roster nobody has left.
     if cluster.roster().version == 1 {
@@ -50,11 +53,16 @@ pub(crate) fn guard(
         step.audit.retain(|event| !matches!(event, Event::Order { .. }));
     } else if !is_proven || !is_ordered {
         let rule = "it rests on operators or nodes that have left the roster, and no seal has it";
-        step.persist.list.clear();
-        step.audit.clear();
-        step.send = Err(CertificateError::Order(OrderError::Rule(rule.into())).into());
+        step = refuse(step, rule.into());
     }
     Ok(step)
+}
+
+fn refuse(mut step: Step, rule: String) -> Step {
+    step.persist.list.clear();
+    step.audit.clear();
+    step.send = Err(CertificateError::Order(OrderError::Rule(rule)).into());
+    step
 }
 
 /// Returns whether a version's first epoch is believed, and whether its newest one is.

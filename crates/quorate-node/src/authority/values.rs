@@ -61,7 +61,7 @@ pub(crate) fn with_link(
 }
 
 /// Returns a subject's value before its first order. For access that is what any version grants.
-fn initial(store: &dyn Store, subject: &Revised) -> Read<Action> {
+pub(super) fn initial(store: &dyn Store, subject: &Revised) -> Read<Action> {
     Ok(match subject {
         Revised::KeyState(name) => Action::SetKeyState(SetKeyState::initial(name.clone())),
         Revised::Group(name) => Action::SetGroup(SetGroup::initial(name.clone())),

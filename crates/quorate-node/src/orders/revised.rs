@@ -5,6 +5,7 @@ use crate::{
     authority::{
         admission,
         values::{link, with_link},
+        widening,
     },
     log::unlogged,
     records::{
@@ -16,7 +17,12 @@ use quorate_rpc::Fault;
 use quorate_store::{Batch, Tree};
 use quorate_types::{
     Event, Format, Revised, VerifiedOrder,
-    authority::{Link, Value, lineage::is_marked, proof::Admission, value::Outcome},
+    authority::{
+        Link, Value,
+        lineage::is_marked,
+        proof::Admission,
+        value::{MAX_NARROWING, Outcome},
+    },
 };
 
 /// Takes in an order about a subject, under that subject's lock. An order of which only the
@@ -58,6 +64,7 @@ pub(super) fn is_first(
     let failed = |e: RecordError| e.fault(local);
     Ok(read(&*local.store, subject).map_err(failed)? == Value::default()
         && admission::decide(&orders.authority, order)? == Admission::Whole
+        && widening::check(&orders.authority, order).is_ok()
         && with_link(&*local.store, subject, &link(order), true).map_err(failed)?.1
             == Outcome::Applied
         && matches!(super::fits(&orders.authority, order), Ok(false)))
@@ -69,6 +76,9 @@ fn take(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<App
     let admission = admission::decide(&orders.authority, order)?;
     if matches!(admission, Admission::Unbelieved | Admission::Unproven) {
         return Err(admission::refusal(local, order, admission));
+    }
+    if let Err(fault) = widening::check(&orders.authority, order) {
+        return hold_back(orders, subject, order).and(Err(fault));
     }
     let before = read(&*local.store, subject).map_err(failed)?;
     let (value, outcome) =
@@ -98,6 +108,31 @@ fn take(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<App
             Err(fits.err().unwrap_or_else(|| admission::refusal(local, order, admission)))
         }
     }
+}
+
+/// Lets the withdrawals of an order act that has to wait. It stays unlisted, since peers would take
+/// this node's acknowledgement for the end of its wait.
+fn hold_back(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<(), Fault> {
+    let local = &*orders.local;
+    let failed = |e: RecordError| e.fault(local);
+    let before = read(&*local.store, subject).map_err(failed)?;
+    let (value, outcome) =
+        with_link(&*local.store, subject, &link(order), false).map_err(failed)?;
+    let mut narrowed = before.clone();
+    match outcome {
+        Outcome::Narrows => narrowed = value,
+        // It gives nothing that could expire, but something that has to wait.
+        Outcome::Applied if before.narrowing.len() < MAX_NARROWING && withdraws(order) => {
+            narrowed.narrowing.retain(|known| known.hash != order.hash());
+            narrowed.narrowing.push(link(order));
+        }
+        _ => {}
+    }
+    if narrowed == before { Ok(()) } else { keep(orders, subject, &narrowed, order, false) }
+}
+
+fn withdraws(order: &VerifiedOrder) -> bool {
+    quorate_types::authority::proof::stated_effect(order.order()).withdraws
 }
 
 /// Stores and logs an order that is not the base, with the value that results.

@@ -5,7 +5,8 @@
 
 use super::{OrderTables, Orders, forks, sweep};
 use crate::{
-    authority::seals,
+    authority::{admission, seals},
+    cooling,
     local::Local,
     orders,
     records::{self, RecordError},
@@ -77,6 +78,11 @@ pub(crate) fn put(orders: &Orders, rosters: &[Vec<u8>]) -> Result<u32, Fault> {
     let _guard = lock(&orders.roster_lock);
     let known = local.cluster();
     if let Some(longer) = known.extended(&parsed).map_err(|e| invalid(&e))? {
+        // Every roster waits, since even an address can cut an operator off from the nodes.
+        let (hash, wait) = (longer.roster_hash(), cooling::waits(local)?.longest());
+        if wait > 0 && !admission::is_vouched(&orders.authority, &hash, None)? {
+            cooling::check(local, &hash, wait)?;
+        }
         take(orders, longer)?;
         let version = local.cluster().roster().version;
         tracing::info!(version, removed = local.removed(), "adopted a newer roster");

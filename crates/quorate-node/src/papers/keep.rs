@@ -112,6 +112,10 @@ impl Update {
             }
             None => {
                 check_belief(authority, &cluster, &decree, vouchers)?;
+                let wait = self.kept.wait(&authority.local, &stated)?;
+                if wait > 0 && !vouchers.state(authority, &cluster, |p| p.papers.contains(&hash))? {
+                    crate::cooling::check(&authority.local, &hash, wait)?;
+                }
                 self.kept.papers.add_decree(decree);
                 self.make_room(&hash)?;
                 self.put(&hash, &Paper::Decree(merged));

@@ -13,6 +13,7 @@ use quorate_types::{GroupName, Hash, Millis};
 pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) -> Result<(), Fault> {
     match held.posting.notice().section() {
         // Cooling-off
+        Section::Cooling | Section::Waiting => super::cooling::admit(core, sheet, held, caller),
 
         // The inbox
 
@@ -45,6 +46,7 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet, now: Mill
         Section::Freezes => quorate_board::freeze::Freezes::new(sheet).lifted(),
 
         // Cooling-off
+        Section::Cooling | Section::Waiting => super::cooling::superseded(core, section, sheet),
 
         // The inbox
 
@@ -66,6 +68,7 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
         }
 
         // Cooling-off
+        Section::Cooling | Section::Waiting => super::cooling::annex(core, section, listed),
 
         // Mandates
 

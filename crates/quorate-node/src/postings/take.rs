@@ -59,8 +59,13 @@ pub(super) fn take(
         return Ok(());
     }
     sections::admit(core, &sheet, &held, caller)?;
-    if known.is_none() {
-        sheet.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
+    if known.is_none() && sheet.check_room(&held, now).is_err() {
+        // Only this commit would remove the postings that have become pointless.
+        let mut rest = Sheet::clone(&sheet);
+        for hash in sections::superseded(core, section, &sheet, now) {
+            rest.0.remove(&hash);
+        }
+        rest.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
     }
     let is_news = known.is_none_or(|known| known.confirmed != held.confirmed);
     store(core, section, &sheet, held, is_news, now)

@@ -93,6 +93,13 @@ tags! {
     /// `node index u16` → that node's newest `Canary`.
     CANARY = 32,
 
+    // Cooling-off
+    /// The tag alone → the milliseconds u64 for which the node has run, as last saved.
+    RUNNING_TIME = 58,
+    /// `posting hash` → 0, or 1 for a doubled wait, ‖ the running time u64 at which its wait began; 2 once
+    /// it has passed; 3 once it is vetoed.
+    COOLING_MARK = 59,
+
     // Key states and exports
     /// `key name` → the hash of the state order with the highest revision.
     KEY_STATE = b's',

@@ -36,7 +36,8 @@ pub enum ExportStep {
     Open {
         /// The recipient's X25519 public key. The owner of its secret half can reconstruct the key.
         recipient: [u8; 32],
-        /// Confirms that the export begins at once, so that no other operator has time to object.
+        /// Confirms that the export may begin at once, so that no other operator has time to object.
+        /// Without it, a node opens the export only after the key's cooling-off time.
         danger_no_cooling_off: bool,
     },
     /// Closes an export before its order expires. Shares that were sealed before stay readable for
@@ -65,10 +66,6 @@ impl ExportKey {
             );
         }
         match &self.step {
-            ExportStep::Open { danger_no_cooling_off: false, .. } => broken_rule(
-                "no time passes between an export order and the export, so the order must set \
-                 danger_no_cooling_off",
-            ),
             // With such a key anyone could compute the shared secret and open the shares.
             ExportStep::Open { recipient, .. } if !export::is_recipient(recipient) => broken_rule(
                 "the recipient's X25519 key is of small order: make one with `quorate key export-keygen`",

@@ -1,0 +1,334 @@
+//! Cooling-off: what widens access is announced and waits, and one operator can veto it meanwhile.
+
+use crate::{
+    notice::{Kind, Notice, Remark, Section, unknown},
+    posting::Posting,
+    sheet::{Held, MAX_POSTINGS, Sheet},
+};
+use quorate_crypto::PublicKey;
+use quorate_types::{
+    CodecError, Fingerprint, Format, Hash, KeyName, Millis, Part, Reader, Signed, SignedOrder,
+    SignedRoster, Writer,
+    order::order_hash,
+    roster::{MAX_CHAIN, roster_hash},
+};
+use std::collections::BTreeMap;
+
+/// The longest wait, in milliseconds. Twice that fits into the life of a posting.
+pub const MAX_WAIT: u64 = 14 * Millis::DAY;
+
+/// The words by which a caller recognises a node's refusal of something that has to wait.
+pub const MUST_WAIT: &str = "a cooling-off time applies";
+
+/// Sets the wait of a key, or of the whole cluster. The latest rule that has passed counts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// The key; `None` for all keys.
+    pub key: Option<KeyName>,
+    /// The wait in milliseconds; 0 for none.
+    pub wait: u64,
+}
+
+impl Kind for Rule {
+    const SECTION: Section = Section::Cooling;
+
+    fn lasts(&self) -> bool {
+        true
+    }
+
+    fn check(&self, _: &Posting) -> Result<(), String> {
+        if self.wait > MAX_WAIT {
+            return Err(format!("a cooling-off lasts at most {} days", MAX_WAIT / Millis::DAY));
+        }
+        Ok(())
+    }
+}
+
+impl Part for Rule {
+    fn write(&self, w: &mut Writer) {
+        w.option(self.key.as_ref());
+        w.u64(self.wait);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { key: r.option("key")?, wait: r.u64("wait")? })
+    }
+}
+
+/// One operator's no. It ends the wait of what it covers for good.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Veto {
+    /// The operator. Others' signatures add nothing.
+    pub by: PublicKey,
+    /// The order, roster or posting; `None` for all that waits now, or begins to before `until`.
+    pub order: Option<Hash>,
+    /// The end of the time in which it covers new announcements.
+    pub until: Millis,
+    /// Why.
+    pub reason: Remark,
+}
+
+impl Kind for Veto {
+    const SECTION: Section = Section::Cooling;
+
+    fn lasts(&self) -> bool {
+        false
+    }
+
+    fn check(&self, posting: &Posting) -> Result<(), String> {
+        if self.until > posting.expires_at {
+            return Err("a veto lasts at most 30 days".into());
+        }
+        Ok(())
+    }
+}
+
+impl Part for Veto {
+    fn write(&self, w: &mut Writer) {
+        self.by.write(w);
+        w.option(self.order.as_ref());
+        self.until.write(w);
+        self.reason.write(w);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            by: Part::read(r)?,
+            order: r.option("order")?,
+            until: Part::read(r)?,
+            reason: Part::read(r)?,
+        })
+    }
+}
+
+/// Shows the nodes what a quorum has signed, so that they begin to count.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Announcement {
+    /// An order.
+    Order(SignedOrder),
+    /// A new roster; at the end of a fork, with the winning rosters before it.
+    Rosters(Vec<SignedRoster>),
+    /// A backup order, with its identifier. Nodes check that both agree.
+    Decree(Hash, Signed),
+}
+
+impl Announcement {
+    /// Returns the hash of what is announced, by which a veto names it.
+    #[must_use]
+    pub fn subject(&self, fingerprint: &Fingerprint) -> Hash {
+        match self {
+            Self::Order(order) => order_hash(fingerprint, &order.0.body),
+            Self::Rosters(rosters) => rosters
+                .last()
+                .map(|last| roster_hash(fingerprint, &last.0.body))
+                .unwrap_or_default(),
+            Self::Decree(hash, _) => *hash,
+        }
+    }
+}
+
+impl Kind for Announcement {
+    const SECTION: Section = Section::Waiting;
+
+    fn lasts(&self) -> bool {
+        false
+    }
+}
+
+impl Part for Announcement {
+    fn write(&self, w: &mut Writer) {
+        match self {
+            Self::Order(order) => {
+                w.u8(1);
+                order.write(w);
+            }
+            Self::Rosters(rosters) => {
+                w.u8(2);
+                w.list(rosters);
+            }
+            Self::Decree(hash, decree) => {
+                w.u8(3);
+                hash.write(w);
+                decree.write(w);
+            }
+        }
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        match r.u8("announcement")? {
+            1 => Part::read(r).map(Self::Order),
+            2 => r.list(MAX_CHAIN, "rosters").map(Self::Rosters),
+            3 => Ok(Self::Decree(Part::read(r)?, Part::read(r)?)),
+            other => Err(unknown("announcement", other)),
+        }
+    }
+}
+
+/// Returns the hash by which a veto names a posting, or what the posting announces.
+#[must_use]
+pub fn subject(posting: &crate::VerifiedPosting) -> Hash {
+    match posting.notice() {
+        Notice::Announcement(announced) => announced.subject(&posting.posting().fingerprint),
+        _ => posting.hash(),
+    }
+}
+
+/// The waits in force, in milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Waits(pub BTreeMap<Option<KeyName>, u64>);
+
+impl Waits {
+    /// Takes the longest of the confirmed rules that no later one has replaced.
+    #[must_use]
+    pub fn new(sheet: &Sheet, has_passed: impl Fn(&Hash) -> bool) -> Self {
+        let replaced = replaced_rules(sheet, has_passed);
+        let mut waits = BTreeMap::new();
+        for (_, rule) in rules(sheet).filter(|(h, _)| !replaced.contains(&h.posting.hash())) {
+            let wait = waits.entry(rule.key.clone()).or_default();
+            *wait = rule.wait.max(*wait);
+        }
+        waits.retain(|_, wait| *wait > 0);
+        Self(waits)
+    }
+
+    /// Returns the wait that the rules about exactly this key, or about the cluster, set.
+    #[must_use]
+    pub fn own(&self, key: Option<&KeyName>) -> u64 {
+        self.0.get(&key.cloned()).copied().unwrap_or(0)
+    }
+
+    /// Returns the wait of a key: its own or the cluster's, whichever is longer.
+    #[must_use]
+    pub fn of(&self, key: Option<&KeyName>) -> u64 {
+        self.own(key).max(self.own(None))
+    }
+
+    /// Returns the longest wait of the cluster and of the keys that are concerned.
+    #[must_use]
+    pub fn among(&self, is_concerned: impl Fn(&KeyName) -> bool) -> u64 {
+        let waits = self.0.iter().filter(|(key, _)| key.as_ref().is_none_or(&is_concerned));
+        waits.map(|(_, wait)| *wait).max().unwrap_or(0)
+    }
+
+    /// Returns the longest wait of all.
+    #[must_use]
+    pub fn longest(&self) -> u64 {
+        self.among(|_| true)
+    }
+
+    /// Returns the time for which a confirmed posting waits before it gives anything.
+    #[must_use]
+    pub fn for_posting(&self, notice: &Notice) -> u64 {
+        match notice {
+            Notice::Rule(rule) if rule.wait >= self.own(rule.key.as_ref()) => 0,
+            Notice::Rule(rule) => self.of(rule.key.as_ref()),
+            _ => self.longest(),
+        }
+    }
+}
+
+/// Returns the confirmed rules.
+pub fn rules(sheet: &Sheet) -> impl Iterator<Item = (&Held, &Rule)> {
+    sheet.0.values().filter_map(|held| match held.posting.notice() {
+        Notice::Rule(rule) if held.confirmed.is_some() => Some((held, rule)),
+        _ => None,
+    })
+}
+
+/// Returns the rules after which a later one about the same key has passed.
+#[must_use]
+pub fn replaced_rules(
+    sheet: &Sheet,
+    has_passed: impl Fn(&Hash) -> bool,
+) -> std::collections::BTreeSet<Hash> {
+    let mut latest = BTreeMap::new();
+    for (held, rule) in rules(sheet).filter(|(held, _)| has_passed(&held.posting.hash())) {
+        let known = latest.entry(&rule.key).or_insert(rank(held));
+        *known = rank(held).max(*known);
+    }
+    let replaced = rules(sheet).filter(|(h, r)| latest.get(&r.key).is_some_and(|l| rank(h) < *l));
+    replaced.map(|(held, _)| held.posting.hash()).collect()
+}
+
+/// Returns the vetoes that today's operators have signed, also those that cover nothing any more.
+pub fn vetoes(sheet: &Sheet) -> impl Iterator<Item = (&Held, &Veto)> {
+    sheet.0.values().filter_map(|held| match held.posting.notice() {
+        Notice::Veto(veto) if held.posting.operators().contains(&veto.by) => Some((held, veto)),
+        _ => None,
+    })
+}
+
+/// Returns each operator's latest veto of each order, and of everything. It replaces the earlier.
+#[must_use]
+pub fn latest_vetoes(sheet: &Sheet) -> BTreeMap<(Option<Hash>, PublicKey), (&Held, &Veto)> {
+    let mut all: Vec<_> = vetoes(sheet).collect();
+    all.sort_by_key(|(held, _)| rank(held));
+    all.into_iter().map(|(held, veto)| ((veto.order, veto.by), (held, veto))).collect()
+}
+
+fn rank(held: &Held) -> (Millis, Hash) {
+    (held.posting.posting().issued_at, held.posting.hash())
+}
+
+/// How far a posting, or what it announces, has come at one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stage {
+    /// It waits for so many more milliseconds.
+    Waits(u64),
+    /// It has waited, and can be submitted.
+    Due,
+    /// It has taken effect.
+    Passed,
+    /// An operator has vetoed it.
+    Vetoed,
+    /// It can no longer take effect: another order or a new roster came first, or it has expired.
+    Overtaken,
+}
+
+/// The annex of the sections about cooling-off: the stages of postings, by their hashes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stages(pub BTreeMap<Hash, Stage>);
+
+impl Part for Stages {
+    fn write(&self, w: &mut Writer) {
+        let count = self.0.len().min(MAX_POSTINGS);
+        w.u32(u32::try_from(count).unwrap_or(u32::MAX));
+        for (hash, stage) in self.0.iter().take(count) {
+            hash.write(w);
+            match stage {
+                Stage::Waits(left) => {
+                    w.u8(1);
+                    w.u64(*left);
+                }
+                Stage::Due => w.u8(2),
+                Stage::Passed => w.u8(3),
+                Stage::Vetoed => w.u8(4),
+                Stage::Overtaken => w.u8(5),
+            }
+        }
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        let mut stages = BTreeMap::new();
+        for _ in 0..r.u32("stages")? {
+            let hash = Part::read(r)?;
+            if stages.len() == MAX_POSTINGS
+                || stages.last_key_value().is_some_and(|(h, _)| *h >= hash)
+            {
+                return Err(CodecError::invalid("stages", "must ascend, and fit a section"));
+            }
+            let stage = match r.u8("stage")? {
+                1 => Stage::Waits(r.u64("time left")?),
+                2 => Stage::Due,
+                3 => Stage::Passed,
+                4 => Stage::Vetoed,
+                5 => Stage::Overtaken,
+                other => return Err(unknown("stage", other)),
+            };
+            stages.insert(hash, stage);
+        }
+        Ok(Self(stages))
+    }
+}
+
+impl Format for Stages {
+    const KIND: &'static str = "QCST";
+}

@@ -1,0 +1,282 @@
+//! Decides which orders widen access, and holds them back until they have waited
+//! (`docs/cooling-off.md`).
+//!
+//! The node compares an order with its own state. What the order states about itself does not count,
+//! and neither does a seal, since a quorum's signatures make both.
+
+use super::{Authority, admission, answers::holds, values::initial};
+use crate::{
+    access, cooling,
+    local::Local,
+    records::{self, Read, values},
+};
+use quorate_board::{
+    Notice, Section,
+    cooling::{Announcement, Waits},
+};
+use quorate_ceremony::{Change, Request, Step};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_store::Store;
+use quorate_types::{
+    Action, Committee, CreateKey, ExportStep, Format, Grantee, GroupName, Hash, KeyName,
+    KeyVersion, Order, Revised, SetAccess, SetKeyState, Terms, VerifiedOrder,
+    authority::{Holds, meet::effect},
+    order::MAX_VERSIONS,
+};
+use std::collections::BTreeSet;
+
+/// Refuses an order that has to wait, unless it has done so here or at an honest peer.
+pub(crate) fn check(authority: &Authority, order: &VerifiedOrder) -> Result<(), Fault> {
+    let local = &*authority.local;
+    let stated = order.order();
+    let wait = wait(local, stated)?;
+    let counts_on_wait = order.export().is_some_and(|export| {
+        matches!(export.step, ExportStep::Open { danger_no_cooling_off: false, .. })
+    });
+    // An export under an earlier roster is closed.
+    let lacks_wait =
+        counts_on_wait && wait == 0 && stated.roster_hash == local.cluster().roster_hash();
+    if (wait == 0 && !lacks_wait) || is_acknowledged(authority, order)? {
+        return Ok(());
+    }
+    if lacks_wait {
+        return Err(Fault::invalid(
+            "the key has no cooling-off time here, so the order must set danger_no_cooling_off",
+        ));
+    }
+    if is_overtaken(local, stated).map_err(|e| e.fault(local))? {
+        let text = "the order widens access, and has expired or was overtaken by another order or \
+                    roster before its cooling-off ended here; make a new order";
+        return Err(Fault::new(FaultKind::FailedPrecondition, text));
+    }
+    cooling::check(local, &order.hash(), wait)
+}
+
+/// Checks orders of one chain, newest first. Returns whether peers answer for all before them too.
+pub(crate) fn check_chain<'a>(
+    authority: &Authority,
+    orders: impl Iterator<Item = &'a VerifiedOrder>,
+) -> Result<bool, Fault> {
+    if cooling::waits(&authority.local)?.longest() == 0 {
+        return Ok(false);
+    }
+    for order in orders {
+        // An honest peer has applied this order, and so its predecessors.
+        if is_acknowledged(authority, order)? {
+            return Ok(true);
+        }
+        check(authority, order)?;
+    }
+    Ok(false)
+}
+
+/// Checks the orders that a ceremony step would store, or whose epoch it would.
+pub(crate) fn check_step(
+    authority: &Authority,
+    request: &Request,
+    step: &Step,
+) -> Result<(), Fault> {
+    let local = &*authority.local;
+    if cooling::waits(local)?.longest() == 0 {
+        return Ok(());
+    }
+    let failed = |e: records::RecordError| e.fault(local);
+    let (mut heads, mut epochs) = (Vec::new(), Vec::new());
+    for change in &step.persist.list {
+        match change {
+            Change::Head(order) => heads.push(&**order),
+            Change::Record(record) | Change::Newest(record) => epochs.push(&**record),
+            _ => {}
+        }
+    }
+    if matches!(request, Request::Retire(_)) {
+        let cluster = local.cluster();
+        for record in epochs {
+            let epoch = record.verify_epoch(&cluster).map_err(|e| Fault::invalid(e.to_string()))?;
+            let order = epoch.order();
+            let needed = admission::threshold(&authority.keys, order.order().action.key());
+            let signers = record.actives.iter().filter(|s| epoch.public().verifies_active(s));
+            let signers: BTreeSet<_> = signers.map(|signature| signature.node).collect();
+            // Among so many members of the epoch, an honest one has let its order wait.
+            if signers.len() >= needed.map_err(failed)? {
+                heads.retain(|head| head.hash() != order.hash());
+            } else if holds(&*local.store, &order.hash()).map_err(failed)? != Holds::Whole {
+                check(authority, order)?;
+            }
+        }
+    }
+    check_chain(authority, heads.into_iter().rev()).map(drop)
+}
+
+fn is_acknowledged(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fault> {
+    admission::is_vouched(authority, &order.hash(), order.order().action.key())
+}
+
+/// Returns the milliseconds for which an order has to wait at this node.
+pub(crate) fn wait(local: &Local, order: &Order) -> Result<u64, Fault> {
+    let waits = cooling::waits(local)?;
+    let wait = match &order.action {
+        _ if waits.longest() == 0 => 0,
+        Action::SetGroup(group) => group_wait(local, &waits, &group.name)?,
+        // It can take back any order of its chain.
+        Action::ResolveFork(fork) if fork.chain.key().is_none() => waits.longest(),
+        action => waits.of(action.key()),
+    };
+    let widens = wait > 0 && widens(&*local.store, &waits, order).map_err(|e| e.fault(local))?;
+    Ok(if widens { wait } else { 0 })
+}
+
+/// Returns the longest wait of the keys that are granted to a group, or are about to be.
+fn group_wait(local: &Local, waits: &Waits, group: &GroupName) -> Result<u64, Fault> {
+    let names = |access: &SetAccess| {
+        access.grants.iter().any(|grant| matches!(&grant.to, Grantee::Group(g) if g == group))
+    };
+    let mut keys = BTreeSet::new();
+    for key in waits.0.keys().flatten() {
+        let access = access::held(&*local.store, key).map_err(|e| e.fault(local))?;
+        keys.extend(access.filter(names).map(|access| access.name));
+    }
+    for held in local.sheet(Section::Waiting)?.live(local.now().wall) {
+        if let Notice::Announcement(Announcement::Order(signed)) = held.posting.notice()
+            && let Ok(Order { action: Action::SetAccess(access), .. }) =
+                Order::from_bytes(&signed.0.body)
+            && names(&access)
+        {
+            keys.insert(access.name);
+        }
+    }
+    Ok(waits.among(|key| keys.contains(key)))
+}
+
+fn widens(store: &dyn Store, waits: &Waits, order: &Order) -> Read<bool> {
+    Ok(match &order.action {
+        // A client can use nothing until a grant or a group names it.
+        Action::AddClient { .. } | Action::RevokeClient { .. } => false,
+        Action::SetAccess(access) => {
+            effect(&allowed(store, &Revised::Access(access.name.clone()))?, &order.action).gives
+        }
+        Action::SetGroup(group) => {
+            effect(&allowed(store, &Revised::Group(group.name.clone()))?, &order.action).gives
+        }
+        Action::SetKeyState(after) => match allowed(store, &Revised::KeyState(after.name.clone()))?
+        {
+            Action::SetKeyState(before) => loosens(&before, after),
+            _ => true,
+        },
+        Action::ExportKey(export) => export.recipient().is_some(),
+        Action::ResolveFork(_) => true,
+        Action::Reshare(to) => {
+            let from = committee(store, &to.name, Some(to.version))?;
+            from.is_none_or(|from| is_weaker(&from, &to.committee))
+        }
+        Action::CreateKey(create) | Action::ImportKey(quorate_types::ImportKey { create, .. })
+            if create.version == KeyVersion::FIRST =>
+        {
+            // A new key opens nothing that exists, unless its name has a rule of its own.
+            waits.own(Some(&create.name)) > 0
+        }
+        // The importer knows the version to which clients would encrypt.
+        Action::ImportKey(_) => true,
+        Action::CreateKey(create) => version_widens(store, order, create)?,
+        Action::RotateKey(rotate) => {
+            rotate.last_in_time().is_some() && version_widens(store, order, &rotate.create)?
+        }
+    })
+}
+
+fn allowed(store: &dyn Store, subject: &Revised) -> Read<Action> {
+    Ok(values::read(store, subject)?.allowed(&initial(store, subject)?))
+}
+
+/// Enabling gives nobody a grant, and a deletion has a wait of its own, so neither counts.
+fn loosens(before: &SetKeyState, after: &SetKeyState) -> bool {
+    let (old, new) = (before.demands(), after.demands());
+    // An alias that is free can lead clients to another key.
+    before.aliases != after.aliases
+        || new.cosignatures < old.cosignatures
+        || (old.canaries && !new.canaries)
+}
+
+/// Identities do not count: the roster that replaced a node has waited, and its repair must not.
+fn is_weaker(before: &Committee, after: &Committee) -> bool {
+    after.threshold().get() < before.threshold().get()
+        || after.indices().any(|index| before.member(index).is_none())
+}
+
+fn version_widens(store: &dyn Store, order: &Order, create: &CreateKey) -> Read<bool> {
+    let name = &create.name;
+    if committee(store, name, None)?.is_none_or(|from| is_weaker(&from, &create.committee)) {
+        return Ok(true);
+    }
+    let earlier = records::creations(store, name)?;
+    let born: Vec<_> = earlier.iter().filter(|other| other.version < create.version).collect();
+    if create.rights.exportable && !born.iter().any(|other| other.rights.exportable) {
+        return Ok(true);
+    }
+    let is_known = |client| born.iter().any(|other| other.grant(client).is_some());
+    Ok(match access::held(store, name)? {
+        // These grants would apply only if a seal voided the access order.
+        Some(access) => create.grants.iter().any(|grant| {
+            let is_granted = access.grants.iter().any(
+                |g| matches!(&g.to, Grantee::Client { client, .. } if *client == grant.client),
+            );
+            !is_granted && !is_known(&grant.client)
+        }),
+        None => {
+            let granted = Action::SetAccess(SetAccess::initial(create, order.issued_at));
+            effect(&allowed(store, &Revised::Access(name.clone()))?, &granted).gives
+        }
+    })
+}
+
+/// Returns the committee of a version, or of the newest. A node without its record goes by the last
+/// order that named one.
+fn committee(
+    store: &dyn Store,
+    name: &KeyName,
+    version: Option<KeyVersion>,
+) -> Read<Option<Committee>> {
+    if let Some(version) =
+        version.map_or_else(|| records::newest_version(store, name), |v| Ok(Some(v)))?
+    {
+        let newest = records::newest(store, name, version)?;
+        if let Some(record) =
+            newest.map_or_else(|| records::record(store, name, version), |r| Ok(Some(r)))?
+        {
+            return Ok(Some(record.certificate.public.committee));
+        }
+    }
+    let mut hash =
+        records::head(store, &quorate_types::ChainId::Key(name.clone()))?.unwrap_or_default();
+    for _ in 0..MAX_VERSIONS {
+        let Some(signed) = records::order(store, &hash)? else { break };
+        let order = records::parse_order(&signed)?;
+        let terms = Terms::stated(&order.action);
+        if let Some(terms) = terms.filter(|terms| terms.version == version.unwrap_or(terms.newest))
+        {
+            return Ok(Some(terms.committee.clone()));
+        }
+        hash = order.predecessor;
+    }
+    Ok(None)
+}
+
+/// Returns whether an order that the node has not applied can no longer take effect.
+pub(crate) fn is_overtaken(local: &Local, order: &Order) -> Read<bool> {
+    let store = &*local.store;
+    if order.roster_hash != local.cluster().roster_hash() || local.now().wall > order.expires_at {
+        return Ok(true);
+    }
+    if let Some((subject, _)) = order.action.revises() {
+        let own = quorate_types::authority::Link { hash: Hash::default(), order: order.clone() };
+        return Ok(values::read(store, &subject)?
+            .base
+            .is_some_and(|base| base.rank() >= own.rank()));
+    }
+    let Some(chain) = order.chain() else { return Ok(false) };
+    let head = records::head(store, &chain)?.unwrap_or_default();
+    // A node that lacks the predecessor only lags.
+    Ok(head != order.predecessor
+        && (order.predecessor == Hash::default()
+            || records::order(store, &order.predecessor)?.is_some()))
+}

@@ -1,0 +1,254 @@
+//! Counts cooling-off times, and lets vetoes end them (`docs/protocol/board.md`).
+//!
+//! Each announcement, and each confirmed posting that can give something, has a durable [`Mark`].
+//! `authority/widening.rs` decides which orders need one.
+
+use crate::{
+    clock::Now,
+    local::{
+        Local,
+        counts::{Counts, Mark},
+    },
+    records::Read,
+    sync,
+    timing::{COOLING_SAVE, COOLING_TICK},
+};
+use quorate_board::{
+    Held, Notice, Section, Sheet,
+    cooling::{self, Announcement, MUST_WAIT, Stage, Waits, latest_vetoes},
+};
+use quorate_crypto::PublicKey;
+use quorate_rpc::{Fault, FaultKind};
+use quorate_types::{Format, Hash, KeyName, Roster};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Weak},
+};
+use tokio_util::sync::CancellationToken;
+
+/// The sections whose postings can wait. The first has the rules and the vetoes.
+pub(crate) const SECTIONS: [Section; 4] =
+    [Section::Cooling, Section::Waiting, Section::Mandates, Section::Approvers];
+
+/// The most marks in one commit.
+const MAX_CHANGES: usize = 256;
+
+/// Returns whether a confirmed posting has waited without a veto, or needed no wait. Once a stored
+/// posting is due, it stays so. `key` is the only key that it concerns.
+#[allow(dead_code, reason = "open")]
+pub(crate) fn is_due(local: &Local, key: Option<&KeyName>, held: &Held) -> Result<bool, Fault> {
+    let hash = held.posting.hash();
+    let known = sync::read(&local.counts).as_ref().and_then(|c| c.marks.get(&hash).copied());
+    if known == Some(Mark::Passed) {
+        return Ok(true);
+    }
+    settled(local, |counts, _| match counts.marks.get(&hash) {
+        Some(mark) => *mark == Mark::Passed,
+        // The posting is not stored yet.
+        None => {
+            let wait = key.map_or_else(|| counts.waits.longest(), |key| counts.waits.of(Some(key)));
+            held.confirmed.is_some() && wait == 0
+        }
+    })
+}
+
+/// Returns the waits in force.
+pub(crate) fn waits(local: &Local) -> Result<Arc<Waits>, Fault> {
+    if local.sheet(Section::Cooling)?.0.is_empty() {
+        return Ok(Arc::default());
+    }
+    settled(local, |counts, _| Arc::clone(&counts.waits))
+}
+
+/// Refuses something that has to wait, unless its announcement has done so here.
+pub(crate) fn check(local: &Local, subject: &Hash, wait: u64) -> Result<(), Fault> {
+    if wait == 0 {
+        return Ok(());
+    }
+    let sheet = local.sheet(Section::Waiting)?;
+    let stages: Vec<Stage> = settled(local, |counts, now| {
+        let announced = sheet.live(now.wall).filter(|h| cooling::subject(&h.posting) == *subject);
+        announced.filter_map(|held| stage(counts, held, wait, now)).collect()
+    })?;
+    if stages.contains(&Stage::Due) {
+        return Ok(());
+    }
+    let left = stages.iter().filter_map(|stage| match stage {
+        Stage::Waits(left) => Some(left.div_ceil(1000)),
+        _ => None,
+    });
+    let state = match left.min() {
+        Some(seconds) => format!("it waits for {seconds} more seconds"),
+        None if stages.is_empty() => "no operator has announced it here".into(),
+        None => "an operator has vetoed it".into(),
+    };
+    let text = format!("{MUST_WAIT} to order {}, and {state}", subject.short());
+    Err(Fault::new(FaultKind::FailedPrecondition, text))
+}
+
+/// Returns how far a posting has come that has to wait so long; `None` if it has no mark.
+pub(crate) fn stage(counts: &Counts, held: &Held, wait: u64, now: Now) -> Option<Stage> {
+    Some(match counts.marks.get(&held.posting.hash())? {
+        Mark::Passed => Stage::Passed,
+        Mark::Vetoed => Stage::Vetoed,
+        Mark::Counting { since, is_doubled } => {
+            let end = since.saturating_add(if *is_doubled { 2 * wait } else { wait });
+            match end.saturating_sub(counts.running_time(now.steady)) {
+                _ if wait == 0 => Stage::Due,
+                0 => Stage::Due,
+                left => Stage::Waits(left),
+            }
+        }
+    })
+}
+
+/// Returns whether a posting has passed here, which the node acknowledges to its peers.
+pub(crate) fn has_passed(local: &Local, posting: &Hash) -> bool {
+    let counts = sync::read(&local.counts);
+    counts.as_ref().is_some_and(|counts| counts.marks.get(posting) == Some(&Mark::Passed))
+}
+
+/// Returns whether a posting has a mark, and has not passed.
+pub(crate) fn is_open(local: &Local, posting: &Hash) -> bool {
+    let counts = sync::read(&local.counts);
+    counts.as_ref().and_then(|c| c.marks.get(posting)).is_some_and(|mark| *mark != Mark::Passed)
+}
+
+/// Lets a posting pass that has waited at an honest peer.
+pub(crate) fn pass(local: &Local, posting: &Hash) -> Result<(), Fault> {
+    let passed = settled(local, |counts, now| {
+        // The waits are derived again.
+        counts.sheets.clear();
+        counts.commit(&*local.store, &[(*posting, Some(Mark::Passed))], now.steady)
+    });
+    passed?.map_err(|e| e.fault(local))
+}
+
+/// Brings the marks up to date with the board and the clock, durably, and then reads them. Blocks.
+pub(crate) fn settled<T>(
+    local: &Local,
+    read: impl FnOnce(&mut Counts, Now) -> T,
+) -> Result<T, Fault> {
+    let mut slot = sync::write(&local.counts);
+    // Read under the lock, so that no mark is made from older sheets than another.
+    let sheets = SECTIONS.iter().map(|section| local.sheet(*section));
+    let sheets: Vec<Arc<Sheet>> = sheets.collect::<Result<_, _>>()?;
+    let now = local.now();
+    let mut counts = match slot.take() {
+        Some(counts) => counts,
+        None => Counts::load(&*local.store, now.steady).map_err(|e| e.fault(local))?,
+    };
+    let is_known = counts.sheets.len() == sheets.len()
+        && counts.sheets.iter().zip(&sheets).all(|(a, b)| Arc::ptr_eq(a, b));
+    if !is_known || counts.is_counting() {
+        // After an error the next call reads the store again.
+        update(local, &mut counts, &sheets, now).map_err(|e| e.fault(local))?;
+        counts.sheets = sheets;
+    }
+    Ok(read(slot.insert(counts), now))
+}
+
+fn update(local: &Local, counts: &mut Counts, sheets: &[Arc<Sheet>], now: Now) -> Read<()> {
+    let derive = |counts: &Counts| {
+        Arc::new(Waits::new(&sheets[0], |hash| counts.marks.get(hash) == Some(&Mark::Passed)))
+    };
+    counts.waits = derive(counts);
+    let mut vetoes: BTreeMap<Option<Hash>, Vec<PublicKey>> = BTreeMap::new();
+    for (_, veto) in latest_vetoes(&sheets[0]).into_values().filter(|(_, v)| now.wall <= v.until) {
+        vetoes.entry(veto.order).or_default().push(veto.by);
+    }
+    let mut gone: BTreeSet<Hash> = counts.marks.keys().copied().collect();
+    let mut changes = Vec::new();
+    for (hash, held) in sheets.iter().flat_map(|sheet| &sheet.0).filter(|(_, h)| is_counted(h, now))
+    {
+        gone.remove(hash);
+        let mark = next_mark(local, counts, held, &vetoes, now);
+        if counts.marks.get(hash) != Some(&mark) {
+            changes.push((*hash, Some(mark)));
+        }
+    }
+    changes.extend(gone.into_iter().map(|hash| (hash, None)));
+    for changes in changes.chunks(MAX_CHANGES) {
+        counts.commit(&*local.store, changes, now.steady)?;
+    }
+    if counts.is_counting() && counts.unsaved(now.steady) >= COOLING_SAVE {
+        counts.commit(&*local.store, &[], now.steady)?;
+    }
+    counts.waits = derive(counts);
+    Ok(())
+}
+
+fn is_counted(held: &Held, now: Now) -> bool {
+    match held.posting.notice() {
+        // The quorum has signed what it announces.
+        Notice::Announcement(_) => !held.is_over(now.wall),
+        Notice::Veto(_) => false,
+        _ => held.confirmed.is_some(),
+    }
+}
+
+fn next_mark(
+    local: &Local,
+    counts: &Counts,
+    held: &Held,
+    vetoes: &BTreeMap<Option<Hash>, Vec<PublicKey>>,
+    now: Now,
+) -> Mark {
+    let running = counts.running_time(now.steady);
+    let (since, is_doubled) = match counts.marks.get(&held.posting.hash()) {
+        Some(Mark::Counting { since, is_doubled }) => (*since, *is_doubled),
+        Some(ended) => return *ended,
+        None => (running, false),
+    };
+    let notice = held.posting.notice();
+    // An announcement never passes by itself, so a veto counts until the order is applied.
+    let wait =
+        (!matches!(notice, Notice::Announcement(_))).then(|| counts.waits.for_posting(notice));
+    let mut against = Vec::new();
+    if !vetoes.is_empty() && wait != Some(0) {
+        let targets = [None, Some(cooling::subject(&held.posting))];
+        against.extend(targets.iter().filter_map(|target| vetoes.get(target)).flatten());
+    }
+    if !against.is_empty() {
+        let removed = only_removes(local.cluster().roster(), notice);
+        let are_removed = against.iter().all(|operator| removed.contains(operator));
+        return if are_removed { Mark::Counting { since, is_doubled: true } } else { Mark::Vetoed };
+    }
+    if wait.is_some_and(|wait| running.saturating_sub(since) >= wait) {
+        return Mark::Passed;
+    }
+    Mark::Counting { since, is_doubled }
+}
+
+/// Returns the operators that an announced roster removes, if it changes nothing else. Their own
+/// vetoes only delay it, or one operator could hold the cluster for ever.
+fn only_removes(current: &Roster, notice: &Notice) -> Vec<PublicKey> {
+    let Notice::Announcement(Announcement::Rosters(rosters)) = notice else { return Vec::new() };
+    let [next] = &rosters[..] else { return Vec::new() };
+    let Ok(next) = Roster::from_bytes(&next.0.body) else { return Vec::new() };
+    let keeps_rest = next.version == current.version + 1
+        && (&next.nodes, &next.coordinators) == (&current.nodes, &current.coordinators)
+        && next.quorum == current.quorum
+        && next.operators.iter().all(|operator| current.operators.contains(operator));
+    let removed = current.operators.iter().filter(|o| keeps_rest && !next.operators.contains(o));
+    removed.map(|operator| operator.key).collect()
+}
+
+/// Keeps the marks and the running time up to date while nobody asks.
+pub(crate) async fn run(local: Weak<Local>, stop: CancellationToken) {
+    let mut has_failed = false;
+    loop {
+        let Some(local) = local.upgrade() else { return };
+        let Ok(result) = tokio::task::spawn_blocking(move || settled(&local, |_, _| ())).await
+        else {
+            return;
+        };
+        if let (Err(fault), false) = (&result, has_failed) {
+            tracing::warn!(%fault, "cooling-off times cannot be counted");
+        }
+        has_failed = result.is_err();
+        if stop.run_until_cancelled(tokio::time::sleep(COOLING_TICK)).await.is_none() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The node's count of cooling-off times, in the store and in memory. [`crate::cooling`] has the
+//! rules.
+
+use crate::records::{Read, RecordError, Scan, tag, tagged};
+use quorate_board::{Sheet, cooling::Waits};
+use quorate_store::{Batch, Store, Tree};
+use quorate_types::Hash;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// How far a posting has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark {
+    /// It has waited since this running time. If `is_doubled`, it waits twice as long.
+    Counting {
+        since: u64,
+        is_doubled: bool,
+    },
+    Passed,
+    Vetoed,
+}
+
+/// The marks of postings, and the clock by which they are counted.
+pub(crate) struct Counts {
+    pub(crate) marks: BTreeMap<Hash, Mark>,
+    /// The waits that follow from the marks.
+    pub(crate) waits: Arc<Waits>,
+    /// The sheets from which the marks were made.
+    pub(crate) sheets: Vec<Arc<Sheet>>,
+    /// The running time in the store, and the monotonic clock when it was read or written.
+    stored: (u64, Duration),
+}
+
+impl Counts {
+    pub(crate) fn load(store: &dyn Store, steady: Duration) -> Read<Self> {
+        const DAMAGED: RecordError = RecordError::Damaged("count of a cooling-off");
+        let number = |bytes: &[u8]| bytes.try_into().map(u64::from_be_bytes).map_err(|_| DAMAGED);
+        let mut marks = BTreeMap::new();
+        for record in Scan::new(store, Tree::Orders, tag::COOLING_MARK) {
+            let (key, value) = record?;
+            let mark = match &value[..] {
+                [kind @ (0 | 1), since @ ..] => {
+                    Mark::Counting { since: number(since)?, is_doubled: *kind == 1 }
+                }
+                [2] => Mark::Passed,
+                [3] => Mark::Vetoed,
+                _ => return Err(DAMAGED),
+            };
+            marks.insert(Hash(key[1..].try_into().map_err(|_| DAMAGED)?), mark);
+        }
+        let time = store.get(Tree::Orders, &[tag::RUNNING_TIME])?;
+        let time = time.map_or(Ok(0), |bytes| number(&bytes))?;
+        Ok(Self { marks, waits: Arc::default(), sheets: Vec::new(), stored: (time, steady) })
+    }
+
+    /// Returns the milliseconds for which the node's processes have run. The wall clock has no part
+    /// in it. A crash loses the time since the last commit, which only lengthens waits.
+    pub(crate) fn running_time(&self, steady: Duration) -> u64 {
+        let since = u64::try_from(self.unsaved(steady).as_millis()).unwrap_or(u64::MAX);
+        self.stored.0.saturating_add(since)
+    }
+
+    pub(crate) fn unsaved(&self, steady: Duration) -> Duration {
+        steady.saturating_sub(self.stored.1)
+    }
+
+    pub(crate) fn is_counting(&self) -> bool {
+        self.marks.values().any(|mark| matches!(mark, Mark::Counting { .. }))
+    }
+
+    /// Commits the running time with changed marks; `None` removes one.
+    pub(crate) fn commit(
+        &mut self,
+        store: &dyn Store,
+        changes: &[(Hash, Option<Mark>)],
+        steady: Duration,
+    ) -> Read<()> {
+        let time = self.running_time(steady);
+        let mut batch =
+            Batch::new().put(Tree::Orders, vec![tag::RUNNING_TIME], &time.to_be_bytes()[..]);
+        for (hash, mark) in changes {
+            let key = tagged(tag::COOLING_MARK, hash.as_bytes());
+            batch = match mark {
+                Some(Mark::Counting { since, is_doubled }) => batch.put(
+                    Tree::Orders,
+                    key,
+                    tagged(u8::from(*is_doubled), &since.to_be_bytes()),
+                ),
+                Some(Mark::Passed) => batch.put(Tree::Orders, key, vec![2]),
+                Some(Mark::Vetoed) => batch.put(Tree::Orders, key, vec![3]),
+                None => batch.delete(Tree::Orders, key),
+            };
+        }
+        store.commit(batch)?;
+        self.stored = (time, steady);
+        for (hash, mark) in changes {
+            match mark {
+                Some(mark) => self.marks.insert(*hash, *mark),
+                None => self.marks.remove(hash),
+            };
+        }
+        Ok(())
+    }
+}

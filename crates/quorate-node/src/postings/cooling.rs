@@ -1,0 +1,209 @@
+//! Admits rules, vetoes and announcements, and reports how far each wait has come.
+
+use crate::{
+    authority::{answers::holds, widening},
+    cooling::{self, SECTIONS},
+    core::Core,
+    orders,
+    views::readers::Reader,
+};
+use quorate_board::{
+    Held, Notice, Section, Sheet,
+    cooling::{Announcement, Stage, Stages, latest_vetoes, replaced_rules, rules, subject, vetoes},
+    sheet::MAX_PER_SIGNER,
+};
+use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_types::{Format, Hash, Millis, Order, Roster, authority::Holds};
+use std::collections::BTreeSet;
+
+/// The most confirmed rules. With all operators' open postings they still leave room for vetoes.
+const MAX_RULES: usize = 4096;
+
+/// The postings of a signer that only a veto of everything may use.
+const RESERVED: usize = 16;
+
+/// The announcements that stay on the board although they are finished, so that logs can be read.
+const KEPT: usize = 128;
+
+pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) -> Result<(), Fault> {
+    if *caller != Reader::Party {
+        return Err(Fault::denied("only operators post this"));
+    }
+    let (posting, now) = (&held.posting, core.local.now().wall);
+    let known = sheet.0.get(&posting.hash());
+    match posting.notice() {
+        Notice::Veto(veto) if !posting.operators().contains(&veto.by) => {
+            Err(Fault::denied("the operator that the veto names has not signed it"))
+        }
+        Notice::Veto(veto) if known.is_none() && veto.order.is_some() => {
+            let own = vetoes(sheet).filter(|(h, v)| v.by == veto.by && !h.is_over(now));
+            room(own.count() + RESERVED, MAX_PER_SIGNER, "vetoes of one operator; veto with --all")
+        }
+        Notice::Rule(_)
+            if held.confirmed.is_some() && known.is_none_or(|k| k.confirmed.is_none()) =>
+        {
+            room(rules(sheet).count(), MAX_RULES, "rules about cooling-off")
+        }
+        Notice::Announcement(announced) if known.is_none() => {
+            let is_own =
+                |h: &&Held| h.posting.operators().iter().any(|o| posting.operators().contains(o));
+            let open = sheet.live(now).filter(is_own).filter(|h| !is_finished(core, h));
+            room(open.count(), MAX_PER_SIGNER, "waiting orders of one operator")?;
+            verify(core, announced, held)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn room(count: usize, most: usize, what: &str) -> Result<(), Fault> {
+    let text = || format!("a node keeps at most {most} {what}");
+    if count < most { Ok(()) } else { Err(Fault::new(FaultKind::FailedPrecondition, text())) }
+}
+
+/// Refuses an announcement that today's quorum has not signed, or that would expire while it waits.
+fn verify(core: &Core, announced: &Announcement, held: &Held) -> Result<(), Fault> {
+    let (local, cluster) = (&*core.local, core.local.cluster());
+    let invalid = |e: &dyn std::fmt::Display| Fault::invalid(format!("the announced order: {e}"));
+    let (roster, expires_at) = match announced {
+        Announcement::Order(signed) => {
+            let order = orders::read(local, &signed.to_bytes())?;
+            order.check_fresh(local.now().wall).map_err(|e| invalid(&e))?;
+            (order.order().roster_hash, order.order().expires_at)
+        }
+        Announcement::Rosters(rosters) => {
+            let next = cluster.extended(rosters).map_err(|e| invalid(&e))?;
+            if next.is_none_or(|next| next.roster_hash() != subject(&held.posting)) {
+                return Err(invalid(&"its roster is not new here"));
+            }
+            (cluster.roster_hash(), Millis(u64::MAX))
+        }
+        Announcement::Decree(hash, signed) => {
+            let decree = VerifiedDecree::verify(&cluster, &SignedDecree(signed.clone()));
+            let decree = decree.map_err(|e| invalid(&e))?;
+            let stated = Decree::from_bytes(&signed.body).map_err(|e| invalid(&e))?;
+            if decree.hash() != *hash {
+                return Err(invalid(&"it has another hash"));
+            }
+            (stated.roster_hash, stated.expires_at)
+        }
+        _ => return Err(invalid(&"its kind is not known here")),
+    };
+    if roster != cluster.roster_hash() {
+        return Err(invalid(&"it names an earlier roster; make a new order"));
+    }
+    let (wait, _) = judge(core, announced, &subject(&held.posting))?;
+    if local.now().wall.plus(wait) >= expires_at.min(held.posting.posting().expires_at) {
+        let days = wait / Millis::DAY + 2;
+        let text = format!(
+            "the order would expire before its cooling-off ends; make a new one with --order-days {days}"
+        );
+        return Err(Fault::new(FaultKind::FailedPrecondition, text));
+    }
+    Ok(())
+}
+
+/// Returns the wait of what is announced, and its stage if no wait can change that any more.
+fn judge(
+    core: &Core,
+    announced: &Announcement,
+    hash: &Hash,
+) -> Result<(u64, Option<Stage>), Fault> {
+    let (local, cluster) = (&*core.local, core.local.cluster());
+    let invalid = |e: quorate_types::CodecError| Fault::invalid(e.to_string());
+    let failed = |e: crate::records::RecordError| e.fault(local);
+    let (wait, has_passed, is_overtaken) = match announced {
+        Announcement::Order(signed) => {
+            let order = Order::from_bytes(&signed.0.body).map_err(invalid)?;
+            let has_passed = holds(&*local.store, hash).map_err(failed)? == Holds::Whole;
+            let is_overtaken = widening::is_overtaken(local, &order).map_err(failed)?;
+            (widening::wait(local, &order)?, has_passed, is_overtaken)
+        }
+        Announcement::Rosters(rosters) => {
+            let last = rosters.last().map_or(&[][..], |last| &last.0.body[..]);
+            let version = Roster::from_bytes(last).map_err(invalid)?.version;
+            let has_passed = cluster.roster_at(version).is_some_and(|(_, own)| own == *hash);
+            let is_overtaken = !has_passed && cluster.extended(rosters).is_err();
+            (cooling::waits(local)?.longest(), has_passed, is_overtaken)
+        }
+        Announcement::Decree(_, signed) => {
+            let decree = Decree::from_bytes(&signed.body).map_err(invalid)?;
+            let kept = core.papers.get(local)?;
+            (kept.wait(local, &decree)?, kept.papers.decree(hash).is_some(), false)
+        }
+        _ => (0, false, true),
+    };
+    Ok((wait, has_passed.then_some(Stage::Passed).or(is_overtaken.then_some(Stage::Overtaken))))
+}
+
+fn is_finished(core: &Core, held: &Held) -> bool {
+    let Notice::Announcement(announced) = held.posting.notice() else { return false };
+    matches!(judge(core, announced, &subject(&held.posting)), Ok((_, Some(_))))
+}
+
+pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Hash> {
+    if section == Section::Waiting {
+        let mut all: Vec<&Held> = sheet.0.values().collect();
+        all.sort_by_key(|held| std::cmp::Reverse(held.arrived));
+        let old = all.into_iter().skip(KEPT).filter(|held| is_finished(core, held));
+        return old.map(|held| held.posting.hash()).collect();
+    }
+    let latest: BTreeSet<Hash> =
+        latest_vetoes(sheet).values().map(|(h, _)| h.posting.hash()).collect();
+    let earlier =
+        vetoes(sheet).map(|(held, _)| held.posting.hash()).filter(|h| !latest.contains(h));
+    earlier.chain(replaced_rules(sheet, |hash| cooling::has_passed(&core.local, hash))).collect()
+}
+
+/// Makes a stored posting count: its wait begins, a veto ends others', and withdrawals act.
+pub(super) fn follow(core: &Core, section: Section, hash: &Hash) -> Result<(), Fault> {
+    if !SECTIONS.contains(&section) {
+        return Ok(());
+    }
+    cooling::settled(&core.local, |_, _| ())?;
+    let sheet = core.local.sheet(section)?;
+    if let Some(Notice::Announcement(Announcement::Order(signed))) =
+        sheet.0.get(hash).map(|held| held.posting.notice())
+        && let Ok(order) = orders::read(&core.local, &signed.to_bytes())
+        && order.order().action.revises().is_some()
+        && let Err(fault) = orders::submit_verified(&core.orders, &order)
+        && !fault.kind.is_decision()
+    {
+        return Err(fault);
+    }
+    Ok(())
+}
+
+/// Returns the stages of the listed postings. The rules bring those of other sections that wait.
+pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
+    let local = &*core.local;
+    let (mut stages, mut open) = (Stages::default(), Vec::new());
+    let waits = cooling::waits(local)?;
+    for held in listed {
+        let notice = held.posting.notice();
+        let Notice::Announcement(announced) = notice else {
+            open.push((*held, waits.for_posting(notice), true));
+            continue;
+        };
+        match judge(core, announced, &subject(&held.posting))? {
+            (_, Some(stage)) => drop(stages.0.insert(held.posting.hash(), stage)),
+            (wait, None) => open.push((*held, wait, true)),
+        }
+    }
+    // A client sees no rule, and so nothing of the others.
+    let others =
+        if section == Section::Cooling && !listed.is_empty() { &SECTIONS[2..] } else { &[] };
+    let others: Vec<_> =
+        others.iter().map(|other| local.sheet(*other)).collect::<Result<_, _>>()?;
+    for held in others.iter().flat_map(|sheet| sheet.live(local.now().wall)) {
+        open.push((held, waits.for_posting(held.posting.notice()), false));
+    }
+    cooling::settled(local, |counts, now| {
+        for (held, wait, is_listed) in open {
+            let stage = cooling::stage(counts, held, wait, now);
+            let stage = stage.filter(|stage| is_listed || *stage != Stage::Passed);
+            stages.0.extend(stage.map(|stage| (held.posting.hash(), stage)));
+        }
+    })?;
+    Ok(stages.to_bytes())
+}
