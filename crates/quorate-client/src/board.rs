@@ -3,12 +3,14 @@
 //! Nodes keep signed *postings* beside their orders. One operator's signature puts a posting on the
 //! board, and a quorum's confirms it.
 
+mod approvals;
 mod exchange;
 mod freezes;
 
 pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::freeze::Target as FreezeTarget;
 
+pub use approvals::ApprovalRule;
 #[doc(hidden)]
 pub use exchange::Posted;
 

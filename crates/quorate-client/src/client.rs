@@ -14,6 +14,7 @@ use crate::{
     operation::{ecdsa::stock::Stocks, sign::pool::NoncePool},
     request::{
         answers::AnswerOpener,
+        approval::Approving,
         demands::{CanaryDemands, KnownDemands},
         queue::Queue,
         report::{GrantEnds, Report},
@@ -46,7 +47,7 @@ use std::{
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Client(pub(crate) Arc<Inner>, pub(crate) Arc<Claims>);
+pub struct Client(pub(crate) Arc<Inner>, pub(crate) Arc<Claims>, pub(crate) Approving);
 
 /// The state that the clones of a client share.
 pub(crate) struct Inner {
@@ -102,7 +103,7 @@ impl Client {
     /// ```
     #[must_use]
     pub fn with_claims(&self, claims: Claims) -> Self {
-        Self(Arc::clone(&self.0), Arc::new(claims))
+        Self(Arc::clone(&self.0), Arc::new(claims), self.2.clone())
     }
 
     /// Returns the claims that this client's requests state.

@@ -79,7 +79,9 @@ pub use operation::{
 };
 pub use operator::{CarriedOut, KeyFilter, Moved, Operator};
 pub use quorate_quorum::recovery::Registers;
+pub use quorate_types::Unapproved;
 pub use quorate_types::{Claims, EncryptionContext, RequiredClaim, Why, Window};
+pub use request::approval::{AskApproval, AskedUse};
 pub use request::report::Report;
 pub use transfer::{
     export::{self, CombineFailure, Combined, SealedShares, combine},

@@ -6,6 +6,7 @@
 //! opens each reply, and [`blame`] names the culprit if there is no quorum.
 
 pub(crate) mod answers;
+pub(crate) mod approval;
 mod blame;
 mod canaries;
 mod collect;
@@ -27,14 +28,18 @@ use crate::{
         failover::{Failures, more_informative},
         transport::{BoxFuture, Details, Question, Replies, Transport},
     },
-    request::blame::Findings,
+    request::{
+        approval::{Approval, Approving},
+        blame::Findings,
+    },
     timing::BUSY_PAUSES,
 };
+use quorate_board::approvals::Item;
 use quorate_crypto::{hash::Label, merkle::merkle_root, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault};
 use quorate_types::{
-    Answer, Claims, Cluster, EncryptionContext, Format, Hash, HeadWithClaims, Millis, NodeIndex,
-    Operation, RequestHead, RequestId, Why,
+    Answer, Cluster, EncryptionContext, Format, Hash, HeadWithClaims, Millis, NodeIndex, Operation,
+    RequestHead, RequestId, Why,
     request::{MAX_ITEMS, MAX_TTL},
 };
 use rand::Rng;
@@ -53,6 +58,11 @@ pub(crate) trait Work: Sync {
 
     /// Returns the encoded items for the nodes.
     fn items(&self) -> Arc<[Vec<u8>]>;
+
+    /// Returns the items as approvers see them.
+    fn shown(&self) -> Vec<Item> {
+        self.items().iter().filter_map(|item| Item::from_request(self.operation(), item)).collect()
+    }
 
     /// Returns the context, which nodes log and compare with the conditions of grants.
     fn context(&self) -> &EncryptionContext;
@@ -87,11 +97,16 @@ impl Client {
     /// Performs `work` with a quorum of the key's nodes. Tries the next coordinator after any
     /// failure that a coordinator could have caused.
     pub(crate) async fn work<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
+        // People take their time, so the wait for them holds no place in the queue.
+        let approved = match &self.2 {
+            Approving::Asks(ask) => Some(Box::pin(self.approved(ask, key, work)).await?),
+            _ => None,
+        };
         // The running calls may spend their time limit at each coordinator before they make room.
         let routes = u32::try_from(self.0.routes.in_order().len()).unwrap_or(1);
         let place = self.0.queue.enter(self.0.timeout * routes).await?;
         // Boxed, so that a waiting call takes little memory.
-        let result = Box::pin(self.work_now(key, work)).await;
+        let result = Box::pin(approved.as_ref().unwrap_or(self).work_now(key, work)).await;
         if result.is_ok() {
             place.note_success();
         } else if let Err(Failed::Error(error)) = &result
@@ -248,7 +263,7 @@ pub(crate) struct Signed {
 /// requests, and remembers between them which nodes lied or failed.
 pub(crate) struct Call<'a> {
     pub(crate) client: &'a Inner,
-    claims: &'a Claims,
+    owner: &'a Client,
     pub(crate) cluster: &'a Cluster,
     pub(crate) transport: &'a dyn Transport,
     pub(crate) party: String,
@@ -282,7 +297,7 @@ impl<'a> Call<'a> {
     ) -> Self {
         Self {
             client: &client.0,
-            claims: client.claims(),
+            owner: client,
             cluster,
             transport,
             party: transport.party(),
@@ -328,13 +343,33 @@ impl<'a> Call<'a> {
             item_count: u16::try_from(self.items.len()).map_err(Error::internal)?,
             items_root: Hash(root),
         };
-        let head = HeadWithClaims { head, claims: self.claims.clone() }.to_bytes();
+        let claims = self.spends().map_or(self.owner.claims(), |approval| &approval.claims);
+        let head = HeadWithClaims { head, claims: claims.clone() }.to_bytes();
         // The signature covers the fingerprint, so the request is void in any other cluster.
         let fingerprint = self.cluster.fingerprint();
         let signature =
             self.client.identity.sign(Label::SIG_REQUEST, fingerprint.as_bytes(), &head);
         // Replies name this hash and not the id, so they bind every field of the request.
         Ok(Signed { hash: RequestHead::hash(fingerprint, &head), head: head.into(), signature })
+    }
+
+    /// Returns whether the call has an approval, which a failed request to sign would waste.
+    pub(crate) fn is_approved(&self) -> bool {
+        matches!(self.owner.2, Approving::Holds(_))
+    }
+
+    /// Returns the approval of the next request. One for nonces needs none.
+    fn spends(&self) -> Option<&'a Approval> {
+        match &self.owner.2 {
+            Approving::Holds(approval) if self.operation != Operation::SignCommit => Some(approval),
+            _ => None,
+        }
+    }
+
+    /// Has the committee bind the call's approval to a request, if it needs one.
+    pub(crate) async fn bind_approval(&self, signed: &Signed) -> Result<(), Error> {
+        let Some(approval) = self.spends() else { return Ok(()) };
+        Box::pin(self.owner.bind(approval, signed)).await
     }
 
     /// Addresses a request to any `want` members of the committee except `avoid`.

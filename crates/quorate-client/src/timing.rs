@@ -221,3 +221,10 @@ pub(crate) const BOARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time after which an operator also calls a node directly. A freeze must arrive within a second.
 pub(crate) const BOARD_DETOUR: Duration = Duration::from_millis(300);
+
+/// The pause between two looks at a use that awaits approvals. People take longer than that.
+pub(crate) const APPROVAL_POLL: Duration = Duration::from_secs(1);
+
+/// The wait for the remaining members once enough have bound an approval. One that is later refuses
+/// the request, which wastes the approval of a signature.
+pub(crate) const BINDING_GRACE: Duration = Duration::from_secs(1);

@@ -35,7 +35,6 @@ const MAX_CHANGES: usize = 256;
 
 /// Returns whether a confirmed posting has waited without a veto, or needed no wait. Once a stored
 /// posting is due, it stays so. `key` is the only key that it concerns.
-#[allow(dead_code, reason = "open")]
 pub(crate) fn is_due(local: &Local, key: Option<&KeyName>, held: &Held) -> Result<bool, Fault> {
     let hash = held.posting.hash();
     let known = sync::read(&local.counts).as_ref().and_then(|c| c.marks.get(&hash).copied());

@@ -18,6 +18,7 @@
 
 mod access;
 mod api;
+mod approvals;
 mod archive;
 mod authority;
 mod ceremonies;

@@ -1,5 +1,6 @@
 //! Answers the calls about the board (`docs/protocol/board.md`).
 
+mod approvals;
 mod cooling;
 mod sections;
 mod take;

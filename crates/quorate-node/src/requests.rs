@@ -63,6 +63,7 @@ pub(crate) struct Requests {
     replay: Mutex<ReplayCache>,
     sessions: Sessions,
     budgets: Budgets,
+    approval_rules: crate::local::board::Derived<crate::approvals::Rules>,
 }
 
 impl Requests {
@@ -83,6 +84,7 @@ impl Requests {
             replay: Mutex::new(ReplayCache::new(limits)),
             sessions: Sessions::new(*local.fingerprint(), local.index(), local.identity.clone()),
             budgets: Budgets::default(),
+            approval_rules: crate::local::board::Derived::default(),
         }
     }
 

@@ -50,6 +50,8 @@ pub struct Use {
     pub items: Vec<Item>,
     /// The parties whom it asks.
     pub approvers: Vec<PublicKey>,
+    /// The fewest approvals that its rules need. Inboxes show this, and nodes count by the rules.
+    pub needed: u8,
     /// The requester's reason, which nobody checks.
     pub reason: Remark,
 }
@@ -109,6 +111,7 @@ impl Part for Use {
         self.context.write(w);
         w.list(&self.items);
         w.list(&self.approvers);
+        w.u8(self.needed);
         self.reason.write(w);
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
@@ -123,6 +126,7 @@ impl Part for Use {
             context: Part::read(r)?,
             items: r.list(MAX_ITEMS, "items")?,
             approvers: r.list(MAX_ASKED, "approvers")?,
+            needed: r.u8("approvals")?,
             reason: Part::read(r)?,
         })
     }

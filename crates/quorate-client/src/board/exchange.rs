@@ -134,7 +134,11 @@ impl Client {
         Err(weightiest(faults.into_iter()))
     }
 
-    async fn board_query(&self, section: Section, only: Option<Hash>) -> Result<Query, Error> {
+    pub(super) async fn board_query(
+        &self,
+        section: Section,
+        only: Option<Hash>,
+    ) -> Result<Query, Error> {
         // A coordinator that withholds the roster must not keep a freeze from the nodes.
         let _ = tokio::time::timeout(BOARD_TIMEOUT, self.0.ask_roster_once()).await;
         let key = self.0.identity.public();
@@ -149,7 +153,7 @@ impl Client {
     }
 
     /// Makes one call to one node, through each route in turn. The fault is unsigned.
-    async fn call_board(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
+    pub(super) async fn call_board(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
         let mut faults = Vec::new();
         for route in self.0.routes.in_order() {
             let deadline = Deadline::after(BOARD_TIMEOUT);

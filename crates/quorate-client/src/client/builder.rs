@@ -193,7 +193,7 @@ impl ClientBuilder {
             timeout: self.timeout.unwrap_or(CALL_TIMEOUT).min(longest),
             clock,
         };
-        Ok(Client(Arc::new(shared), Arc::default()))
+        Ok(Client(Arc::new(shared), Arc::default(), crate::request::approval::Approving::Never))
     }
 
     fn routes(

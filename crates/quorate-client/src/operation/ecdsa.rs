@@ -17,7 +17,7 @@ use crate::{
         Key,
         ecdsa::{Input, Signature},
     },
-    request::{Failed, report::Report},
+    request::{Failed, approval::Approving, report::Report},
 };
 use job::{Goal, Job};
 use quorate_types::{EncryptionContext, Operation, ecdsa::MAX_PRESIGNATURES, signing::MAX_MESSAGE};
@@ -114,7 +114,10 @@ impl Client {
         let mut report = Report::default();
         // Each job signs as many inputs as fit into one request, and at least one.
         while signatures.len() < inputs.len() {
-            let job = Job { goal: Goal::Sign(&inputs[signatures.len()..]), context };
+            let rest = &inputs[signatures.len()..];
+            // An approval names exact items, and it is not known beforehand how many will fit.
+            let rest = if matches!(self.2, Approving::Asks(_)) { &rest[..1] } else { rest };
+            let job = Job { goal: Goal::Sign(rest), context };
             let done =
                 self.work(&self.in_newest_epoch(key), &job).await.map_err(Failed::into_error)?;
             signatures.extend(done.signatures);
@@ -161,7 +164,7 @@ impl Client {
     }
 
     /// Draws as many presignatures as the key's stock now lacks of `count`.
-    pub(super) async fn presign(
+    pub(crate) async fn presign(
         &self,
         key: &Key,
         count: usize,

@@ -20,6 +20,7 @@ use crate::{
 use check::{DrawCheck, ShareCheck};
 use older::advise_upgrade;
 use pool::{Drawn, PoolId, REFILL_PAIRS};
+use quorate_board::approvals::Item;
 use quorate_crypto::frost::{AggregateError, NonceCommitments, SIGNATURE_LEN, SigningSet};
 use quorate_types::{
     EncryptionContext, Format, NodeIndex, Operation, RefusalReason,
@@ -191,6 +192,10 @@ impl Work for Signing<'_> {
         Operation::Sign
     }
 
+    fn shown(&self) -> Vec<Item> {
+        Item::from_messages(&self.messages)
+    }
+
     /// Returns no items: they name the signers, so each attempt builds its own.
     fn items(&self) -> Arc<[Vec<u8>]> {
         Arc::new([])
@@ -282,6 +287,10 @@ async fn signers(
     call: &mut Call<'_>,
     need: usize,
 ) -> Result<BTreeMap<NodeIndex, Vec<Drawn>>, Failed> {
+    // Pooled nonces may be gone, or a node's that is down now.
+    if call.is_approved() {
+        return draw(call, need, None).await;
+    }
     let id = pool_id(call.key);
     let t = call.threshold();
     let mut before: Option<BTreeSet<NodeIndex>> = None;

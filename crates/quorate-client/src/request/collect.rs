@@ -130,6 +130,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         first: Option<&BTreeSet<NodeIndex>>,
     ) -> Result<Quorum, Failed> {
+        self.call.bind_approval(&self.signed).await?;
         // Journal before sending, or a crash could leave a logged use that looks like a thief's.
         self.call.journal_request(&self.signed).await?;
         let t = self.call.threshold();
@@ -183,6 +184,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         set: &BTreeSet<NodeIndex>,
     ) -> Result<Exact, Failed> {
+        self.call.bind_approval(&self.signed).await?;
         self.call.journal_request(&self.signed).await?;
         let committee = self.call.key.public().committee.indices();
         self.outsiders = committee.filter(|i| !set.contains(i)).collect();

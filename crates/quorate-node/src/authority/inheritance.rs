@@ -7,9 +7,11 @@
 use super::{Authority, answers::holds};
 use crate::{
     access::Access,
+    local::Local,
     records::{self, Read, RecordError, Scan, is_held, tag, values},
     sync::lock,
 };
+use quorate_board::{Notice, Section};
 use quorate_ceremony::{Request, VersionState};
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
@@ -50,6 +52,10 @@ pub(super) fn policy(access: &Access, name: &KeyName, nonce: &[u8; 32]) -> Read<
             }
         }
     }
+    for order in approval_rules(&access.local, name)? {
+        // No order has this revision, so a receiver of an earlier release takes no share either.
+        orders.push(Stated { subject: Revised::Access(name.clone()), revision: u64::MAX, order });
+    }
     let unbelieved = held_revocations(&*access.local.store)?;
     let revoked =
         access.clients.revoked().into_iter().filter(|client| !unbelieved.contains(client));
@@ -58,6 +64,16 @@ pub(super) fn policy(access: &Access, name: &KeyName, nonce: &[u8; 32]) -> Read<
         return Err(RecordError::Damaged("list of revoked clients: it is too long"));
     }
     Ok(Policy { orders, revoked })
+}
+
+/// Returns the confirmed rules that demand approvals for a key, or once did.
+fn approval_rules(local: &Local, name: &KeyName) -> Read<Vec<Hash>> {
+    let sheet = local.sheet(Section::Approvers).map_err(|_| RecordError::Damaged("posting"))?;
+    let rules = sheet.0.iter().filter(|(_, held)| {
+        held.confirmed.is_some()
+            && matches!(held.posting.notice(), Notice::ApprovalRule(r) if r.key == *name && r.needed > 0)
+    });
+    Ok(rules.map(|(hash, _)| *hash).collect())
 }
 
 fn held_revocations(store: &dyn Store) -> Read<Vec<PublicKey>> {
@@ -92,7 +108,8 @@ pub(super) fn inherit(
         let text = format!("this node lacks {what} that dealer {} holds", answer.node);
         Err(Fault::new(FaultKind::FailedPrecondition, text))
     };
-    for stated in &answer.body.orders {
+    let rules = approval_rules(local, key).map_err(|e| e.fault(local))?;
+    for stated in answer.body.orders.iter().filter(|stated| !rules.contains(&stated.order)) {
         if !obeys(&*local.store, stated).map_err(|e| e.fault(local))? {
             let order = stated.order.short();
             return lacks(format!("order {order} (a new order about its subject replaces it)"));

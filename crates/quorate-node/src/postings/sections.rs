@@ -20,6 +20,7 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
         // Mandates
 
         // Approvals
+        Section::Approvers | Section::Uses => super::approvals::admit(core, sheet, held, caller),
 
         // Only a section that checks their right takes postings from clients.
         _ if *caller != Reader::Party => Err(Fault::denied("only operators post this")),
@@ -33,6 +34,9 @@ pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[G
         // Mandates
 
         // Approvals
+        Section::Approvers | Section::Uses => {
+            super::approvals::concerns(core, held, client, groups)
+        }
 
         // All else is for operators.
         _ => false,
@@ -51,8 +55,6 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet, now: Mill
         // The inbox
 
         // Mandates
-
-        // Approvals
 
         // All else stays until it expires.
         _ => Vec::new(),
@@ -73,6 +75,7 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
         // Mandates
 
         // Approvals
+        Section::Approvers => super::approvals::annex(core, listed),
 
         // Most sections have none.
         _ => Ok(Vec::new()),

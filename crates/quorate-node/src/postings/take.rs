@@ -44,8 +44,12 @@ pub(super) fn take(
     };
     let freshness = held.posting.posting().check_fresh(now);
     if held.confirmed.is_none()
-        && ((freshness.is_ok() && held.posting.has_quorum())
-            || is_vouched(core, &cluster, query, vouchers)?)
+        && if section == Section::Uses {
+            super::approvals::is_bound(core, &sheet, &held.posting, query, vouchers)
+        } else {
+            (freshness.is_ok() && held.posting.has_quorum())
+                || is_vouched(core, &cluster, query, vouchers)?
+        }
     {
         held.confirmed = Some(now);
     }

@@ -14,6 +14,7 @@ use crate::{
         groups::{self, Vouched},
         usage,
     },
+    approvals,
     clock::Now,
     custody::canaries,
     keys::{self, ReadyKey, ShareKind, ecdsa, evaluator::Items, signing},
@@ -134,6 +135,7 @@ fn check(
     {
         return Err(RefusalReason::ItemsMismatch.into());
     }
+    approvals::check(&requests.approval_rules, &requests.access, request, key, &vouched, items)?;
     // The purpose has fixed the operation. If a ciphertext's point could pass as a blinded element,
     // the node would decrypt it without checking its proof.
     let task = match head.operation {

@@ -99,8 +99,13 @@ impl<'a> Attempt<'a> {
     ) -> Result<Option<Done>, Failed> {
         let messages = self.presignable();
         let count = self.rounds();
-        let is_proven =
-            !self.has_failed && self.stock.has_worked(self.call.key.public().epoch, signers);
+        // An approval allows one request to sign, so the set first shows that it works now.
+        if self.call.is_approved() {
+            handles.clear();
+        }
+        let is_proven = !self.call.is_approved()
+            && !self.has_failed
+            && self.stock.has_worked(self.call.key.public().epoch, signers);
         // A failed request to sign counts against the grant's limits, and auditors see a use below
         // the threshold. So an untried set presigns first, which has neither effect.
         if handles.is_empty() && !messages.is_empty() && !is_proven {

@@ -6,6 +6,7 @@ use crate::{
     network::transport::BoxFuture,
     request::{Call, Failed, Work, report::Report},
 };
+use quorate_board::approvals::Item;
 use quorate_types::{
     EncryptionContext, Operation,
     ecdsa::{EcdsaTask, MAX_PRESIGNED, PresignatureHandle, SHARE_WORDS, max_attempts},
@@ -49,6 +50,15 @@ impl Work for Job<'_> {
 
     fn operation(&self) -> Operation {
         self.goal.operation()
+    }
+
+    fn shown(&self) -> Vec<Item> {
+        // A client that asks for approvals puts one input into each job.
+        match self.goal {
+            Goal::Sign([Input::Message(message), ..]) => Item::from_messages(&[*message]),
+            Goal::Sign([Input::Digest(digest), ..]) => vec![Item::Digest(**digest)],
+            _ => Vec::new(),
+        }
     }
 
     /// Returns no items: they name the signers, so each request builds its own.
