@@ -107,6 +107,8 @@ notices! {
     18 => Announcement(crate::cooling::Announcement),
 
     // The inbox, from 32
+    32 => Proposal(crate::inbox::Proposal),
+    33 => Response(crate::inbox::Response),
 
     // Mandates, from 48
 

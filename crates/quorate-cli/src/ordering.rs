@@ -1,4 +1,4 @@
-//! The path of every order: sign it, then submit it or write it to a file for other operators.
+//! The path of every order: sign it, then submit it, propose it, or write it to a file.
 //!
 //! Commands build on this module; it knows none of them.
 
@@ -6,6 +6,7 @@ mod advice;
 mod awaited;
 pub(crate) mod checks;
 pub(crate) mod compose;
+pub(crate) mod inbox;
 pub(crate) mod posting;
 pub(crate) mod proof;
 pub(crate) mod revision;
@@ -37,7 +38,7 @@ use std::{
 /// Options of every command that creates an order.
 #[derive(Debug, Default, Args)]
 pub(crate) struct OrderOut {
-    /// Write the signed order to this file for other operators, instead of submitting it
+    /// Write the signed order to this file for other operators, instead of proposing or submitting it
     #[arg(long, value_name = "FILE")]
     pub(crate) order_out: Option<PathBuf>,
     /// Days until an unapplied order expires
@@ -49,7 +50,7 @@ pub(crate) struct OrderOut {
 /// The outcome of a command that creates an order.
 #[derive(Debug)]
 pub enum Fate {
-    /// The order was written to a file for other operators. The text describes it and the next
+    /// The order is in the inbox or in a file, for other operators. The text describes it and the next
     /// step.
     Written(String),
     /// The cluster carried the order out.
@@ -59,7 +60,7 @@ pub enum Fate {
 /// Signs a drafted order. Writes it to `--order-out` if that is given, and submits it otherwise.
 ///
 /// # Errors
-/// Fails if the order is invalid or refused, or needs more operators and has no file.
+/// Fails if the order is invalid or refused.
 pub(crate) async fn give(
     operator: &Operator,
     order: &Order,
@@ -78,8 +79,8 @@ pub(crate) fn drafter<'a>(operator: &'a Operator, out: &OrderOut) -> Admin<'a> {
     admin(operator).order_life(life(out))
 }
 
-/// Writes a signed order to `--order-out` and describes it, or submits it if one operator is
-/// enough.
+/// Writes a signed order to `--order-out` and describes it. Without a file, submits it if one
+/// operator is enough, and proposes it otherwise.
 ///
 /// # Errors
 /// Fails if the order is refused.
@@ -91,7 +92,6 @@ pub(crate) async fn carry_out(
     before: Option<&Before>,
 ) -> Result<Fate, Failure> {
     let cluster = operator.cluster();
-    // `--order-out` always writes a file. Without it, one signature must be enough.
     let file = match (&out.order_out, cluster.roster().quorum) {
         (Some(file), _) => file,
         (None, 1) if !cluster.roster().is_operator(&operator.identity().public()) => {
@@ -105,9 +105,11 @@ pub(crate) async fn carry_out(
             return submit(operator, signed).await.map(Fate::Done).map_err(explain);
         }
         (None, 1) => return submit(operator, signed).await.map(Fate::Done),
-        (None, m) => {
-            let text = format!("{m} operators must sign: use --order-out FILE, and pass it on");
-            return Err(Failure::usage(text));
+        (None, _) => {
+            let mut lines = render::order_after(order, &cluster, before).0;
+            let orders = vec![signed.clone()];
+            lines.push(inbox::propose_orders(operator, orders, out, "--order-out FILE").await?);
+            return Ok(Fate::Written(lines.join("\n")));
         }
     };
     write(file, signed)?;

@@ -6,6 +6,7 @@ pub(crate) mod canaries;
 pub(crate) mod changes;
 mod freezes;
 pub(crate) mod history;
+pub(crate) mod inbox;
 pub(crate) mod key_state;
 mod moves;
 pub(crate) mod ordered;

@@ -6,6 +6,11 @@
 mod approvals;
 mod exchange;
 mod freezes;
+mod inbox;
+mod pending;
+
+pub use inbox::{Inbox, PendingOrders};
+pub use pending::{Papers, Pending, Stage};
 
 pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::freeze::Target as FreezeTarget;

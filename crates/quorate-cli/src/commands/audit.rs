@@ -9,7 +9,7 @@ mod find;
 mod orders;
 pub(crate) mod query;
 pub(crate) mod reconcile;
-mod sink;
+pub(crate) mod sink;
 pub(crate) mod tail;
 pub(crate) mod verify;
 pub(crate) mod watch;

@@ -1,15 +1,21 @@
 //! The subcommands of `quorate order`.
 
+pub(crate) mod approve;
 mod before;
 pub(crate) mod directory;
 pub(crate) mod file;
 pub(crate) mod history;
+mod pending;
+mod posting;
 pub(crate) mod resolve;
 pub(crate) mod submit_directory;
+mod watch;
 
 use self::{
+    approve::{OrderApprove, OrderReject},
     file::{OrderShow, OrderSign, OrderSubmit},
     history::OrderList,
+    pending::OrderPending,
     resolve::OrderResolve,
 };
 use super::{
@@ -21,6 +27,16 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Order {
+    /// List the orders that await signatures, or tell a program or webhook of them
+    Pending(OrderPending),
+    /// Read and sign a pending order; the last signature submits it
+    ///
+    /// For an order that has its signatures, the command submits it again.
+    Approve(OrderApprove),
+    /// Say why you will not sign a pending order, or withdraw your own
+    ///
+    /// The other operators can still approve it, as long as they are enough.
+    Reject(OrderReject),
     /// Show exactly what an order changes, and who has signed it
     ///
     /// If the order moves shares, the output lists the nodes that join and leave, and who could use
@@ -41,6 +57,9 @@ pub(crate) enum Order {
 impl Order {
     pub(crate) fn start<'a>(&'a self, cx: &'a Context) -> Running<'a> {
         match self {
+            Self::Pending(args) => boxed(pending::run(cx, args)),
+            Self::Approve(args) => boxed(approve::approve(cx, args)),
+            Self::Reject(args) => boxed(approve::reject(cx, args)),
             // A directory selects all orders in it.
             Self::Show(args) if args.file.is_dir() => boxed(directory::show(cx, args)),
             Self::Sign(args) if args.file.is_dir() => boxed(directory::sign(cx, args)),
@@ -52,6 +71,15 @@ impl Order {
             }
             Self::Submit(args) if backup::is_order(&args.file) => {
                 boxed(backup::submit(cx, std::slice::from_ref(&args.file), false))
+            }
+            Self::Show(args) if posting::is_posting(&args.file) => {
+                boxed(posting::show(cx, &args.file))
+            }
+            Self::Sign(args) if posting::is_posting(&args.file) => {
+                boxed(posting::sign(cx, &args.file, args.yes))
+            }
+            Self::Submit(args) if posting::is_posting(&args.file) => {
+                boxed(posting::submit(cx, &args.file))
             }
             Self::Show(args) => boxed(file::show(cx, args)),
             Self::Sign(args) => boxed(file::sign(cx, args)),

@@ -9,8 +9,12 @@ use quorate_types::{
     armor::{self, Title},
     text,
 };
+use rustix::{
+    fs::{FlockOperation, flock},
+    io::Errno,
+};
 use std::{
-    fs::OpenOptions,
+    fs::{File, OpenOptions},
     io::{self, Read, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
@@ -77,4 +81,23 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     file.write_all(bytes).map_err(io)?;
     // Pipes and terminals cannot be synced.
     if is_stream { Ok(()) } else { file.sync_all().map_err(io) }
+}
+
+/// Locks a file beside a cursor, which is itself replaced at every step.
+pub(crate) fn lock_cursor(path: &Path) -> Result<File, Failure> {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".lock");
+    let file = File::options()
+        .create(true)
+        .append(true)
+        .open(&name)
+        .map_err(|e| Failure::io(name.display(), &e))?;
+    // The lock lasts as long as the returned file is open, so a crash leaves no stale lock.
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(file),
+        Err(Errno::WOULDBLOCK) => {
+            Err(Failure::new(format!("another process uses the cursor {}", path.display())))
+        }
+        Err(error) => Err(Failure::io(name.display(), &error.into())),
+    }
 }

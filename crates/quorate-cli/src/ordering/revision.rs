@@ -1,9 +1,9 @@
 //! Changes the value of a subject: reads it with proof, and orders its next revision.
 
-use super::{Fate, OrderOut, Unfinished, carry_out, life, proof, sign};
+use super::{Fate, OrderOut, Unfinished, carry_out, inbox::give_after, life, proof, sign};
 use crate::{context::Reader, failure::Failure, io::output::count, render};
 use quorate_client::{Operator, PublicKey, operator::Current};
-use quorate_types::{Action, Hash, Revised, VerifiedOrder, history::Topic};
+use quorate_types::{Action, Hash, Order, Revised, VerifiedOrder, history::Topic};
 
 /// A subject's current value, and the command that changes it.
 pub(crate) struct Revision {
@@ -33,6 +33,21 @@ impl Revision {
         let order = operator.draft_change(&self.current, action, life(out));
         let signed = sign(operator, &order)?;
         self.unfinished.note(&signed, carry_out(operator, &order, &signed, out, None).await)
+    }
+
+    /// Does [`Self::order`] together with the orders that it needs.
+    pub(crate) async fn order_after(
+        &self,
+        operator: &Operator,
+        earlier: &[Order],
+        action: Action,
+        out: &OrderOut,
+    ) -> Result<Fate, Failure> {
+        if earlier.is_empty() {
+            return self.order(operator, action, out).await;
+        }
+        give_after(operator, earlier, &operator.draft_change(&self.current, action, life(out)), out)
+            .await
     }
 
     /// Ends a command that changes nothing. It succeeds only if the value is in effect, so that

@@ -4,7 +4,7 @@ use super::{
     filter::AuditFilter,
     orders::{OrderFeed, Place, Start},
 };
-use crate::failure::Failure;
+use crate::{failure::Failure, io::text_file::lock_cursor};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_client::{
     Client,
@@ -12,10 +12,6 @@ use quorate_client::{
     file,
 };
 use quorate_types::{Format, Millis, Operation};
-use rustix::{
-    fs::{FlockOperation, flock},
-    io::Errno,
-};
 use serde_json::{Value, json};
 use std::{
     fs::File,
@@ -47,7 +43,7 @@ impl CursorFile {
             "legal": filter.legal, "flagged": filter.flagged,
         });
         // Lock before reading, or two processes would deliver the same uses.
-        let lock = lock(path)?;
+        let lock = lock_cursor(path)?;
         // `exists` would take an I/O error for a missing file, and the position would be lost.
         let exists = path.try_exists().map_err(|e| Failure::io(path.display(), &e))?;
         let stored = exists.then(|| read(path, &scope)).transpose()?;
@@ -80,25 +76,6 @@ impl CursorFile {
             self.orders = orders;
         }
         Ok(())
-    }
-}
-
-/// Locks a file beside the cursor, which is itself replaced at every step.
-fn lock(path: &Path) -> Result<File, Failure> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".lock");
-    let file = File::options()
-        .create(true)
-        .append(true)
-        .open(&name)
-        .map_err(|e| Failure::io(name.display(), &e))?;
-    // The lock lasts as long as the returned file is open, so a crash leaves no stale lock.
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
-        Err(Errno::WOULDBLOCK) => {
-            Err(Failure::new(format!("another process uses the cursor {}", path.display())))
-        }
-        Err(error) => Err(Failure::io(name.display(), &error.into())),
     }
 }
 

@@ -20,7 +20,7 @@ pub enum EventFormat {
 }
 
 /// An event before it is encoded.
-pub(super) struct Event {
+pub(crate) struct Event {
     at: Millis,
     /// The constant name by which rules select the event.
     class: &'static str,
@@ -68,13 +68,23 @@ impl Event {
         Self { at, class: "order", severity: Severity::Info, line, fields }
     }
 
+    /// Creates the event for a new or changed entry of the inbox.
+    pub(crate) fn from_pending(line: String, entry: Value, cluster: &Cluster) -> Self {
+        let (at, class) = (time::now(), "pending_order");
+        let event = json!({
+            "event": class, "at": at.0, "time": uses::rfc3339(at),
+            "cluster": cluster.fingerprint().to_string(), "text": line,
+        });
+        Self { at, class, severity: Severity::Info, line, fields: joined([event, entry]) }
+    }
+
     pub(super) fn from_unread(unread: &Unread, cluster: &Cluster) -> Self {
         let severity = if unread.is_proven_fault { Severity::Alarm } else { Severity::Warning };
         Self::unread(severity, uses::unread_line(unread), uses::unread_json(unread), cluster)
     }
 
     /// Creates the event for a time in which no log, or no order, can be read.
-    pub(super) fn from_outage(what: &str, reason: &str, cluster: &Cluster) -> Self {
+    pub(crate) fn from_outage(what: &str, reason: &str, cluster: &Cluster) -> Self {
         let fields = json!({ "node": null, "name": null, "reason": reason, "proven_fault": false });
         Self::unread(Severity::Warning, format!("no {what} can be read: {reason}"), fields, cluster)
     }

@@ -1,13 +1,10 @@
 //! The receivers of events. A delivery has succeeded only when the receiver has confirmed it.
 
-use super::{
-    event::{self, Event, EventFormat},
-    watch::AuditWatch,
-};
+use super::event::{self, Event, EventFormat};
 use crate::{
     failure::Failure,
-    io::text_file,
-    timing::{DELIVERY_TIMEOUT, PROGRAM_POLL},
+    io::{output::tell, text_file},
+    timing::{DELIVERY_TIMEOUT, LONGEST_REDELIVERY_PAUSE, PROGRAM_POLL, SHORTEST_WATCH_PAUSE},
 };
 use quorate_client::file;
 use quorate_rpc::web::WebTarget;
@@ -26,10 +23,10 @@ use std::{
 };
 
 /// The most events in one delivery.
-pub(super) const MAX_EVENTS: usize = 100;
+pub(crate) const MAX_EVENTS: usize = 100;
 
 /// A receiver of events.
-pub(super) enum Sink {
+pub(crate) enum Sink {
     /// A file or stdout, with its name for messages.
     Stream(File, String),
     /// A program with its arguments.
@@ -39,16 +36,22 @@ pub(super) enum Sink {
 }
 
 impl Sink {
-    pub(super) fn for_watch(args: &AuditWatch) -> Result<Self, Failure> {
-        if let Some(url) = &args.webhook {
+    /// Chooses the webhook, the program with its arguments, or else stdout.
+    pub(crate) fn new(
+        webhook: Option<&str>,
+        header_file: Option<&Path>,
+        ca_file: Option<&Path>,
+        command: &[OsString],
+    ) -> Result<Self, Failure> {
+        if let Some(url) = webhook {
             // A wrong file should show at the start, and not at the first alarm.
-            if let Some(path) = &args.header_file {
+            if let Some(path) = header_file {
                 headers(&text_file::read(path)?)?;
             }
-            let target = WebTarget::new(url, args.ca_file.as_deref()).map_err(Failure::usage)?;
-            return Ok(Self::Webhook(Box::new(target), args.header_file.clone()));
+            let target = WebTarget::new(url, ca_file).map_err(Failure::usage)?;
+            return Ok(Self::Webhook(Box::new(target), header_file.map(Path::to_owned)));
         }
-        let Some((program, arguments)) = args.program.split_first() else {
+        let Some((program, arguments)) = command.split_first() else {
             return Self::stream(None);
         };
         if !is_runnable(program) {
@@ -110,6 +113,25 @@ impl Sink {
                 }
             }
         }
+    }
+
+    /// Repeats a delivery until the receiver accepts it.
+    pub(crate) async fn insist(
+        &mut self,
+        format: EventFormat,
+        events: &[Event],
+    ) -> Result<(), Failure> {
+        let mut pause = SHORTEST_WATCH_PAUSE;
+        while let Err(failure) = self.deliver(format, events).await {
+            // A closed pipe never opens again.
+            if matches!(self, Self::Stream(..)) {
+                return Err(failure);
+            }
+            tell(format_args!("warning: {failure}; trying again in {pause:?}"));
+            tokio::time::sleep(pause).await;
+            pause = (2 * pause).min(LONGEST_REDELIVERY_PAUSE);
+        }
+        Ok(())
     }
 
     /// Makes the deliveries durable, before a cursor moves beyond them.

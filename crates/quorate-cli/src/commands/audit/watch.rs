@@ -8,12 +8,8 @@ use super::{
     sink::{MAX_EVENTS, Sink},
 };
 use crate::{
-    context::Context,
-    failure::Failure,
-    io::output::tell,
-    render::uses::unread_line,
-    time::seconds,
-    timing::{LONGEST_REDELIVERY_PAUSE, SHORTEST_WATCH_PAUSE},
+    context::Context, failure::Failure, io::output::tell, render::uses::unread_line, time::seconds,
+    timing::SHORTEST_WATCH_PAUSE,
 };
 use clap::Args;
 use quorate_client::{
@@ -60,7 +56,8 @@ pub struct AuditWatch {
 /// # Errors
 /// Fails if the nodes refuse its first reading, and if the cursor or stdout cannot be written.
 pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> {
-    let sink = Sink::for_watch(args)?;
+    let (headers, authorities) = (args.header_file.as_deref(), args.ca_file.as_deref());
+    let sink = Sink::new(args.webhook.as_deref(), headers, authorities, &args.program)?;
     let (client, filter) = filter::open(cx, &args.filter, None).await?;
     let file = args
         .cursor
@@ -210,16 +207,6 @@ impl Watch<'_> {
 
     /// Repeats a delivery until the receiver accepts it.
     async fn deliver(&mut self, events: &[Event]) -> Result<(), Failure> {
-        let mut pause = SHORTEST_WATCH_PAUSE;
-        while let Err(failure) = self.sink.deliver(self.args.format, events).await {
-            // A closed pipe never opens again.
-            if matches!(self.sink, Sink::Stream(..)) {
-                return Err(failure);
-            }
-            tell(format_args!("warning: {failure}; trying again in {pause:?}"));
-            sleep(pause).await;
-            pause = (2 * pause).min(LONGEST_REDELIVERY_PAUSE);
-        }
-        Ok(())
+        self.sink.insist(self.args.format, events).await
     }
 }

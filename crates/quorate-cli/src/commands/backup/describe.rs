@@ -28,7 +28,7 @@ fn paragraph(label: &str, text: &str) -> String {
 }
 
 /// The lines that a signer reads. `replaces` is the order in force.
-pub(super) fn order(
+pub(crate) fn order(
     proposal: &Proposal,
     replaces: Option<&BackupOrder>,
     cluster: &Cluster,

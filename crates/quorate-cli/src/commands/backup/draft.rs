@@ -8,7 +8,7 @@ use crate::{
     context::{Context, require_operator},
     failure::Failure,
     io::{page, text_file},
-    ordering::{OrderOut, life},
+    ordering::{OrderOut, inbox, life},
     render::ordered::Ordered,
     time::seconds,
 };
@@ -16,6 +16,7 @@ use clap::Args;
 use quorate_client::{
     Operator,
     backup::{Backups, Coverage, Custodian, NewGeneration, Pattern, Proposal},
+    board::Papers,
 };
 use std::{path::PathBuf, time::Duration};
 
@@ -71,20 +72,20 @@ pub(super) async fn start(cx: &Context, args: &BackupStart) -> Result<Ordered<In
     new.lasts = args.lasts.map_or(new.lasts, |seconds| Duration::from_secs(seconds.into()));
     new.danger_concentrated = args.danger_concentrated;
     new.acknowledge_fragile = args.acknowledge_fragile;
-    let operator = author(cx, &args.out).await?;
+    let operator = author(cx).await?;
     let proposal = Backups::new(&operator).order_life(life(&args.out)).start(&new).await?;
     give(cx, &operator, proposal, &args.out, args.no_wait).await
 }
 
 pub(super) async fn cover(cx: &Context, args: &BackupCover) -> Result<Ordered<InEffect>, Failure> {
     let coverage = coverage(&args.key)?;
-    let operator = author(cx, &args.out).await?;
+    let operator = author(cx).await?;
     let proposal = Backups::new(&operator).order_life(life(&args.out)).cover(coverage).await?;
     give(cx, &operator, proposal, &args.out, args.no_wait).await
 }
 
 pub(super) async fn stop(cx: &Context, args: &BackupStop) -> Result<Ordered<InEffect>, Failure> {
-    let operator = author(cx, &args.out).await?;
+    let operator = author(cx).await?;
     let proposal = Backups::new(&operator).order_life(life(&args.out)).stop().await?;
     give(cx, &operator, proposal, &args.out, false).await
 }
@@ -94,19 +95,13 @@ fn coverage(patterns: &[Pattern]) -> Result<Option<Coverage>, Failure> {
     stated.transpose().map_err(Failure::usage)
 }
 
-/// Opens the operator, and refuses early if its order could go nowhere.
-async fn author(cx: &Context, out: &OrderOut) -> Result<Operator, Failure> {
+async fn author(cx: &Context) -> Result<Operator, Failure> {
     let operator = cx.up_to_date().await?;
     require_operator(&operator)?;
-    let m = operator.cluster().roster().quorum;
-    if m > 1 && out.order_out.is_none() {
-        let text = format!("{m} operators must sign: use --order-out FILE, and pass it on");
-        return Err(Failure::usage(text));
-    }
     Ok(operator)
 }
 
-/// Signs a draft. Writes it to `--order-out` if that is given, and submits it otherwise.
+/// Signs a draft. Writes it to `--order-out` if that is given, and else proposes or submits it.
 async fn give(
     cx: &Context,
     operator: &Operator,
@@ -117,6 +112,11 @@ async fn give(
     let replaces = review(operator, &proposal).await?;
     let lines = describe::order(&proposal, replaces.as_ref(), &operator.cluster()).join("\n");
     Backups::new(operator).sign(&mut proposal)?;
+    if inbox::is_needed(operator, out) {
+        let papers = Papers::Backup(Box::new(proposal));
+        let next = inbox::propose(operator, &papers, life(out), "--order-out FILE").await?;
+        return Ok(Ordered::Pending(format!("{lines}\n{next}")));
+    }
     let Some(file) = &out.order_out else {
         eprintln!("{lines}");
         return carry_out(cx, operator, proposal, no_wait).await.map(Ordered::Done);

@@ -21,6 +21,10 @@ use quorate_types::{PartyName, armor};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
+/// The advice for the signer of an order that names custodians.
+pub(crate) const CARDS: &str =
+    "Anybody can make a card: have each custodian tell you the digits of the seed.";
+
 /// Returns whether a file has a backup order. A stream is not read, since it could not be read again.
 pub(crate) fn is_order(file: &Path) -> bool {
     file.is_file() && text_file::read(file).is_ok_and(|text| has(&text, BackupOrder::TITLE))
@@ -96,7 +100,7 @@ pub(crate) async fn sign(cx: &Context, file: &Path, yes: bool) -> Result<SignRep
     // Printed even with `--yes`, so that a script's log records what it signed.
     eprintln!("{}", describe::order(&proposal, replaces.as_ref(), &cluster).join("\n"));
     if proposal.order().generation.is_some() {
-        eprintln!("Anybody can make a card: have each custodian tell you the digits of the seed.");
+        eprintln!("{CARDS}");
     }
     if !yes && !confirmed("Sign this order? [y/N] ")? {
         return Err(Failure::new("not signed"));
@@ -217,7 +221,7 @@ impl Render for Kept {
 }
 
 /// Submits a signed order, and waits for the backup that it asks for.
-pub(super) async fn carry_out(
+pub(crate) async fn carry_out(
     cx: &Context,
     operator: &Operator,
     proposal: Proposal,

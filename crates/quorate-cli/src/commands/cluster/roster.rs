@@ -13,27 +13,32 @@ use crate::{
     context::Context,
     failure::Failure,
     io::{prompt::confirmed, text_file},
-    ordering::admin,
+    ordering::{admin, inbox},
     render::{differences, roster::describe_roster},
 };
 use clap::Args;
 use quorate_client::{
     Operator,
     admin::{
-        NextRoster, RosterChangeError, RosterConsent,
+        NextRoster, RosterChangeError, RosterConsent, RosterDraft,
         internal::{Known, findings},
     },
+    board::Papers,
 };
-use quorate_types::{Roster, RosterChain, armor::Title};
+use quorate_types::{Millis, Roster, RosterChain, armor::Title};
 use std::{
     io::IsTerminal,
     path::{Path, PathBuf},
+    time::Duration,
 };
+
+/// The days for which a roster stays in the inbox, as long as an order does by default.
+const PROPOSAL_DAYS: u64 = 7;
 
 /// Options of every command that creates a roster.
 #[derive(Debug, Default, Args)]
 pub(crate) struct RosterOut {
-    /// Write the signed roster to this file for other operators, instead of submitting it
+    /// Write the signed roster to this file for other operators, instead of proposing or submitting it
     #[arg(long, value_name = "FILE")]
     pub(crate) roster_out: Option<PathBuf>,
 }
@@ -58,7 +63,7 @@ pub(crate) struct Losing {
 }
 
 impl Losing {
-    fn consent(&self) -> RosterConsent {
+    pub(crate) fn consent(&self) -> RosterConsent {
         let mut consent = RosterConsent::default();
         consent.accept_lost_keys = self.accept_lost_keys;
         consent
@@ -87,11 +92,7 @@ pub(crate) async fn sign(cx: &Context, args: &ClusterSign) -> Result<SignReport,
         return bundle::sign(cx, &args.file, args.yes).map(SignReport::Bundle);
     }
     let operator = cx.operator()?;
-    let draft = admin(&operator).review_roster(chain, args.losing.consent()).await?;
-    // Show what changes, including the schedules that a new roster ends.
-    let mut lines = describe_roster(draft.follows(), draft.roster());
-    lines.extend(Ending::for_roster(&operator, draft.roster()).await.warning());
-    lines.extend(seal::describe(draft.seal(), operator.cluster().roster()));
+    let (draft, lines) = review(&operator, chain, args.losing.consent()).await?;
     eprintln!("{}", lines.join("\n"));
     if !args.yes {
         ask()?;
@@ -99,6 +100,20 @@ pub(crate) async fn sign(cx: &Context, args: &ClusterSign) -> Result<SignReport,
     let signed = admin(&operator).sign_roster(&draft)?;
     write(&args.file, &signed.chain)?;
     Ok(SignReport::Roster { version: draft.roster().version, signed })
+}
+
+/// Checks another operator's roster, and describes what it changes, including the schedules that it
+/// ends.
+pub(crate) async fn review(
+    operator: &Operator,
+    chain: RosterChain,
+    consent: RosterConsent,
+) -> Result<(RosterDraft, Vec<String>), Failure> {
+    let draft = admin(operator).review_roster(chain, consent).await?;
+    let mut lines = describe_roster(draft.follows(), draft.roster());
+    lines.extend(Ending::for_roster(operator, draft.roster()).await.warning());
+    lines.extend(seal::describe(draft.seal(), operator.cluster().roster()));
+    Ok((draft, lines))
 }
 
 #[derive(Debug, Default, Args)]
@@ -121,7 +136,16 @@ pub(crate) async fn submit(cx: &Context, args: &ClusterSubmit) -> Result<RosterR
     let operator = cx.operator()?;
     let mut consent = args.losing.consent();
     consent.void_late_orders = args.void_late_orders;
-    if let Err(error) = admin(&operator).admit_roster(&chain.0, consent).await {
+    submit_chain(&operator, &chain, consent).await
+}
+
+/// Submits a chain that ends in a roster with enough signatures.
+pub(crate) async fn submit_chain(
+    operator: &Operator,
+    chain: &RosterChain,
+    consent: RosterConsent,
+) -> Result<RosterReport, Failure> {
+    if let Err(error) = admin(operator).admit_roster(&chain.0, consent).await {
         let RosterChangeError::LateOrders(orders) = &error else { return Err(error.into()) };
         let late = seal::late_orders(orders, operator.cluster().roster()).join("\n");
         return Err(Failure::new(format!(
@@ -129,11 +153,11 @@ pub(crate) async fn submit(cx: &Context, args: &ClusterSubmit) -> Result<RosterR
         )));
     }
     // A roster that is already current ends no further schedules.
-    let ending = match admin(&operator).pending_roster(&chain.0) {
-        Some(roster) => Some(Ending::for_roster(&operator, &roster).await),
+    let ending = match admin(operator).pending_roster(&chain.0) {
+        Some(roster) => Some(Ending::for_roster(operator, &roster).await),
         None => None,
     };
-    deliver(&operator, &chain, ending).await
+    deliver(operator, chain, ending).await
 }
 
 /// Applies `edit` to the newest roster, shows the changes, signs, and submits or writes the result.
@@ -159,11 +183,6 @@ pub(super) async fn change_as(
     let admin = admin(operator);
     let mut next = admin.next_roster().await?;
     let before = &next.roster().clone();
-    if out.roster_out.is_none() && before.quorum > 1 {
-        let m = before.quorum;
-        let text = format!("{m} operators must sign: use --roster-out FILE, and pass it on");
-        return Err(Failure::usage(text));
-    }
     // A file may be written on a computer without a network.
     next.accept_unsealed = out.roster_out.is_some();
     edit(&mut next)?;
@@ -183,12 +202,19 @@ pub(super) async fn change_as(
         eprintln!("{shown}");
         ask()?;
     }
-    // Sign, then pass the chain on in a file or submit it.
+    // Sign, then pass the chain on in a file or through the inbox, or submit it.
     let chain = admin.sign_roster(&draft)?.chain;
     if let Some(file) = out.roster_out.clone() {
         write(&file, &chain)?;
         let (version, needed) = (roster.version, before.quorum);
         return Ok(RosterReport::Written { file, version, needed, shown, ending });
+    }
+    if before.quorum > 1 {
+        let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
+        let next =
+            inbox::propose(operator, &Papers::Roster(chain), life, "--roster-out FILE").await?;
+        let text = if asks { next } else { format!("{shown}\n{next}") };
+        return Ok(RosterReport::Proposed { version: roster.version, text, ending });
     }
     // With a question, the changes were already printed above.
     if !asks {

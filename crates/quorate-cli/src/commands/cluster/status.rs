@@ -17,6 +17,7 @@ use quorate_client::{
         hint::{self, Hint},
         internal::{age, out_of_reach},
     },
+    board::Inbox,
 };
 use quorate_host::version;
 use serde_json::{Value, json};
@@ -33,7 +34,10 @@ pub(crate) struct ClusterStatus {
 pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
     let status = operator.status().await?;
-    let mut health = admin(&operator).health_with(Ok(status.nodes)).await;
+    let (admin, inbox) = (admin(&operator), Inbox::new(&operator));
+    let (mut health, pending) = tokio::join!(admin.health_with(Ok(status.nodes)), inbox.findings());
+    // They have the lowest severity, so the list stays sorted.
+    health.findings.extend(pending);
     health.note_coordinator_roster(status.roster_version);
     Ok(StatusReport {
         coordinator: status.coordinator,

@@ -6,6 +6,7 @@ use crate::{
     io::output::{Render, joined},
     ordering::{
         Fate, OrderOut, Revision, Unfinished, admin,
+        inbox::{NewClient, add_clients, new_client},
         revision::{in_effect, revocation_doubt},
     },
     render,
@@ -24,13 +25,16 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default, Args)]
-#[command(group = clap::ArgGroup::new("who").required(true).multiple(true).args(["client", "group"]))]
+#[command(group = clap::ArgGroup::new("who").required(true).multiple(true).args(["client", "new_client", "group"]))]
 pub(crate) struct GrantArgs {
     /// The key's name
     pub(crate) name: String,
     /// A client, by name or public key (repeat)
     #[arg(long, value_name = "NAME")]
     pub(crate) client: Vec<String>,
+    /// Add this client and grant it the key, in one approval (repeat)
+    #[arg(long, value_name = "NAME=KEY", value_parser = new_client, conflicts_with = "order_out")]
+    pub(crate) new_client: Vec<NewClient>,
     /// A group of clients (repeat)
     #[arg(long, value_name = "NAME")]
     pub(crate) group: Vec<String>,
@@ -80,9 +84,12 @@ pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport
     grant.claims = super::claims::required_claims(&args.claim)?;
     grant.limits = Limits { per_minute: args.per_minute, per_day: args.per_day };
     grant.afresh = args.afresh;
-    let grantees = admin(&operator).grantees(&args.name, &grant).await?;
+    let mut grantees = admin(&operator).grantees(&args.name, &grant).await?;
+    let added = add_clients(&operator, &args.new_client, &args.order).await?;
+    let new = args.new_client.iter().cloned();
+    grantees.extend(new.map(|(name, client)| Grantee::Client { client, name }));
     let unfinished = Unfinished::new(cx, &format!("grant {}", args.name))?;
-    change(&operator, &args.name, &args.order, unfinished, |access| {
+    change(&operator, &args.name, &args.order, &added, unfinished, |access| {
         admin(&operator).put_grants(access, grantees, &grant);
         Ok(())
     })
@@ -112,7 +119,7 @@ pub(crate) async fn ungrant(cx: &Context, args: &KeyUngrant) -> Result<ChangeRep
     let operator = cx.up_to_date().await?;
     let command = format!("ungrant {} {:?} {:?}", args.name, args.client, args.group);
     let groups = operator.client().access(&args.name).await.map(|a| a.groups).unwrap_or_default();
-    change(&operator, &args.name, &args.order, Unfinished::new(cx, &command)?, |access| {
+    change(&operator, &args.name, &args.order, &[], Unfinished::new(cx, &command)?, |access| {
         withdraw(access, &args.client, &args.group)?;
         // Otherwise the command would seem to lock out a client that a group still lets in.
         for group in groups.iter().filter(|g| !args.group.iter().any(|n| n == g.name.as_str())) {
@@ -289,6 +296,7 @@ async fn change(
     operator: &Operator,
     name: &str,
     out: &OrderOut,
+    earlier: &[Order],
     unfinished: Unfinished,
     edit: impl FnOnce(&mut SetAccess) -> Result<(), Failure>,
 ) -> Result<ChangeReport, Failure> {
@@ -307,10 +315,11 @@ async fn change(
         }
         return Ok(ChangeReport::Unchanged(before.clone()));
     }
-    let written = match next.order(operator, Action::SetAccess(access.clone()), out).await? {
-        Fate::Written(text) => Some(text),
-        Fate::Done(_) => None,
-    };
+    let written =
+        match next.order_after(operator, earlier, Action::SetAccess(access.clone()), out).await? {
+            Fate::Written(text) => Some(text),
+            Fate::Done(_) => None,
+        };
     Ok(ChangeReport::Ordered { before: before.clone(), after: access, written })
 }
 

@@ -9,14 +9,15 @@ use crate::{
         Fate, OrderOut,
         checks::{warn_of_ended_signing, warn_of_few_liars},
         compose::{named_or_all, tolerance},
-        drafter, give,
+        drafter,
+        inbox::{NewClient, add_clients, give_after, new_client},
     },
     render::{self, ordered::Ordered},
 };
 use clap::Args;
 use quorate_client::{
     CarriedOut,
-    admin::{NewKey, Nodes, Threshold},
+    admin::{Clients, NewKey, Nodes, Threshold, internal::end_of_grants},
 };
 use quorate_types::{Action, Grant, KeyName, KeyVersion, Purpose, Rights, Suite, VerifiedKey};
 use serde_json::Value;
@@ -32,6 +33,9 @@ pub(crate) struct Create {
     #[arg(require_equals = true, conflicts_with = "committee")]
     #[arg(value_parser = clap::value_parser!(u16).range(2..=64))]
     pub(crate) place: Option<u16>,
+    /// Add this client and grant it the key, in one approval (repeat)
+    #[arg(long, value_name = "NAME=KEY", value_parser = new_client, conflicts_with = "order_out")]
+    pub(crate) new_client: Vec<NewClient>,
     /// Whether `demo` or `dev` creates the key, whose users have no `--client` to give.
     #[arg(skip)]
     pub(crate) is_example: bool,
@@ -112,15 +116,27 @@ impl Default for KeyCreate {
 /// # Errors
 /// Fails if the parameters are invalid or the ceremony fails.
 pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Created>, Failure> {
-    let Create { key: args, place, is_example } = args;
+    let Create { key: args, place, new_client, is_example } = args;
     let operator = cx.up_to_date().await?;
     let mut key = new_key(args, cx.home()?.config().threshold)?;
     if let Some(size) = *place {
         key.nodes = Nodes::Placed(size);
     }
+    let names_nobody = args.client.is_empty() && new_client.is_empty();
+    if args.client.is_empty() && !names_nobody {
+        key.clients = Clients::Nobody;
+    }
+    let added = add_clients(&operator, new_client, &args.order).await?;
     let mut order = drafter(&operator, &args.order).create_key(&key).await?;
+    if let Action::CreateKey(create) = &mut order.action {
+        let expires_at = end_of_grants(args.grant_days, order.issued_at);
+        let new = new_client.iter().cloned();
+        create.grants.extend(new.map(|(name, client)| Grant { client, name, expires_at }));
+        create.grants.sort_by_key(|grant| grant.client);
+        create.grants.dedup_by_key(|grant| grant.client);
+    }
     // Scripts get no question, and keep the default of granting the key to all known clients.
-    let asks = args.client.is_empty() && !args.yes && std::io::stdin().is_terminal();
+    let asks = names_nobody && !args.yes && std::io::stdin().is_terminal();
     if let Action::CreateKey(create) = &mut order.action
         && asks
     {
@@ -129,9 +145,9 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
     }
     warn_of_ended_signing(&order.action, args.yes)?;
     warn_of_few_liars(&order.action, args.yes)?;
-    let fate = give(&operator, &order, &args.order).await?;
+    let fate = give_after(&operator, &added, &order, &args.order).await?;
     // Only after a success, since programs parse the stderr of a failure as JSON.
-    if !asks && !*is_example {
+    if names_nobody && !asks && !*is_example {
         warn_of_default_grants(args, &order.action);
     }
     Ok(match born(fate) {

@@ -16,6 +16,7 @@ use crate::{
     ordering::{
         self, OrderOut,
         checks::{warn_of_ended_signing, warn_of_few_liars},
+        inbox::propose_orders,
     },
     render::{self, ordered::Ordered},
 };
@@ -23,6 +24,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Args;
 use quorate_client::{
     CarriedOut, KeyFile, KeyFileFault, Operator, OwnedKey, Reading,
+    board::{Inbox, Papers, Pending, Stage},
     minisign::{KEY_ID_TAG, KeyId},
 };
 use quorate_types::{Action, Format, ImportKey, Order, Signed, SignedOrder, Suite, VerifiedKey};
@@ -47,11 +49,11 @@ pub(crate) struct KeyImport {
     /// hexadecimal digits, or the public key (default: the id in the file, if any)
     #[arg(long, value_name = "ID")]
     pub(crate) minisign_key_id: Option<KeyId>,
-    /// Finish the import with this order, which this home wrote with --order-out and operators then
-    /// signed
+    /// Finish the import with this order, which this home made and operators then signed: its
+    /// ID in the inbox, or its file
     #[arg(
         long = "order",
-        value_name = "FILE",
+        value_name = "ID|FILE",
         conflicts_with_all = [
             "purpose", "suite", "threshold", "committee", "allow_absent", "client", "grant_days",
             "version", "danger_concentrated", "acknowledge_fragile", "exportable",
@@ -79,14 +81,18 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
     let operator = cx.up_to_date().await?;
     // The second run: operators have signed the order, and the owner deals the key.
     if let Some(path) = &args.signed {
-        let (signed, order) = ordering::read(path)?;
+        let (signed, order, pending) = signed_order(&operator, path).await?;
         let import = confirm_dealing(&operator, args, &order, path)?;
         let owned = match reading {
             Some(_) => file.key(import.create.suite, reading),
             // The order's public key decides whether 32 bytes are a seed or a scalar.
             None => file.key_of(import.create.suite, &import.public_key),
         };
-        return deal(cx, &operator, args, &owned.map_err(bad)?, &signed, id).await;
+        let imported = deal(cx, &operator, args, &owned.map_err(bad)?, &signed, id).await?;
+        if let Some(pending) = &pending {
+            ordering::inbox::close(&operator, pending).await;
+        }
+        return Ok(imported);
     }
     // The first run composes the order, which contains only the public key.
     let (order, owned) =
@@ -102,6 +108,16 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
     let alone = roster.quorum == 1 && roster.is_operator(&identity);
     match (&args.create.order.order_out, alone) {
         (None, true) => deal(cx, &operator, args, &owned, &order.1, id).await,
+        (None, false) if roster.is_operator(&identity) => {
+            let (out, lines) = (&args.create.order, render::order(&order.0, roster).0.join("\n"));
+            let next = propose_orders(&operator, vec![order.1], out, "--order-out FILE").await?;
+            let (name, from) = (&args.create.name, args.from.display());
+            Ok(Ordered::Pending(format!(
+                "{lines}\n{next}\nthen deal the key from here: quorate key import {name} --from \
+                 {from} --order ID"
+            )))
+        }
+        // Only operators reach the inbox.
         (None, false) => Err(Failure::usage(format!(
             "{} must sign: use --order-out FILE, and pass it on; then deal the key with --order FILE",
             count(roster.quorum, "operator", "operators")
@@ -123,6 +139,27 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
             );
             Ok(Ordered::Pending(text))
         }
+    }
+}
+
+/// Reads a signed order from a file or, if there is no such file, from the inbox.
+async fn signed_order(
+    operator: &Operator,
+    path: &Path,
+) -> Result<(SignedOrder, Order, Option<Pending>), Failure> {
+    let is_id = |text: &&str| !path.exists() && text.bytes().all(|b| b.is_ascii_hexdigit());
+    let Some(id) = path.to_str().filter(is_id) else {
+        return ordering::read(path).map(|(signed, order)| (signed, order, None));
+    };
+    let pending = Inbox::new(operator).find(id).await?;
+    let is_signed = matches!(pending.stage, Stage::Ready | Stage::Submitted);
+    match (&pending.papers, pending.orders().pop()) {
+        (Papers::Orders(orders), Some(order)) if is_signed && orders.len() == 1 => {
+            Ok((orders[0].clone(), order, Some(pending.clone())))
+        }
+        _ => Err(Failure::usage(format!(
+            "order {id} is no import with all its signatures: see `quorate order pending {id}`"
+        ))),
     }
 }
 

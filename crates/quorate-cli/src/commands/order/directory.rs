@@ -20,7 +20,9 @@ use crate::{
 };
 use quorate_client::{Home, Operator};
 use quorate_crypto::hash::Label;
-use quorate_types::{Action, Cluster, Hash, Member, Millis, Order, SignedOrder, order::order_hash};
+use quorate_types::{
+    Action, Cluster, Format, Hash, Member, Millis, Order, SignedOrder, order::order_hash,
+};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -45,6 +47,15 @@ pub(super) struct OrderFile {
 }
 
 impl OrderFile {
+    /// Wraps an order of the inbox. Its key's name stands for the file's.
+    pub(super) fn from_signed(signed: &SignedOrder) -> Result<Self, Failure> {
+        let order = Order::from_bytes(&signed.0.body).map_err(Failure::verification)?;
+        let hash = order_hash(&order.fingerprint, &signed.0.body);
+        let name =
+            order.action.key().map_or_else(|| hash.short(), |k| k.as_str().replace('/', "%"));
+        Ok(Self { file: name.into(), signed: signed.clone(), order, hash })
+    }
+
     pub(super) fn name(&self) -> String {
         self.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
@@ -103,6 +114,21 @@ pub(crate) async fn show(cx: &Context, args: &OrderShow) -> Result<Summary, Fail
     let past = past(&operator, &batch).await;
     let faults = faults(&batch, &cluster);
     Ok(Summary { faults, ..Summary::new(&batch, &known, past.as_ref(), cluster) })
+}
+
+/// Checks a set of moves for its signer, and describes it.
+pub(super) async fn review(
+    operator: &Arc<Operator>,
+    home: Home,
+    moves: &[OrderFile],
+) -> Result<Vec<String>, Failure> {
+    let faults = faults(moves, &operator.cluster());
+    if !faults.is_empty() {
+        return Err(Failure::usage(format!("nothing is signed: {}", faults.join("; "))));
+    }
+    let known = key_states(operator, home, moves).await?;
+    let summary = Summary::new(moves, &known, None, operator.cluster());
+    Ok(summary.text().lines().map(str::to_owned).collect())
 }
 
 /// Runs `quorate order sign` for a directory. One invalid order prevents all signatures.

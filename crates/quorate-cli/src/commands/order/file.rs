@@ -23,7 +23,7 @@ use crate::{
     },
 };
 use clap::Args;
-use quorate_client::{CarriedOut, Operator};
+use quorate_client::{CarriedOut, Home, Operator};
 use quorate_crypto::hash::Label;
 use quorate_types::{
     Action, Cluster, Hash, Order, PartyName, SignedOrder, VerifiedOrder,
@@ -215,26 +215,8 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
     let cluster = &operator.cluster();
     let (mut signed, order) = read(&args.file)?;
     require_operator(&operator)?;
-    if order.fingerprint != *cluster.fingerprint() {
-        return Err(Failure::verification("the order is for another cluster"));
-    }
-    if let Some(fault) = fault(&order, cluster) {
-        return Err(Failure::usage(format!("nothing is signed: {fault}")));
-    }
-    // Operators can sign without a network. The submission makes this check in any case.
-    if let Ok(Some(objection)) = admin(&operator).objection(&order).await {
-        return Err(Failure::usage(format!("nothing is signed: {objection}")));
-    }
     let hash = order_hash(cluster.fingerprint(), &signed.0.body);
-    let before = before::read(&operator, &cx.home()?, &order, &hash).await;
-    let changes = before::changes(Some(&operator), &order).await;
-    let access = match access::concerns(&order) {
-        true => access::against(&operator, &order, &hash).await,
-        false => Vec::new(),
-    };
-    let warnings = backups::deletion_warnings(&operator, &backups::deleted([&order])).await;
-    let review = Review { order, cluster: Arc::clone(cluster), before, changes, access };
-    let lines = [review.lines(), warnings].concat();
+    let lines = review(&operator, &cx.home()?, order, &hash).await?;
     // Printed even with `--yes`, so that a script's log records what it signed.
     eprintln!("{}", lines.join("\n"));
     if !args.yes && !confirmed("Sign this order? [y/N] ")? {
@@ -245,6 +227,35 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
     write(&args.file, &signed)?;
     operator.keep_withdrawal(&signed);
     Ok(SignReport { signatures: signers(&signed, cluster).len(), needed: cluster.roster().quorum })
+}
+
+/// Checks an order for its signer, and describes it beside the state that it changes.
+pub(super) async fn review(
+    operator: &Operator,
+    home: &Home,
+    order: Order,
+    hash: &Hash,
+) -> Result<Vec<String>, Failure> {
+    let cluster = &operator.cluster();
+    if order.fingerprint != *cluster.fingerprint() {
+        return Err(Failure::verification("the order is for another cluster"));
+    }
+    if let Some(fault) = fault(&order, cluster) {
+        return Err(Failure::usage(format!("nothing is signed: {fault}")));
+    }
+    // Operators can sign without a network. The submission makes this check in any case.
+    if let Ok(Some(objection)) = admin(operator).objection(&order).await {
+        return Err(Failure::usage(format!("nothing is signed: {objection}")));
+    }
+    let before = before::read(operator, home, &order, hash).await;
+    let changes = before::changes(Some(operator), &order).await;
+    let access = match access::concerns(&order) {
+        true => access::against(operator, &order, hash).await,
+        false => Vec::new(),
+    };
+    let warnings = backups::deletion_warnings(operator, &backups::deleted([&order])).await;
+    let review = Review { order, cluster: Arc::clone(cluster), before, changes, access };
+    Ok([review.lines(), warnings].concat())
 }
 
 pub(crate) struct SignReport {
@@ -279,13 +290,20 @@ pub(crate) struct OrderSubmit {
 pub(crate) async fn submit_file(cx: &Context, args: &OrderSubmit) -> Result<Done, Failure> {
     let operator = cx.operator()?;
     let (signed, _) = read(&args.file)?;
-    let text = match submit(&operator, &signed).await? {
+    submit_signed(&operator, &signed).await
+}
+
+/// Submits an order with enough signatures, and describes the result.
+pub(super) async fn submit_signed(
+    operator: &Operator,
+    signed: &SignedOrder,
+) -> Result<Done, Failure> {
+    let text = match submit(operator, signed).await? {
         CarriedOut::Born(key) => format!("done: {}", key.create().name),
         CarriedOut::Moved(moved) => describe_move(&moved, operator.cluster().roster()),
         CarriedOut::Applied => {
-            let order =
-                VerifiedOrder::verify(&operator.cluster(), &signed).map_err(Failure::new)?;
-            admin(&operator).still_stands(&order).await?;
+            let order = VerifiedOrder::verify(&operator.cluster(), signed).map_err(Failure::new)?;
+            admin(operator).still_stands(&order).await?;
             "done".into()
         }
     };

@@ -24,9 +24,15 @@ use std::{
 /// # Errors
 /// Fails if any order fails. Running the command again retries those, unless they are stale.
 pub(crate) async fn run(cx: &Context, args: &OrderSubmit) -> Result<SubmitReport, Failure> {
-    let (dir, at_once) = (args.file.as_path(), args.at_once);
-    let operator = Arc::new(cx.operator()?);
-    let batch = read(dir)?;
+    submit(&Arc::new(cx.operator()?), read(&args.file)?, args.at_once).await
+}
+
+/// Does the same for any set of orders.
+pub(super) async fn submit(
+    operator: &Arc<Operator>,
+    batch: Vec<OrderFile>,
+    at_once: u16,
+) -> Result<SubmitReport, Failure> {
     let total = batch.len();
     // A lane holds the orders about one key. Different lanes run concurrently.
     let lanes = lanes(batch).into_iter().map(|(name, lane)| (name, Arc::new(lane)));
@@ -36,7 +42,7 @@ pub(crate) async fn run(cx: &Context, args: &OrderSubmit) -> Result<SubmitReport
         usize::from(at_once),
         |lane: &Lane| lane.done > 0,
         |batch| {
-            let operator = Arc::clone(&operator);
+            let operator = Arc::clone(operator);
             async move { submit_lane(&operator, &batch).await }
         },
     )
@@ -147,7 +153,10 @@ async fn submit_lane(operator: &Operator, batch: &[OrderFile]) -> Result<Lane, F
 
 /// Returns whether the order has already created its epoch. Submitting a schedule again would move
 /// the shares again.
-async fn is_carried_out(operator: &Operator, entry: &OrderFile) -> Result<bool, Failure> {
+pub(super) async fn is_carried_out(
+    operator: &Operator,
+    entry: &OrderFile,
+) -> Result<bool, Failure> {
     // Orders without a ceremony are idempotent, so they are simply submitted.
     let Some((name, version)) = epoch_of(&entry.order.action) else { return Ok(false) };
     match operator.version_in_force(name, version).await {

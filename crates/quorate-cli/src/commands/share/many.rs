@@ -8,7 +8,7 @@ use crate::{
         output::{Render, Report, count},
         prompt::confirmed,
     },
-    ordering::{admin, drafter, warn_of_culprits, write},
+    ordering::{admin, drafter, inbox, warn_of_culprits, write},
     render,
     time::now,
 };
@@ -16,13 +16,14 @@ use quorate_client::{
     Operator,
     admin::{AdminError, Change, DraftedMove, KeyMoves, ManyMoves, MovedVersion, Notice},
 };
-use quorate_types::{Cluster, Millis, NodeIndex};
+use quorate_host::sync::lock;
+use quorate_types::{Cluster, Millis, NodeIndex, SignedOrder};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 /// Does [`run`] without a pace, for `cluster apply`.
@@ -49,12 +50,16 @@ pub(super) async fn run(
         return Err(Failure::usage("--version goes with one key; of many keys all versions move"));
     }
     // Before the keys are listed and any question is asked.
-    admin(operator).check_moves(&change, out.is_none()).map_err(refusal)?;
+    let submits = out.is_none() && !inbox::is_needed(operator, &how.order);
+    admin(operator).check_moves(&change, submits).map_err(refusal)?;
     // A key that was never created has no shares, and would fail again on every run.
     let names = admin(operator).existing_keys().await?;
     let mut options = ManyMoves::new(change.clone());
     options.shares = moves::new_shares(change, how);
     options.at_once = many.at_once.into();
+    if pace.is_some() && !submits {
+        return Err(Failure::usage("--pace is for a cluster in which one operator signs"));
+    }
     options.pace = pace;
     options.skip_moved_since =
         many.skip_moved_within.map(|minutes| Millis(now().0.saturating_sub(minutes * 60_000)));
@@ -66,7 +71,7 @@ pub(super) async fn run(
     }
     let begun = now();
     // A run that is killed, or loses its terminal, cannot give advice at its end.
-    let is_long = out.is_none() && names.len() > options.concurrency();
+    let is_long = submits && names.len() > options.concurrency();
     if let Some(since) = options.resume_point(begun).filter(|_| is_long) {
         eprintln!(
             "to resume this run if it is interrupted, give --skip-moved-within with the minutes \
@@ -74,10 +79,16 @@ pub(super) async fn run(
             render::time(since)
         );
     }
-    let report = carry_out(operator, &names, &options, how).await.map_err(refusal)?;
-    let advice = match out {
-        Some(_) => "the same command again writes all orders again".into(),
-        None => resume_advice(&options, begun, now()),
+    let drafts = Drafts::default();
+    let mut report = carry_out(operator, &names, &options, how, &drafts).await.map_err(refusal)?;
+    let drafts = std::mem::take(&mut *lock(&drafts));
+    if !drafts.is_empty() {
+        let next = inbox::propose_orders(operator, drafts, &how.order, "--order-out DIR").await?;
+        report.proposed = Some(next);
+    }
+    let advice = match submits {
+        true => resume_advice(&options, begun, now()),
+        false => "the same command again writes all orders again".into(),
     };
     report.failure(advice).map_or(Ok(report), Err)
 }
@@ -90,12 +101,16 @@ fn refusal(error: AdminError) -> Failure {
     }
 }
 
-/// Moves the keys, or writes their orders to `--order-out`.
+/// The signed orders of a run that goes to the inbox.
+type Drafts = Arc<Mutex<Vec<SignedOrder>>>;
+
+/// Moves the keys, or writes their orders to `--order-out` or to `drafts`.
 async fn carry_out(
     operator: &Operator,
     names: &[String],
     options: &ManyMoves,
     how: &ShareHow,
+    drafts: &Drafts,
 ) -> Result<ManyReport, AdminError> {
     let tell = |notice: &Notice| match notice {
         Notice::Blamed(node, offence) => warn_of_culprits(operator, &[(*node, offence.clone())]),
@@ -110,6 +125,14 @@ async fn carry_out(
             };
             admin.draft_moves(names, options, store, progress).await?
         }
+        None if inbox::is_needed(operator, &how.order) => {
+            let drafts = Arc::clone(drafts);
+            let store = move |drafted: &DraftedMove| {
+                lock(&drafts).push(drafted.order.clone());
+                Ok(())
+            };
+            admin.draft_moves(names, options, store, progress).await?
+        }
         None => admin.move_keys(names, options, progress).await?,
     };
     let mut report = ManyReport {
@@ -117,6 +140,7 @@ async fn carry_out(
         keys: batch.done,
         unknown: 0,
         unrepaired: None,
+        proposed: None,
         failed: Vec::new(),
         seconds: batch.seconds,
     };
@@ -169,6 +193,8 @@ pub(crate) struct ManyReport {
     unknown: usize,
     /// The node that has missed its own repair.
     unrepaired: Option<NodeIndex>,
+    /// The next step, if the orders are in the inbox.
+    proposed: Option<String>,
     failed: Vec<(String, Failure)>,
     seconds: f64,
 }
@@ -233,8 +259,9 @@ impl ManyReport {
 impl Render for ManyReport {
     fn text(&self) -> String {
         // The first line has the result: shares moved, or orders written for signing.
-        let mut lines = vec![match self.written() {
-            0 => format!(
+        let mut lines = vec![match (self.written(), &self.proposed) {
+            (n, Some(next)) => format!("{} {next}", count(n, "order", "orders")),
+            (0, _) => format!(
                 "{} moved in {:.1} s ({:.0} keys/s), {} not touched, {} failed",
                 count(self.moved(), "key", "keys"),
                 self.seconds,
@@ -242,7 +269,7 @@ impl Render for ManyReport {
                 self.untouched(),
                 self.failed.len()
             ),
-            n => format!(
+            (n, _) => format!(
                 "{} written; next, with the directory: quorate order sign, then quorate order submit",
                 count(n, "order", "orders")
             ),

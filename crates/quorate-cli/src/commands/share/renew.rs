@@ -7,7 +7,7 @@ use super::{
 use crate::{
     failure::Failure,
     io::output::{Render, joined},
-    ordering::{OrderOut, admin, drafter, give},
+    ordering::{OrderOut, admin, drafter, give, inbox, sign},
 };
 use quorate_client::{Operator, admin::Change};
 use quorate_types::KeyName;
@@ -59,11 +59,21 @@ struct Rotations {
     failed: Vec<(KeyName, Failure)>,
     /// The directory of the orders, if they were not submitted.
     out: Option<PathBuf>,
+    /// The next step, if they are in the inbox.
+    proposed: Option<String>,
 }
 
 impl Rotations {
     async fn renew(operator: &Operator, waiting: &[KeyName], out: &OrderOut) -> Self {
-        let mut rotations = Self { renewed: 0, failed: Vec::new(), out: out.order_out.clone() };
+        let mut rotations =
+            Self { renewed: 0, failed: Vec::new(), out: out.order_out.clone(), proposed: None };
+        if let Some(first) = waiting.first().filter(|_| inbox::is_needed(operator, out)) {
+            match propose(operator, waiting, out).await {
+                Ok(next) => rotations.proposed = Some(next),
+                Err(failure) => rotations.failed.push((first.clone(), failure)),
+            }
+            return rotations;
+        }
         for key in waiting {
             match renew(operator, key, out).await {
                 Ok(()) => rotations.renewed += 1,
@@ -85,6 +95,7 @@ impl Rotations {
                 dir.display()
             ),
         }));
+        lines.extend(self.proposed.iter().map(|next| format!("schedules of new versions {next}")));
         lines.extend(self.failed.iter().map(|(key, why)| format!("versions of {key}: {why}")));
         lines.join("\n")
     }
@@ -97,4 +108,13 @@ async fn renew(operator: &Operator, key: &KeyName, out: &OrderOut) -> Result<(),
     let file = out.order_out.as_ref().map(|dir| order_file(dir, key.as_str(), "@versions"));
     let out = OrderOut { order_out: file.transpose()?, order_days: out.order_days };
     give(operator, &order, &out).await.map(drop)
+}
+
+/// Proposes all renewals as one set.
+async fn propose(operator: &Operator, keys: &[KeyName], out: &OrderOut) -> Result<String, Failure> {
+    let mut orders = Vec::new();
+    for key in keys {
+        orders.push(sign(operator, &drafter(operator, out).renew_rotation(key).await?)?);
+    }
+    inbox::propose_orders(operator, orders, out, "--order-out DIR").await
 }

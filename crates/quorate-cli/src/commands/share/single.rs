@@ -5,7 +5,7 @@ use crate::{
     commands::schedules::{Schedule, rotation::RotationStatus},
     failure::Failure,
     io::output::{Render, joined},
-    ordering::{Fate, OrderOut, carry_out, checks::warn_of_few_liars, drafter, sign},
+    ordering::{Fate, OrderOut, carry_out, checks::warn_of_few_liars, drafter, inbox, sign},
     render::{self, Before},
 };
 use quorate_client::{
@@ -45,7 +45,8 @@ pub(crate) async fn move_key(
     if let Some(schedule) = &ends {
         eprintln!("this ENDS the schedule of {name}: {}", schedule.text());
     }
-    let mut moves = Vec::new();
+    let is_proposed = inbox::is_needed(operator, &how.order);
+    let (mut moves, mut proposed, mut lines) = (Vec::new(), Vec::new(), Vec::new());
     for key in &versions {
         // A version that the change does not affect needs no order.
         let Some(order) = admin.next_move(&mut chain, key, &new)? else { continue };
@@ -53,6 +54,11 @@ pub(crate) async fn move_key(
         let signed = sign(operator, &order)?;
         let hash = order_hash(cluster.fingerprint(), &signed.0.body);
         let before = Before::new(key, &hash);
+        if is_proposed {
+            lines.extend(render::order_after(&order, &cluster, Some(&before)).0);
+            proposed.push(signed);
+            continue;
+        }
         match carry_out(operator, &order, &signed, &how.order, Some(&before)).await {
             // Nothing is left out by this return: only a single version gets here with a file.
             Ok(Fate::Written(text)) => return Ok(MoveReport::Pending(text)),
@@ -70,6 +76,11 @@ pub(crate) async fn move_key(
                 return Err(Failure::with_code(failure.code, text));
             }
         }
+    }
+    if !proposed.is_empty() {
+        lines
+            .push(inbox::propose_orders(operator, proposed, &how.order, "--order-out FILE").await?);
+        return Ok(MoveReport::Pending(lines.join("\n")));
     }
     if moves.is_empty() {
         return Ok(MoveReport::Untouched(name));

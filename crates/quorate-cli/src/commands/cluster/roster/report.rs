@@ -20,6 +20,12 @@ pub(crate) enum RosterReport {
         shown: String,
         ending: Ending,
     },
+    /// The roster is in the inbox.
+    Proposed {
+        version: u32,
+        text: String,
+        ending: Ending,
+    },
     Submitted(Submission),
 }
 
@@ -42,16 +48,19 @@ impl Render for RosterReport {
                 };
                 format!("{shown}\nwritten to {}; next: {next}", file.display())
             }
+            Self::Proposed { text, .. } => text.clone(),
             Self::Submitted(submission) => submission.lines().join("\n"),
         }
     }
 
     fn json(&self) -> Value {
         match self {
-            Self::Written { version, ending, .. } => json!({
-                "done": false, "version": version, "schedules_ended": ending.json(),
-                "rotations_ended": ending.versions_json(),
-            }),
+            Self::Written { version, ending, .. } | Self::Proposed { version, ending, .. } => {
+                json!({
+                    "done": false, "version": version, "schedules_ended": ending.json(),
+                    "rotations_ended": ending.versions_json(),
+                })
+            }
             Self::Submitted(Submission { submitted, ending, unproven, .. }) => json!({
                 "done": unproven.is_none(),
                 "version": submitted.cluster.roster().version,

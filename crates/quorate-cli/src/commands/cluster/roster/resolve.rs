@@ -44,7 +44,7 @@ pub(crate) async fn run(cx: &Context, args: &ClusterResolve) -> Result<ResolveRe
         write(&file, &signed.chain)?;
         return Ok(ResolveReport::Written { file, version: draft.roster().version, signed });
     }
-    // Without a file to pass on, this operator's signature must be enough.
+    // The sides of a fork have different operators, and so no common inbox.
     if signed.signatures < signed.needed {
         return Err(Failure::usage(format!(
             "{} of each side must sign: use --roster-out FILE, and pass it on",

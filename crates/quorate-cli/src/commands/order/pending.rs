@@ -1,0 +1,88 @@
+//! `quorate order pending`: the orders that await signatures.
+
+use super::{approve, watch};
+use crate::{
+    context::Context,
+    failure::Failure,
+    io::output::{Report, joined},
+    render,
+    time::seconds,
+};
+use clap::Args;
+use quorate_client::{
+    admin::RosterConsent,
+    board::{Inbox, PendingOrders},
+};
+use serde_json::{Value, json};
+use std::{ffi::OsString, path::PathBuf, sync::Arc};
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct OrderPending {
+    /// Show this order in full, with what it would change
+    #[arg(conflicts_with_all = ["all", "watch"])]
+    pub(crate) id: Option<String>,
+    /// Also list submitted, rejected and withdrawn orders, until they expire
+    #[arg(long, conflicts_with = "watch")]
+    pub(crate) all: bool,
+    /// Keep running, and report each new order and each change as a line of JSON
+    #[arg(long)]
+    pub(crate) watch: bool,
+    /// Remember in this file what was reported, so that a restart repeats nothing
+    #[arg(long, value_name = "FILE", requires = "watch")]
+    pub(crate) cursor: Option<PathBuf>,
+    /// POST the reports to this address
+    #[arg(long, value_name = "URL", requires = "watch")]
+    pub(crate) webhook: Option<String>,
+    /// A file with a line `Name: value` for each header of the webhook, such as a token
+    #[arg(long, value_name = "FILE", requires = "webhook")]
+    pub(crate) header_file: Option<PathBuf>,
+    /// The certificate authorities of the webhook, in PEM
+    #[arg(long, value_name = "FILE", requires = "webhook")]
+    pub(crate) ca_file: Option<PathBuf>,
+    /// The pause between two readings of the inbox (default: 5s)
+    #[arg(long, value_name = "DURATION", value_parser = seconds, requires = "watch")]
+    pub(crate) interval: Option<u32>,
+    /// A program and its arguments; it gets the reports on stdin
+    #[arg(last = true, conflicts_with = "webhook", requires = "watch")]
+    pub(crate) program: Vec<OsString>,
+}
+
+pub(crate) async fn run(cx: &Context, args: &OrderPending) -> Result<Option<Report>, Failure> {
+    if args.watch {
+        return watch::run(cx, args).await.map(|()| None);
+    }
+    if let Some(id) = &args.id {
+        return show(cx, id).await.map(Some);
+    }
+    let operator = cx.operator()?;
+    let PendingOrders { mut orders, silent, .. } = Inbox::new(&operator).list().await?;
+    let cluster = operator.cluster();
+    if !silent.is_empty() {
+        let nodes = render::nodes(cluster.roster(), &silent);
+        eprintln!("warning: no list from {nodes}; an order that only they hold is missing");
+    }
+    orders.retain(|pending| args.all || !pending.stage.is_finished());
+    let entries = orders.iter().map(|pending| render::inbox::lines(pending, &cluster).join("\n"));
+    let text = match orders.is_empty() {
+        true => "no order is pending".to_owned(),
+        false => entries.collect::<Vec<_>>().join("\n\n"),
+    };
+    let json = orders.iter().map(|pending| render::inbox::json(pending, &cluster));
+    Ok(Some(Report::new(text, json.collect::<Value>())))
+}
+
+async fn show(cx: &Context, id: &str) -> Result<Report, Failure> {
+    let operator = Arc::new(cx.operator()?);
+    let pending = Inbox::new(&operator).find(id).await?;
+    let says = match approve::effects(cx, &operator, &pending, RosterConsent::default()).await {
+        Ok(lines) => lines,
+        Err(_) if pending.stage.is_finished() => approve::content(&operator, &pending),
+        Err(failure) => {
+            [approve::content(&operator, &pending), vec![format!("  OBJECTION     {failure}")]]
+                .concat()
+        }
+    };
+    let cluster = operator.cluster();
+    let json = joined([render::inbox::json(&pending, &cluster), json!({ "says": says })]);
+    Ok(Report::new([says, render::inbox::lines(&pending, &cluster)].concat().join("\n"), json))
+}

@@ -1,0 +1,112 @@
+//! The way of an order that needs more signatures and has no file: the cluster's inbox.
+
+use super::{Fate, OrderOut, carry_out, drafter, life, sign};
+use crate::{failure::Failure, render};
+use quorate_client::{
+    Operator, PublicKey,
+    board::{Inbox, Papers, Pending},
+};
+use quorate_types::{Order, PartyName, SignedOrder, ids::parse_public_key};
+use std::time::Duration;
+
+/// Returns whether a command's orders go to the inbox.
+pub(crate) fn is_needed(operator: &Operator, out: &OrderOut) -> bool {
+    out.order_out.is_none() && operator.cluster().roster().quorum > 1
+}
+
+/// Proposes signed papers, and returns the line that names the next step. `instead` is the option that
+/// writes files.
+pub(crate) async fn propose(
+    operator: &Operator,
+    papers: &Papers,
+    life: Duration,
+    instead: &str,
+) -> Result<String, Failure> {
+    let pending = Inbox::new(operator).propose(papers, life).await.map_err(|error| {
+        let (failure, m) = (Failure::from(error), operator.cluster().roster().quorum);
+        let message = format!(
+            "{m} operators must sign, and nothing is proposed: {}. Without the inbox: use {instead}, \
+             and pass it on",
+            failure.message
+        );
+        Failure { message, ..failure }
+    })?;
+    let id = pending.short_id();
+    Ok(format!(
+        "proposed as {id}, signed by {} of {}; next, by another operator: quorate order approve {id}",
+        pending.signers.len(),
+        pending.needed
+    ))
+}
+
+/// Proposes signed orders as one set.
+pub(crate) async fn propose_orders(
+    operator: &Operator,
+    orders: Vec<SignedOrder>,
+    out: &OrderOut,
+    instead: &str,
+) -> Result<String, Failure> {
+    propose(operator, &Papers::Orders(orders), life(out), instead).await
+}
+
+/// Takes a submitted order off the list.
+pub(crate) async fn close(operator: &Operator, pending: &Pending) {
+    if let Err(error) = Inbox::new(operator).close(pending).await {
+        eprintln!("warning: the order is submitted, and still listed as pending: {error}");
+    }
+}
+
+/// Gives an order after those that it needs: as one proposal, or else one after the other. `out` names
+/// no file.
+pub(crate) async fn give_after(
+    operator: &Operator,
+    earlier: &[Order],
+    order: &Order,
+    out: &OrderOut,
+) -> Result<Fate, Failure> {
+    let all = || earlier.iter().chain([order]);
+    // All are checked before the first takes effect.
+    let signed: Vec<_> = all().map(|order| sign(operator, order)).collect::<Result<_, _>>()?;
+    if !earlier.is_empty() && is_needed(operator, out) {
+        let cluster = operator.cluster();
+        let mut lines: Vec<_> =
+            all().flat_map(|o| render::order_after(o, &cluster, None).0).collect();
+        let instead = "`quorate client add` and this command, each with --order-out FILE";
+        lines.push(propose_orders(operator, signed, out, instead).await?);
+        return Ok(Fate::Written(lines.join("\n")));
+    }
+    for (order, signed) in earlier.iter().zip(&signed) {
+        if let Fate::Written(text) = carry_out(operator, order, signed, out, None).await? {
+            eprintln!("{text}");
+        }
+    }
+    carry_out(operator, order, &signed[earlier.len()], out, None).await
+}
+
+/// A client that the same command adds.
+pub(crate) type NewClient = (PartyName, PublicKey);
+
+/// Parses `NAME=KEY`, as `client keygen` prints it.
+pub(crate) fn new_client(text: &str) -> Result<NewClient, String> {
+    let (name, key) = text.split_once('=').ok_or("give NAME=KEY, as `client keygen` prints it")?;
+    let name = PartyName::new(name).map_err(|error| error.to_string())?;
+    Ok((name, parse_public_key(key).map_err(|error| error.to_string())?))
+}
+
+/// Drafts the orders that add clients.
+pub(crate) async fn add_clients(
+    operator: &Operator,
+    clients: &[NewClient],
+    out: &OrderOut,
+) -> Result<Vec<Order>, Failure> {
+    let mut orders = Vec::new();
+    for (at, (name, key)) in clients.iter().enumerate() {
+        if clients[..at].iter().any(|other| other.0 == *name || other.1 == *key) {
+            return Err(Failure::usage(format!(
+                "--new-client has the name or key of {name} twice"
+            )));
+        }
+        orders.push(drafter(operator, out).add_client(name.clone(), *key).await?);
+    }
+    Ok(orders)
+}

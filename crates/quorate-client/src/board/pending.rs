@@ -1,0 +1,210 @@
+//! An entry of the inbox: what it orders, who has signed, and how far it has come.
+
+use crate::{backup::Proposal as BackupProposal, error::Error};
+use quorate_board::{
+    Held, Notice, VerifiedPosting,
+    inbox::{Form, Proposal, Replies},
+};
+use quorate_crypto::PublicKey;
+use quorate_recovery::SignedDecree;
+use quorate_types::{
+    Cluster, Format, Hash, Millis, Order, Roster, RosterChain, Signed, SignedOrder, SignedRoster,
+};
+use std::sync::Arc;
+
+/// What awaits signatures, with those that it has so far.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Papers {
+    /// One order, or a set that is approved together.
+    Orders(Vec<SignedOrder>),
+    /// A chain that ends in the next roster.
+    Roster(RosterChain),
+    /// A backup order.
+    Backup(Box<BackupProposal>),
+    /// An order that lives on the board, such as a freeze or a mandate. Nodes obey it as soon as it
+    /// has its signatures. Its content is not a stable interface.
+    Posting(Arc<VerifiedPosting>),
+}
+
+/// How far a pending order has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stage {
+    /// It needs more signatures.
+    Open,
+    /// It has its signatures, and nobody has reported its submission.
+    Ready,
+    /// The cluster has changed since it was written, for this reason. It must be made again.
+    Stale(String),
+    /// So many operators reject it that the others are too few.
+    Rejected,
+    /// Its author has taken it back.
+    Withdrawn,
+    /// It is in effect, or an operator has reported its submission.
+    Submitted,
+}
+
+impl Stage {
+    /// Returns the stage's name in JSON.
+    #[must_use]
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Ready => "ready",
+            Self::Stale(_) => "stale",
+            Self::Rejected => "rejected",
+            Self::Withdrawn => "withdrawn",
+            Self::Submitted => "submitted",
+        }
+    }
+
+    /// Returns whether nobody has anything left to do.
+    #[must_use]
+    pub const fn is_finished(&self) -> bool {
+        matches!(self, Self::Rejected | Self::Withdrawn | Self::Submitted)
+    }
+}
+
+/// An order in the inbox. All its signatures are verified.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Pending {
+    /// The hash that names it. It covers every byte of the papers.
+    pub id: Hash,
+    /// What is to be signed.
+    pub papers: Papers,
+    /// Who has proposed it. An order on the board names no author, and has all its signers here.
+    pub authors: Vec<PublicKey>,
+    /// The time of the proposal, by its author's clock.
+    pub proposed_at: Millis,
+    /// The time at which it leaves the inbox.
+    pub expires_at: Millis,
+    /// Who may sign it.
+    pub eligible: Vec<PublicKey>,
+    /// Who of those has signed.
+    pub signers: Vec<PublicKey>,
+    /// The number of signatures that it needs.
+    pub needed: usize,
+    /// Who rejects it, and why.
+    pub rejections: Vec<(PublicKey, String)>,
+    /// The operator who reports its submission.
+    pub submitted_by: Option<PublicKey>,
+    /// How far it has come.
+    pub stage: Stage,
+    pub(super) held: Held,
+    pub(super) replies: Replies,
+}
+
+impl Pending {
+    /// Returns the first digits of [`Self::id`]: too many to find a second order with the same.
+    #[must_use]
+    pub fn short_id(&self) -> String {
+        self.id.to_string()[..16].to_owned()
+    }
+
+    /// Returns the orders that it has; none for other papers.
+    #[must_use]
+    pub fn orders(&self) -> Vec<Order> {
+        let Papers::Orders(orders) = &self.papers else { return Vec::new() };
+        orders.iter().filter_map(|signed| Order::from_bytes(&signed.0.body).ok()).collect()
+    }
+
+    /// Returns `None` for a posting that asks for no signatures, or whose papers are unreadable.
+    pub(super) fn new(cluster: &Cluster, held: &Held, replies: Replies) -> Option<Self> {
+        let (posting, roster) = (&held.posting, cluster.roster());
+        let rejections = replies.rejections().map(|(by, why)| (by, why.as_str().to_owned()));
+        let mut pending = Self {
+            id: posting.hash(),
+            papers: Papers::Posting(Arc::clone(posting)),
+            authors: posting.sponsors(),
+            proposed_at: posting.posting().issued_at,
+            expires_at: posting.posting().expires_at,
+            eligible: roster.operators.iter().map(|operator| operator.key).collect(),
+            signers: posting.operators().to_vec(),
+            needed: roster.quorum.into(),
+            rejections: rejections.collect(),
+            submitted_by: None,
+            stage: Stage::Open,
+            held: held.clone(),
+            replies,
+        };
+        let known = match posting.notice() {
+            Notice::Proposal(proposal) if posting.signers().contains(&proposal.author) => {
+                pending.take(cluster, proposal)?
+            }
+            // Approvals: a kind with other signers than a quorum of operators sets `authors`,
+            // `eligible`, `signers` and `needed` here, and returns its stage if it knows better.
+            notice if notice.seeks_quorum() => held.confirmed.map(|_| Stage::Submitted),
+            _ => return None,
+        };
+        pending.stage = pending.stage_by_count(known);
+        Some(pending)
+    }
+
+    /// Takes a proposal's papers and signatures. Returns its stage if the count does not decide it.
+    fn take(&mut self, cluster: &Cluster, proposal: &Proposal) -> Option<Option<Stage>> {
+        let (papers, signers) = self.replies.gather(cluster, proposal);
+        (self.authors, self.signers) = (vec![proposal.author], signers);
+        self.submitted_by = self.replies.closed_by.filter(|_| self.signers.len() >= self.needed);
+        let (papers, mut known) = decode(cluster, proposal.form, papers).ok()?;
+        self.papers = papers;
+        // Under a newer roster the signatures may be too few, and nobody can submit it anyway.
+        let is_outdated = self.held.posting.posting().roster_version != cluster.roster().version;
+        if self.submitted_by.is_some() || (is_outdated && self.replies.closed_by.is_some()) {
+            // A roster's chain shows its fate, so it needs nobody's report.
+            known = known.filter(|_| proposal.form == Form::Roster).or(Some(Stage::Submitted));
+        }
+        Some(known)
+    }
+
+    fn stage_by_count(&self, known: Option<Stage>) -> Stage {
+        let rejects = |key: &PublicKey| self.rejections.iter().any(|(by, _)| by == key);
+        match known {
+            Some(Stage::Submitted) => Stage::Submitted,
+            _ if !self.authors.is_empty() && self.authors.iter().all(rejects) => Stage::Withdrawn,
+            _ if self.eligible.iter().filter(|key| !rejects(key)).count() < self.needed => {
+                Stage::Rejected
+            }
+            Some(stage) => stage,
+            None if self.signers.len() >= self.needed => Stage::Ready,
+            None => Stage::Open,
+        }
+    }
+}
+
+/// Decodes papers, and says what the roster chain alone shows about them.
+fn decode(
+    cluster: &Cluster,
+    form: Form,
+    mut papers: Vec<Signed>,
+) -> Result<(Papers, Option<Stage>), Error> {
+    let newest = cluster.roster().version;
+    let outdated = |version: u32| {
+        Stage::Stale(format!("it was made under roster version {version}, and {newest} holds"))
+    };
+    if form == Form::Orders {
+        papers.iter().try_for_each(|paper| Order::from_bytes(&paper.body).map(drop))?;
+        return Ok((Papers::Orders(papers.into_iter().map(SignedOrder).collect()), None));
+    }
+    let paper = papers.pop().ok_or_else(|| Error::Invalid("it is empty".into()))?;
+    if form == Form::Decree {
+        let proposal = BackupProposal::new(SignedDecree(paper));
+        let proposal = proposal.map_err(|error| Error::Invalid(error.to_string()))?;
+        let decree = proposal.decree();
+        let stage =
+            (decree.roster_hash != cluster.roster_hash()).then(|| outdated(decree.roster_version));
+        return Ok((Papers::Backup(Box::new(proposal)), stage));
+    }
+    let roster = Roster::from_bytes(&paper.body)?;
+    let before = roster.version.saturating_sub(1);
+    let mut chain: Vec<_> = cluster.chain().iter().take(before as usize).cloned().collect();
+    let (last, stage) = match cluster.chain().get(before as usize) {
+        // Its signers may have left with it.
+        Some(held) if held.0.body == paper.body => (held.clone(), Some(Stage::Submitted)),
+        _ if roster.previous == cluster.roster_hash() => (SignedRoster(paper), None),
+        _ => (SignedRoster(paper), Some(outdated(before))),
+    };
+    chain.push(last);
+    Ok((Papers::Roster(RosterChain(chain)), stage))
+}
