@@ -220,6 +220,8 @@ impl Waits {
         match notice {
             Notice::Rule(rule) if rule.wait >= self.own(rule.key.as_ref()) => 0,
             Notice::Rule(rule) => self.of(rule.key.as_ref()),
+            Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
+            Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
             _ => self.longest(),
         }
     }

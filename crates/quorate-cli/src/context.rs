@@ -3,11 +3,13 @@
 use crate::{
     failure::Failure,
     io::{output::Output, passphrase},
+    render,
+    time::seconds,
 };
 use clap::Args;
 use quorate_client::{
-    Client, ClientBuilder, Error, Home, JOURNAL_VARIABLE, OIDC_TOKEN_VARIABLE, Operator,
-    TokenSource,
+    AskApproval, Client, ClientBuilder, Error, Home, JOURNAL_VARIABLE, OIDC_TOKEN_VARIABLE,
+    Operator, TokenSource,
     operator::{Beside, Via},
 };
 use quorate_coordinator::{
@@ -16,7 +18,7 @@ use quorate_coordinator::{
 };
 use quorate_crypto::IdentityKey;
 use quorate_types::Endpoint;
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 use tokio::{runtime::Handle, task::block_in_place};
 use zeroize::Zeroizing;
 
@@ -53,6 +55,17 @@ pub(crate) struct Context {
     /// Read the OIDC token from this file, in a home that `issuer home` has written
     #[arg(long, global = true, env = OIDC_TOKEN_VARIABLE, value_name = "FILE", display_order = RARE + 2)]
     pub(crate) oidc_token_file: Option<PathBuf>,
+    /// Where a key demands approvals for each use, ask for them with this reason, and wait
+    #[arg(long, global = true, value_name = "REASON", display_order = RARE + 3)]
+    pub(crate) ask_approval: Option<String>,
+    /// Time in which the use must be approved and made, at most 1h (default: 15m)
+    #[arg(long, global = true, value_name = "TIME", display_order = RARE + 4)]
+    #[arg(value_parser = seconds, requires = "ask_approval")]
+    pub(crate) approval_life: Option<u32>,
+    /// Stop waiting after this time, such as 0s; the same command continues later
+    #[arg(long, global = true, value_name = "TIME", display_order = RARE + 5)]
+    #[arg(value_parser = seconds, requires = "ask_approval")]
+    pub(crate) approval_wait: Option<u32>,
 }
 
 /// A home that reads a report which is open to clients, and says more to operators.
@@ -116,7 +129,21 @@ impl Context {
         if let Some(passphrase) = passphrase {
             builder = builder.passphrase(passphrase.to_vec());
         }
-        Ok(builder.build()?)
+        Ok(self.asking(builder.build()?))
+    }
+
+    /// Applies `--ask-approval`, if it was given.
+    fn asking(&self, client: Client) -> Client {
+        let Some(reason) = &self.ask_approval else { return client };
+        let mut ask = AskApproval::new(reason)
+            .on_asked(|asked| eprintln!("{}", render::approvals::waiting(asked)));
+        if let Some(seconds) = self.approval_life {
+            ask = ask.valid_for(Duration::from_secs(seconds.into()));
+        }
+        if let Some(seconds) = self.approval_wait {
+            ask = ask.wait_at_most(Duration::from_secs(seconds.into()));
+        }
+        client.with_approvals(ask)
     }
 
     /// Opens the home for a report. Asks for a passphrase only once.

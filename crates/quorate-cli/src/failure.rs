@@ -159,6 +159,9 @@ fn help(error: &Error) -> Option<&'static str> {
     if let Some(Why::Frozen(_)) = error.unmet() {
         return Some("operators see who can lift it with quorate freeze list");
     }
+    if let Some(Why::Approval(_)) = error.unmet() {
+        return Some("quorate key show KEY names the approvers");
+    }
     let lacks_canary = match error {
         Error::NoQuorum { missing, .. } => {
             missing.iter().any(|node| node.reason.contains("canary"))

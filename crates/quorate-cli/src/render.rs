@@ -1,6 +1,7 @@
 //! Formats rosters, orders and keys as text and JSON. Nothing here contacts the cluster.
 
 pub mod access;
+pub(crate) mod approvals;
 pub(crate) mod backups;
 pub(crate) mod canaries;
 pub(crate) mod changes;

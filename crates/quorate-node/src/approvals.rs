@@ -48,14 +48,18 @@ impl Rules {
         local: &Local,
         key: &KeyName,
     ) -> Result<Vec<(Hash, &Rule)>, Fault> {
-        let mut ended = BTreeSet::<Hash>::new();
+        let mut due = Vec::new();
         for (held, rule) in self.of(key).iter().filter(|(_, rule)| !rule.replaces.is_empty()) {
             if cooling::is_due(local, Some(key), held)? {
-                ended.extend(&rule.replaces);
+                due.push(rule);
             }
         }
         let rules = self.of(key).iter().map(|(held, rule)| (held.posting.hash(), rule));
-        Ok(rules.filter(|(hash, rule)| rule.needed > 0 && !ended.contains(hash)).collect())
+        Ok(rules
+            .filter(|(hash, rule)| {
+                rule.needed > 0 && !due.iter().any(|later| later.ends(hash, rule))
+            })
+            .collect())
     }
 
     /// Returns everybody whom a rule about the key has ever named.

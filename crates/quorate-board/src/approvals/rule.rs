@@ -64,8 +64,27 @@ pub struct Rule {
     pub needed: u8,
     /// The parties who may approve.
     pub approvers: Vec<Approver>,
-    /// The hashes of the earlier rules about this key that it ends.
+    /// The hashes of the earlier rules about this key and grantee that it ends.
     pub replaces: Vec<Hash>,
+}
+
+impl Rule {
+    /// Returns whether both rules are about the same key and grantee.
+    #[must_use]
+    pub fn has_subject_of(&self, other: &Self) -> bool {
+        self.key == other.key
+            && match (&self.grantee, &other.grantee) {
+                (Some(own), Some(other)) => own.matches(other),
+                (own, other) => own.is_none() && other.is_none(),
+            }
+    }
+
+    /// Returns whether it replaces the rule with this hash. A signer cannot read a hash, so it ends
+    /// nothing about another grantee.
+    #[must_use]
+    pub fn ends(&self, hash: &Hash, other: &Self) -> bool {
+        self.replaces.contains(hash) && self.has_subject_of(other)
+    }
 }
 
 impl Kind for Rule {

@@ -19,10 +19,10 @@ pub const MAX_USE_LIFE: u64 = 60 * 60 * 1000;
 pub const MAX_OPEN_USES: usize = 100;
 
 /// The claim in which a request names its use, by the posting's hash.
-pub const CLAIM_USE: &str = "approval";
+pub const CLAIM_USE: &str = "quorate.approval";
 
 /// The claim in which a request names its approvers, with `+` between them. Nodes check and log it.
-pub const CLAIM_APPROVERS: &str = "approval.by";
+pub const CLAIM_APPROVERS: &str = "quorate.approved-by";
 
 /// The most approvers whom a use asks, over all its rules.
 const MAX_ASKED: usize = 32;

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod age;
+mod approvals;
 pub(crate) mod backups;
 mod claims;
 pub(crate) mod copies;
@@ -19,6 +20,7 @@ mod version;
 
 use self::{
     access::{GrantArgs, KeyUngrant, ShowAccess},
+    approvals::RequireApproval,
     create::Create,
     export::{KeyCombine, KeyExport, KeyExportKeygen},
     import::KeyImport,
@@ -67,6 +69,11 @@ pub(crate) enum Key {
     ///
     /// Only the demands that you name change. They apply to all versions of the key.
     Require(KeyRequire),
+    /// Have named parties approve each use of a key (order)
+    ///
+    /// The rule acts at once, under every grant. It replaces the rule about the same client, group
+    /// or everybody; that one stays in force beside it until the key's cooling-off is over.
+    RequireApproval(RequireApproval),
     /// Block a key now, and destroy its shares after a waiting period (order)
     ///
     /// This destroys all versions permanently. Nobody can decrypt their ciphertexts afterwards.
@@ -100,6 +107,7 @@ impl Key {
             Self::Enable(args) => boxed(state::enable(cx, args)),
             Self::Describe(args) => boxed(state::describe(cx, args)),
             Self::Require(args) => boxed(state::require(cx, args)),
+            Self::RequireApproval(args) => boxed(approvals::run(cx, args)),
             Self::ScheduleDeletion(args) => boxed(state::schedule_deletion(cx, args)),
             Self::CancelDeletion(args) => boxed(state::cancel_deletion(cx, args)),
             Self::Import(args) => boxed(import::run(cx, args)),

@@ -18,6 +18,8 @@ pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String>
         // Mandates
 
         // Approvals
+        Notice::ApprovalRule(rule) => super::approvals::rule(rule),
+        Notice::Use(asked) => super::approvals::asked_use(asked, posting.posting(), cluster),
 
         // The kinds are open.
         _ => vec!["an order of a kind that this command cannot show: do not sign it".into()],

@@ -85,10 +85,7 @@ impl Operator {
     #[doc(hidden)]
     pub async fn approval_notice(&self, mut rule: Rule) -> Result<Notice, Error> {
         let known = self.client().approval_rules(Some(rule.key.as_str())).await?;
-        let is_same = |known: &&ApprovalRule| match (&known.grantee, &rule.grantee) {
-            (Some(a), Some(b)) => a.matches(b),
-            (a, b) => a.is_none() && b.is_none(),
-        };
+        let is_same = |known: &&ApprovalRule| known.rule.has_subject_of(&rule);
         let replaces: Vec<Hash> = known.iter().filter(is_same).map(|known| known.id).collect();
         if rule.needed == 0 && replaces.is_empty() {
             let whom = rule.grantee.map_or_else(|| "everybody".into(), |to| to.to_string());
@@ -122,9 +119,7 @@ fn rules(reading: &Reading) -> Vec<ApprovalRule> {
             grantee: rule.grantee.clone(),
             needed: rule.needed.into(),
             approvers: rule.approvers.iter().map(|approver| approver.name.clone()).collect(),
-            is_replaced: confirmed
-                .iter()
-                .any(|(_, r)| r.key == rule.key && r.replaces.contains(id)),
+            is_replaced: confirmed.iter().any(|(_, r)| r.ends(id, rule)),
             enforced_by,
             lacking,
             rule: Rule::clone(rule),

@@ -25,6 +25,7 @@ use clap::Args;
 use quorate_client::{
     Client, Error, Key, KeyState, VerifyingKey,
     admin::internal::{Backups, KeyBackups},
+    board::ApprovalRule,
     minisign,
     operator::NEVER,
 };
@@ -150,6 +151,8 @@ struct ShowReport {
     /// `None` with `--version`.
     history: Option<History>,
     backups: Backups,
+    /// `None` if no node can be asked.
+    approvals: Option<Vec<ApprovalRule>>,
 }
 
 /// The grants of the newest access order, or else of the order that created the version.
@@ -180,9 +183,10 @@ impl ShowReport {
         let client = &reader.client;
         let grants = Grants::read(reader, &key).await?;
         let asker = client.chain_reader()?;
-        let (state, backups) = tokio::join!(
+        let (state, backups, approvals) = tokio::join!(
             State::read(reader, &key),
             Box::pin(Backups::read(&asker, Some(key.name()), &[])),
+            Box::pin(client.approval_rules(Some(key.name().as_str()))),
         );
         let state = state?;
         // Pins keep the epoch of a version's last use, and operators want to see today's.
@@ -217,6 +221,7 @@ impl ShowReport {
             in_force,
             history,
             backups,
+            approvals: approvals.ok(),
         })
     }
 
@@ -284,6 +289,8 @@ impl Render for ShowReport {
         let key = &self.key;
         let mut lines = version::lines(&self.cluster, key.verified(), key.epoch());
         lines.extend(self.grants.lines());
+        let rules = self.approvals.iter().flatten();
+        lines.extend(rules.map(|rule| render::approvals::in_force(rule, &self.cluster)));
         if let Some(State { reported, doubts }) = &self.state {
             lines.extend(reported_lines(reported, self.cluster.roster()));
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
@@ -321,9 +328,14 @@ impl Render for ShowReport {
             }),
         };
         let rotation = self.history.as_ref().and_then(|history| history.rotation.as_ref());
+        let approvals = self
+            .approvals
+            .as_ref()
+            .map(|rules| rules.iter().map(render::approvals::in_force_json).collect::<Value>());
         joined([
             version::json(key.verified(), key.epoch()),
             self.grants.json(key),
+            json!({ "approvals": approvals }),
             state.into(),
             json!({ "rights": rights::json(&self.versions), "backup": self.backups().json() }),
             history,
