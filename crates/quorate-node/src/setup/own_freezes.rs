@@ -70,7 +70,7 @@ pub fn write(home: &Path, freezes: &[OwnFreeze]) -> Result<(), String> {
     let listed = Listed { freeze: freezes.iter().map(Line::from).collect() };
     let text = toml::to_string(&listed).map_err(|error| failed(&error))?;
     // The node may run as another user than its administrator.
-    durable::replace(&path, text.as_bytes(), 0o644).map_err(|error| error.to_string())
+    durable::replace(&path, text.as_bytes(), 0o644).map_err(|error| failed(&error.error))
 }
 
 fn parse(text: &str) -> Option<Vec<OwnFreeze>> {
