@@ -9,6 +9,7 @@ pub(crate) mod backup;
 pub(crate) mod canary;
 pub(crate) mod check;
 pub(crate) mod cluster;
+pub(crate) mod cooling;
 pub(crate) mod custodian;
 pub(crate) mod data;
 pub(crate) mod freeze;

@@ -21,6 +21,8 @@ pub mod code {
     pub const ATTENTION: u8 = 6;
     /// `audit find`: the logs rule out a use.
     pub const NOT_FOUND: u8 = 7;
+    /// The order is announced, and waits for its cooling-off.
+    pub const WAITING: u8 = 8;
     /// The reader closed the output early, as `head` does. Shells report the same code for SIGPIPE.
     /// No message is printed.
     pub const UNREAD: u8 = 141;
@@ -94,6 +96,7 @@ fn kind(code: u8) -> &'static str {
         code::NO_QUORUM => "no_quorum",
         code::VERIFICATION => "verification",
         code::ATTENTION => "attention",
+        code::WAITING => "waiting",
         _ => "failed",
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod approvals;
 pub(crate) mod backups;
 pub(crate) mod canaries;
 pub(crate) mod changes;
+pub(crate) mod cooling;
 mod freezes;
 pub(crate) mod history;
 pub(crate) mod inbox;

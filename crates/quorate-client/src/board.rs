@@ -4,6 +4,7 @@
 //! board, and a quorum's confirms it.
 
 mod approvals;
+mod cooling;
 mod exchange;
 mod freezes;
 mod inbox;
@@ -12,7 +13,9 @@ mod pending;
 pub use inbox::{Inbox, PendingOrders};
 pub use pending::{Papers, Pending, Stage};
 
+pub use cooling::{CoolingOff, CoolingRule, Veto, Waiting};
 pub use freezes::{FreezeList, Frozen};
+pub use quorate_board::cooling::Stage as CoolingStage;
 pub use quorate_board::freeze::Target as FreezeTarget;
 
 pub use approvals::ApprovalRule;

@@ -208,6 +208,7 @@ impl Error {
             | Self::Signature { .. }
             | Self::Roster(_) => 5,
             Self::Home(error) if error.is_verification() => 5,
+            _ if self.kind() == kind::ErrorKind::Waiting => 8,
             _ => 1,
         }
     }

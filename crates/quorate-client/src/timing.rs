@@ -228,3 +228,6 @@ pub(crate) const APPROVAL_POLL: Duration = Duration::from_secs(1);
 /// The wait for the remaining members once enough have bound an approval. One that is later refuses
 /// the request, which wastes the approval of a signature.
 pub(crate) const BINDING_GRACE: Duration = Duration::from_secs(1);
+
+/// The time for a direct question about cooling-off to a node for which no coordinator answers.
+pub(crate) const COOLING_DETOUR: Duration = Duration::from_secs(2);

@@ -19,7 +19,7 @@ use std::{
 /// The visits to nodes, and the catch-ups that they start.
 #[derive(Debug)]
 pub(crate) struct CatchUp {
-    nodes: Arc<Nodes>,
+    pub(crate) nodes: Arc<Nodes>,
     orders: Arc<NodeOrders>,
     directory: Arc<KeyDirectory>,
     pub(crate) board: board::Spreader,

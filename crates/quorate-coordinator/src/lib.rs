@@ -14,6 +14,7 @@ mod backup;
 mod catch_up;
 mod ceremony;
 mod clock;
+mod cooling;
 mod cosigning;
 mod custody;
 mod execution;

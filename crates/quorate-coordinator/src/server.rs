@@ -237,6 +237,8 @@ fn spawn_duties(
         stop.clone().run_until_cancelled_owned(watch_canaries(Arc::clone(&state.custody))),
     );
     backup::spawn_tasks(&state.backups, true, stop);
+    let due = crate::cooling::run(Arc::clone(&state.executor));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(due));
     tokio::spawn(schedule::run(Arc::clone(&state.scheduler), stop.clone()));
 }
 

@@ -233,3 +233,12 @@ pub(crate) const BOARD_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time after which postings that a node did not take are offered again.
 pub(crate) const BOARD_RETRY: Duration = Duration::from_secs(30);
+
+/// The time between two looks at the orders in their cooling-off.
+pub(crate) const COOLING_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The time that each coordinator gets to submit a due order before the next one does.
+pub(crate) const COOLING_TURN: Duration = Duration::from_secs(10);
+
+/// The time between two submissions of a due order, and the longest wait for the last nodes.
+pub(crate) const COOLING_RETRY: Duration = Duration::from_secs(60);

@@ -1,7 +1,7 @@
 //! Answers the calls about the board (`docs/protocol/board.md`).
 
 mod approvals;
-mod cooling;
+pub(crate) mod cooling;
 mod sections;
 mod take;
 

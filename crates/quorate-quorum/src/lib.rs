@@ -19,6 +19,9 @@ pub mod authority;
 pub mod board;
 mod budget;
 pub mod carrier;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod cooling;
 mod custody;
 mod failover;
 mod health;

@@ -9,6 +9,7 @@ mod pending;
 mod posting;
 pub(crate) mod resolve;
 pub(crate) mod submit_directory;
+mod waiting;
 mod watch;
 
 use self::{
@@ -52,6 +53,14 @@ pub(crate) enum Order {
     Resolve(OrderResolve),
     /// List the cluster's orders: who signed, when, and what changed
     List(OrderList),
+    /// List the orders that wait for their cooling-off, and all that they do
+    Waiting(waiting::OrderWaiting),
+    /// Stop a waiting order, or all of them; one operator is enough
+    Veto(waiting::OrderVeto),
+    /// Submit an order whose cooling-off is over
+    ///
+    /// Coordinators do so by themselves, except for a roster or an import.
+    Resume(waiting::OrderResume),
 }
 
 impl Order {
@@ -86,6 +95,9 @@ impl Order {
             Self::Submit(args) => boxed(file::submit_file(cx, args)),
             Self::Resolve(args) => boxed(resolve::run(cx, args)),
             Self::List(args) => boxed(history::list(cx, args)),
+            Self::Waiting(args) => boxed(waiting::list(cx, args)),
+            Self::Veto(args) => boxed(waiting::veto(cx, args)),
+            Self::Resume(args) => boxed(waiting::resume(cx, args)),
         }
     }
 }

@@ -102,6 +102,9 @@ pub(crate) enum Command {
     /// Stop a key, a client or everything at once; one operator is enough
     #[command(subcommand)]
     Freeze(commands::freeze::Freeze),
+    /// Make orders that widen access wait, so that one operator can veto them
+    #[command(subcommand)]
+    CoolingOff(commands::cooling::Cooling),
     /// Back up keys to offline custodians, and copy and verify the files
     #[command(subcommand)]
     Backup(Backup),
@@ -177,6 +180,7 @@ impl Command {
             Self::Share(command) => command.start(cx),
             Self::Order(command) => command.start(cx),
             Self::Freeze(command) => command.start(cx),
+            Self::CoolingOff(command) => command.start(cx),
             Self::Backup(command) => command.start(cx),
             Self::Custodian(command) => command.start(),
             Self::Recovery(command) => command.start(cx),

@@ -301,7 +301,13 @@ fn export_key(export: &ExportKey) -> (Vec<String>, Value) {
             let lines = vec![
                 format!("EXPORT KEY {name} version {version}: THE KEY ITSELF IS HANDED OUT"),
                 format!("  recipient     {recipient}"),
-                "  DANGER        at once: nobody gets time to object".into(),
+                match danger_no_cooling_off {
+                    true => "  DANGER        at once: nobody gets time to object".into(),
+                    false => {
+                        "  opens         after the key's cooling-off, unless an operator vetoes"
+                            .into()
+                    }
+                },
                 "  no new epoch  of it until this order expires, or another one closes the export"
                     .into(),
             ];

@@ -12,6 +12,9 @@ pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String>
         Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
 
         // Cooling-off
+        Notice::Rule(rule) => super::cooling::rule(rule),
+        Notice::Veto(veto) => super::cooling::veto(veto),
+        Notice::Announcement(announced) => super::cooling::announcement(announced, cluster),
 
         // The inbox
 

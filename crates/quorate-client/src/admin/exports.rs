@@ -74,6 +74,12 @@ impl Admin<'_> {
             return Err(AdminError::NotExportable(name.clone()));
         }
         let NewExport { recipient, danger_no_cooling_off, .. } = *new;
+        if !danger_no_cooling_off && self.operator.cooling_off().await?.wait(Some(name)).is_zero() {
+            return Err(AdminError::invalid(format!(
+                "key {name} has no cooling-off time, so the order must set danger_no_cooling_off; \
+                 `quorate cooling-off set` gives it one"
+            )));
+        }
         let step = ExportStep::Open { recipient, danger_no_cooling_off };
         self.export_order(ExportKey { name: name.clone(), version: key.version(), step }).await
     }

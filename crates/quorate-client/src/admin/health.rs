@@ -72,7 +72,7 @@ impl Admin<'_> {
         let status = nodes.as_deref().unwrap_or_default();
         let obstacles = hint::obstacles(status);
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (alarms, canaries, silent, listed, ended, standings, oldest, freezes, backups) = tokio::join!(
+        let (alarms, canaries, silent, listed, ended, standings, oldest, freezes, cooling, backups) = tokio::join!(
             operator.log_alarms(),
             operator.client().canaries(),
             operator.silent_coordinators(),
@@ -81,6 +81,7 @@ impl Admin<'_> {
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
             Box::pin(operator.freezes()),
+            Box::pin(operator.cooling_off()),
             Box::pin(Backups::read(operator, None, status)),
         );
         let mut omitted = Vec::new();
@@ -95,6 +96,7 @@ impl Admin<'_> {
         let (keys, next_page) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
         let standings = standings.map_err(|e| note("the seal", e)).unwrap_or_default();
         let oldest_share = oldest.map_err(|e| note("the age of shares", e)).unwrap_or_default();
+        let cooling = cooling.map_err(|e| note("for waiting orders", e)).unwrap_or_default();
         let freezes = freezes.map_err(|e| note("for freezes", e)).unwrap_or_default();
         if next_page.is_some() {
             omitted
@@ -120,6 +122,7 @@ impl Admin<'_> {
         });
         found.extend(canaries::findings(&canaries, roster, now));
         found.extend(freezes.findings());
+        found.extend(cooling.findings());
         found.extend(seal::findings(&cluster, &standings));
         found.extend(oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now)));
         found.extend(backups::findings(&backups, &cluster, &keys, now));

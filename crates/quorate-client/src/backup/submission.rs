@@ -3,6 +3,7 @@
 use super::{Arrangement, BackupError, Backups, Proposal, review::withdraws};
 use crate::error::Missing;
 use futures_util::future::join_all;
+use quorate_board::cooling::{Announcement, MUST_WAIT};
 use quorate_recovery::{Call, CustodianCard, Paper, SignedNote, VerifiedDecree, identifier};
 use quorate_rpc::Fault;
 use quorate_types::{NodeIndex, order::ORDER_CLOCK_SLACK};
@@ -27,6 +28,11 @@ impl Backups<'_> {
         let missing = after.others(&obeying, &faults);
         if missing.is_empty() {
             return Ok(());
+        }
+        if obeying.is_empty() && faults.values().any(|fault| fault.message.contains(MUST_WAIT)) {
+            let announced = Announcement::Decree(order, proposal.signed().0.clone());
+            let expires_at = proposal.decree().expires_at;
+            return Err(Box::pin(self.operator.announce(announced, expires_at)).await.into());
         }
         // A node that has missed this order may have missed several.
         let mut earlier = before.registers.papers.decrees().filter_map(VerifiedDecree::backup);

@@ -223,7 +223,7 @@ fn weightiest(faults: impl Iterator<Item = Fault>) -> Fault {
     faults.max_by_key(weight).unwrap_or_else(|| Fault::unavailable("no coordinator is known"))
 }
 
-fn failure(faults: impl Iterator<Item = Fault>) -> Error {
+pub(super) fn failure(faults: impl Iterator<Item = Fault>) -> Error {
     let fault = weightiest(faults);
     Error::party("the cluster", Fault::new(fault.kind, reason(&fault)))
 }

@@ -52,6 +52,8 @@ pub enum ErrorKind {
     Io,
     /// The SDK has a bug.
     Internal,
+    /// The order is announced, and waits for its cooling-off.
+    Waiting,
 }
 
 impl ErrorKind {
@@ -80,6 +82,7 @@ impl ErrorKind {
             Self::Setup => "setup",
             Self::Io => "io",
             Self::Internal => "internal",
+            Self::Waiting => "waiting",
         }
     }
 
@@ -138,6 +141,7 @@ impl ErrorKind {
             NO_COORDINATOR => Self::Setup,
             _ if message.starts_with(NO_HOME) => Self::Setup,
             _ if message.starts_with(VOID_VERSION) => Self::UnknownKey,
+            _ if message.starts_with(WAITS) => Self::Waiting,
             _ if message.starts_with(INTERNAL) => Self::Internal,
             _ => Self::InvalidInput,
         }
@@ -211,4 +215,5 @@ pub(crate) const TOO_FEW_NONCES: &str = "the nodes drew nonces, but no t of them
 pub(crate) const NO_COORDINATOR: &str = "no coordinator is known: the roster names none";
 pub(crate) const NO_HOME: &str = "a client needs a home directory";
 pub(super) const VOID_VERSION: &str = "the version is lost: ";
+pub(crate) const WAITS: &str = "cooling-off: ";
 const INTERNAL: &str = "internal error: ";

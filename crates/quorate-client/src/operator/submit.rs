@@ -11,6 +11,7 @@ use crate::{
     timing::{CEREMONY_TIMEOUT, now},
     transfer::import::{ImportError, OwnedKey},
 };
+use quorate_board::cooling::{Announcement, MUST_WAIT};
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
     Action, Cluster, DealRequest, Format, Hash, KeyRecord, Millis, NodeIndex, Order, Roster,
@@ -127,6 +128,12 @@ impl Operator {
                 Ok(last) => return self.carried_out(&verified, &party.party, &last),
                 Err(Ended::Fault(fault)) if fault.kind == FaultKind::Unavailable => {
                     failures.add(Error::party(&party.party, fault));
+                }
+                Err(Ended::Fault(fault)) if fault.message.contains(MUST_WAIT) => {
+                    let announced = Announcement::Order(order.clone());
+                    return Err(
+                        Box::pin(self.announce(announced, verified.order().expires_at)).await
+                    );
                 }
                 // The order may still be running there, so no second conductor is started.
                 Err(Ended::Fault(fault)) => return Err(Error::party(&party.party, fault)),

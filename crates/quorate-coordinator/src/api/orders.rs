@@ -167,6 +167,9 @@ impl Orders for OrdersService {
         }
         // Ask the nodes first: one may hold a different roster of this version, which is a fork.
         self.0.nodes.learn_rosters(deadline).await;
+        if let Ok(Some(next)) = self.0.cluster().extended(&parsed) {
+            crate::cooling::check_roster(&self.0.catch_up, &next.roster_hash()).await?;
+        }
         let version = self.0.nodes.adopt(&parsed).map_err(invalid_rosters)?;
         let nodes = Arc::clone(&self.0.nodes);
         // A separate task reaches all nodes even if the operator disconnects.

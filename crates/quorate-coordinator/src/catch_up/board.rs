@@ -60,7 +60,6 @@ impl Spreader {
     }
 
     /// Returns the newest reading of a section, which is some seconds old.
-    #[allow(dead_code, reason = "open")]
     pub(crate) fn reading(&self, section: Section) -> Option<Arc<Reading>> {
         lock(&self.last).get(&section).map(|last| Arc::clone(&last.reading))
     }

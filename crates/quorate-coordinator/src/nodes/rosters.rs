@@ -3,6 +3,7 @@
 
 use super::Nodes;
 use crate::{paging::MAX_PAGE_BYTES, timing};
+use quorate_board::cooling::MUST_WAIT;
 use quorate_host::sync::{self, lock};
 use quorate_quorum::Pool;
 use quorate_rpc::{
@@ -188,11 +189,19 @@ impl Nodes {
             let mut page = page(&cluster, reached);
             // A catch-up delivers each roster's orders before the next roster, so stop at `upto`.
             page.truncate((upto - reached) as usize);
-            let outcome = pool.ask_all(&only, deadline, |_, channel| {
-                let request = PutRosterRequest { rosters: page.clone() };
-                async move { put(channel, request, deadline).await }
-            });
-            let outcome = outcome.await;
+            let send = || {
+                pool.ask_all(&only, deadline, |_, channel| {
+                    let request = PutRosterRequest { rosters: page.clone() };
+                    async move { put(channel, request, deadline).await }
+                })
+            };
+            let mut outcome = send().await;
+            // A node that has missed a roster's cooling-off takes its peers' word for it.
+            if outcome.failures.iter().any(|(_, fault)| fault.message.contains(MUST_WAIT)) {
+                let hashes = (reached + 1..=upto).filter_map(|v| Some(cluster.roster_at(v)?.1));
+                self.vouch_through(pool, node, &hashes.collect::<Vec<_>>(), deadline).await;
+                outcome = send().await;
+            }
             for (node, fault) in &outcome.failures {
                 tracing::debug!(%node, %fault, "a node did not take the roster");
             }

@@ -75,6 +75,7 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
             "Request ids in the replay cache",
             core.requests.replay(|c| c.len()) as u64,
         ),
+        ("waiting_orders", "Orders in their cooling-off", crate::postings::cooling::count(core)),
         ("freezes", "Freezes that the node obeys", crate::access::freezes::count(&core.access)),
         ("presignatures", "Unused ECDSA presignatures", core.keys.ecdsa.count_presignatures()),
         (

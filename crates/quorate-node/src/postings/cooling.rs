@@ -174,6 +174,17 @@ pub(super) fn follow(core: &Core, section: Section, hash: &Hash) -> Result<(), F
     Ok(())
 }
 
+/// Counts the orders and postings that wait or are due, for a metric.
+pub(crate) fn count(core: &Core) -> u64 {
+    let now = core.local.now().wall;
+    let stages = [Section::Cooling, Section::Waiting].into_iter().filter_map(|section| {
+        let sheet = core.local.sheet(section).ok().filter(|sheet| !sheet.0.is_empty())?;
+        Stages::from_bytes(&annex(core, section, &sheet.live(now).collect::<Vec<_>>()).ok()?).ok()
+    });
+    let stages = stages.flat_map(|stages| stages.0.into_values());
+    stages.filter(|stage| matches!(stage, Stage::Waits(_) | Stage::Due)).count() as u64
+}
+
 /// Returns the stages of the listed postings. The rules bring those of other sections that wait.
 pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
     let local = &*core.local;

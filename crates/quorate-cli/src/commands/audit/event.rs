@@ -2,10 +2,11 @@
 
 use crate::{
     io::output::joined,
-    render::{history::Entry, uses},
+    render::{history::Entry, postings, uses},
     time,
 };
 use clap::ValueEnum;
+use quorate_board::{Held, Notice, Section, cooling::subject};
 use quorate_client::audit::{Coverage, Outcome, Unread, Use};
 use quorate_types::{Cluster, Millis, VerifiedOrder};
 use serde_json::{Value, json};
@@ -76,6 +77,27 @@ impl Event {
             "cluster": cluster.fingerprint().to_string(), "text": line,
         });
         Self { at, class, severity: Severity::Info, line, fields: joined([event, entry]) }
+    }
+
+    pub(super) fn from_posting(held: &Held, cluster: &Cluster) -> Self {
+        let (posting, at) = (&held.posting, held.posting.posting().issued_at);
+        let (class, severity) = match posting.notice() {
+            Notice::Freeze(_) => ("freeze", Severity::Alarm),
+            Notice::Thaw(_) => ("thaw", Severity::Warning),
+            Notice::Announcement(_) => ("order_waiting", Severity::Warning),
+            Notice::Veto(_) => ("veto", Severity::Alarm),
+            Notice::Rule(_) => ("cooling_off", Severity::Warning),
+            notice if notice.section() == Section::Mandates => ("mandate", Severity::Warning),
+            _ => ("approvers", Severity::Warning),
+        };
+        let lines = postings::lines(posting, cluster);
+        let fields = json!({
+            "event": class, "id": subject(posting).to_string(), "at": at.0, "time": uses::rfc3339(at),
+            "cluster": cluster.fingerprint().to_string(), "signed_by": posting.names(cluster),
+            "confirmed": held.confirmed.is_some(), "changes": lines,
+        });
+        let line = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join("; ");
+        Self { at, class, severity, line, fields }
     }
 
     pub(super) fn from_unread(unread: &Unread, cluster: &Cluster) -> Self {

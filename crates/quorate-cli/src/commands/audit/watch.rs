@@ -5,6 +5,7 @@ use super::{
     event::{Event, EventFormat},
     filter::{self, AuditFilter},
     orders::{OrderFeed, Start},
+    postings::PostingFeed,
     sink::{MAX_EVENTS, Sink},
 };
 use crate::{
@@ -66,6 +67,12 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
         .transpose()?;
     let start = file.as_ref().and_then(CursorFile::start_of_orders);
     let start = start.unwrap_or(filter.since.map_or(Start::Present, Start::Since));
+    // The cursor has no place on the board, so a watch that resumes repeats what is there.
+    let since = match start {
+        Start::Present => crate::time::now(),
+        Start::Since(since) => since,
+        Start::Stored(_) => quorate_types::Millis(0),
+    };
     let mut orders = None;
     if !args.no_orders {
         orders = OrderFeed::open(&client, &args.filter, &filter, start).await?;
@@ -74,6 +81,8 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
     let mut watch =
         Watch { args, client, sink, file, orders, lacks_orders: false, reported, has_read: false };
     let pause = Duration::from_secs(args.interval.into()).max(SHORTEST_WATCH_PAUSE);
+    let reader = watch.orders.as_ref().map(|_| watch.client.chain_reader()).transpose()?;
+    let mut postings = reader.map(|operator| PostingFeed::start(operator, since, pause));
     // Find the starting position. The cluster may still be away when the watch starts.
     let mut uses = loop {
         match watch.begin(filter.clone()).await {
@@ -83,6 +92,10 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
         sleep(pause).await;
     };
     loop {
+        let posted = postings.as_mut().map(PostingFeed::next).unwrap_or_default();
+        for chunk in posted.chunks(MAX_EVENTS) {
+            watch.deliver(chunk).await?;
+        }
         let has_more_orders = watch.deliver_orders().await?;
         // The position moves only after a delivery, so a crash repeats uses and loses none.
         watch.store(&uses)?;

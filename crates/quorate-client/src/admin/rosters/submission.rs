@@ -87,6 +87,7 @@ impl Admin<'_> {
         chain: &[SignedRoster],
     ) -> Result<(SubmittedRoster, Option<RosterChangeError>), RosterChangeError> {
         let operator = self.operator;
+        Box::pin(operator.announce_rosters(chain)).await?;
         // The winning chain may contradict this home's own, so the fork is ended first.
         if ends_fork(chain) {
             operator.end_fork(chain).await?;

@@ -1,0 +1,243 @@
+//! Cooling-off: the rules, the orders that wait, and their vetoes (`docs/cooling-off.md`).
+
+mod announce;
+mod findings;
+mod veto;
+
+use crate::{
+    error::{Error, Missing, NodeRef},
+    operator::Operator,
+    timing::COOLING_DETOUR,
+};
+use futures_util::future::try_join_all;
+use quorate_board::{
+    Notice, Section, VerifiedPosting,
+    call::Call,
+    cooling::{Rule, Stage, latest_vetoes},
+};
+use quorate_crypto::PublicKey;
+use quorate_quorum::{
+    Pool,
+    board::{Reading, parse},
+    cooling::{courses, waits},
+};
+use quorate_rpc::Deadline;
+use quorate_types::{Cluster, Format, Hash, KeyName, Millis, NodeIndex, text::one_line};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// What the nodes have signed about cooling-off.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct CoolingOff {
+    /// The waits in force.
+    pub rules: Vec<CoolingRule>,
+    /// What has been announced, oldest first; also what is vetoed or has taken effect.
+    pub orders: Vec<Waiting>,
+    /// The vetoes in force.
+    pub vetoes: Vec<Veto>,
+    /// The nodes whose signed word is missing. Anything may wait there.
+    pub silent: Vec<Missing>,
+    /// The nodes that answered.
+    pub nodes: Vec<NodeIndex>,
+}
+
+/// A wait that some nodes enforce.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CoolingRule {
+    /// The key; `None` for the whole cluster.
+    pub key: Option<KeyName>,
+    /// The wait.
+    pub wait: Duration,
+    /// The nodes that enforce it.
+    pub nodes: Vec<NodeIndex>,
+}
+
+/// An order, roster or rule that has to wait.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Waiting {
+    /// Its hash, by which a veto names it.
+    pub order: Hash,
+    /// What it does, in a few words.
+    pub title: String,
+    /// Its stage at the node where it is nearest to taking effect.
+    pub stage: Stage,
+    /// Its stage at each node that has it.
+    pub stages: BTreeMap<NodeIndex, Stage>,
+    /// The time at which it becomes due at the first node, by this computer's clock.
+    pub due_at: Option<Millis>,
+    /// Whether an operator must submit it when it is due. Coordinators submit all others.
+    pub needs_operator: bool,
+    /// Its posting; `None` if nobody has supplied it. Not a stable interface.
+    #[doc(hidden)]
+    pub posting: Option<Arc<VerifiedPosting>>,
+}
+
+impl Waiting {
+    /// Returns whether it can still take effect at some node.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        matches!(self.stage, Stage::Waits(_) | Stage::Due)
+    }
+}
+
+/// An operator's veto.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Veto {
+    /// The operator's key.
+    pub operator: PublicKey,
+    /// The operator's name.
+    pub by: String,
+    /// The order; `None` for everything that is announced.
+    pub order: Option<Hash>,
+    /// The end of the time in which it covers new announcements.
+    pub until: Millis,
+    /// The operator's reason.
+    pub reason: String,
+}
+
+impl CoolingOff {
+    /// Returns the longest wait that any node enforces for a key, or for the whole cluster.
+    #[must_use]
+    pub fn wait(&self, key: Option<&KeyName>) -> Duration {
+        let rules = self.rules.iter().filter(|rule| rule.key.is_none() || rule.key.as_ref() == key);
+        rules.map(|rule| rule.wait).max().unwrap_or_default()
+    }
+
+    /// Returns the order with this hash.
+    #[must_use]
+    pub fn order(&self, hash: &Hash) -> Option<&Waiting> {
+        self.orders.iter().find(|waiting| waiting.order == *hash)
+    }
+}
+
+impl Operator {
+    /// Returns the notice that sets the wait of a key or of the cluster. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cooling_notice(key: Option<KeyName>, wait: Duration) -> Notice {
+        Notice::Rule(Rule { key, wait: u64::try_from(wait.as_millis()).unwrap_or(u64::MAX) })
+    }
+
+    /// Signs and posts a rule for a key, or for the cluster. It needs a quorum's signatures. A longer
+    /// wait then acts at once, and a shorter one after the longer.
+    ///
+    /// # Errors
+    /// Fails if the wait is longer than 14 days, or no node takes the rule.
+    pub async fn set_cooling_off(
+        &self,
+        key: Option<KeyName>,
+        wait: Duration,
+        life: Duration,
+    ) -> Result<super::Posted, Error> {
+        self.post(&self.draft_posting(Self::cooling_notice(key, wait), life).await?).await
+    }
+
+    /// Asks every node for its rules, and for what waits there.
+    ///
+    /// # Errors
+    /// Fails if no node answers, unless the cluster is too old to have a board.
+    pub async fn cooling_off(&self) -> Result<CoolingOff, Error> {
+        let (rules, waiting) = tokio::try_join!(
+            self.read_beside(Section::Cooling),
+            self.read_beside(Section::Waiting)
+        )?;
+        let mut others = Vec::new();
+        if courses(&rules, &[]).values().any(|course| course.posting.is_none()) {
+            let sections = [Section::Mandates, Section::Approvers];
+            others = try_join_all(sections.map(|section| self.read_beside(section))).await?;
+        }
+        let now = (self.client().0.clock)();
+        Ok(CoolingOff::new(&self.cluster(), &rules, &waiting, &others, now))
+    }
+
+    /// Reads a section, and calls directly the nodes that the coordinators keep silent.
+    async fn read_beside(&self, section: Section) -> Result<Reading, Error> {
+        let client = self.client();
+        let query = client.board_query(section, None).await?;
+        let cluster = self.cluster();
+        let pool = &Pool::from_roster(cluster.roster(), self.identity())?;
+        let is_operator = query.viewer.is_none();
+        let ask = |node, call: Call| async move {
+            let relayed = client.call_board(node, &call).await;
+            if relayed.is_ok() || !is_operator {
+                return relayed;
+            }
+            let direct = pool.call_board(node, call.to_bytes(), Deadline::after(COOLING_DETOUR));
+            direct.await.map_or(relayed, |reply| parse(&reply))
+        };
+        let reading = Reading::read(&cluster, &query, &Reading::default(), ask).await;
+        if reading.by.is_empty() && !reading.is_unknown() {
+            return Err(super::exchange::failure(reading.silent.into_values()));
+        }
+        Ok(reading)
+    }
+}
+
+impl CoolingOff {
+    fn new(
+        cluster: &Cluster,
+        rules: &Reading,
+        waiting: &Reading,
+        others: &[Reading],
+        now: Millis,
+    ) -> Self {
+        let mut enforced: BTreeMap<_, Vec<NodeIndex>> = BTreeMap::new();
+        for (node, waits) in waits(rules) {
+            waits.0.into_iter().for_each(|rule| enforced.entry(rule).or_default().push(node));
+        }
+        let mut found = courses(rules, others);
+        // A rule that has passed everywhere is only a rule.
+        found.retain(|_, course| course.stage() != Stage::Passed);
+        found.extend(courses(waiting, &[]));
+        let orders = found.into_iter().map(|(order, course)| {
+            let (stage, notice) =
+                (course.stage(), course.posting.as_deref().map(VerifiedPosting::notice));
+            let (title, needs_operator) = findings::describe(notice);
+            let due_at = if let Stage::Waits(left) = stage { Some(now.plus(left)) } else { None };
+            Waiting {
+                order,
+                title,
+                stage,
+                stages: course.stages,
+                due_at,
+                needs_operator,
+                posting: course.posting,
+            }
+        });
+        let mut orders: Vec<Waiting> = orders.collect();
+        orders.sort_by_key(|order| order.posting.as_ref().map(|p| p.posting().issued_at));
+        let sheet = rules.sheet();
+        let vetoes = latest_vetoes(&sheet).into_values().filter(|(_, veto)| now <= veto.until);
+        let vetoes = vetoes.map(|(_, veto)| Veto {
+            operator: veto.by,
+            by: cluster
+                .roster()
+                .operator(&veto.by)
+                .map_or(veto.by.to_string(), |o| o.plain_name().to_string()),
+            order: veto.order,
+            until: veto.until,
+            reason: veto.reason.as_str().into(),
+        });
+        let silent: BTreeMap<_, _> = rules.silent.iter().chain(&waiting.silent).collect();
+        let nodes = rules.by.keys().filter(|node| !silent.contains_key(node)).copied().collect();
+        let silent = silent.into_iter().map(|(node, fault)| Missing {
+            node: NodeRef::from_roster(cluster.roster(), *node),
+            reason: one_line(&fault.message),
+        });
+        let rules = enforced.into_iter().map(|((key, wait), nodes)| CoolingRule {
+            key,
+            wait: Duration::from_millis(wait),
+            nodes,
+        });
+        Self {
+            rules: rules.collect(),
+            orders,
+            vetoes: vetoes.collect(),
+            silent: silent.collect(),
+            nodes,
+        }
+    }
+}

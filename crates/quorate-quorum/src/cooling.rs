@@ -1,0 +1,78 @@
+//! What the nodes' signed listings say about cooling-off.
+
+use crate::board::Reading;
+use quorate_board::{
+    VerifiedPosting,
+    cooling::{Stage, Stages, Waits, subject},
+};
+use quorate_types::{Format, Hash, NodeIndex};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// One order, roster or posting on its way through the cooling-off.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Course {
+    /// The posting, or the first announcement; `None` if nobody has supplied it.
+    pub posting: Option<Arc<VerifiedPosting>>,
+    /// Its stage at each node that states one.
+    pub stages: BTreeMap<NodeIndex, Stage>,
+}
+
+impl Course {
+    /// Returns whether it has waited at more than half of these many nodes.
+    #[must_use]
+    pub fn has_waited(&self, nodes: usize) -> bool {
+        2 * self.stages.values().filter(|s| matches!(s, Stage::Due | Stage::Passed)).count() > nodes
+    }
+
+    /// Returns the stage that is nearest to an effect still to come, so that liars hide nothing.
+    #[must_use]
+    pub fn stage(&self) -> Stage {
+        self.stages.values().copied().min_by_key(nearness).unwrap_or(Stage::Overtaken)
+    }
+}
+
+fn nearness(stage: &Stage) -> (u8, u64) {
+    match stage {
+        Stage::Due => (0, 0),
+        Stage::Waits(left) => (1, *left),
+        Stage::Passed => (2, 0),
+        Stage::Vetoed => (3, 0),
+        _ => (4, 0),
+    }
+}
+
+/// Returns the stages that each node states.
+pub fn stages(reading: &Reading) -> impl Iterator<Item = (NodeIndex, Stages)> {
+    let parse = |annex| Stages::from_bytes(annex).unwrap_or_default();
+    reading.by.iter().map(move |(node, listing)| (*node, parse(&listing.body.annex[..])))
+}
+
+/// Returns the waits of each node, from a reading of the rules.
+#[must_use]
+pub fn waits(rules: &Reading) -> BTreeMap<NodeIndex, Waits> {
+    let of_node = |(node, stages): (NodeIndex, Stages)| {
+        let has_passed = |hash: &Hash| stages.0.get(hash) == Some(&Stage::Passed);
+        (node, Waits::new(&rules.sheet_of(node), has_passed))
+    };
+    stages(rules).map(of_node).collect()
+}
+
+/// Returns the courses in a reading, by the hashes that vetoes name. `others` have the postings of
+/// other sections.
+#[must_use]
+pub fn courses(reading: &Reading, others: &[Reading]) -> BTreeMap<Hash, Course> {
+    let mut courses = BTreeMap::new();
+    for (node, stages) in stages(reading) {
+        for (hash, stage) in stages.0 {
+            let posting = [reading].into_iter().chain(others).find_map(|r| r.postings.get(&hash));
+            let course = courses
+                .entry(posting.map_or(hash, |posting| subject(posting)))
+                .or_insert_with(|| Course { posting: posting.cloned(), stages: BTreeMap::new() });
+            // One order can have several announcements.
+            let known = course.stages.entry(node).or_insert(stage);
+            *known = std::cmp::min_by_key(*known, stage, nearness);
+        }
+    }
+    courses
+}
