@@ -181,7 +181,8 @@ fn orders_need_signers_and_every_node() {
     let (mut cluster, desk) = (Cluster::of(5).threshold(3).operators(3).start(), Desk::new());
     let cards = desk.seeds(1);
     let [order, rival, stop] = ["order", "rival", "stop"].map(|name| desk.path(name));
-    fails(&start(&cluster, &cards, &[]), 2, "2 operators must sign");
+    assert!(ok(&start(&cluster, &cards, &[])).contains("proposed, and signed by 1 of 2"));
+    assert!(!ok(&cluster.operator(&["backup", "status"])).contains("carol"));
     fails(&start(&cluster, &cards[..2], &["--order-out", &order]), 2, "--acknowledge-fragile");
     ok(&start(&cluster, &cards, &["--order-out", &order]));
     let mistyped = start(&cluster, &cards, &["--key", "payrol", "--order-out", &rival]);

@@ -135,7 +135,9 @@ fn only_granted_unrevoked_clients_use_a_key() {
 fn two_operators_sign_what_one_cannot_order() {
     let cluster = Cluster::of(3).threshold(2).operators(2).start();
     let out = cluster.operator(&["key", "create", "demo"]);
-    assert_eq!(code(&out), Some(2), "{}", stderr(&out));
+    assert!(out.status.success(), "{}", stderr(&out));
+    assert!(String::from_utf8_lossy(&out.stdout).contains("proposed, and signed by 1 of 2"));
+    assert!(!cluster.operator(&["key", "show", "demo"]).status.success(), "a proposal is no key");
     let file = cluster.home("order.txt");
     let file = file.to_str().unwrap();
     let out = cluster.operator(&["key", "create", "demo", "--order-out", file]);

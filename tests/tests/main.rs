@@ -30,6 +30,7 @@ mod hardware;
 mod history;
 mod holders;
 mod image;
+mod inbox;
 mod install;
 mod kills;
 mod lifecycle;

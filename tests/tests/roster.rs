@@ -208,8 +208,9 @@ fn several_operators_sign_a_roster_as_a_file() {
     let card = cluster.new_node(4, "");
     let (card, file) = (card.to_str().expect("a path"), cluster.home("next"));
     let file = file.to_str().expect("a path");
-    let alone = failed(&cluster.operator(&["cluster", "add", "--node-file", card]));
-    assert!(alone.contains("2 operators must sign"), "{alone}");
+    let alone = ok(&cluster.operator(&["cluster", "add", "--node-file", card]));
+    assert!(alone.contains("proposed, and signed by 1 of 2"), "{alone}");
+    assert!(!ok(&cluster.operator(&["cluster", "show"])).contains("node-4"));
     let add = ["cluster", "add", "--node-file", card, "--roster-out", file];
     let shown = ok(&cluster.operator(&add));
     assert!(shown.contains("JOINS       node-4"), "{shown}");

@@ -2,6 +2,7 @@
 
 use crate::{
     call::Entry,
+    notice::Section,
     posting::{SignedPosting, VerifiedPosting},
 };
 use quorate_types::{CodecError, Format, Hash, Millis, Part, Reader, Writer};
@@ -83,15 +84,15 @@ impl Sheet {
             return Err(format!("a node keeps at most {MAX_POSTINGS} postings of this kind"));
         }
         let open = || self.live(now).filter(|held| held.confirmed.is_none());
-        let has_room = |signer| {
-            open().filter(|held| held.posting.signers().contains(signer)).count() < MAX_PER_SIGNER
-        };
+        // Finished proposals and their replies stay until they expire.
+        let is_inbox = new.posting.notice().section() == Section::Inbox;
+        let most = if is_inbox { 4 * MAX_PER_SIGNER } else { MAX_PER_SIGNER };
+        let has_room =
+            |signer| open().filter(|held| held.posting.signers().contains(signer)).count() < most;
         if new.confirmed.is_some() || new.posting.sponsors().iter().any(has_room) {
             return Ok(());
         }
-        Err(format!(
-            "its signer has {MAX_PER_SIGNER} open postings of this kind; wait until some expire"
-        ))
+        Err(format!("its signer has {most} open postings of this kind; wait until some expire"))
     }
 }
 

@@ -189,10 +189,9 @@ fn only_valid_roster_signatures_are_counted() {
 fn init_suggests_commands_that_enough_operators_sign() {
     for (operators, commands) in [
         ("1", "operator-1 key create demo\n"),
-        ("3", "operator-1 key create demo --order-out demo.order\n"),
-        ("3", "operator-2 order sign demo.order\n"),
-        ("3", "operator-2 order submit demo.order\n"),
-        ("5", "operator-3 order sign demo.order\n"),
+        ("3", "operator-1 key create demo\n"),
+        ("3", "operator-2 order approve ID\n"),
+        ("5", "operator-3 order approve ID\n"),
     ] {
         let dir = tempfile::tempdir().expect("a directory");
         let root = dir.path().join("c");

@@ -22,6 +22,7 @@ mod forgeries;
 mod forks;
 mod freezes;
 mod history;
+mod inbox;
 mod inquiry;
 mod item_digests;
 mod metrics;

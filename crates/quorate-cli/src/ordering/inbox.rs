@@ -1,13 +1,16 @@
 //! The way of an order that needs more signatures and has no file: the cluster's inbox.
 
 use super::{Fate, OrderOut, carry_out, drafter, life, sign};
-use crate::{failure::Failure, render};
+use crate::{failure::Failure, io::output::Report, render};
 use quorate_client::{
     Operator, PublicKey,
     board::{Inbox, Papers, Pending},
 };
 use quorate_types::{Order, PartyName, SignedOrder, ids::parse_public_key};
 use std::time::Duration;
+
+/// The words before a proposal's ID, at the end of a line.
+const NEXT: &str = "next, by another operator: quorate order approve";
 
 /// Returns whether a command's orders go to the inbox.
 pub(crate) fn is_needed(operator: &Operator, out: &OrderOut) -> bool {
@@ -33,10 +36,21 @@ pub(crate) async fn propose(
     })?;
     let id = pending.short_id();
     Ok(format!(
-        "proposed as {id}, signed by {} of {}; next, by another operator: quorate order approve {id}",
+        "proposed, and signed by {} of {}; {NEXT} {id}",
         pending.signers.len(),
         pending.needed
     ))
+}
+
+/// Gives the JSON of a command that has proposed something the field `order`, with the ID. The released
+/// [`Fate`] carries only text, so the ID is taken from there.
+pub(crate) fn name_proposal(mut report: Report) -> Report {
+    let is_unfinished = report.json["done"] == false && report.json["order"].is_null();
+    let id = report.text.lines().rev().find_map(|line| line.rsplit_once(NEXT));
+    if let Some((_, id)) = id.filter(|_| is_unfinished) {
+        report.json["order"] = id.trim().into();
+    }
+    report
 }
 
 /// Proposes signed orders as one set.

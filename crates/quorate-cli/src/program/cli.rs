@@ -59,6 +59,7 @@ impl Cli {
     /// Runs the command, and prints its report.
     pub(crate) async fn run(&self) -> Result<(), Failure> {
         let Some(report) = self.command.start(&self.context).await? else { return Ok(()) };
+        let report = crate::ordering::inbox::name_proposal(report);
         report.print(self.context.output).map_err(|e| Failure::io("stdout", &e))?;
         // After printing, so that `--check` shows its findings before it sets the exit code.
         report.ends.map_or(Ok(()), Err)

@@ -68,7 +68,7 @@ pub(crate) fn next_step(pending: &Pending, cluster: &Cluster) -> String {
         (Stage::Withdrawn, _) => "its author has taken it back".into(),
         (Stage::Submitted, _) => match &pending.submitted_by {
             Some(operator) => format!("as {} reports", postings::signer(cluster, operator)),
-            None => "nothing is left to do".into(),
+            None => "nothing is left to sign".into(),
         },
         _ => format!("to read and sign it: quorate order approve {id}"),
     }

@@ -41,7 +41,7 @@ pub enum Stage {
     Rejected,
     /// Its author has taken it back.
     Withdrawn,
-    /// It is in effect, or an operator has reported its submission.
+    /// The cluster has it: it is in effect, or cools off. For a backup order this is an operator's word.
     Submitted,
 }
 
@@ -158,7 +158,7 @@ impl Pending {
         Some(known)
     }
 
-    fn stage_by_count(&self, known: Option<Stage>) -> Stage {
+    pub(super) fn stage_by_count(&self, known: Option<Stage>) -> Stage {
         let rejects = |key: &PublicKey| self.rejections.iter().any(|(by, _)| by == key);
         match known {
             Some(Stage::Submitted) => Stage::Submitted,

@@ -169,7 +169,7 @@ pub(crate) async fn carry_on(
         Failure { message, ..failure }
     })?;
     close(operator, &pending).await;
-    let own = json!({ "id": pending.id.to_string() });
+    let own = json!({ "order": pending.id.to_string() });
     Ok(Report { json: joined([json!({ "done": true }), report.json, own]), ..report })
 }
 
@@ -223,7 +223,9 @@ pub(crate) async fn reject(cx: &Context, args: &OrderReject) -> Result<Report, F
     let before = inbox.find(&args.id).await?;
     let after = inbox.reject(&before, &args.reason).await?;
     if matches!(before.papers, Papers::Posting(_)) {
-        eprintln!("note: what it does without a quorum goes on; `quorate thaw` ends a freeze");
+        eprintln!(
+            "note: what it does without a quorum goes on; `quorate freeze lift` ends a freeze"
+        );
     }
     if before.signers.contains(&operator.identity().public()) {
         let end = render::time(before.expires_at);
@@ -234,7 +236,8 @@ pub(crate) async fn reject(cx: &Context, args: &OrderReject) -> Result<Report, F
 
 fn standing(operator: &Operator, pending: &Pending) -> Report {
     let cluster = operator.cluster();
-    let json = joined([render::inbox::json(pending, &cluster), json!({ "done": false })]);
+    let own = json!({ "done": false, "order": pending.id.to_string() });
+    let json = joined([render::inbox::json(pending, &cluster), own]);
     Report::new(render::inbox::lines(pending, &cluster).join("\n"), json)
 }
 

@@ -5,7 +5,7 @@ use crate::{
     commands::{pipeline, schedules::Schedule},
     failure::{Failure, code},
     io::{
-        output::{Render, Report, count},
+        output::{Render, Report, count, joined},
         prompt::confirmed,
     },
     ordering::{admin, drafter, inbox, warn_of_culprits, write},
@@ -306,13 +306,15 @@ impl Render for ManyReport {
     fn json(&self) -> Value {
         let indices =
             |nodes: Vec<NodeIndex>| nodes.into_iter().map(NodeIndex::get).collect::<Value>();
-        json!({
+        let proposed = self.proposed.as_ref().map(|_| json!({ "done": false }));
+        let facts = json!({
             "moved": self.moved(), "versions": self.versions().count(), "written": self.written(),
             "untouched": self.untouched(), "seconds": self.seconds, "keys_per_second": self.rate(),
             "schedules_ended": self.renewals(),
             "absent": indices(self.nodes(|m| &m.absent)),
             "unerased": indices(self.nodes(|m| &m.unerased)),
-        })
+        });
+        joined([facts, proposed.into()])
     }
 }
 

@@ -377,15 +377,9 @@ impl Render for InitReport {
         // Suggest first commands only for the homes that were created here.
         if self.elsewhere.len() < roster.operators.len() {
             let operator = |at: u16| format!("  quorate --home {dir}/operator-{at}");
-            if roster.quorum == 1 {
-                lines.push(format!("{} key create demo", operator(1)));
-            } else {
-                lines.push(format!("{} key create demo --order-out demo.order", operator(1)));
-                for at in 2..=roster.quorum {
-                    lines.push(format!("{} order sign demo.order", operator(at)));
-                }
-                lines.push(format!("{} order submit demo.order", operator(roster.quorum)));
-            }
+            lines.push(format!("{} key create demo", operator(1)));
+            lines
+                .extend((2..=roster.quorum).map(|at| format!("{} order approve ID", operator(at))));
         }
         if self.has_client {
             lines.push(format!("  quorate --home {dir}/client encrypt --key demo < in > out"));

@@ -1,0 +1,249 @@
+//! Three operators, of whom two must sign, work without files.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use quorate_client::{
+    Operator,
+    board::{Inbox, Papers, Stage},
+    operator::Via,
+};
+use quorate_tests::{Cluster, json, ok, stderr};
+use serde_json::Value;
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    process::{Child, Output},
+    time::Duration,
+};
+
+const ALICE: &str = "operator-1";
+const BOB: &str = "operator-2";
+const CAROL: &str = "operator-3";
+
+fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+    cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"")
+}
+
+/// Runs a command as Alice, and returns the ID of its proposal.
+fn propose(cluster: &Cluster, line: &str) -> String {
+    let report = json(&run(cluster, ALICE, &format!("--output json {line}")));
+    assert_eq!(report["done"], false, "{report}");
+    report["order"].as_str().unwrap().to_owned()
+}
+
+fn approve(cluster: &Cluster, home: &str, id: &str) -> Output {
+    run(cluster, home, &format!("order approve {id} --yes"))
+}
+
+/// Returns the stages of the listed orders.
+fn stages(cluster: &Cluster) -> Vec<String> {
+    let list = json(&run(cluster, CAROL, "--output json order pending"));
+    list.as_array().unwrap().iter().map(|entry| entry["stage"].as_str().unwrap().into()).collect()
+}
+
+#[track_caller]
+fn fails(output: &Output, code: i32, words: &str) {
+    assert_eq!(output.status.code(), Some(code), "{}", stderr(output));
+    assert!(stderr(output).contains(words), "{}", stderr(output));
+}
+
+/// Makes a client's home, and returns `NAME=KEY`.
+fn keygen(cluster: &Cluster, name: &str) -> String {
+    let (dir, roster) = (cluster.home(name), cluster.home(ALICE).join("roster.json"));
+    let (dir, roster) = (dir.to_str().unwrap(), roster.to_str().unwrap());
+    let args = ["client", "keygen", "--dir", dir, "--name", name, "--roster", roster];
+    let output = std::process::Command::new(quorate_tests::binary("quorate")).args(args).output();
+    ok(&output.unwrap()).lines().next().unwrap().to_owned()
+}
+
+#[test]
+fn operators_propose_and_approve_without_files() {
+    let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
+    an_application_gets_its_key(&cluster);
+    rejected_withdrawn_and_stale_orders_are_not_signed(&cluster);
+    no_order_is_stranded(&cluster);
+    a_watch_survives_failures_and_restarts(&cluster);
+    sets_and_postings_take_the_same_way(&cluster);
+    backups_and_rosters_take_the_same_way(&mut cluster);
+}
+
+fn an_application_gets_its_key(cluster: &Cluster) {
+    let id = propose(cluster, &format!("key create k --new-client {}", keygen(cluster, "shop")));
+    let status = ok(&run(cluster, BOB, "cluster status --check"));
+    assert!(status.contains(&format!("waiting for signatures: quorate order approve {id}")));
+    assert!(ok(&approve(cluster, ALICE, &id)).contains("1 of 2"), "nobody counts twice");
+    fails(&run(cluster, BOB, &format!("order approve {id}")), 2, "needs a terminal");
+    fails(&approve(cluster, BOB, &id[..4]), 2, "8 digits");
+    assert!(!approve(cluster, "client", &id).status.success());
+    assert_eq!(stages(cluster), ["open"]);
+
+    let approved = approve(cluster, BOB, &id);
+    assert_eq!(ok(&approved).trim(), "done: k");
+    let shown = stderr(&approved);
+    assert!(shown.contains("ADD CLIENT shop") && shown.contains("CREATE KEY k"), "{shown}");
+    let sealed = cluster.quorate("shop", &["encrypt", "--key", "k"], b"secret").stdout;
+    assert_eq!(ok(&cluster.quorate("shop", &["decrypt"], &sealed)), "secret");
+    assert_eq!(cluster.decrypt(&sealed).status.code(), Some(3), "only the new client has a grant");
+
+    let id = propose(cluster, &format!("key grant k --new-client {}", keygen(cluster, "crm")));
+    let approved = approve(cluster, CAROL, &id);
+    assert!(stderr(&approved).contains("GAINS         client crm"), "{}", stderr(&approved));
+    assert_eq!(ok(&cluster.quorate("crm", &["decrypt"], &sealed)), "secret");
+    assert!(stages(cluster).is_empty());
+}
+
+fn rejected_withdrawn_and_stale_orders_are_not_signed(cluster: &Cluster) {
+    let [first, second] =
+        [5, 6].map(|n| propose(cluster, &format!("key grant k --client client --days {n}")));
+    ok(&run(cluster, BOB, &format!("order reject {} --reason too-long", &first[..6])));
+    let approved = approve(cluster, CAROL, &first);
+    assert!(stderr(&approved).contains("by operator-2: too-long"), "{}", stderr(&approved));
+    assert_eq!(ok(&approved).trim(), "done");
+    assert_eq!(stages(cluster), ["stale"]);
+    fails(&approve(cluster, BOB, &second), 2, "stale");
+    ok(&run(cluster, ALICE, &format!("order reject {second} --reason overtaken")));
+    fails(&approve(cluster, BOB, &second), 2, "withdrawn");
+
+    let third = propose(cluster, "key disable k");
+    for home in [BOB, CAROL] {
+        assert_eq!(stages(cluster), ["open"]);
+        ok(&run(cluster, home, &format!("order reject {third} --reason in-use")));
+    }
+    assert!(stages(cluster).is_empty());
+}
+
+fn no_order_is_stranded(cluster: &Cluster) {
+    // Bob signs and submits nothing, and even reports that he has.
+    let id = propose(cluster, "key create late --client shop");
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let bob = Operator::open(cluster.home(BOB), None, &Via::default()).unwrap();
+        let inbox = Inbox::new(&bob);
+        let signed = inbox.approve(&inbox.find(&id).await.unwrap()).await.unwrap();
+        assert_eq!(signed.stage, Stage::Ready);
+        inbox.close(&signed).await.unwrap();
+
+        let Papers::Orders(orders) = signed.papers else { panic!("no orders") };
+        for count in [200, 201] {
+            let large = Papers::Orders(vec![orders[0].clone(); count]);
+            let error = inbox.propose(&large, Duration::from_secs(60)).await.unwrap_err();
+            assert!(error.to_string().contains("200 orders and 64 KiB"), "{error}");
+        }
+    });
+    assert_eq!(stages(cluster), ["ready"]);
+    assert_eq!(ok(&approve(cluster, ALICE, &id)).trim(), "done: late");
+    assert_eq!(ok(&approve(cluster, CAROL, &id)).trim(), "done before");
+
+    let id = propose(cluster, "key create raced --client shop");
+    let racers =
+        [BOB, CAROL].map(|home| cluster.start_quorate(home, &["order", "approve", &id, "--yes"]));
+    for racer in racers {
+        assert!(ok(&racer.wait_with_output().unwrap()).starts_with("done"));
+    }
+    assert!(stages(cluster).is_empty());
+}
+
+/// A running watch, which ends with the test.
+struct Watch(Child);
+
+impl Watch {
+    /// Its program fails once, and then prints what it gets.
+    fn start(cluster: &Cluster) -> Self {
+        let (cursor, mark) = (cluster.home("cursor"), cluster.home("failed"));
+        let (cursor, mark) = (cursor.to_str().unwrap(), mark.to_str().unwrap());
+        let script = r#"[ -e "$0" ] || { touch "$0"; exit 1; }; cat"#;
+        let watch = ["order", "pending", "--watch", "--interval", "1s", "--cursor", cursor];
+        Self(
+            cluster.start_quorate(CAROL, &[&watch[..], &["--", "sh", "-c", script, mark]].concat()),
+        )
+    }
+
+    fn event(&mut self) -> Value {
+        let mut line = String::new();
+        BufReader::with_capacity(1, self.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        serde_json::from_str(&line).unwrap()
+    }
+
+    /// Waits until its first reading is delivered and stored.
+    fn settle(&mut self) {
+        let mut lines = BufReader::new(self.0.stderr.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap() == "watching the inbox"));
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn a_watch_survives_failures_and_restarts(cluster: &Cluster) {
+    let id = propose(cluster, "key describe k --tag team=shop");
+    let mut watch = Watch::start(cluster);
+    let event = watch.event();
+    assert!(event["id"].as_str().unwrap().starts_with(&id) && event["stage"] == "open", "{event}");
+    watch.settle();
+    drop(watch);
+    let missed = propose(cluster, "key describe late --tag team=shop");
+    ok(&run(cluster, ALICE, &format!("order reject {missed} --reason typo")));
+    let event = Watch::start(cluster).event();
+    assert!(event["id"].as_str().unwrap().starts_with(&missed), "{event}");
+    assert_eq!(event["stage"], "withdrawn");
+    ok(&approve(cluster, BOB, &id));
+}
+
+fn sets_and_postings_take_the_same_way(cluster: &Cluster) {
+    let id = propose(cluster, "share refresh --all");
+    assert!(ok(&approve(cluster, BOB, &id)).starts_with("3 of 3 orders carried out"));
+
+    let seed = cluster.home("seed");
+    fs::write(&seed, "07".repeat(32)).unwrap();
+    let import = format!("key import old --from {} --seed --yes", seed.display());
+    let id = propose(cluster, &format!("{import} --purpose sign --client shop"));
+    fails(&run(cluster, ALICE, &format!("{import} --order {id}")), 2, "all its signatures");
+    assert!(ok(&approve(cluster, BOB, &id)).contains("operator-1 deals the key"));
+    assert!(ok(&run(cluster, ALICE, &format!("{import} --order {id}"))).contains("is created"));
+
+    // A freeze is listed until a quorum confirms it, and its lifting travels as a file.
+    let frozen = json(&run(cluster, ALICE, "--output json freeze key late --reason audit"));
+    let frozen = frozen["order"].as_str().unwrap();
+    assert_eq!(stages(cluster), ["open"]);
+    ok(&approve(cluster, BOB, frozen));
+    assert!(stages(cluster).is_empty());
+    let file = cluster.home("lift.order").display().to_string();
+    ok(&run(cluster, CAROL, &format!("freeze lift {frozen} --order-out {file}")));
+    assert!(ok(&run(cluster, BOB, &format!("order show {file}"))).contains("1 of the 2"));
+    ok(&run(cluster, BOB, &format!("order sign {file} --yes")));
+    assert!(ok(&run(cluster, BOB, "freeze list")).contains("audit"));
+    ok(&run(cluster, BOB, &format!("order submit {file}")));
+    assert!(!ok(&run(cluster, BOB, "freeze list")).contains("audit"));
+}
+
+fn backups_and_rosters_take_the_same_way(cluster: &mut Cluster) {
+    let cards = [("dora", "CH"), ("erin", "JP"), ("finn", "BR")].map(|(name, place)| {
+        let card = cluster.home(name).display().to_string();
+        let args = ["custodian", "keygen", "--name", name, "--jurisdiction", place, "--out", &card];
+        ok(&std::process::Command::new(quorate_tests::binary("quorate"))
+            .args(args)
+            .output()
+            .unwrap());
+        card
+    });
+    let id = propose(
+        cluster,
+        &format!("backup start --threshold 2 --key k --custodian {}", cards.join(" ")),
+    );
+    let approved = approve(cluster, BOB, &id);
+    assert!(ok(&approved).contains("every node backs up"));
+    assert!(stderr(&approved).contains("dora (CH)"), "{}", stderr(&approved));
+
+    // Proposals outlast a restart, and a new roster makes the others stale.
+    let outdated = propose(cluster, "key disable raced");
+    let id = propose(cluster, "cluster operator remove operator-2 --yes");
+    cluster.kill(1);
+    cluster.start_node(1);
+    cluster.wait_until_serving();
+    assert!(ok(&approve(cluster, CAROL, &id)).contains("roster version 2 holds"));
+    assert_eq!(stages(cluster), ["stale"]);
+    fails(&approve(cluster, CAROL, &outdated), 2, "roster version 1");
+}
