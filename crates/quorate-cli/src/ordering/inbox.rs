@@ -97,30 +97,31 @@ pub(crate) async fn give_after(
     carry_out(operator, order, &signed[earlier.len()], out, None).await
 }
 
-/// A client that the same command adds.
-pub(crate) type NewClient = (PartyName, PublicKey);
-
-/// Parses `NAME=KEY`, as `client keygen` prints it.
-pub(crate) fn new_client(text: &str) -> Result<NewClient, String> {
-    let (name, key) = text.split_once('=').ok_or("give NAME=KEY, as `client keygen` prints it")?;
-    let name = PartyName::new(name).map_err(|error| error.to_string())?;
-    Ok((name, parse_public_key(key).map_err(|error| error.to_string())?))
+/// The clients that a command adds before it grants them a key.
+pub(crate) struct NewClients {
+    pub(crate) clients: Vec<(PartyName, PublicKey)>,
+    pub(crate) orders: Vec<Order>,
 }
 
-/// Drafts the orders that add clients.
+/// Drafts the orders for the values of `--new-client`.
 pub(crate) async fn add_clients(
     operator: &Operator,
-    clients: &[NewClient],
+    values: &[String],
     out: &OrderOut,
-) -> Result<Vec<Order>, Failure> {
-    let mut orders = Vec::new();
-    for (at, (name, key)) in clients.iter().enumerate() {
-        if clients[..at].iter().any(|other| other.0 == *name || other.1 == *key) {
+) -> Result<NewClients, Failure> {
+    let mut new = NewClients { clients: Vec::new(), orders: Vec::new() };
+    for value in values {
+        let expected = || Failure::usage("--new-client is NAME=KEY, as `client keygen` prints it");
+        let (name, key) = value.split_once('=').ok_or_else(expected)?;
+        let name = PartyName::new(name).map_err(Failure::usage)?;
+        let key = parse_public_key(key).map_err(Failure::usage)?;
+        if new.clients.iter().any(|other| other.0 == name || other.1 == key) {
             return Err(Failure::usage(format!(
                 "--new-client has the name or key of {name} twice"
             )));
         }
-        orders.push(drafter(operator, out).add_client(name.clone(), *key).await?);
+        new.orders.push(drafter(operator, out).add_client(name.clone(), key).await?);
+        new.clients.push((name, key));
     }
-    Ok(orders)
+    Ok(new)
 }

@@ -6,7 +6,7 @@ use crate::{
     io::output::{Render, joined},
     ordering::{
         Fate, OrderOut, Revision, Unfinished, admin,
-        inbox::{NewClient, add_clients, new_client},
+        inbox::add_clients,
         revision::{in_effect, revocation_doubt},
     },
     render,
@@ -33,8 +33,8 @@ pub(crate) struct GrantArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) client: Vec<String>,
     /// Add this client and grant it the key, in one approval (repeat)
-    #[arg(long, value_name = "NAME=KEY", value_parser = new_client, conflicts_with = "order_out")]
-    pub(crate) new_client: Vec<NewClient>,
+    #[arg(long, value_name = "NAME=KEY", conflicts_with = "order_out")]
+    pub(crate) new_client: Vec<String>,
     /// A group of clients (repeat)
     #[arg(long, value_name = "NAME")]
     pub(crate) group: Vec<String>,
@@ -86,10 +86,10 @@ pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport
     grant.afresh = args.afresh;
     let mut grantees = admin(&operator).grantees(&args.name, &grant).await?;
     let added = add_clients(&operator, &args.new_client, &args.order).await?;
-    let new = args.new_client.iter().cloned();
+    let new = added.clients.into_iter();
     grantees.extend(new.map(|(name, client)| Grantee::Client { client, name }));
     let unfinished = Unfinished::new(cx, &format!("grant {}", args.name))?;
-    change(&operator, &args.name, &args.order, &added, unfinished, |access| {
+    change(&operator, &args.name, &args.order, &added.orders, unfinished, |access| {
         admin(&operator).put_grants(access, grantees, &grant);
         Ok(())
     })

@@ -10,7 +10,7 @@ use crate::{
         checks::{warn_of_ended_signing, warn_of_few_liars},
         compose::{named_or_all, tolerance},
         drafter,
-        inbox::{NewClient, add_clients, give_after, new_client},
+        inbox::{add_clients, give_after},
     },
     render::{self, ordered::Ordered},
 };
@@ -34,8 +34,8 @@ pub(crate) struct Create {
     #[arg(value_parser = clap::value_parser!(u16).range(2..=64))]
     pub(crate) place: Option<u16>,
     /// Add this client and grant it the key, in one approval (repeat)
-    #[arg(long, value_name = "NAME=KEY", value_parser = new_client, conflicts_with = "order_out")]
-    pub(crate) new_client: Vec<NewClient>,
+    #[arg(long, value_name = "NAME=KEY", conflicts_with = "order_out")]
+    pub(crate) new_client: Vec<String>,
     /// Whether `demo` or `dev` creates the key, whose users have no `--client` to give.
     #[arg(skip)]
     pub(crate) is_example: bool,
@@ -130,7 +130,7 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
     let mut order = drafter(&operator, &args.order).create_key(&key).await?;
     if let Action::CreateKey(create) = &mut order.action {
         let expires_at = end_of_grants(args.grant_days, order.issued_at);
-        let new = new_client.iter().cloned();
+        let new = added.clients.into_iter();
         create.grants.extend(new.map(|(name, client)| Grant { client, name, expires_at }));
         create.grants.sort_by_key(|grant| grant.client);
         create.grants.dedup_by_key(|grant| grant.client);
@@ -145,7 +145,7 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
     }
     warn_of_ended_signing(&order.action, args.yes)?;
     warn_of_few_liars(&order.action, args.yes)?;
-    let fate = give_after(&operator, &added, &order, &args.order).await?;
+    let fate = give_after(&operator, &added.orders, &order, &args.order).await?;
     // Only after a success, since programs parse the stderr of a failure as JSON.
     if names_nobody && !asks && !*is_example {
         warn_of_default_grants(args, &order.action);

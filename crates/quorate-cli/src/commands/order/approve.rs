@@ -229,7 +229,7 @@ pub(crate) async fn reject(cx: &Context, args: &OrderReject) -> Result<Report, F
     }
     if before.signers.contains(&operator.identity().public()) {
         let end = render::time(before.expires_at);
-        eprintln!("note: an operator who has copied your signature can use it until {end}");
+        eprintln!("note: whoever has copied your signature can use it until {end}");
     }
     Ok(standing(&operator, &after))
 }
