@@ -1,10 +1,13 @@
-//! `quorate console`: a read-only web page on loopback, served with the user's own identity.
+//! `quorate console`: a web page on loopback, served with the user's own identity.
 //!
 //! `sources` polls the cluster through the SDK, which verifies all signed data, and keeps each
 //! result in a `feed`. `server` answers from those feeds, so a slow cluster never delays the page.
+//! The page can ask for a signature, which `signing` gives only with consent on the `terminal`.
 //! The page itself is in `console/page/` and is embedded as written.
 
 mod activity;
+mod acts;
+mod board;
 mod evidence;
 mod feed;
 mod guard;
@@ -14,8 +17,10 @@ mod moves;
 mod orders;
 mod records;
 mod server;
+mod signing;
 mod sources;
 mod state;
+mod terminal;
 mod uses;
 
 use crate::{context::Context, failure::Failure, io::output::Report};
@@ -42,14 +47,17 @@ pub(crate) async fn run(cx: &Context, args: &Console) -> Result<(), Failure> {
     let url = guard.url(listener.local_addr().map_err(unusable)?);
     let text = format!(
         "Open the console in a browser on this machine:\n  {url}\n\
-         The address contains a secret and works until Ctrl-C. The page can change nothing."
+         The address contains a secret and works until Ctrl-C. Nothing is signed unless you \
+         confirm it on this terminal."
     );
     let ready = Report::new(text, json!({ "url": url }));
     ready.print(cx.output).map_err(|e| Failure::io("stdout", &e))?;
     // The server has a task of its own, because the sources verify long lists without yielding.
-    tokio::spawn(server::serve(listener, guard, Arc::clone(&sources)));
+    let (desk, signer) = signing::new();
+    tokio::spawn(server::serve(listener, guard, Arc::clone(&sources), desk));
     tokio::select! {
         () = sources.poll() => Ok(()),
+        () = signer.run(cx, &sources.operator) => Ok(()),
         signal = tokio::signal::ctrl_c() => signal.map_err(|e| Failure::io("waiting for Ctrl-C", &e)),
     }
 }

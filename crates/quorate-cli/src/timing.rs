@@ -81,6 +81,9 @@ pub(crate) const CONSOLE_STALE_AFTER: Duration = Duration::from_secs(10);
 /// Limit for a browser to send its next request, so that idle connections free their places.
 pub(crate) const CONSOLE_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Limit for the answer to the console's question. A forgotten one must not block a freeze for long.
+pub(crate) const CONSOLE_QUESTION: Duration = Duration::from_secs(300);
+
 /// Wait after a failed accept. Without descriptors, accepting again at once would spin.
 pub(crate) const CONSOLE_ACCEPT_RETRY: Duration = Duration::from_millis(100);
 

@@ -93,6 +93,15 @@ async fn key(
     terms: &Terms,
 ) -> Result<Outcome, Failure> {
     let operator = cx.operator()?;
+    freeze(&operator, key_target(&operator, name, is_unchecked).await?, terms).await
+}
+
+/// Resolves a key's name or alias.
+pub(crate) async fn key_target(
+    operator: &Operator,
+    name: &KeyName,
+    is_unchecked: bool,
+) -> Result<FreezeTarget, Failure> {
     // A mistyped name would freeze nothing, but a failed look-up must not delay a freeze.
     let name = match timeout(FREEZE_LOOKUP, operator.client().key(name.as_str())).await {
         Ok(Ok(key)) => key.name().clone(),
@@ -104,11 +113,19 @@ async fn key(
             name.clone()
         }
     };
-    freeze(&operator, FreezeTarget::Key(name), terms).await
+    Ok(FreezeTarget::Key(name))
 }
 
 async fn client(cx: &Context, name: &str, terms: &Terms) -> Result<Outcome, Failure> {
     let operator = cx.operator()?;
+    freeze(&operator, client_target(&operator, name).await?, terms).await
+}
+
+/// Resolves a client's name or public key.
+pub(crate) async fn client_target(
+    operator: &Operator,
+    name: &str,
+) -> Result<FreezeTarget, Failure> {
     let key = match parse_public_key(name) {
         Ok(key) => key,
         Err(_) => {
@@ -119,7 +136,7 @@ async fn client(cx: &Context, name: &str, terms: &Terms) -> Result<Outcome, Fail
             named.ok_or_else(|| Failure::usage(unknown))?.1
         }
     };
-    freeze(&operator, FreezeTarget::Client(key), terms).await
+    Ok(FreezeTarget::Client(key))
 }
 
 async fn freeze(
@@ -127,8 +144,17 @@ async fn freeze(
     target: FreezeTarget,
     terms: &Terms,
 ) -> Result<Outcome, Failure> {
-    let life = Duration::from_secs(terms.life.into());
-    let posted = operator.freeze(target, &terms.reason, life).await?;
+    sign(operator, target, &terms.reason, Duration::from_secs(terms.life.into())).await
+}
+
+/// Signs and posts a freeze, and checks that nodes obey it.
+pub(crate) async fn sign(
+    operator: &Operator,
+    target: FreezeTarget,
+    reason: &str,
+    life: Duration,
+) -> Result<Outcome, Failure> {
+    let posted = operator.freeze(target, reason, life).await?;
     let hash = posted.posting.hash();
     // Nodes also hold the freezes of a barred operator, without obeying them.
     if let Ok(Ok(list)) = timeout(FREEZE_LOOKUP, operator.freezes()).await

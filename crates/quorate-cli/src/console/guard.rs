@@ -33,7 +33,11 @@ impl Guard {
 }
 
 /// Checks every request, including those for the page's files.
-pub(super) fn check_request(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
+pub(super) fn check_request(
+    method: &Method,
+    path: &str,
+    headers: &HeaderMap,
+) -> Result<(), Refusal> {
     let host = text(headers, header::HOST);
     // Any port passes, since an SSH tunnel changes it.
     let with_port = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
@@ -43,10 +47,26 @@ pub(super) fn check_request(method: &Method, headers: &HeaderMap) -> Result<(), 
     }
     // Browsers send no Origin with the page's own GET requests, so a missing one passes.
     if headers.get(header::ORIGIN).is_some_and(|origin| *origin != format!("http://{host}")) {
-        return Err((StatusCode::FORBIDDEN, "other sites may not read the console"));
+        return Err((StatusCode::FORBIDDEN, "other sites may not use the console"));
+    }
+    if path == SIGN {
+        return check_signing(method, headers);
     }
     if method != Method::GET && method != Method::HEAD {
-        return Err((StatusCode::METHOD_NOT_ALLOWED, "the console is read only"));
+        return Err((StatusCode::METHOD_NOT_ALLOWED, "this address can only be read"));
+    }
+    Ok(())
+}
+
+/// Demands the headers by which a browser states that the console's own page asks. No script can
+/// set them.
+fn check_signing(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
+    if method != Method::POST {
+        return Err((StatusCode::METHOD_NOT_ALLOWED, "a request to sign must be a POST"));
+    }
+    let site = text(headers, HeaderName::from_static("sec-fetch-site"));
+    if !headers.contains_key(header::ORIGIN) || site != "same-origin" {
+        return Err((StatusCode::FORBIDDEN, "only the console's own page may ask for a signature"));
     }
     Ok(())
 }
@@ -54,6 +74,9 @@ pub(super) fn check_request(method: &Method, headers: &HeaderMap) -> Result<(), 
 fn text(headers: &HeaderMap, name: HeaderName) -> &str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("")
 }
+
+/// The only path that changes anything.
+pub(super) const SIGN: &str = "/api/sign";
 
 /// The headers of every response. Trusted Types without a policy make the browser refuse to parse
 /// any string as markup, even if the page's code asked it to.
@@ -64,7 +87,7 @@ pub(super) const HEADERS: [(&str, &str); 7] = [
          connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
          require-trusted-types-for 'script'; trusted-types 'none'",
     ),
-    ("allow", "GET, HEAD"),
+    ("allow", "GET, HEAD, POST"),
     ("cache-control", "no-store"),
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),

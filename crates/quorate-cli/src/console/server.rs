@@ -2,12 +2,17 @@
 
 use super::{
     activity::Filter,
+    acts::Act,
     guard::{self, Guard, Refusal},
     key, keys, records,
+    signing::Desk,
     sources::Sources,
     state,
 };
-use crate::timing::{CONSOLE_ACCEPT_RETRY, CONSOLE_HEADER_TIMEOUT};
+use crate::{
+    io::output::joined,
+    timing::{CONSOLE_ACCEPT_RETRY, CONSOLE_HEADER_TIMEOUT},
+};
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header, request::Parts};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -21,8 +26,8 @@ use tokio::{
     sync::Semaphore,
 };
 
-pub(super) async fn serve(listener: TcpListener, guard: Guard, sources: Arc<Sources>) {
-    let server = Arc::new(Server { guard, sources });
+pub(super) async fn serve(listener: TcpListener, guard: Guard, sources: Arc<Sources>, desk: Desk) {
+    let server = Arc::new(Server { guard, sources, desk });
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     // At the limit, further connections wait in the kernel's queue.
     while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
@@ -41,6 +46,7 @@ pub(super) async fn serve(listener: TcpListener, guard: Guard, sources: Arc<Sour
 struct Server {
     guard: Guard,
     sources: Arc<Sources>,
+    desk: Desk,
 }
 
 impl Server {
@@ -58,7 +64,7 @@ impl Server {
     }
 
     async fn route(&self, request: &Parts) -> Result<Response<String>, Refusal> {
-        guard::check_request(&request.method, &request.headers)?;
+        guard::check_request(&request.method, request.uri.path(), &request.headers)?;
         let uri = &request.uri;
         // The files are the same for everybody, and the browser fetches them without the token.
         if let Some((_, kind, content)) = FILES.iter().find(|(path, ..)| *path == uri.path()) {
@@ -68,7 +74,14 @@ impl Server {
         // After the token check, so that a stranger cannot keep the lookups going.
         self.sources.note_viewer();
         match uri.path() {
-            "/api/state" => Ok(document(&state::json(&self.sources))),
+            "/api/state" => {
+                let signing = json!({ "signing": self.desk.json() });
+                Ok(document(&joined([state::json(&self.sources), signing])))
+            }
+            guard::SIGN => match Act::parse(|name| parameter(uri, name)) {
+                Ok(act) => Ok(document(&self.desk.take(act)?)),
+                Err(error) => Ok(failure(StatusCode::BAD_REQUEST, &error.message)),
+            },
             "/api/keys" => {
                 let page = parameter(uri, "page").map_or(Ok(0), |page| page.parse());
                 let page = page.map_err(|_| (StatusCode::BAD_REQUEST, "page must be a number"))?;
@@ -92,7 +105,7 @@ impl Server {
     }
 
     fn operator(&self) -> Result<&Operator, Refusal> {
-        let operator = self.sources.is_operator.then_some(&self.sources.operator);
+        let operator = self.sources.is_operator.then_some(&*self.sources.operator);
         operator.ok_or((StatusCode::FORBIDDEN, "this needs an operator's home"))
     }
 
@@ -165,6 +178,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/style.css", "text/css; charset=utf-8", include_str!("page/style.css")),
     ("/icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
     ("/app.js", SCRIPT, include_str!("page/app.js")),
+    ("/board.js", SCRIPT, include_str!("page/board.js")),
     ("/chart.js", SCRIPT, include_str!("page/chart.js")),
     ("/dom.js", SCRIPT, include_str!("page/dom.js")),
     ("/evidence.js", SCRIPT, include_str!("page/evidence.js")),
@@ -173,6 +187,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/overview.js", SCRIPT, include_str!("page/overview.js")),
     ("/parts.js", SCRIPT, include_str!("page/parts.js")),
     ("/records.js", SCRIPT, include_str!("page/records.js")),
+    ("/signing.js", SCRIPT, include_str!("page/signing.js")),
     ("/verdict.js", SCRIPT, include_str!("page/verdict.js")),
     ("/world.js", SCRIPT, include_str!("page/world.js")),
 ];

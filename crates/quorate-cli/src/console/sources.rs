@@ -1,7 +1,7 @@
 //! Polls the cluster. Each subject has its own pace, so one slow look-up delays no other.
 
 use super::{
-    evidence,
+    board, evidence,
     feed::Feed,
     moves,
     orders::Orders,
@@ -9,16 +9,20 @@ use super::{
 };
 use crate::timing::{CONSOLE_BRISK, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW};
 use quorate_client::{
-    Error, ListedKey, NodeStatus, Operator, admin::internal::Backups, custody::Canaries,
+    Error, ListedKey, NodeStatus, Operator, admin::internal::Backups, board::FreezeList,
+    custody::Canaries,
 };
 use quorate_types::PartyName;
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::{sync::watch, time::sleep};
 
 /// Everything that the console knows.
 pub(super) struct Sources {
-    pub(super) operator: Operator,
+    pub(super) operator: Arc<Operator>,
     /// Whether the identity was an operator's at the start. Nodes show a client no more anyway.
     pub(super) is_operator: bool,
     pub(super) nodes: Feed<Vec<NodeStatus>>,
@@ -27,6 +31,8 @@ pub(super) struct Sources {
     pub(super) uses: Feed<Window>,
     pub(super) canaries: Feed<Canaries>,
     pub(super) backups: Feed<Backups>,
+    pub(super) freezes: Feed<FreezeList>,
+    pub(super) pending: Feed<Value>,
     pub(super) orders: Feed<Orders>,
     pub(super) moves: Feed<Value>,
     pub(super) logs: Feed<Value>,
@@ -37,13 +43,15 @@ impl Sources {
     pub(super) fn new(operator: Operator) -> Self {
         Self {
             is_operator: operator.cluster().roster().is_operator(&operator.identity().public()),
-            operator,
+            operator: Arc::new(operator),
             nodes: Feed::new(),
             silent_coordinators: Feed::new(),
             keys: Feed::new(),
             uses: Feed::new(),
             canaries: Feed::new(),
             backups: Feed::new(),
+            freezes: Feed::new(),
+            pending: Feed::new(),
             orders: Feed::new(),
             moves: Feed::new(),
             logs: Feed::new(),
@@ -66,6 +74,8 @@ impl Sources {
             self.repeat(&self.keys, CONSOLE_BRISK, || operator.listed_keys()),
             self.repeat(&self.canaries, CONSOLE_SLOW, || operator.client().canaries()),
             self.repeat(&self.backups, CONSOLE_SLOW, || self.fetch_backups()),
+            self.repeat(&self.freezes, CONSOLE_BRISK, || operator.freezes()),
+            self.repeat(&self.pending, CONSOLE_BRISK, || board::pending(operator)),
             self.follow_uses(),
             self.poll_as_operator(),
         );

@@ -1,6 +1,6 @@
 //! The document from which the page draws everything but keys. It is built from memory alone.
 
-use super::{evidence, keys, orders::Schedule, sources::Sources};
+use super::{board, evidence, keys, orders::Schedule, sources::Sources};
 use crate::{io::output::joined, time::now};
 use quorate_client::{
     ListedKey, NodeStatus,
@@ -40,12 +40,14 @@ pub(super) fn json(sources: &Sources) -> Value {
     let is_out_of_reach = out_of_reach::applies(&nodes, &keys);
     let obstacles = hint::obstacles(&nodes);
     let unusable = keys.iter().filter(|k| k.is_expected(&obstacles) && k.spare(&obstacles) < 0);
-    // Every role gets these feeds. Operators get three more.
+    // Every role gets these feeds. Operators get more.
     let feeds = json!({
         "nodes": sources.nodes.json(|nodes| nodes.iter().map(|n| health(n, is_out_of_reach)).collect()),
         "keys": sources.keys.json(|keys| json!(keys.iter().filter(|k| !k.is_destroyed()).count())),
         "uses": sources.uses.json(|window| window.json(&orders)),
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
+        "freezes": sources.freezes.json(|list| board::freezes(list, &orders)),
+        "pending": sources.pending.json(Value::clone),
         "backups": sources.backups.json(|b| joined([b.json(), json!({ "line": b.line(now()) })])),
     });
     let operator_feeds = sources.is_operator.then(|| {

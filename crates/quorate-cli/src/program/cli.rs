@@ -151,10 +151,11 @@ pub(crate) enum Command {
     /// Read the audit logs of nodes
     #[command(subcommand)]
     Audit(Audit),
-    /// Serve a read-only web page about the cluster, on loopback
+    /// Serve a web page about the cluster, on loopback
     ///
     /// The page shows nodes, keys, uses and evidence as this home's identity may read them. This
-    /// program checks the signatures, and the page marks unverified reports.
+    /// program checks the signatures, and the page marks unverified reports. An operator can approve,
+    /// reject, veto and freeze there, and confirms each signature on this terminal.
     Console(Console),
     /// Rehearse the seizure or the loss of nodes, or a restore, without harm to the cluster
     #[command(subcommand)]

@@ -147,7 +147,9 @@ impl Frozen {
         format!("{} is frozen by {by} until {until} ({})", self.target, self.reason)
     }
 
-    fn finding(&self) -> Finding {
+    /// Returns the freeze as a finding, with the commands that keep or end it.
+    #[must_use]
+    pub fn finding(&self) -> Finding {
         let (severity, mend) = match (self.order.map(|order| order.short()), self.until) {
             (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
             (Some(id), None) => (Severity::Warning, format!("quorate freeze lift {id}")),

@@ -126,7 +126,7 @@ pub(super) async fn effects(
 }
 
 /// Describes the papers alone.
-pub(super) fn content(operator: &Operator, pending: &Pending) -> Vec<String> {
+pub(crate) fn content(operator: &Operator, pending: &Pending) -> Vec<String> {
     let cluster = operator.cluster();
     match &pending.papers {
         Papers::Orders(_) => {
@@ -219,9 +219,16 @@ pub(crate) struct OrderReject {
 
 pub(crate) async fn reject(cx: &Context, args: &OrderReject) -> Result<Report, Failure> {
     let operator = cx.operator()?;
-    let inbox = Inbox::new(&operator);
-    let before = inbox.find(&args.id).await?;
-    let after = inbox.reject(&before, &args.reason).await?;
+    sign_rejection(&operator, &Inbox::new(&operator).find(&args.id).await?, &args.reason).await
+}
+
+/// Rejects an order, and says what that does not undo.
+pub(crate) async fn sign_rejection(
+    operator: &Operator,
+    before: &Pending,
+    reason: &str,
+) -> Result<Report, Failure> {
+    let after = Inbox::new(operator).reject(before, reason).await?;
     if matches!(before.papers, Papers::Posting(_)) {
         eprintln!(
             "note: what it does without a quorum goes on; `quorate freeze lift` ends a freeze"
@@ -231,7 +238,7 @@ pub(crate) async fn reject(cx: &Context, args: &OrderReject) -> Result<Report, F
         let end = render::time(before.expires_at);
         eprintln!("note: whoever has copied your signature can use it until {end}");
     }
-    Ok(standing(&operator, &after))
+    Ok(standing(operator, &after))
 }
 
 fn standing(operator: &Operator, pending: &Pending) -> Report {

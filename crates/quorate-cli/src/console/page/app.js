@@ -1,14 +1,16 @@
 // Polls the user's own `quorate console`, and draws the view that the address names.
 
+import { awaiting, freeze, pending } from "./board.js";
 import { h, update } from "./dom.js";
 import { alarms, evidence, uses } from "./evidence.js";
 import { key, keys } from "./keys.js";
 import { overview } from "./overview.js";
 import { heading, utc } from "./parts.js";
 import { clients, history as orders, operators } from "./records.js";
+import { press, question } from "./signing.js";
 import { ranked } from "./verdict.js";
 
-const VIEWS = { overview, keys, key, uses, clients, operators, history: orders, evidence };
+const VIEWS = { overview, pending, freeze, keys, key, uses, clients, operators, history: orders, evidence };
 const LOADING = { state: "loading" };
 
 // Milliseconds. The state comes from the program's memory; a record costs calls to every node.
@@ -33,11 +35,10 @@ let paused = false;
 /** Ends the polling for the previous route, whose late answers must not be drawn. */
 let polling = new AbortController();
 
-async function get(path, timeout) {
-  const response = await fetch(`api/${path}`, {
-    headers: { authorization: `Bearer ${sessionStorage.getItem("token")}` },
-    signal: AbortSignal.any([polling.signal, AbortSignal.timeout(timeout)]),
-  });
+async function call(method, path, signal) {
+  const headers = { authorization: `Bearer ${sessionStorage.getItem("token")}` };
+  // Under the page's own policy of no referrer, a POST would state no origin.
+  const response = await fetch(`api/${path}`, { method, headers, signal, referrerPolicy: "same-origin" });
   const body = await response.json();
   if (!response.ok) throw Object.assign(new Error(body.error), { status: response.status });
   return body;
@@ -47,7 +48,8 @@ async function get(path, timeout) {
 async function poll(path, interval, timeout, accept) {
   const { signal } = polling;
   do {
-    const result = await get(path, timeout).then((body) => ({ body }), (error) => ({ error }));
+    const limit = AbortSignal.any([signal, AbortSignal.timeout(timeout)]);
+    const result = await call("GET", path, limit).then((body) => ({ body }), (error) => ({ error }));
     if (signal.aborted) return;
     accept(result);
     draw();
@@ -87,11 +89,13 @@ function draw() {
     return;
   }
   update(main, VIEWS[route.view](state, detail, route.parameters));
+  update(element("question"), question(state));
+  update(element("badge"), awaiting(state) || null);
   document.body.dataset.role = state.role;
   const { name, fingerprint, version } = state.roster;
   update(
     element("identity"),
-    h("p", `Read only, as ${state.role} `, h("code", state.identity.slice(0, 16)), `. Roster ${version}.`),
+    h("p", `As ${state.role} `, h("code", state.identity.slice(0, 16)), `. Roster ${version}.`),
     h("p", "Fingerprint ", h("code", fingerprint)),
   );
   document.title = `${ranked(state)[0]?.severity === "critical" ? "Alarm · " : ""}${name} · Quorate`;
@@ -155,6 +159,16 @@ main.addEventListener("input", ({ target }) => {
   const chosen = [...main.querySelectorAll(".filter")].map(({ name, value }) => [name, value]);
   history.replaceState(null, "", `#${route.view}?${new URLSearchParams(chosen)}`);
   navigate();
+});
+
+addEventListener("submit", (event) => event.preventDefault());
+addEventListener("click", async ({ target }) => {
+  if (!target.matches("[data-sign], #dismiss")) return;
+  await press(target, (path) => call("POST", path, AbortSignal.timeout(STATE_TIMEOUT)));
+  // A paused page would never show the code.
+  element("pause").ariaPressed = paused = false;
+  restartPolling();
+  draw();
 });
 
 addEventListener("keydown", (event) => {

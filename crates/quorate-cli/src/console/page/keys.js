@@ -3,18 +3,18 @@
 import { h } from "./dom.js";
 import { unreadLogs, usesTable } from "./evidence.js";
 import {
-  card, count, custodians, empty, heading, isCurrent, keyLink, lag, note, number, pairs, place, reported, search,
-  status, table, time, utc, verified,
+  card, count, custodians, empty, freezesOn, frozen, heading, isCurrent, keyLink, lag, link, note, number, pairs,
+  place, reported, search, status, table, time, utc, verified,
 } from "./parts.js";
 
-export function keys(_state, feed, parameters) {
+export function keys(state, feed, parameters) {
   const query = parameters.get("q") ?? "";
   const list = feed.data;
   const title = list && (query ? `${number(list.found)} of ` : "") + count(list.total, "key");
   const content = () => {
     if (list.found === 0) return empty(query ? "No key matches." : "This identity sees no key.");
     const columns = ["Key", "Purpose", "Version", "Nodes", "Tags", "State"];
-    return [table(columns, list.rows.map(keyRow)), list.pages > 1 && pager(list, query)];
+    return [table(columns, list.rows.map((key) => keyRow(state, key))), list.pages > 1 && pager(list, query)];
   };
   return [
     heading("Keys", "Open a key to see its holders, grants and uses, verified."),
@@ -23,7 +23,7 @@ export function keys(_state, feed, parameters) {
   ];
 }
 
-function keyRow(key) {
+function keyRow(state, key) {
   const marks = ["imported", "exported"].filter((mark) => key[mark]).join(", ");
   return {
     cells: [
@@ -32,7 +32,7 @@ function keyRow(key) {
       key.version,
       `${key.threshold} of ${key.nodes}`,
       pairs(key.tags),
-      [keyState(key), marks && note(marks)],
+      [(key.state === "active" && key.spare >= 0 && frozen(state, { key: key.name })) || keyState(key), marks && note(marks)],
     ],
   };
 }
@@ -64,6 +64,15 @@ export function key(state, feed, parameters) {
   return [
     heading(key.name, h("bdi", { id: "description" }, key.state.description)),
     !isCurrent(feed) && lag(feed),
+    h(
+      "p.acts",
+      link("uses", { q: key.name }, "Uses over time"),
+      state.role === "operator" && [
+        link("history", { q: key.name }, "History"),
+        link("freeze", { target: "key", name: key.name }, "Freeze this key"),
+      ],
+    ),
+    freezesOn(state, { key: key.name }).map(({ finding }) => h("p.notice.bad", finding.text)),
     cautions(key).map((text) => h("p.notice.warn", text)),
     h(
       "div.columns",

@@ -85,7 +85,7 @@ function worstCard(finding) {
 function findingsCard(feeds, findings, worst) {
   const item = (finding) =>
     h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
-  const sources = [feeds.nodes, feeds.keys, feeds.uses, feeds.canaries, feeds.backups, feeds.logs].filter(Boolean);
+  const sources = ["nodes", "keys", "uses", "canaries", "backups", "logs", "freezes", "waiting"].flatMap((name) => feeds[name] ?? []);
   return card(
     { id: "findings", title: worst ? "Other findings" : "Findings", trust: reported(), feeds: sources },
     h("ul.list", findings.map(item)),

@@ -84,6 +84,19 @@ export function table(columns, rows) {
   );
 }
 
+/** The freezes on a key or a client, with those on everything for a key. */
+export function freezesOn({ feeds }, { key, client }) {
+  const stops = (freeze) => (client ? freeze.client === client : !freeze.client && (freeze.key ?? key) === key);
+  return feeds.freezes.data?.rows.filter(stops) ?? [];
+}
+
+/** The state of something frozen, or null. A freeze at some nodes may leave enough others. */
+export function frozen(state, subject) {
+  const nodes = new Set(freezesOn(state, subject).flatMap((freeze) => freeze.nodes)).size;
+  if (nodes === 0) return null;
+  return nodes < state.roster.nodes.length ? status("warn", `frozen at ${count(nodes, "node")}`) : status("bad", "frozen");
+}
+
 export const verified = (text = "Verified") => h("span.trust.verified", text);
 export const reported = (text = "Reported") => h("span.trust.reported", text);
 

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import {
-  card, count, empty, hash, heading, keyLink, link, note, number, search, status, table, time, utc, verified,
+  card, count, empty, frozen, hash, heading, keyLink, link, note, number, search, status, table, time, utc, verified,
 } from "./parts.js";
 
 // More rows would slow each redraw. The search reaches the others.
@@ -16,7 +16,7 @@ function matching(items, parameters, text) {
 const tally = (found, all, noun) => (found.length < all.length ? `${number(found.length)} of ` : "") + count(all.length, noun);
 
 /** The text of an order as the commands print it, folded below its headline. */
-export const folded = ([headline, ...lines]) => h("details", h("summary", headline), printed(lines));
+const folded = ([headline, ...lines]) => h("details", h("summary", headline), printed(lines));
 
 export function printed(lines) {
   // The commands set a label of 14 columns before each value.
@@ -80,8 +80,8 @@ function clientRow(state, { name, key, revoked, keys, grants, groups }) {
       [revoked && keys > 0 && "formerly ", grants.map(grant), keys > grants.length && note(`and ${number(keys - grants.length)} more`)],
       groups.join(", ") || null,
       [
-        revoked ? status("plain", "revoked") : status("good", "active"),
-        note(link("uses", { q: key.slice(0, 16) }, "Uses")),
+        revoked ? status("plain", "revoked") : frozen(state, { client: key }) ?? status("good", "active"),
+        note(link("uses", { q: key.slice(0, 16) }, "Uses"), !revoked && [" · ", link("freeze", { target: "client", name: key }, "Freeze")]),
       ],
     ],
   };

@@ -1,5 +1,6 @@
 // Ranks all that is wrong, and words the worst of it as a headline.
 
+import { boardFindings } from "./board.js";
 import { totals } from "./chart.js";
 import { h } from "./dom.js";
 import { alarms, warnings } from "./evidence.js";
@@ -7,13 +8,13 @@ import { count, isCurrent, number } from "./parts.js";
 
 const SEVERITIES = ["critical", "warning", "notice"];
 // Within a severity, what happens now comes before a standing risk.
-const URGENT = ["freezes", "keys", "alarms", "coordinators", "waiting", "nodes", "refusals"];
+const URGENT = ["keys", "freezes", "alarms", "coordinators", "waiting", "nodes", "refusals"];
 
 /** All findings, the worst first. */
 export function ranked(state) {
   const urgency = ({ about }) => (URGENT.includes(about) ? URGENT.indexOf(about) : URGENT.length);
   const severity = (finding) => SEVERITIES.indexOf(finding.severity);
-  const all = [...alarms(state), ...state.findings, ...refusals(state), ...warnings(state)];
+  const all = [...alarms(state), ...state.findings, ...boardFindings(state), ...refusals(state), ...warnings(state)];
   return all.sort((a, b) => severity(a) - severity(b) || urgency(a) - urgency(b));
 }
 
@@ -53,7 +54,7 @@ function headline({ unusable, feeds }, finding) {
 
 /** Begins a text with a capital, unless its first word may be a name or a command. */
 export const sentence = (text) =>
-  text.replace(/^(the|keys?|none|no|one|all|uses|start|keep|see|if|ask|check|give) /, (word) => word[0].toUpperCase() + word.slice(1));
+  text.replace(/^(the|keys?|none|no|one|all|uses|start|keep|see|if|ask|check|give|every|its) /, (word) => word[0].toUpperCase() + word.slice(1));
 
 /** A finding's cure, with its commands marked. A command ends at punctuation or at a verb. */
 export function cure({ mend, view }) {

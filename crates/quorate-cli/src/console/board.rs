@@ -1,0 +1,72 @@
+//! Freezes, and the orders that await signatures or their cooling-off, as the page lists them.
+
+use super::orders::Orders;
+use crate::{commands::order::approve, io::output::joined, render};
+use quorate_client::{
+    Error, Operator,
+    board::{FreezeList, FreezeTarget, Frozen, Inbox, Pending, PendingOrders, Stage},
+};
+use serde_json::{Value, json};
+
+pub(super) fn freezes(list: &FreezeList, orders: &Orders) -> Value {
+    let row = |freeze: &Frozen| {
+        let (key, client) = match &freeze.target {
+            FreezeTarget::Key(name) => (Some(name.as_str()), None),
+            FreezeTarget::Client(client) => (None, Some(client)),
+            _ => (None, None),
+        };
+        json!({
+            "order": freeze.order.map(|order| order.to_string()), "key": key,
+            "client": client.map(ToString::to_string),
+            "client_name": client.and_then(|client| orders.client_name(client)),
+            "by": freeze.by, "reason": freeze.reason, "until": freeze.until.map(|until| until.0),
+            "nodes": freeze.nodes.iter().map(|node| node.get()).collect::<Value>(),
+            "finding": freeze.finding().json(),
+        })
+    };
+    json!({
+        "rows": list.freezes.iter().map(row).collect::<Value>(),
+        "silent": list.silent.iter().map(|silent| silent.node.index.get()).collect::<Value>(),
+    })
+}
+
+/// Lists the unfinished orders of the inbox.
+pub(super) async fn pending(operator: &Operator) -> Result<Value, Error> {
+    let PendingOrders { mut orders, silent, .. } = Inbox::new(operator).list().await?;
+    orders.retain(|pending| !pending.stage.is_finished());
+    Ok(json!({
+        "total": orders.len(),
+        "rows": orders.iter().take(SHOWN).map(|pending| row(operator, pending)).collect::<Value>(),
+        "silent": silent.iter().map(|node| node.get()).collect::<Value>(),
+    }))
+}
+
+fn row(operator: &Operator, pending: &Pending) -> Value {
+    let me = operator.identity().public();
+    let is_eligible = pending.eligible.contains(&me);
+    let has_rejected = pending.rejections.iter().any(|(by, _)| *by == me);
+    let may_approve = match pending.stage {
+        Stage::Open => !pending.signers.contains(&me),
+        Stage::Ready => render::inbox::import(pending).is_none(),
+        _ => false,
+    };
+    let own = json!({
+        "lines": shortened(approve::content(operator, pending)),
+        "may_approve": is_eligible && may_approve, "may_reject": is_eligible && !has_rejected,
+        "is_own": pending.authors == [me],
+    });
+    joined([render::inbox::json(pending, &operator.cluster()), own])
+}
+
+fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > SHOWN_LINES {
+        let left_out = lines.split_off(SHOWN_LINES).len();
+        lines.push(format!("and {left_out} more lines, which the terminal shows before you sign"));
+    }
+    lines
+}
+
+/// The orders in a list. The commands list all.
+const SHOWN: usize = 100;
+/// The lines of an order on the page. A set can have thousands.
+const SHOWN_LINES: usize = 60;
