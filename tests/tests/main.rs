@@ -5,6 +5,7 @@ mod absence;
 mod access;
 mod administration;
 mod apply;
+mod approvals;
 mod arrows;
 mod assurance;
 mod attestations;

@@ -14,3 +14,6 @@ pub use single_use::{
     Binding, CLAIM_APPROVERS, CLAIM_USE, MAX_OPEN_USES, MAX_USE_LIFE, Rejection, Use, binders,
     binding_of, rejection_of, ticket,
 };
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,7 @@
 //! Attacks on a node without its network, and what a crash at each point means.
 
 mod access;
+mod approvals;
 mod authority;
 mod backups;
 mod batches;

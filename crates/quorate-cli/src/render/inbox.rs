@@ -56,6 +56,10 @@ pub(crate) fn standing(pending: &Pending, cluster: &Cluster) -> Vec<String> {
 pub(crate) fn next_step(pending: &Pending, cluster: &Cluster) -> String {
     let id = pending.short_id();
     match (&pending.stage, import(pending)) {
+        (Stage::Rejected, _) if pending.is_use() => "the requester must ask again".into(),
+        (Stage::Open, _) if pending.is_use() && pending.signers.len() >= pending.needed => {
+            "its requester has not made the use yet".into()
+        }
         (Stage::Ready, Some((name, dealer))) => format!(
             "{} deals the key: quorate key import {name} --from FILE --order {id}",
             postings::signer(cluster, &dealer)

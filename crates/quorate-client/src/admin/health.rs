@@ -72,7 +72,19 @@ impl Admin<'_> {
         let status = nodes.as_deref().unwrap_or_default();
         let obstacles = hint::obstacles(status);
         // Concurrently, so that the timeouts of an outage do not add up.
-        let (alarms, canaries, silent, listed, ended, standings, oldest, freezes, cooling, backups) = tokio::join!(
+        let (
+            alarms,
+            canaries,
+            silent,
+            listed,
+            ended,
+            standings,
+            oldest,
+            freezes,
+            approvals,
+            cooling,
+            backups,
+        ) = tokio::join!(
             operator.log_alarms(),
             operator.client().canaries(),
             operator.silent_coordinators(),
@@ -81,6 +93,7 @@ impl Admin<'_> {
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
             Box::pin(operator.freezes()),
+            Box::pin(operator.approval_findings()),
             Box::pin(operator.cooling_off()),
             Box::pin(Backups::read(operator, None, status)),
         );
@@ -122,6 +135,7 @@ impl Admin<'_> {
         });
         found.extend(canaries::findings(&canaries, roster, now));
         found.extend(freezes.findings());
+        found.extend(approvals);
         found.extend(cooling.findings());
         found.extend(seal::findings(&cluster, &standings));
         found.extend(oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now)));

@@ -2,6 +2,7 @@
 
 mod ask;
 mod bind;
+mod inbox;
 
 use super::Reading;
 use crate::{

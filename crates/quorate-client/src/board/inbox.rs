@@ -120,6 +120,9 @@ impl<'a> Inbox<'a> {
         let reason = match &pending.stage {
             _ if !pending.eligible.contains(&self.own_key()) => "this home's key may not sign it",
             Stage::Stale(reason) => &format!("it is stale, so make it again: {reason}"),
+            Stage::Rejected | Stage::Submitted if pending.is_use() => {
+                "the use is rejected or spent"
+            }
             Stage::Withdrawn => "its author has withdrawn it",
             _ => return Ok(()),
         };
@@ -135,7 +138,11 @@ impl<'a> Inbox<'a> {
         if pending.stage == Stage::Submitted {
             return Err(Error::Invalid("it is submitted already: undo it by a new order".into()));
         }
-        self.reply(pending, Verdict::Rejects(Remark::new(reason).map_err(Error::Invalid)?)).await
+        let reason = Remark::new(reason).map_err(Error::Invalid)?;
+        if pending.is_use() {
+            return self.operator.reject_use(pending, reason).await;
+        }
+        self.reply(pending, Verdict::Rejects(reason)).await
     }
 
     /// Reports that an order was submitted with success, which takes it off the list.

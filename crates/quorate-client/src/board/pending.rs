@@ -133,8 +133,9 @@ impl Pending {
             Notice::Proposal(proposal) if posting.signers().contains(&proposal.author) => {
                 pending.take(cluster, proposal)?
             }
-            // Approvals: a kind with other signers than a quorum of operators sets `authors`,
-            // `eligible`, `signers` and `needed` here, and returns its stage if it knows better.
+            Notice::Use(asked) if posting.signers().contains(&asked.requester) => {
+                Some(pending.take_use(asked))
+            }
             notice if notice.seeks_quorum() => held.confirmed.map(|_| Stage::Submitted),
             _ => return None,
         };

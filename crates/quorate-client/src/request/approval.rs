@@ -11,13 +11,15 @@ use std::{
 /// The life of a request for approval, unless the caller sets one.
 const DEFAULT_LIFE: Duration = Duration::from_secs(15 * 60);
 
+type Notify = dyn Fn(&AskedUse) + Send + Sync;
+
 /// The way in which a client asks for approvals: see [`Client::with_approvals`](crate::Client::with_approvals).
 #[derive(Clone)]
 pub struct AskApproval {
     pub(crate) reason: String,
     pub(crate) life: Duration,
     pub(crate) patience: Duration,
-    pub(crate) notify: Option<Arc<dyn Fn(&AskedUse) + Send + Sync>>,
+    pub(crate) notify: Option<Arc<Notify>>,
 }
 
 impl AskApproval {

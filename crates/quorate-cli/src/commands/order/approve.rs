@@ -229,12 +229,12 @@ pub(crate) async fn sign_rejection(
     reason: &str,
 ) -> Result<Report, Failure> {
     let after = Inbox::new(operator).reject(before, reason).await?;
-    if matches!(before.papers, Papers::Posting(_)) {
+    if matches!(before.papers, Papers::Posting(_)) && !before.is_use() {
         eprintln!(
             "note: what it does without a quorum goes on; `quorate freeze lift` ends a freeze"
         );
     }
-    if before.signers.contains(&operator.identity().public()) {
+    if before.signers.contains(&operator.identity().public()) && !before.is_use() {
         let end = render::time(before.expires_at);
         eprintln!("note: whoever has copied your signature can use it until {end}");
     }

@@ -196,10 +196,8 @@ impl Client {
         if got < needed { Err(Error::NoQuorum { missing, needed, got }) } else { Ok(()) }
     }
 
-    /// Signs a posting that names this identity as a party. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sign_as_party(&self, posting: &Posting) -> SignedPosting {
+    /// Signs a posting that names this identity as a party.
+    pub(super) fn sign_as_party(&self, posting: &Posting) -> SignedPosting {
         let mut signed = SignedPosting::unsigned(posting);
         signed.0.sign(&self.0.identity, Label::SIG_POSTING, self.cluster().fingerprint());
         signed

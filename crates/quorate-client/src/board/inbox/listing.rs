@@ -101,7 +101,7 @@ impl Inbox<'_> {
         let entry = |held: &Held| {
             Pending::new(&cluster, held, replies.remove(&held.posting.hash()).unwrap_or_default())
         };
-        let mut orders: Vec<Pending> = open.filter_map(entry).collect();
+        let mut orders: Vec<Pending> = open.filter_map(entry).map(|p| p.with_fate(&all)).collect();
         self.check_submissions(&mut orders, &all).await;
         orders.sort_by_key(|pending| pending.proposed_at);
         Ok(PendingOrders { orders, silent: silent.into_iter().collect() })
