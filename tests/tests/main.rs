@@ -18,6 +18,7 @@ mod cluster;
 mod compat;
 mod compose;
 mod console;
+mod cooling;
 mod demo;
 mod deployment;
 mod derive;

@@ -222,6 +222,8 @@ impl Waits {
             Notice::Rule(rule) => self.of(rule.key.as_ref()),
             Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
             Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
+            Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
+            Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
             _ => self.longest(),
         }
     }
@@ -333,4 +335,47 @@ impl Part for Stages {
 
 impl Format for Stages {
     const KIND: &'static str = "QCST";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notices_and_stages_keep_their_bytes() {
+        let (hash, nines) = (Hash([9; 32]), "09".repeat(32));
+        let by = quorate_crypto::IdentityKey::from_seed(&[1; 32]).public();
+        let veto = Veto { by, order: Some(hash), until: Millis(5), reason: Remark::default() };
+        let body = Signed::unsigned(vec![7]);
+        for (notice, bytes) in [
+            (Notice::Rule(Rule { key: None, wait: 3 }), format!("1000{:016x}", 3)),
+            (
+                Notice::Veto(veto),
+                format!("11{}01{nines}{:016x}00000000", hex::encode(by.as_bytes()), 5),
+            ),
+            (
+                Notice::Announcement(Announcement::Order(SignedOrder(body.clone()))),
+                "120100000001070000".into(),
+            ),
+            (
+                Notice::Announcement(Announcement::Rosters(vec![SignedRoster(body.clone())])),
+                "1202000100000001070000".into(),
+            ),
+            (
+                Notice::Announcement(Announcement::Decree(hash, body)),
+                format!("1203{nines}00000001070000"),
+            ),
+        ] {
+            let mut w = Writer::new();
+            notice.write(&mut w);
+            assert_eq!(hex::encode(w.finish()), bytes);
+            assert_eq!(Notice::read(&mut Reader::new(&hex::decode(bytes).unwrap())), Ok(notice));
+        }
+        let stages = Stages([(hash, Stage::Waits(2))].into());
+        assert_eq!(
+            hex::encode(stages.to_bytes()),
+            format!("51435354000100000001{nines}01{:016x}", 2)
+        );
+        assert_eq!(Stages::from_bytes(&stages.to_bytes()), Ok(stages));
+    }
 }

@@ -6,6 +6,7 @@ mod advice;
 mod awaited;
 pub(crate) mod checks;
 pub(crate) mod compose;
+mod cooling;
 pub(crate) mod inbox;
 pub(crate) mod posting;
 pub(crate) mod proof;
@@ -112,6 +113,7 @@ pub(crate) async fn carry_out(
             return Ok(Fate::Written(lines.join("\n")));
         }
     };
+    cooling::warn_of_expiry(operator, std::slice::from_ref(signed)).await;
     write(file, signed)?;
     let (lines, _) = render::order_after(order, &cluster, before);
     Ok(Fate::Written(format!(

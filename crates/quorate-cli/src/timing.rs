@@ -102,3 +102,6 @@ pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
 
 /// The wait for a look-up beside a freeze, which goes on without it.
 pub(crate) const FREEZE_LOOKUP: Duration = Duration::from_secs(2);
+
+/// The time for a look at the rules about cooling-off, which only a warning needs.
+pub(crate) const COOLING_LOOKUP: Duration = Duration::from_secs(1);

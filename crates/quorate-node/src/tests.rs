@@ -10,6 +10,7 @@ mod budgets;
 mod canaries;
 mod ceremonies;
 mod chains;
+mod cooling;
 mod cosigning;
 mod derive;
 mod digests;

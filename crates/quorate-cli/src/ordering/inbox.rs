@@ -60,6 +60,7 @@ pub(crate) async fn propose_orders(
     out: &OrderOut,
     instead: &str,
 ) -> Result<String, Failure> {
+    super::cooling::warn_of_expiry(operator, &orders).await;
     propose(operator, &Papers::Orders(orders), life(out), instead).await
 }
 

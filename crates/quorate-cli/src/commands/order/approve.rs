@@ -160,7 +160,13 @@ pub(crate) async fn carry_on(
     if !is_signed(&pending) || render::inbox::import(&pending).is_some() {
         return Ok(standing(operator, &pending));
     }
-    let report = submit(cx, operator, &pending, consent).await.map_err(|failure| {
+    let submitted = submit(cx, operator, &pending, consent).await;
+    if submitted.as_ref().is_err_and(|failure| failure.code == crate::failure::code::WAITING) {
+        // From here on it is listed among the waiting orders.
+        close(operator, &pending).await;
+        return submitted;
+    }
+    let report = submitted.map_err(|failure| {
         let id = pending.short_id();
         let message = format!(
             "{}; it has its signatures: `quorate order approve {id}` submits it again",
@@ -185,14 +191,22 @@ async fn submit(
             if are_moves(&batch) {
                 return Ok(submit_directory::submit(operator, batch, AT_ONCE).await?.report());
             }
-            let mut lines = Vec::new();
+            let (mut lines, mut waiting) = (Vec::new(), None);
             // In the author's sequence, in which a client comes before its grant.
             for entry in &batch {
                 lines.push(match submit_directory::is_carried_out(operator, entry).await? {
                     true => "done before".to_owned(),
-                    false => file::submit_signed(operator, &entry.signed).await?.0,
+                    false => match file::submit_signed(operator, &entry.signed).await {
+                        // The others of the set wait at the same time.
+                        Err(failure) if failure.code == crate::failure::code::WAITING => {
+                            waiting.replace(failure).inspect(|earlier| eprintln!("{earlier}"));
+                            continue;
+                        }
+                        done => done?.0,
+                    },
                 });
             }
+            waiting.map_or(Ok(()), Err)?;
             // The last result of a set names its purpose.
             lines.dedup();
             if lines.len() > 1 {
