@@ -29,6 +29,8 @@ pub enum Call {
     Post(Query, SignedPosting, Vec<Attested<Listing>>),
     /// Asks for [`Reply::Digests`].
     Digests,
+    /// Asks for a [`Reply::Report`] about a key under a mandate, and about a holder's order for it.
+    Inspect(Query, quorate_types::KeyName, Option<quorate_types::SignedOrder>),
 }
 
 impl Call {
@@ -36,9 +38,10 @@ impl Call {
     #[must_use]
     pub fn viewer(&self) -> Option<&Viewer> {
         match self {
-            Self::List(query) | Self::Fetch(query, _) | Self::Post(query, ..) => {
-                query.viewer.as_ref()
-            }
+            Self::List(query)
+            | Self::Inspect(query, ..)
+            | Self::Fetch(query, _)
+            | Self::Post(query, ..) => query.viewer.as_ref(),
             Self::Digests => None,
         }
     }
@@ -63,6 +66,12 @@ impl Part for Call {
                 w.list(vouchers);
             }
             Self::Digests => w.u8(4),
+            Self::Inspect(query, key, order) => {
+                w.u8(48);
+                query.write(w);
+                key.write(w);
+                w.option(order.as_ref());
+            }
         }
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
@@ -71,6 +80,7 @@ impl Part for Call {
             2 => Self::Fetch(Part::read(r)?, r.list(MAX_FETCHED, "hashes")?),
             3 => Self::Post(Part::read(r)?, Part::read(r)?, r.list(MAX_NODES, "vouchers")?),
             4 => Self::Digests,
+            48 => Self::Inspect(Part::read(r)?, Part::read(r)?, r.option("order")?),
             other => return Err(unknown("call", other)),
         })
     }
@@ -142,6 +152,8 @@ pub enum Reply {
     Postings(Vec<SignedPosting>),
     /// The [`digest`] of each section. Unsigned, since it only tells a coordinator where to look.
     Digests(Vec<Hash>),
+    /// The answer to [`Call::Inspect`], signed over that call's bytes.
+    Report(Box<Attested<crate::mandate::Report>>),
 }
 
 impl Part for Reply {
@@ -159,6 +171,10 @@ impl Part for Reply {
                 w.u8(3);
                 w.list(digests);
             }
+            Self::Report(report) => {
+                w.u8(48);
+                report.write(w);
+            }
         }
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
@@ -166,6 +182,7 @@ impl Part for Reply {
             1 => Self::Listing(Part::read(r)?),
             2 => Self::Postings(r.list(MAX_FETCHED, "postings")?),
             3 => Self::Digests(r.list(u8::MAX.into(), "digests")?),
+            48 => Self::Report(Box::new(Part::read(r)?)),
             other => return Err(unknown("reply", other)),
         })
     }

@@ -111,6 +111,8 @@ notices! {
     33 => Response(crate::inbox::Response),
 
     // Mandates, from 48
+    48 => Mandate(quorate_types::mandate::Mandate),
+    49 => EndMandate(crate::mandate::EndMandate),
 
     // Approvals, from 64
     64 => ApprovalRule(crate::approvals::Rule),

@@ -184,6 +184,8 @@ pub const EXPORTING: u16 = 20;
 pub const NO_OWNER: u16 = 21;
 /// The code of [`Fault::Chain`]: the node may lack orders that others have.
 pub const CHAIN: u16 = 7;
+/// The code of an order that the node refuses.
+pub const ORDER: u16 = 2;
 /// The code of [`Fault::Roster`]: the node or the conductor may lack a roster.
 pub const ROSTER: u16 = 8;
 const NUMBER_USED: u16 = 6;
@@ -203,7 +205,7 @@ impl Fault {
     pub fn code(&self) -> u16 {
         match self {
             Self::Malformed(_) => 1,
-            Self::Order(_) => 2,
+            Self::Order(_) => ORDER,
             Self::WrongAction => 3,
             Self::Subject => 4,
             Self::NumberRange { .. } => 5,

@@ -130,8 +130,8 @@ use std::{fmt, time::Duration};
 /// Drafts, signs and submits the orders of one operator. See the [module](self).
 #[derive(Clone, Copy)]
 pub struct Admin<'a> {
-    operator: &'a Operator,
-    life: Duration,
+    pub(crate) operator: &'a Operator,
+    pub(crate) life: Duration,
     notify: &'a (dyn Fn(&Notice) + Sync),
 }
 

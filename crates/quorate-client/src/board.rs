@@ -8,6 +8,7 @@ mod cooling;
 mod exchange;
 mod freezes;
 mod inbox;
+mod mandates;
 mod pending;
 
 pub use inbox::{Inbox, PendingOrders};
@@ -17,6 +18,8 @@ pub use cooling::{CoolingOff, CoolingRule, Veto, Waiting};
 pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::cooling::Stage as CoolingStage;
 pub use quorate_board::freeze::Target as FreezeTarget;
+
+pub use mandates::{MandateError, MandateStage, MandateStatus, Mandated, NewMandate};
 
 pub use approvals::ApprovalRule;
 #[doc(hidden)]

@@ -50,6 +50,7 @@ mod transfer;
 mod trust;
 mod workload;
 
+pub use board::{MandateError, Mandated};
 pub use client::{Client, builder::ClientBuilder};
 #[doc(hidden)] // the command reads and writes these files too
 pub use disk::volumes;

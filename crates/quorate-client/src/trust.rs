@@ -5,6 +5,7 @@ pub(crate) mod access;
 mod ahead;
 mod belief;
 pub(crate) mod key_state;
+pub(crate) mod mandated;
 mod recovered;
 pub(crate) mod state;
 

@@ -58,6 +58,7 @@ impl Executor {
         self.check_public_key(order, deadline).await?;
         // Before any node sees the order, so that a concurrent one cannot fork the chain.
         self.reservations.take(order)?;
+        self.pass_gate(order, deadline).await.inspect_err(|_| self.reservations.release(order))?;
         // The order goes to every node of the roster, not only to the key's committee.
         let mut delivery = self.deliver(order, &self.nodes.all(), deadline).await;
         self.retry_lagging_nodes(order, &mut delivery, deadline).await;
@@ -98,6 +99,25 @@ impl Executor {
             delivery.check_no_conflict()?;
         }
         Ok(OrderProgress { message: delivery.describe_failures(), ..delivery.progress("done") })
+    }
+
+    /// Delivers a holder's order to one member of its name's committee first. All coordinators choose
+    /// the same, so rivals for a name, a revision or the quota's last key do not split the nodes.
+    async fn pass_gate(&self, order: &VerifiedOrder, deadline: Deadline) -> Result<(), Fault> {
+        let (Some(warrant), Some(name)) = (order.warrant(), order.order().action.key()) else {
+            return Ok(());
+        };
+        let (mandate, informed) = (warrant.mandate(), self.nodes.informed());
+        let members = mandate.seats[mandate.seat_of(name)].committee.indices();
+        for member in members.filter(|member| informed.contains(member)) {
+            match self.deliver(order, &[member], deadline).await.failed.remove(&member) {
+                Some(fault) if fault.kind == FaultKind::AlreadyExists => return Err(fault),
+                Some(fault) if !fault.kind.is_decision() => {}
+                // A member that lags refuses for other reasons, so then all nodes decide.
+                _ => break,
+            }
+        }
+        Ok(())
     }
 
     /// Brings earlier orders to the nodes that have missed them, and delivers `order` again.

@@ -9,6 +9,7 @@ mod denial;
 pub(crate) mod freezes;
 pub(crate) mod grantees;
 pub(crate) mod groups;
+pub(crate) mod mandates;
 pub(crate) mod revisions;
 pub(crate) mod usage;
 
@@ -38,6 +39,7 @@ pub(crate) struct Access {
     pub(crate) clients: Clients,
     pub(crate) groups: Groups,
     pub(crate) freezes: freezes::Frost,
+    mandates: mandates::Index,
     usage: Usage,
 }
 
@@ -48,6 +50,7 @@ impl Access {
             clients: Clients::default(),
             groups: Groups::default(),
             freezes: freezes::Frost::default(),
+            mandates: mandates::Index::default(),
             usage: Usage::default(),
         }
     }

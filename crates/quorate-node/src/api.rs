@@ -179,9 +179,9 @@ impl Node for Api {
         request: Request<GetKeyRequest>,
     ) -> Result<Response<GetKeyResponse>, Status> {
         // No grant is required: a client that only encrypts or verifies needs the certificate too.
-        self.reader("get_key", &request)?;
+        let reader = self.reader("get_key", &request)?;
         let GetKeyRequest { name, version, .. } = request.into_inner();
-        self.run("get_key", move |core| views::get_key(&core.local, &name, version))
+        self.run("get_key", move |core| readers::get_key(&core.access, &reader, &name, version))
             .await
             .map(Response::new)
     }

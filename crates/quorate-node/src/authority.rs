@@ -9,6 +9,7 @@ pub(crate) mod answers;
 pub(crate) mod consent;
 pub(crate) mod inheritance;
 mod inventory;
+pub(crate) mod mandated;
 pub(crate) mod seals;
 pub(crate) mod steps;
 pub(crate) mod values;
@@ -28,6 +29,7 @@ pub(crate) struct Authority {
     pub(crate) seal: NewestSeal,
     pub(crate) vouched: Vouched,
     inherited: Inherited,
+    quotas: mandated::Quotas,
 }
 
 impl Authority {
@@ -39,6 +41,7 @@ impl Authority {
             seal: NewestSeal::new(local.cluster().seal()),
             vouched: Vouched::default(),
             inherited: Inherited::default(),
+            quotas: mandated::Quotas::default(),
         }
     }
 }

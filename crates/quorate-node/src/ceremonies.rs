@@ -199,6 +199,9 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
                 .map_err(|frozen| (fault::QUARANTINED, frozen)),
             false => Ok(()),
         });
+        let admission = admission.and_then(|()| {
+            check_mandate(core, &item.request, &state).map_err(|refused| (fault::ORDER, refused))
+        });
         let awaits = authority::inheritance::is_awaited(&core.authority, &item.request, &state);
         let admission = match awaits.map_err(|e| e.fault(local))? {
             true => admission.and(Err((fault::AWAITS_POLICY, Fault::unavailable(AWAITS_POLICY)))),
@@ -212,6 +215,23 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
         }
     }
     Ok((admitted, refused))
+}
+
+/// Judges a holder's order before a first step would store it, or record a fork for it.
+fn check_mandate(core: &Core, request: &Request, state: &VersionState) -> Result<(), Fault> {
+    match request {
+        // With an attempt or a record, a creation's step only repeats an answer.
+        Request::Prepare(prepare)
+            if quorate_types::mandate::is_mandated(&prepare.order.0.body)
+                && state.attempt.is_none()
+                && (state.record.is_none() || prepare.descent.is_some()) =>
+        {
+            let order = quorate_types::VerifiedOrder::verify(&core.local.cluster(), &prepare.order);
+            let order = order.map_err(|e| authority::admission::order_fault(&e))?;
+            authority::mandated::may_prepare(&core.authority, &order)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Returns the threshold of the current epoch or, before the first epoch, that of the order. If

@@ -2,6 +2,8 @@
 
 mod approvals;
 pub(crate) mod cooling;
+
+mod mandates;
 mod sections;
 mod take;
 
@@ -35,6 +37,10 @@ pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
             take::take(core, query, posting, vouchers, &reader)?;
             cooling::follow(core, query.section, &posting.hash())?;
             list(core, query, &reader, now)
+        }
+        Call::Inspect(_, key, order) => {
+            let report = mandates::report(core, &reader, key, order.as_ref())?;
+            Ok(Reply::Report(Box::new(core.local.attest(&call.to_bytes(), report))))
         }
         Call::Digests => {
             let digest = |section| {

@@ -48,8 +48,7 @@ pub(crate) fn get_key(local: &Local, name: &str, version: u32) -> Result<GetKeyR
         None => None,
     };
     let Some((record, version)) = record else {
-        let text = "this node has no record of the key or version";
-        return Err(Fault::new(FaultKind::NotFound, text));
+        return Err(no_record());
     };
     // `newest` stays empty if the shares have never moved.
     let newest = records::newest(store, &name, version).map_err(failed)?;
@@ -107,6 +106,10 @@ pub(crate) fn list_keys(
         _ => String::new(),
     };
     Ok(ListKeysResponse { keys, next })
+}
+
+fn no_record() -> Fault {
+    Fault::new(FaultKind::NotFound, "this node has no record of the key or version")
 }
 
 /// The size at which a page ends, far below the limit of a message.

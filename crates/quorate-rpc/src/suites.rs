@@ -2,30 +2,36 @@
 //! parse, so servers leave the orders of later suites out.
 
 use crate::version;
-use quorate_types::{Format, Order, SignedOrder, Suite};
+use quorate_types::{Format, Order, SignedOrder, Suite, mandate::is_mandated};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// The highest code of a suite that the caller can parse.
+/// The highest code of a suite that the caller can parse, and whether it can parse holders' orders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KnownSuites(u8);
+pub struct KnownSuites(u8, bool);
 
 impl KnownSuites {
-    const ALL: Self = Self(Suite::ALL[Suite::ALL.len() - 1].code());
+    const ALL: Self = Self(Suite::ALL[Suite::ALL.len() - 1].code(), true);
 
     /// Reads the statement of a call.
     #[must_use]
     pub fn from_metadata(metadata: &MetadataMap) -> Self {
         match metadata.get(HEADER).and_then(|value| value.to_str().ok()?.parse().ok()) {
-            Some(code) => Self(code),
+            Some(code) => Self(code, metadata.contains_key(MANDATES_HEADER)),
             // The releases before ECDSA state only their protocol.
-            None if metadata.contains_key(version::HEADER) => Self(Suite::VoprfRistretto255.code()),
+            None if metadata.contains_key(version::HEADER) => {
+                Self(Suite::VoprfRistretto255.code(), false)
+            }
             // Generic gRPC tools state nothing, and parse no orders.
             None => Self::ALL,
         }
     }
 
-    /// Removes the encoded orders that name a suite which the caller does not know.
+    /// Removes the encoded orders that name a suite which the caller does not know, and those
+    /// under a mandate if it knows none.
     pub fn retain_orders(self, orders: &mut Vec<Vec<u8>>) {
+        if !self.1 {
+            orders.retain(|o| !SignedOrder::from_bytes(o).is_ok_and(|o| is_mandated(&o.0.body)));
+        }
         if self.0 < Self::ALL.0 {
             orders.retain(|order| suite_of(order).is_none_or(|suite| suite.code() <= self.0));
         }
@@ -35,6 +41,7 @@ impl KnownSuites {
 /// Adds the suites of this build to a call.
 pub(crate) fn state(metadata: &mut MetadataMap) {
     metadata.insert(HEADER, MetadataValue::from(u16::from(KnownSuites::ALL.0)));
+    metadata.insert(MANDATES_HEADER, MetadataValue::from(1_u16));
 }
 
 fn suite_of(order: &[u8]) -> Option<Suite> {
@@ -42,6 +49,7 @@ fn suite_of(order: &[u8]) -> Option<Suite> {
 }
 
 const HEADER: &str = "quorate-suites";
+const MANDATES_HEADER: &str = "quorate-mandates";
 
 #[cfg(test)]
 mod tests {
@@ -50,10 +58,10 @@ mod tests {
     #[test]
     fn only_earlier_releases_lack_the_ecdsa_suites() {
         let mut metadata = MetadataMap::new();
-        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(5));
+        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(5, true));
         version::state(&mut metadata);
-        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(3));
+        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(3, false));
         state(&mut metadata);
-        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(5));
+        assert_eq!(KnownSuites::from_metadata(&metadata), KnownSuites(5, true));
     }
 }

@@ -10,6 +10,7 @@ pub mod group;
 pub mod history;
 pub mod import;
 pub mod key_state;
+pub mod mandate;
 pub mod order;
 pub mod order_buckets;
 pub mod reshare;

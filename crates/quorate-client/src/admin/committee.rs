@@ -72,7 +72,7 @@ impl Admin<'_> {
         }
     }
 
-    pub(super) async fn choose_committee(
+    pub(crate) async fn choose_committee(
         &self,
         nodes: &Nodes,
         threshold: Option<u16>,

@@ -161,7 +161,7 @@ pub enum AdminError {
 }
 
 impl AdminError {
-    pub(super) fn invalid(rule: impl ToString) -> Self {
+    pub(crate) fn invalid(rule: impl ToString) -> Self {
         Self::Invalid(rule.to_string())
     }
 }

@@ -13,7 +13,7 @@ use futures_util::{
 };
 use quorate_board::{
     Notice, Posting, Section, SignedPosting, VerifiedPosting,
-    call::{Call, Entry, MAX_STATEMENTS, Query, Reply, Viewer},
+    call::{Call, Entry, Query, Reply},
 };
 use quorate_crypto::hash::Label;
 use quorate_quorum::{
@@ -21,7 +21,7 @@ use quorate_quorum::{
     board::{Reading, listing, parse},
 };
 use quorate_rpc::{Deadline, Fault, FaultKind};
-use quorate_types::{Cluster, Format, Hash, NodeIndex, SignedMembership};
+use quorate_types::{Cluster, Format, Hash, NodeIndex};
 use std::{collections::BTreeMap, time::Duration};
 
 /// What the nodes have signed about a posting that was sent to them. Not a stable interface.
@@ -141,15 +141,7 @@ impl Client {
     ) -> Result<Query, Error> {
         // A coordinator that withholds the roster must not keep a freeze from the nodes.
         let _ = tokio::time::timeout(BOARD_TIMEOUT, self.0.ask_roster_once()).await;
-        let key = self.0.identity.public();
-        let mut viewer = None;
-        if !self.cluster().roster().is_operator(&key) {
-            let statements = self.0.statements.for_request(Deadline::after(BOARD_TIMEOUT)).await;
-            let statements = statements.iter().take(MAX_STATEMENTS);
-            let statements = statements.map(|bytes| SignedMembership::from_bytes(bytes));
-            viewer = Some(Viewer { key, statements: statements.collect::<Result<_, _>>()? });
-        }
-        Ok(Query { nonce: rand::random(), section, only, viewer })
+        Ok(Query { nonce: rand::random(), section, only, viewer: self.0.viewer().await? })
     }
 
     /// Makes one call to one node, through each route in turn. The fault is unsigned.

@@ -173,6 +173,17 @@ pub trait Transport: Send + Sync {
         Box::pin(async { Err(Fault::new(FaultKind::Unimplemented, "this transport has no board")) })
     }
 
+    /// Submits an order, and returns its last step. Not a stable interface.
+    #[doc(hidden)]
+    fn submit<'a>(
+        &'a self,
+        _order: &'a quorate_types::VerifiedOrder,
+        _deadline: Deadline,
+    ) -> BoxFuture<'a, Result<super::api::Progress, Fault>> {
+        let text = "only a coordinator carries out orders";
+        Box::pin(async move { Err(Fault::new(FaultKind::Unimplemented, text)) })
+    }
+
     /// Delivers canaries, and fetches the nodes' reports about theirs.
     fn canaries(
         &self,

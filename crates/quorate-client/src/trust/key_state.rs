@@ -295,6 +295,7 @@ impl Inner {
         if !self.believes_shown(transport, Judged::Order(&order)).await? {
             return Err(void(party, format_args!("order {}", order.hash().short())));
         }
+        self.confirm_mandated(transport, &order).await?;
         Ok(order)
     }
 

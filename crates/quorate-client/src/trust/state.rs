@@ -2,7 +2,7 @@
 
 use crate::key::Key;
 use quorate_host::sync;
-use quorate_types::{Cluster, KeyName, KeyVersion, authority::Seal};
+use quorate_types::{Cluster, KeyName, KeyVersion, authority::Seal, mandate::Warrant};
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, RwLock, atomic::AtomicBool},
@@ -10,6 +10,8 @@ use std::{
 
 /// The newest verified roster chain, seal and keys.
 pub(crate) struct Trusted {
+    /// The mandates that this identity held when it last asked, each with its signed posting.
+    pub(crate) mandates: Mutex<Vec<Warrant>>,
     pub(super) cluster: RwLock<Arc<Cluster>>,
     /// The parts of the newest seal that were needed so far.
     pub(super) seal: Mutex<Seal>,
@@ -25,6 +27,7 @@ impl Trusted {
             cluster: RwLock::new(Arc::new(cluster)),
             roster_asked: AtomicBool::new(false),
             keys: Mutex::default(),
+            mandates: Mutex::default(),
             turn: Mutex::default(),
         }
     }

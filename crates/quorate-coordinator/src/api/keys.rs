@@ -54,7 +54,23 @@ impl Keys for KeysService {
         let GetKeyRequest { name, version, fresh } = request.into_inner();
         let name = KeyName::new(name).map_err(|e| Fault::invalid(e.to_string()))?;
         // A client needs no grant here, because encrypting and verifying use only the record.
-        self.0.readers.reader(caller, deadline).await?;
+        let is_stranger_to_key = match self.0.readers.reader_for_key(caller, &name, deadline).await
+        {
+            Err(fault) if fault == Fault::not_granted() => true,
+            reader => reader.map(|_| false)?,
+        };
+        // But a holder's key is its tenant's alone, and looks to others like a free name.
+        if is_stranger_to_key {
+            match self.0.record(&name, 1, deadline).await {
+                Ok(first) if first.birth.order().is_mandated() => {
+                    return Err(crate::key::records::unknown(&name).into());
+                }
+                Err(fault) if fault.kind != quorate_rpc::FaultKind::NotFound => {
+                    return Err(fault.into());
+                }
+                _ => {}
+            }
+        }
         let key = if fresh {
             self.0.fresh_record(&name, version, deadline).await?
         } else {

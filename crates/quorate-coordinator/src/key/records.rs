@@ -192,8 +192,7 @@ impl KeyDirectory {
         // An unreachable node may know the key, but then too few of its members answer to use it.
         let decided = failures.iter().filter(|(_, f)| f.kind == FaultKind::NotFound).count();
         if decided > 0 {
-            let text = format!("no node that answered knows the key {name} in this version");
-            return Err(Fault::new(FaultKind::NotFound, text));
+            return Err(unknown(name));
         }
         Err(Fault::unavailable("no node could be asked for the key"))
     }
@@ -253,4 +252,10 @@ impl KeyDirectory {
             })
             .await
     }
+}
+
+/// Returns the fault for a key version that no node shows.
+pub(crate) fn unknown(name: &KeyName) -> Fault {
+    let text = format!("no node that answered knows the key {name} in this version");
+    Fault::new(FaultKind::NotFound, text)
 }

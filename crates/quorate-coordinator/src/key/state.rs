@@ -8,7 +8,7 @@ use quorate_rpc::{
     v1::{KeyStateRequest, KeyStateResponse, NodeKeyState, node_client::NodeClient},
 };
 use quorate_types::{Format, KeyName, NodeIndex, Revised, VerifiedOrder, access::MAX_KEY_GRANTS};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The most orders about key state that are read from one node. An honest node has one for a name.
 const MAX_STATE_ORDERS: usize = 4;
@@ -43,9 +43,15 @@ impl KeyDirectory {
         let mut newest: BTreeMap<KeyName, VerifiedOrder> = BTreeMap::new();
         let mut nodes = Vec::new();
         let mut access = BTreeMap::new();
+        let mut reports: HashMap<Vec<u8>, usize> = HashMap::new();
+        for (_, answer) in &outcome.answers {
+            let shown: BTreeSet<_> = answer.orders.iter().chain(&answer.access).collect();
+            shown.into_iter().for_each(|order| *reports.entry(order.clone()).or_default() += 1);
+        }
+        let rank = |order: &VerifiedOrder| (is_supported(order, &reports), rank(order));
         for (node, answer) in outcome.answers {
             for order in self.nodes.verified_orders(&answer.access, MAX_ACCESS_ORDERS) {
-                note(&mut access, order);
+                note(&mut access, order, rank);
             }
             // The revision comes from a verified order, not from the number that the node states.
             let mut revision = 0;
@@ -83,11 +89,25 @@ impl KeyDirectory {
 }
 
 /// Keeps an order about access, if it is the newest about its subject.
-fn note(newest: &mut BTreeMap<Revised, VerifiedOrder>, order: VerifiedOrder) {
+fn note<R: Ord>(
+    newest: &mut BTreeMap<Revised, VerifiedOrder>,
+    order: VerifiedOrder,
+    rank: impl Fn(&VerifiedOrder) -> R,
+) {
     let Some((subject, _)) = order.order().action.revises() else { return };
     if newest.get(&subject).is_none_or(|known| rank(known) < rank(&order)) {
         newest.insert(subject, order);
     }
+}
+
+/// Returns whether operators have signed an order, or `t` nodes report it. Clients refuse a holder's
+/// order with fewer, so one lying node could otherwise hide the true one.
+fn is_supported(order: &VerifiedOrder, reports: &HashMap<Vec<u8>, usize>) -> bool {
+    order.warrant().zip(order.order().action.key()).is_none_or(|(warrant, name)| {
+        let mandate = warrant.mandate();
+        let needed = mandate.seats[mandate.seat_of(name)].committee.threshold().as_usize();
+        reports.get(&order.signed().to_bytes()).is_some_and(|count| *count >= needed)
+    })
 }
 
 /// Ranks orders by revision. In a tie, an order that keeps the key beats a deletion, as at the

@@ -46,7 +46,6 @@ pub(crate) fn denial(
 }
 
 /// Refuses a client's order if a freeze covers the client or the key.
-#[allow(dead_code, reason = "open")]
 pub(crate) fn check(
     access: &Access,
     key: Option<&KeyName>,

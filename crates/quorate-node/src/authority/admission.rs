@@ -93,7 +93,13 @@ pub(crate) fn decide(authority: &Authority, order: &VerifiedOrder) -> Result<Adm
         && is_by_newest_operators(&cluster, order);
     let seal = authority.seal.get();
     let belief = Belief::new(&cluster, &seal);
-    Ok(admission(&cluster, belief, order, local.now().wall, is_acknowledged || precedes_node))
+    let admission =
+        admission(&cluster, belief, order, local.now().wall, is_acknowledged || precedes_node);
+    if admission == Admission::Whole && order.is_mandated() {
+        let is_proven = is_acknowledged || belief.is_sealed(&order.hash());
+        super::mandated::admit(authority, order, is_proven)?;
+    }
+    Ok(admission)
 }
 
 /// Returns whether so many peers have acknowledged a hash that one of them is honest.

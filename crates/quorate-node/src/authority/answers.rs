@@ -89,7 +89,7 @@ fn has_waited(local: &Local, cluster: &Cluster, hash: &Hash) -> bool {
     cooling::has_passed(local, hash) || (2..=cluster.roster().version).any(is_named)
 }
 
-fn acknowledged(store: &dyn Store, order: &Hash) -> Read<Holds> {
+pub(crate) fn acknowledged(store: &dyn Store, order: &Hash) -> Read<Holds> {
     let holds = holds(store, order)?;
     let Some(signed) = records::order(store, order)? else { return Ok(holds) };
     let is_too_late = consent::contradicts(store, order, &records::parse_order(&signed)?)?;

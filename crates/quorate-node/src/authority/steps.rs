@@ -45,6 +45,8 @@ pub(crate) fn guard(
     let is_ordered = match (head, request) {
         (None, _) => true,
         (Some(order), Request::Retire(_)) => belief.order(order),
+        // `mandated::may_prepare` has decided before the step.
+        (Some(order), _) if order.is_mandated() => true,
         (Some(order), _) => admission::decide(authority, order)? == Admission::Whole,
     };
     if is_proven && !is_ordered && matches!(request, Request::Retire(_)) {

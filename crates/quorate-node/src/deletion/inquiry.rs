@@ -83,7 +83,7 @@ impl Inquiries {
     /// Remembers a key state that was refused. It still shows that operators have decided again.
     pub(crate) fn note_refused(&self, local: &Local, order: &VerifiedOrder) {
         // Only current operators can block a deletion in this way.
-        let is_current = || order.is_signed_under(local.cluster().roster());
+        let is_current = || !order.is_mandated() && order.is_signed_under(local.cluster().roster());
         let Some(new) = order.key_state().filter(|_| is_current()) else { return };
         let until = local.now().steady + OBJECTION_LIFETIME;
         let mut agenda = lock(&self.0);

@@ -18,6 +18,7 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
         // The inbox
 
         // Mandates
+        Section::Mandates if *caller == Reader::Party => super::mandates::admit(sheet, held),
 
         // Approvals
         Section::Approvers | Section::Uses => super::approvals::admit(core, sheet, held, caller),
@@ -32,6 +33,7 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
 pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[GroupName]) -> bool {
     match held.posting.notice().section() {
         // Mandates
+        Section::Mandates => super::mandates::concerns(core, held, client, groups),
 
         // Approvals
         Section::Approvers | Section::Uses => {
@@ -55,6 +57,7 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet, now: Mill
         // The inbox
 
         // Mandates
+        Section::Mandates => quorate_board::mandate::superseded(sheet),
 
         // All else stays until it expires.
         _ => Vec::new(),
@@ -73,6 +76,7 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
         Section::Cooling | Section::Waiting => super::cooling::annex(core, section, listed),
 
         // Mandates
+        Section::Mandates => super::mandates::annex(core, listed),
 
         // Approvals
         Section::Approvers => super::approvals::annex(core, listed),

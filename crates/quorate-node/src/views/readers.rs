@@ -5,12 +5,12 @@
 //! keys and clients reveal much. Refusing a stranger needs no disk access.
 
 use crate::{
-    access::{self, Access, groups},
+    access::{self, Access, groups, mandates},
     core::Core,
     custody::canaries,
     lifecycle::states,
     orders,
-    records::{self, ClientStatus, Read},
+    records::{self, ClientStatus, Read, RecordError},
     views,
 };
 use quorate_crypto::PublicKey;
@@ -62,6 +62,29 @@ impl Reader {
     /// key's certificate to make the request whose refusal explains the expiry.
     fn reads(&self, access: &Access, name: &KeyName) -> Read<Relation> {
         let Self::Client(client, vouched) = self else { return Ok(Relation::Own) };
+        let relation = Self::by_grants(access, name, client, vouched)?;
+        if relation == Relation::Own {
+            return Ok(relation);
+        }
+        let over = mandates::over(access, name).map_err(|_| RecordError::Damaged("mandates"))?;
+        let Some((_, mandate)) = over else { return Ok(relation) };
+        let is_own = mandates::holds(access, &mandate, client, vouched)
+            && mandates::owns(&*access.local.store, &mandate.prefix, name)?;
+        // To others, a free name under the prefix looks like a taken one.
+        let is_tenant = mandates::is_tenant(access, &mandate, client, vouched);
+        Ok(match (is_own, is_tenant) {
+            (true, _) => Relation::Own,
+            (false, true) => relation,
+            (false, false) => Relation::Others,
+        })
+    }
+
+    fn by_grants(
+        access: &Access,
+        name: &KeyName,
+        client: &PublicKey,
+        vouched: &[GroupName],
+    ) -> Read<Relation> {
         let store = &*access.local.store;
         let is_granted = match access::held(store, name)? {
             Some(list) => list.grants_for(*client).any(|grant| match &grant.to {
@@ -121,6 +144,26 @@ enum Relation {
     Others,
     /// No key has this name.
     Unknown,
+}
+
+/// Returns the records of a key version. Any client gets them, unless a holder has made the key.
+pub(crate) fn get_key(
+    access: &Access,
+    reader: &Reader,
+    name: &str,
+    version: u32,
+) -> Result<quorate_rpc::v1::GetKeyResponse, Fault> {
+    let local = &*access.local;
+    if let (Reader::Client(..), Ok(key)) = (reader, KeyName::new(name)) {
+        let birth = records::record(&*local.store, &key, quorate_types::KeyVersion::FIRST);
+        let birth = birth.map_err(|e| e.fault(local))?;
+        if birth.is_some_and(|birth| quorate_types::mandate::is_mandated(&birth.order.0.body))
+            && reader.reads_named(access, name)? != Relation::Own
+        {
+            return Err(views::no_record());
+        }
+    }
+    views::get_key(local, name, version)
 }
 
 /// Returns a page of the keys that the reader may see.

@@ -74,7 +74,8 @@ impl<'a> Belief<'a> {
 /// Returns whether a quorum of the newest roster's operators has signed an order.
 #[must_use]
 pub fn is_by_newest_operators(cluster: &Cluster, order: &VerifiedOrder) -> bool {
-    order.order().roster_hash == cluster.roster_hash() || order.is_signed_under(cluster.roster())
+    let names_newest = order.order().roster_hash == cluster.roster_hash();
+    !order.is_mandated() && (names_newest || order.is_signed_under(cluster.roster()))
 }
 
 /// Returns whether an order would be believed if the newest seal did not have it. Only such an order
@@ -85,7 +86,7 @@ pub fn stands_without_seal(cluster: &Cluster, order: &VerifiedOrder) -> bool {
     // A roster without a seal voids nothing, so the sealing roster's operators still count.
     order.order().roster_version >= sealing.version
         || order.is_signed_under(sealing)
-        || is_by_newest_operators(cluster, order)
+        || order.is_signed_under(cluster.roster())
 }
 
 /// Returns whether at least `needed` nodes of the newest roster have signed an epoch active.

@@ -12,7 +12,13 @@ use crate::{
     encoding::codec::{CodecError, Format, Part, Reader, Writer},
     identity::signed::Signed,
     ids::{Fingerprint, Hash, KeyName, KeyVersion, Millis},
-    orders::{export::ExportKey, import::ImportKey, reshare::Reshare, terms::Terms},
+    orders::{
+        export::ExportKey,
+        import::ImportKey,
+        mandate::{Mandated, Warrant, is_mandated},
+        reshare::Reshare,
+        terms::Terms,
+    },
 };
 use quorate_crypto::{
     PublicKey, Verdicts,
@@ -217,6 +223,18 @@ impl Part for Order {
 
 impl Format for Order {
     const KIND: &'static str = "QORD";
+
+    /// Also parses the body of a holder's order, and drops its warrant. So an order's hash must come
+    /// from the signed body, and not from encoding the result again.
+    fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
+        if is_mandated(bytes) {
+            return Mandated::from_bytes(bytes).map(|mandated| mandated.order);
+        }
+        let mut r = Reader::new(bytes);
+        let order = Self::read_from(&mut r)?;
+        r.finish()?;
+        Ok(order)
+    }
 }
 
 /// An order's bytes with operators' signatures. Nothing is verified yet.
@@ -236,7 +254,8 @@ impl Format for SignedOrder {
     const KIND: &'static str = "QSOR";
 }
 
-/// An order that `m` operators of its roster have signed and whose parameters obey the rules.
+/// An order that `m` operators of its roster have signed, or the holder of their mandate, and whose
+/// parameters obey the rules.
 ///
 /// The code that applies an order also checks that it is fresh ([`Self::check_fresh`]) and next in
 /// its chain.
@@ -271,11 +290,9 @@ impl VerifiedOrder {
         };
         // The order's bytes name cluster and roster by their hashes, so they decide all the rest.
         let hash = VALID_ORDERS.check(&[&signed.to_bytes()], || {
-            // `Signed` has one entry for each key, so this counts distinct operators.
-            let valid =
-                roster.operator_signers(&signed.0, Label::SIG_ORDER, cluster.fingerprint()).len();
-            if valid < usize::from(roster.quorum) {
-                return Err(OrderError::Signatures { needed: roster.quorum, got: valid });
+            match Warrant::from_order(signed) {
+                Some(warrant) => warrant.verify(&order, &signed.0, roster)?,
+                None => check_quorum(signed, roster, cluster.fingerprint())?,
             }
             // Even a quorum of operators cannot order unsafe parameters, such as too small a `q`.
             check_signed(&order, roster)?;
@@ -301,15 +318,29 @@ impl VerifiedOrder {
         Ok(())
     }
 
-    /// Returns whether enough operators of `roster` have signed the order. The order may name
-    /// another roster.
+    /// Returns whether enough operators of `roster` have signed the order, or its mandate. The order
+    /// may name another roster.
     #[must_use]
     pub fn is_signed_under(&self, roster: &Roster) -> bool {
         // Callers pass the newest roster to learn whether today's operators support the order.
-        let valid = roster
-            .operator_signers(&self.signed.0, Label::SIG_ORDER, &self.order.fingerprint)
-            .len();
-        valid >= usize::from(roster.quorum)
+        match self.warrant() {
+            Some(warrant) => warrant.is_given_by(roster, &self.order.fingerprint),
+            None => check_quorum(&self.signed, roster, &self.order.fingerprint).is_ok(),
+        }
+    }
+
+    /// Returns whether the holder of a mandate has signed the order, and no operator. Such an order
+    /// counts only once nodes have taken it, since they alone know whether its mandate is in force.
+    #[must_use]
+    pub fn is_mandated(&self) -> bool {
+        is_mandated(&self.signed.0.body)
+    }
+
+    /// Returns the mandate and the signer of a holder's order. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warrant(&self) -> Option<Warrant> {
+        Warrant::from_order(&self.signed)
     }
 
     /// Returns the parsed order.
@@ -362,6 +393,19 @@ impl VerifiedOrder {
             _ => None,
         }
     }
+}
+
+fn check_quorum(
+    signed: &SignedOrder,
+    roster: &Roster,
+    fingerprint: &Fingerprint,
+) -> Result<(), OrderError> {
+    // `Signed` has one entry for each key, so this counts distinct operators.
+    let valid = roster.operator_signers(&signed.0, Label::SIG_ORDER, fingerprint).len();
+    if valid < usize::from(roster.quorum) {
+        return Err(OrderError::Signatures { needed: roster.quorum, got: valid });
+    }
+    Ok(())
 }
 
 /// Checks an order against the roster before operators make or sign it.

@@ -279,6 +279,21 @@ impl Transport for CoordinatorTransport {
         })
     }
 
+    fn submit<'a>(
+        &'a self,
+        order: &'a quorate_types::VerifiedOrder,
+        deadline: Deadline,
+    ) -> BoxFuture<'a, Result<super::Progress, Fault>> {
+        let call = move |channel| async move {
+            let api = super::OrdersApi::new(self.party.clone(), channel);
+            api.submit(order, deadline, &mut |_| {}, None).await.map_err(|ended| match ended {
+                super::Ended::Fault(fault) => fault,
+                super::Ended::Import(error) => Fault::invalid(error.to_string()),
+            })
+        };
+        Box::pin(self.failover.call(deadline, call))
+    }
+
     fn canaries(
         &self,
         request: v1::CanariesRequest,

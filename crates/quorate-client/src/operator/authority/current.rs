@@ -131,6 +131,7 @@ impl Operator {
         let reports = |hash: &Hash| answers.by.values().filter(|r| r.base == *hash).count();
         let is_vouched = |order: &VerifiedOrder| {
             let is_fresh = order.order().roster_hash == cluster.roster_hash()
+                && !order.is_mandated()
                 && order.check_fresh(now()).is_ok();
             reports(&order.hash()) >= if is_fresh { 1 } else { threshold }
         };

@@ -316,8 +316,9 @@ impl Operator {
             if order.is_signed_under(sealing.next) && !is_adopted {
                 continue;
             }
-            let only_withdraws =
-                !stated_effect(order.order()).gives && order.order().chain().is_none();
+            let only_withdraws = !stated_effect(order.order()).gives
+                && order.order().chain().is_none()
+                && !order.is_mandated();
             let is_believed = Belief::new(&cluster, sealing.previous).order(&order);
             let enters = is_adopted || only_withdraws && is_believed;
             sealing.entries.extend(enters.then_some(hash));

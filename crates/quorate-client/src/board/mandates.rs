@@ -1,0 +1,314 @@
+//! Mandates: operators let a client or a group make its own keys under a prefix
+//! (`docs/mandates.md`). This file gives, ends and lists them; [`Mandated`] is the holder's side.
+
+mod error;
+mod holder;
+mod orders;
+mod values;
+
+pub use error::MandateError;
+pub use holder::Mandated;
+
+use super::Posted;
+use crate::{
+    admin::{Admin, AdminError, Nodes, Threshold, Tolerance, internal::receipts},
+    client::Client,
+    error::Error,
+    timing::now,
+};
+use quorate_board::{
+    Held, Notice, Section, SignedPosting,
+    mandate::{self, EndMandate, InForce, Mandates},
+};
+use quorate_quorum::board::Reading;
+use quorate_rpc::Fault;
+use quorate_types::{
+    Action, Cluster, Committee, Format, Grantee, GroupName, Hash, KeyName, KeyVersion, Millis,
+    Purpose, Suite,
+    mandate::{Mandate, Seat},
+    order::check_rules,
+};
+
+/// The options of a mandate.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NewMandate {
+    /// The beginning of its keys' names, which ends with `/`, `-`, `.` or `_`.
+    pub prefix: KeyName,
+    /// A registered client, or the group whose members may act.
+    pub holder: Grantee,
+    /// The most keys that are not destroyed.
+    pub quota: u32,
+    /// The suites of its keys; all if the list is empty.
+    pub suites: Vec<Suite>,
+    /// The nodes of each committee; one of all nodes if the list is empty.
+    pub committees: Vec<Nodes>,
+    /// The threshold of every committee.
+    pub threshold: Threshold,
+    /// The absences and risks that operators accept for every key.
+    pub tolerance: Tolerance,
+    /// The group to which, and to whose named members, the holder may grant its keys.
+    pub grant_within: Option<GroupName>,
+    /// Its end; `None` if it lasts until operators end it.
+    pub until: Option<Millis>,
+    /// Whether its keys can be deleted sooner than seven days after the order.
+    pub quick_deletion: bool,
+}
+
+impl NewMandate {
+    /// Returns the options of a mandate for all suites on all nodes, with the threshold of the other
+    /// keys, without an end, and without grants to others.
+    #[must_use]
+    pub fn new(prefix: KeyName, holder: Grantee, quota: u32) -> Self {
+        Self {
+            prefix,
+            holder,
+            quota,
+            suites: Vec::new(),
+            committees: Vec::new(),
+            threshold: Threshold::default(),
+            tolerance: Tolerance::default(),
+            grant_within: None,
+            until: None,
+            quick_deletion: false,
+        }
+    }
+}
+
+/// How far a mandate has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MandateStage {
+    /// It awaits a quorum's signatures.
+    Proposed,
+    /// It waits for its cooling-off, is vetoed, or has not reached most nodes.
+    Waiting,
+    /// Its holder can act.
+    InForce,
+    /// Too few of its signers are operators still. [`Admin::renew_mandate`] adds a signature.
+    Unsigned,
+    /// A node of its committees has left the roster, so operators must give it again.
+    Stranded,
+    /// Its time is over.
+    Expired,
+}
+
+/// A mandate, by the nodes' signed word.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MandateStatus {
+    /// The hash of the operators' order.
+    pub order: Hash,
+    /// How far it has come.
+    pub stage: MandateStage,
+    /// [`NewMandate::prefix`].
+    pub prefix: KeyName,
+    /// [`NewMandate::holder`].
+    pub holder: Grantee,
+    /// [`NewMandate::quota`].
+    pub quota: u32,
+    /// The keys that count against the quota: the median of the nodes' counts.
+    pub used: u32,
+    /// The suites of its keys.
+    pub suites: Vec<Suite>,
+    /// The committees of its keys.
+    pub committees: Vec<Committee>,
+    /// [`NewMandate::grant_within`].
+    pub grant_within: Option<GroupName>,
+    /// [`NewMandate::until`].
+    pub until: Option<Millis>,
+    /// [`NewMandate::quick_deletion`].
+    pub quick_deletion: bool,
+    /// The signed order. Not a stable interface.
+    #[doc(hidden)]
+    pub posting: std::sync::Arc<quorate_board::VerifiedPosting>,
+    /// Whether most nodes state that it is the one in force, whatever keeps its holder from acting.
+    is_current: bool,
+}
+
+impl Client {
+    /// Lists mandates by prefix: all for an operator, and a client's own. Replaced ones are left out.
+    ///
+    /// # Errors
+    /// Fails unless most nodes answer. A cluster of an earlier release has none.
+    pub async fn mandates(&self) -> Result<Vec<MandateStatus>, Error> {
+        let reading = self.read_mandates().await?;
+        let (cluster, sheet) = (self.cluster(), reading.sheet());
+        let annexes = reading.by.values().filter_map(|l| InForce::from_bytes(&l.body.annex).ok());
+        let (annexes, ended): (Vec<_>, _) = (annexes.collect(), mandate::superseded(&sheet));
+        let live = sheet.0.iter().filter(|(hash, _)| !ended.contains(hash));
+        let mut listed: Vec<_> =
+            live.filter_map(|(_, held)| status(&cluster, held, &annexes)).collect();
+        listed.sort_by(|a, b| (&a.0.prefix, a.1).cmp(&(&b.0.prefix, b.1)));
+        let current: Vec<_> =
+            listed.iter().filter(|l| l.0.is_current).map(|l| (l.0.prefix.clone(), l.1)).collect();
+        listed.retain(|(own, at)| !current.iter().any(|(p, later)| *p == own.prefix && later > at));
+        Ok(listed.into_iter().map(|(status, _)| status).collect())
+    }
+
+    async fn read_mandates(&self) -> Result<Reading, Error> {
+        let reading = self.read_board(Section::Mandates, None).await?;
+        let most = self.cluster().roster().nodes.len() / 2 + 1;
+        let is_withheld =
+            reading.withheld.iter().any(|hash| reading.holders(*hash).count() >= most);
+        if (reading.by.len() < most && !reading.is_unknown()) || is_withheld {
+            let text = "too few nodes show their mandates; try again when more answer";
+            return Err(Error::party("the cluster", Fault::unavailable(text)));
+        }
+        Ok(reading)
+    }
+}
+
+/// Returns the status of a posting that gives a mandate, and its revision.
+fn status(cluster: &Cluster, held: &Held, annexes: &[InForce]) -> Option<(MandateStatus, u64)> {
+    let (given, order, roster) = (mandate::given(held)?, held.posting.hash(), cluster.roster());
+    let counts = annexes.iter().filter_map(|annex| annex.0.iter().find(|u| u.posting == order));
+    let mut counts: Vec<u32> = counts.map(|used| used.keys).collect();
+    counts.sort_unstable();
+    let is_current = 2 * counts.len() > annexes.len();
+    let mut members = given.seats.iter().flat_map(|seat| seat.committee.members());
+    let stage = if held.confirmed.is_none() {
+        MandateStage::Proposed
+    } else if given.until.is_some_and(|until| now() > until) {
+        MandateStage::Expired
+    } else if !is_current {
+        MandateStage::Waiting
+    } else if members.any(|m| roster.node(m.index).is_none_or(|n| n.identity != m.identity)) {
+        MandateStage::Stranded
+    } else if held.posting.has_quorum() {
+        MandateStage::InForce
+    } else {
+        MandateStage::Unsigned
+    };
+    let status = MandateStatus {
+        order,
+        stage,
+        prefix: given.prefix.clone(),
+        holder: given.holder.clone(),
+        quota: given.quota,
+        used: counts.get(counts.len() / 2).copied().unwrap_or(0),
+        suites: given.suites.clone(),
+        committees: given.seats.iter().map(|seat| seat.committee.clone()).collect(),
+        grant_within: given.grant_within.clone(),
+        until: given.until,
+        quick_deletion: given.quick_deletion,
+        posting: held.posting.clone(),
+        is_current,
+    };
+    Some((status, given.revision))
+}
+
+impl Admin<'_> {
+    /// Signs and posts a mandate, which replaces an earlier one for its prefix and takes over its
+    /// keys. It acts once a quorum has approved it, and it has waited for any cooling-off.
+    ///
+    /// # Errors
+    /// [`AdminError::Invalid`] if it shares names with another, and the errors about committees.
+    pub async fn give_mandate(&self, new: &NewMandate) -> Result<Posted, AdminError> {
+        self.post_notice(self.mandate_notice(new).await?).await
+    }
+
+    /// Signs and posts the end of a prefix's mandates, which acts as soon as a quorum has approved
+    /// it. Their keys and grants stay.
+    ///
+    /// # Errors
+    /// [`AdminError::Invalid`] if the prefix has none.
+    pub async fn end_mandate(&self, prefix: &KeyName) -> Result<Posted, AdminError> {
+        self.post_notice(self.mandate_end_notice(prefix).await?).await
+    }
+
+    /// Adds this operator's signature to the mandate in force, after some of its signers have left.
+    ///
+    /// # Errors
+    /// [`AdminError::Invalid`] if the prefix has none.
+    pub async fn renew_mandate(&self, prefix: &KeyName) -> Result<Posted, AdminError> {
+        let listed = self.operator.client().mandates().await?;
+        let current = listed.iter().find(|status| status.prefix == *prefix && status.is_current);
+        let mut signed: SignedPosting =
+            current.ok_or_else(|| none(prefix))?.posting.signed().clone();
+        self.operator.sign_posting(&mut signed)?;
+        Ok(self.operator.post(&signed).await?)
+    }
+
+    /// Drafts the notice of [`Self::give_mandate`]. Not a stable interface.
+    ///
+    /// # Errors
+    /// As there.
+    #[doc(hidden)]
+    pub async fn mandate_notice(&self, new: &NewMandate) -> Result<Notice, AdminError> {
+        let reading = self.operator.client().read_mandates().await?;
+        if let Some(rival) = Mandates::new(&reading.sheet()).rival(&new.prefix) {
+            let text = format!("{} shares names with the mandate for {rival}", new.prefix);
+            return Err(AdminError::invalid(text));
+        }
+        if new.until.is_some_and(|until| until <= now()) {
+            return Err(AdminError::invalid("the mandate would have expired already"));
+        }
+        let (threshold, all) = (self.threshold(new.threshold).await?, [Nodes::All]);
+        let mut seats = Vec::new();
+        for nodes in if new.committees.is_empty() { &all[..] } else { &new.committees[..] } {
+            let committee = self.choose_committee(nodes, threshold, new.tolerance).await?;
+            seats.push(Seat { q: receipts(&committee, new.tolerance.allow_absent)?, committee });
+        }
+        let is_wanted = |suite: &Suite| new.suites.is_empty() || new.suites.contains(suite);
+        let mut suites: Vec<Suite> = Suite::ALL.iter().copied().filter(is_wanted).collect();
+        suites.sort_by_key(|suite| suite.code());
+        let mandate = Mandate {
+            prefix: new.prefix.clone(),
+            revision: highest(&reading, &new.prefix).unwrap_or(0).saturating_add(1),
+            holder: new.holder.clone(),
+            suites,
+            seats,
+            quota: new.quota,
+            grant_within: new.grant_within.clone(),
+            until: new.until,
+            danger_concentrated: new.tolerance.danger_concentrated,
+            acknowledge_fragile: new.tolerance.acknowledge_fragile,
+            quick_deletion: new.quick_deletion,
+        };
+        mandate.check().map_err(AdminError::invalid)?;
+        self.check_seats(&mandate)?;
+        Ok(Notice::Mandate(mandate))
+    }
+
+    /// Drafts the notice of [`Self::end_mandate`]. Not a stable interface.
+    ///
+    /// # Errors
+    /// As there.
+    #[doc(hidden)]
+    pub async fn mandate_end_notice(&self, prefix: &KeyName) -> Result<Notice, AdminError> {
+        let reading = self.operator.client().read_mandates().await?;
+        let revision = highest(&reading, prefix).ok_or_else(|| none(prefix))?;
+        Ok(Notice::EndMandate(EndMandate { prefix: prefix.clone(), revision }))
+    }
+
+    /// Refuses a committee on which operators could not create a key themselves.
+    fn check_seats(&self, mandate: &Mandate) -> Result<(), AdminError> {
+        let (operator, kind) = (self.operator, (Purpose::Decrypt.suite(), Purpose::Decrypt));
+        for seat in &mandate.seats {
+            let single = Mandate { seats: vec![seat.clone()], ..mandate.clone() };
+            let create = single.creation(&mandate.prefix, KeyVersion::FIRST, kind, 1, now());
+            let order = operator.draft(Action::CreateKey(create), Hash::default(), self.life);
+            check_rules(&order, operator.cluster().roster()).map_err(AdminError::invalid)?;
+        }
+        Ok(())
+    }
+
+    async fn post_notice(&self, notice: Notice) -> Result<Posted, AdminError> {
+        let signed = self.operator.draft_posting(notice, self.life).await?;
+        Ok(self.operator.post(&signed).await?)
+    }
+}
+
+/// Returns the highest revision of a prefix that a quorum has signed. A proposal does not count, or
+/// one operator could use up all revisions.
+fn highest(reading: &Reading, prefix: &KeyName) -> Option<u64> {
+    let sheet = reading.sheet();
+    let signed =
+        sheet.0.values().filter(|held| held.confirmed.is_some() || held.posting.has_quorum());
+    signed.filter_map(mandate::subject).filter(|(of, _)| *of == prefix).map(|(_, at)| at).max()
+}
+
+fn none(prefix: &KeyName) -> AdminError {
+    AdminError::invalid(format!("there is no mandate for {prefix}: see `quorate mandate list`"))
+}

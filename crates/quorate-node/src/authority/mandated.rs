@@ -1,0 +1,234 @@
+//! Judges the orders that holders of mandates sign (`docs/protocol/mandates.md`).
+//!
+//! An order's own verification has checked all that its mandate alone decides. This module adds what
+//! only a node knows: the time, the mandate in force, groups, freezes, other keys, and the quota.
+
+mod quota;
+mod values;
+
+pub(crate) use quota::{Quotas, used};
+pub(crate) use values::revision;
+
+use super::Authority;
+use crate::{
+    access::{Access, freezes, groups, mandates},
+    lifecycle::states,
+    records::{self, ClientStatus, RecordError},
+};
+use quorate_board::mandate::{Ruling, Verdict};
+use quorate_rpc::{Fault, FaultKind};
+use quorate_store::Store;
+use quorate_types::{
+    ChainId, CreateKey, Format, Hash, KeyName, KeyVersion, VerifiedOrder,
+    mandate::{Mandate, Warrant},
+};
+use quota::Count;
+
+/// The reason for which a holder's order is not taken.
+pub(crate) enum Objection {
+    Ruled(Verdict),
+    Failed(Fault),
+    Unread(RecordError),
+}
+
+impl From<Fault> for Objection {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault)
+    }
+}
+
+impl From<RecordError> for Objection {
+    fn from(error: RecordError) -> Self {
+        Self::Unread(error)
+    }
+}
+
+impl Objection {
+    fn into_verdict(self, authority: &Authority) -> Result<Verdict, Fault> {
+        match self {
+            Self::Ruled(verdict) => Ok(verdict),
+            Self::Failed(fault) => Err(fault),
+            Self::Unread(error) => Err(error.fault(&authority.local)),
+        }
+    }
+
+    fn into_fault(self, authority: &Authority) -> Fault {
+        let fault = |Verdict { ruling, reason }| {
+            let kind = match ruling {
+                // A coordinator takes the order no further.
+                Ruling::Exists | Ruling::Quota | Ruling::Stale => FaultKind::AlreadyExists,
+                // A coordinator brings earlier orders, and tries again.
+                Ruling::Behind | Ruling::NoKey => FaultKind::FailedPrecondition,
+                _ => FaultKind::PermissionDenied,
+            };
+            Fault::new(kind, reason)
+        };
+        self.into_verdict(authority).map_or_else(|failure| failure, fault)
+    }
+}
+
+fn rule<T>(ruling: Ruling, reason: impl Into<String>) -> Result<T, Objection> {
+    Err(Objection::Ruled(Verdict { ruling, reason: reason.into() }))
+}
+
+/// Decides about a holder's order that the node would take if operators had signed it, and counts a
+/// new key. `is_proven` states that peers or a seal show that it was taken in time.
+pub(super) fn admit(
+    authority: &Authority,
+    order: &VerifiedOrder,
+    is_proven: bool,
+) -> Result<(), Fault> {
+    let Some(warrant) = order.warrant() else { return Ok(()) };
+    if is_proven {
+        authority.quotas.note(&warrant.mandate().prefix, order.create_key());
+        return Ok(());
+    }
+    judge(authority, order, &warrant, Count::Order).map_err(|e| e.into_fault(authority))
+}
+
+/// Decides whether a member begins a ceremony under a holder's order, which it may hold already.
+pub(crate) fn may_prepare(authority: &Authority, order: &VerifiedOrder) -> Result<(), Fault> {
+    let (Some(warrant), Some(create)) = (order.warrant(), order.create_key()) else {
+        return Ok(());
+    };
+    let local = &*authority.local;
+    let head = records::head(&*local.store, &ChainId::Key(create.name.clone()));
+    if head.map_err(|e| e.fault(local))? != Some(order.hash()) {
+        super::admission::check(authority, order)?;
+    }
+    let is_member = create.committee.members().iter().any(|m| m.identity == local.me.identity);
+    let count = if is_member { Count::Share } else { Count::Nothing };
+    // Peers' word proves an order, but begins nothing under a mandate that has ended or is full.
+    check_holder(&authority.access, &warrant, &create.name)
+        .and_then(|()| quota::check(authority, &warrant, create, count))
+        .map_err(|e| e.into_fault(authority))
+}
+
+/// Returns the verdict on a holder's order that the node lacks, and counts nothing.
+pub(crate) fn verdict(
+    authority: &Authority,
+    order: &VerifiedOrder,
+    warrant: &Warrant,
+) -> Result<Verdict, Fault> {
+    let local = &*authority.local;
+    let judged = match order.check_fresh(local.now().wall) {
+        Err(late) => rule(Ruling::Behind, format!("{late}, and check this machine's clock")),
+        Ok(()) if order.order().roster_hash != local.cluster().roster_hash() => {
+            rule(Ruling::Behind, "the order does not name the node's newest roster")
+        }
+        Ok(()) => judge(authority, order, warrant, Count::Nothing),
+    };
+    let open = Verdict { ruling: Ruling::Open, reason: String::new() };
+    judged.map_or_else(|objection| objection.into_verdict(authority), |()| Ok(open))
+}
+
+fn judge(
+    authority: &Authority,
+    order: &VerifiedOrder,
+    warrant: &Warrant,
+    count: Count,
+) -> Result<(), Objection> {
+    let (access, mandate) = (&*authority.access, warrant.mandate());
+    let store = &*authority.local.store;
+    let Some(name) = order.order().action.key() else {
+        return rule(Ruling::Outside, "the order is about no key");
+    };
+    check_holder(access, warrant, name)?;
+    match super::widening::check(authority, order) {
+        Err(waits) if waits.kind == FaultKind::FailedPrecondition => {
+            let text = format!("key {name} has a cooling-off of its own, so operators order this");
+            return rule(Ruling::Outside, text);
+        }
+        other => other?,
+    }
+    let Some(create) = order.create_key() else {
+        check_owner(store, mandate, name)?;
+        return values::judge(access, mandate, order.order());
+    };
+    check_creation(store, mandate, create, &order.order().predecessor)?;
+    // Last, so that no refused order uses up the quota.
+    quota::check(authority, warrant, create, count)
+}
+
+/// Checks by this node's clock that the mandate is in force, and that the signer may act under it.
+fn check_holder(access: &Access, warrant: &Warrant, name: &KeyName) -> Result<(), Objection> {
+    let (mandate, signer) = (warrant.mandate(), warrant.signer);
+    let prefix = &mandate.prefix;
+    if mandates::over(access, name)?.is_none_or(|(hash, _)| hash != warrant.posting_hash()) {
+        let text = format!("the mandate for {prefix} has ended, is replaced, or waits to begin");
+        return rule(Ruling::NoMandate, text);
+    }
+    if access.clients.status(&signer) == Some(ClientStatus::Revoked) {
+        return rule(Ruling::Barred, "the order's signer is revoked");
+    }
+    let statements = Vec::from_iter(warrant.statement.as_ref().map(Format::to_bytes));
+    let (vouched, fault) = groups::vouched(access, signer, &statements);
+    let vouched: Vec<_> = vouched.into_iter().map(|vouched| vouched.group).collect();
+    if !mandates::holds(access, mandate, &signer, &vouched) {
+        let why = fault.map(|fault| format!(", and its statement fails: {fault}"));
+        let (holder, why) = (&mandate.holder, why.unwrap_or_default());
+        return rule(Ruling::Barred, format!("the order's signer is not in {holder}{why}"));
+    }
+    match freezes::check(access, Some(name), &signer) {
+        Err(frozen) if frozen.kind == FaultKind::FailedPrecondition => {
+            rule(Ruling::Barred, frozen.message)
+        }
+        other => Ok(other?),
+    }
+}
+
+fn check_owner(store: &dyn Store, mandate: &Mandate, name: &KeyName) -> Result<(), Objection> {
+    if states::tombstone(store, name)?.is_some() {
+        return rule(Ruling::NoKey, format!("key {name} was deleted"));
+    }
+    if records::head(store, &ChainId::Key(name.clone()))?.is_none() {
+        return rule(Ruling::NoKey, format!("there is no key {name}"));
+    }
+    if !mandates::owns(store, &mandate.prefix, name)? {
+        return rule(Ruling::Outside, format!("key {name} was not made under this mandate"));
+    }
+    Ok(())
+}
+
+/// Refuses a second order at one place of a chain, where an operators' order would record a fork.
+fn check_creation(
+    store: &dyn Store,
+    mandate: &Mandate,
+    create: &CreateKey,
+    predecessor: &Hash,
+) -> Result<(), Objection> {
+    let name = &create.name;
+    let head = records::head(store, &ChainId::Key(name.clone()))?;
+    if *predecessor == Hash::default() && create.version == KeyVersion::FIRST {
+        let is_taken = head.is_some()
+            || states::tombstone(store, name)?.is_some()
+            || states::alias(store, name)?.is_some();
+        return if is_taken { rule(Ruling::Exists, format!("{name} exists")) } else { Ok(()) };
+    }
+    check_owner(store, mandate, name)?;
+    check_base(store, name, head.unwrap_or_default(), predecessor)?;
+    if records::record(store, name, create.version)?.is_some() {
+        return rule(Ruling::Exists, format!("version {} of {name} exists", create.version));
+    }
+    if states::held(store, name)?.is_some_and(|held| held.state.deletion.is_some()) {
+        return rule(Ruling::Outside, format!("key {name} awaits its deletion"));
+    }
+    Ok(())
+}
+
+/// Demands that an order builds on the very order that counts here. So a holder cannot claim to
+/// replace an operators' order at a node that has not seen it.
+fn check_base(
+    store: &dyn Store,
+    name: &KeyName,
+    base: Hash,
+    predecessor: &Hash,
+) -> Result<(), Objection> {
+    if *predecessor == base {
+        Ok(())
+    } else if *predecessor == Hash::default() || records::order(store, predecessor)?.is_some() {
+        rule(Ruling::Stale, format!("another order has changed key {name} meanwhile"))
+    } else {
+        rule(Ruling::Behind, format!("the node lacks earlier orders about key {name}"))
+    }
+}
