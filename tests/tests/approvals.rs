@@ -84,7 +84,7 @@ fn commands_ask_and_approve(cluster: &Cluster) {
     approve(cluster, "operator-1");
     assert_eq!(ok(&decrypt()), "secret");
     let log = operator(cluster, "audit query --key payroll");
-    assert!(log.contains("quorate.approved-by=bob+operator-1"), "{log}");
+    assert!(log.contains(r#"quorate.approved-by="bob+operator-1""#), "{log}");
     assert!(refusal(&decrypt()).contains("too few approvers"), "the approval is spent");
     ok(&cluster.quorate("bob", &["order", "reject", &pending(cluster), "--reason", "no"], b""));
 

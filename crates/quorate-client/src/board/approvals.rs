@@ -15,6 +15,7 @@ use quorate_board::{
     Notice, Section,
     approvals::{InForce, Rule},
 };
+use quorate_rpc::FaultKind;
 use quorate_types::{Format, Grantee, Hash, KeyName, NodeIndex, PartyName};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -105,7 +106,10 @@ fn rules(reading: &Reading) -> Vec<ApprovalRule> {
     let stated = reading.by.iter().map(|(node, listing)| {
         (*node, InForce::from_bytes(&listing.body.annex).unwrap_or_default().0)
     });
-    let stated: BTreeMap<NodeIndex, Vec<Hash>> = stated.collect();
+    // A node of an earlier release has no board, and serves without approvals.
+    let old = reading.silent.iter().filter(|(_, fault)| fault.kind == FaultKind::Unimplemented);
+    let stated: BTreeMap<NodeIndex, Vec<Hash>> =
+        stated.chain(old.map(|(node, _)| (*node, Vec::new()))).collect();
     let sheet = reading.sheet();
     let confirmed = sheet.0.iter().filter_map(|(id, held)| match held.posting.notice() {
         Notice::ApprovalRule(rule) if held.confirmed.is_some() => Some((*id, rule)),

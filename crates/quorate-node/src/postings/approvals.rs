@@ -8,7 +8,9 @@ use crate::{
 };
 use quorate_board::{
     Held, Notice, Section, Sheet, VerifiedPosting,
-    approvals::{InForce, MAX_OPEN_USES, MAX_RULES_PER_KEY, Use, binders, binding_of},
+    approvals::{
+        InForce, MAX_OPEN_USES, MAX_RULES_PER_KEY, Use, binders, binding_of, rejection_of,
+    },
     call::{Listing, Query},
 };
 use quorate_crypto::PublicKey;
@@ -46,6 +48,9 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
             quarantine::check(&core.quarantine, Some(asked.committee.threshold()))?;
             match binding_of(sheet, &binding.of) {
                 Some(_) => Err(unmet(Unapproved::Spent)),
+                None if rejection_of(sheet, &binding.of).is_some() => {
+                    Err(unmet(Unapproved::Rejected))
+                }
                 None => Ok(()),
             }
         }

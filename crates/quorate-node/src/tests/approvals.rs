@@ -297,6 +297,10 @@ fn one_approver_rejects_a_use_for_good() {
     assert_eq!(defect(&world, 0, &ask), None);
     post(core, &rejection(&asked, 51), &[51]).unwrap();
     assert_eq!(defect(&world, 0, &ask), Some(Rejected));
+    let unbound = approve(&world, describe(&world, &ask), &[101, 102]);
+    post(core, &rejection(&unbound, 102), &[102]).unwrap();
+    let fault = offer(&world, 0, &binding(&unbound, &ask), &[]).unwrap_err();
+    assert!(fault.message.contains("rejected"), "{fault}");
 }
 
 #[test]

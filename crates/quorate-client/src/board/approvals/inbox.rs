@@ -102,7 +102,8 @@ impl Operator {
                 let nodes: Vec<String> = rule.lacking.iter().map(NodeIndex::to_string).collect();
                 warn(
                     format!("key {key} demands approvals, but not at node {}", nodes.join(", ")),
-                    "run a coordinator, which brings them the rule".to_owned(),
+                    "upgrade those nodes, and run a coordinator, which brings them the rule"
+                        .to_owned(),
                 );
             }
             let left = rule.rule.approvers.iter().filter(is_present).count();
