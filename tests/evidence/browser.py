@@ -76,6 +76,16 @@ class Browser:
         strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         self.command("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": strokes}]})
 
+    def click(self, selector: str) -> None:
+        eventually(lambda: self.command(f"{self._element(selector)}/click", {}))
+
+    def fill(self, selector: str, text: str) -> None:
+        eventually(lambda: self.command(f"{self._element(selector)}/value", {"text": text}))
+
+    def _element(self, selector: str) -> str:
+        (reference,) = self.command("/element", {"using": "css selector", "value": selector}).values()
+        return f"/element/{reference}"
+
     def emulate(self, width: int, scheme: str, height: int = 800) -> None:
         screen = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         media = {"features": [{"name": "prefers-color-scheme", "value": scheme}]}

@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import json
+import os
+import pty
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -13,6 +18,9 @@ from harness import BIN, Cluster, Server, eventually, free_port, run
 
 MARKUP = """"'></td></script><img src=x onerror=alert(1)><b>&amp;${1}"""
 VIEWS = {"overview": "#latest", "keys": "#list", "key?name=payroll": "#last", "uses": "#recent"}
+# A valid public key.
+BASE_POINT = "58" + "66" * 31
+FREEZE_ALL = "act=freeze&target=all&duration=1h&reason=test"
 
 
 @contextlib.contextmanager
@@ -31,6 +39,19 @@ def decrypt(cluster: Cluster, context: str) -> bool:
     ciphertext = cluster.client("encrypt", "--key", "payroll", "--context", context, stdin=b"salary")
     command = (BIN / "quorate", "--home", cluster.home, "decrypt", "--context", context)
     return run(*command, stdin=ciphertext, check=False).stdout == b"salary"
+
+
+def ask(page: Browser, query: str) -> int:
+    """Asks for a signature as the page does, and returns the status."""
+    headers = "{authorization: `Bearer ${sessionStorage.token}`}"
+    options = f"{{method: 'POST', referrerPolicy: 'same-origin', headers: {headers}}}"
+    return page.evaluate(f"fetch(`api/sign?${{arguments[0]}}`, {options}).then(r => r.status)", query)
+
+
+def overflowing(page: Browser) -> list[str]:
+    page.evaluate("document.querySelectorAll('details').forEach(e => e.open = true)")
+    boxes = "[...document.querySelectorAll('html, .card')]"
+    return page.evaluate(boxes + ".filter(e => e.scrollWidth > e.clientWidth).map(e => e.id)")
 
 
 @pytest.fixture(scope="module")
@@ -102,12 +123,53 @@ def test_new_use_appears_and_focus_stays(page: Browser, cluster: Cluster) -> Non
 @pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (390, "dark")])
 def test_views_fit_the_screen_and_theme(page: Browser, width: int, scheme: str) -> None:
     page.emulate(width, scheme)
-    for view, card in VIEWS.items():
+    for view, card in (VIEWS | {"history": "#history", "clients": "#clients"}).items():
         page.go(view)
         page.wait_for(card, "payroll")
-        boxes = "[...document.querySelectorAll('html, .card')]"
-        assert page.evaluate(boxes + ".filter(e => e.scrollWidth > e.clientWidth).map(e => e.id)") == []
+        assert overflowing(page) == []
     assert (max(page.colour("body", "backgroundColor")) < 64) == (scheme == "dark")
+
+
+def test_refusals_stand_out_and_filters_select(page: Browser, cluster: Cluster) -> None:
+    cluster.create_key(name="ledger")
+    cluster.grant("ledger", "--context", "team=red")
+    ciphertext = cluster.client("encrypt", "--key", "ledger", "--context", "team=blue", stdin=b"sum")
+    command = (BIN / "quorate", "--home", cluster.home, "decrypt", "--context", "team=blue")
+    assert run(*command, stdin=ciphertext, check=False).returncode == 3
+    page.go("uses")
+    page.wait_for("#refused tr.refused", "team=blue")
+    page.wait_for("#activity .series.bad", "1 refusal")
+    red, green, blue = page.colour("#refused .status", "color")
+    assert red > 2 * max(green, blue)
+    page.press("/PAY client")
+    page.wait_for("#activity", "0 refusals")
+    assert all("payroll" in row for row in page.texts("#recent tbody tr") or [""])
+    page.go("uses?outcome=refused&hours=24")
+    page.wait_for("#activity", "A bar covers 24 minutes")
+    assert page.texts("#activity .status") == ["0 uses", "1 refusal"]
+    assert page.texts("#recent") == []
+
+
+def test_records_name_orders_clients_and_operators(page: Browser) -> None:
+    page.go("clients")
+    page.wait_for("#clients", "payroll ends in 9 days")
+    page.go("operators")
+    page.wait_for("#operators", "operator-1 (you)")
+    page.click("#operators a")
+    page.wait_for("#history", "ADD CLIENT client")
+    page.fill("#search", " onerror")
+    page.wait_for("#history h2", "1 of ")
+    page.click("#history summary")
+    page.wait_for("#history dl", "<img src=x onerror=alert(1)>")
+    assert page.texts("main img, main b, main script") == []
+
+
+def test_console_without_a_terminal_cannot_sign(page: Browser) -> None:
+    page.go("freeze?target=all")
+    page.wait_for("#no-terminal", "cannot sign")
+    assert page.texts("#new-freeze button:disabled") == ["Freeze"]
+    assert ask(page, FREEZE_ALL) == 403
+    assert len(page.errors()) == 1
 
 
 def test_map_lists_codes_it_cannot_place(page: Browser) -> None:
@@ -156,6 +218,9 @@ def test_use_below_threshold_is_red_and_named(page: Browser, cluster: Cluster) -
     try:
         assert not decrypt(cluster, "batch=lonely")
         page.wait_for("#nodes .status.bad", "unreachable")
+        page.wait_for("h1", "No key can be used")
+        page.wait_for(".heading + #worst", "What to do: Start nodes that are down")
+        page.wait_for("#worst + #findings", "node-2 does not answer")
     finally:
         for index in (2, 3):
             cluster.nodes[index].start()
@@ -174,10 +239,164 @@ def test_page_turns_stale_without_its_program(browser: Browser, cluster: Cluster
         browser.wait_for("#notices", "Open the whole address")
         assert browser.texts(".card") == []
         browser.open(url)
-        browser.wait_for("main", "2 keys granted to you")
+        browser.wait_for("main", " keys granted to you")
         browser.wait_for("#nodes .status.good", "serving")
         assert browser.texts("#moves") == []
         server.kill()
         browser.wait_for("#notices", "does not answer")
         browser.wait_for("#nodes", "Stale. Last read")
         assert browser.texts("#nodes .status.good") == []
+
+
+class Desk:
+    """The console of the second of three operators, on a terminal."""
+
+    def __init__(self, cluster: Cluster, page: Browser) -> None:
+        self.cluster, self.page, self._unread = cluster, page, ""
+        self._terminal, device = pty.openpty()
+        os.set_blocking(self._terminal, False)
+        command = (BIN / "quorate", "--home", cluster.path / "operator-2", "console")
+        self._process = subprocess.Popen(command, stdin=device, stdout=device, stderr=device)
+        os.close(device)
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        os.close(self._terminal)
+
+    def read_until(self, end: str) -> str:
+        def has_arrived() -> bool:
+            with contextlib.suppress(BlockingIOError):
+                self._unread += os.read(self._terminal, 65536).decode(errors="replace")
+            return end in self._unread
+
+        eventually(has_arrived)
+        text, _, self._unread = self._unread.partition(end)
+        return text
+
+    def type(self, line: str) -> None:
+        os.write(self._terminal, f"{line}\n".encode())
+
+    def question(self) -> tuple[str, str]:
+        """Returns the terminal's question, and the page's code."""
+        return self.read_until("Enter alone declines."), eventually(lambda: self.page.texts("#code")[0])
+
+    def confirm(self) -> str:
+        question, code = self.question()
+        self.type(code)
+        self.page.click("#question .good #dismiss")
+        return question
+
+    def report(self, *arguments: str) -> dict:
+        return json.loads(self.cluster.operator("--output", "json", *arguments))
+
+
+@pytest.fixture(scope="module")
+def team(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    cluster = Cluster(tmp_path_factory.mktemp("team"), operators=3)
+    try:
+        cluster.start()
+        yield cluster
+    finally:
+        cluster.kill()
+
+
+@pytest.fixture
+def desk(team: Cluster, browser: Browser) -> Iterator[Desk]:
+    with contextlib.closing(Desk(team, browser)) as desk:
+        browser.emulate(390, "light", 1200)
+        browser.open(re.findall(r"http://\S+", desk.read_until("The address"))[0])
+        browser.wait_for("#nodes", "node-1")
+        yield desk
+
+
+def test_other_pages_cannot_ask_for_signatures(desk: Desk) -> None:
+    page, port = desk.page, free_port()
+    origin, token = page.evaluate("[location.origin, sessionStorage.token]")
+    folder = desk.cluster.path / "site"
+    folder.mkdir()
+    (folder / "index.html").write_text(
+        f'<iframe src="{origin}/#token={token}"></iframe>'
+        f'<form method="post" action="{origin}/api/sign?{FREEZE_ALL}"></form>'
+    )
+    command = (sys.executable, "-m", "http.server", "-b", "127.0.0.1", "-d", folder, str(port))
+    site = Server(command, folder / "log", port)
+    try:
+        site.start()
+        page.open(f"http://127.0.0.1:{port}/")
+        assert any("frame-ancestors" in error for error in page.errors())
+        # This site even knows the token.
+        send = "fetch(arguments[0], arguments[1]).then(r => r.type, () => 'blocked')"
+        options = {"method": "POST", "headers": {"authorization": f"Bearer {token}"}}
+        address = f"{origin}/api/sign?{FREEZE_ALL}"
+        for mode in ("cors", "no-cors"):
+            assert page.evaluate(send, address, options | {"mode": mode}) == "blocked"
+        page.evaluate("document.forms[0].submit()")
+        page.wait_for("body", "other sites may not use the console")
+    finally:
+        site.kill()
+    # An earlier request would still be open, and this one would be refused.
+    page.open(f"{origin}/#token={token}")
+    assert ask(page, FREEZE_ALL + "-of-the-page") == 200
+    assert "test-of-the-page" in desk.read_until("Enter alone declines.")
+    assert ask(page, FREEZE_ALL) == 409
+
+
+def test_orders_are_approved_rejected_and_vetoed(desk: Desk) -> None:
+    page, cluster = desk.page, desk.cluster
+    page.go("pending")
+    cluster.create_key(name="payroll")
+    page.click("#inbox button.good")
+    question = desk.confirm()
+    assert "APPROVE" in question and "CREATE KEY payroll" in question
+    assert decrypt(cluster, "batch=approved")
+
+    cluster.operator("key", "describe", "payroll", "--description", MARKUP)
+    page.wait_for("#inbox", "1 of 2 signatures")
+    page.fill("#inbox input", MARKUP)
+    page.click("#inbox button.bad")
+    assert MARKUP in desk.confirm()
+    page.wait_for("#inbox", f"Rejected by operator-2: {MARKUP}")
+    assert page.texts("main img, main b, main script") == overflowing(page) == []
+
+    cluster.operator("cooling-off", "set", "1h")
+    page.wait_for("#inbox", "COOLING-OFF")
+    page.click("#inbox li:last-child button.good")
+    desk.confirm()
+    cluster.operator("key", "grant", "payroll", "--new-client", f"mallory={BASE_POINT}")
+    page.wait_for("#inbox", "ADD CLIENT mallory")
+    page.click("#inbox li:last-child button.good")
+    desk.type(desk.question()[1])
+    page.wait_for("#question", "quorate order veto")
+    page.click("#dismiss")
+    page.go("overview")
+    page.wait_for("h1", "1 order will widen access unless vetoed")
+    page.click("#worst a")
+    page.fill("#waiting input", "nobody asked")
+    page.click("#waiting button")
+    question = desk.confirm()
+    assert "VETO" in question and "mallory" in question
+    assert [order["stage"] for order in desk.report("order", "waiting", "--all")["orders"]] == ["vetoed"]
+
+
+def test_only_the_code_confirms_a_freeze(desk: Desk) -> None:
+    page = desk.page
+    page.go("freeze?target=client&name=client")
+    page.fill("#why input", MARKUP)
+    for answer, result in (("y", "not the page's code"), ("", "declined")):
+        page.click("#new-freeze button")
+        desk.question()
+        desk.type(answer)
+        page.wait_for("#question", result)
+        page.click("#dismiss")
+    assert desk.report("freeze", "list")["freezes"] == []
+    page.click("#new-freeze button")
+    question = desk.confirm()
+    assert "FREEZE client" in question and MARKUP in question
+    (freeze,) = desk.report("freeze", "list")["freezes"]
+    assert (freeze["by"], freeze["reason"], freeze["nodes"]) == (["operator-2"], MARKUP, [1, 2, 3])
+    page.wait_for("#freezes", MARKUP)
+    assert page.texts("main img, main b, main script") == overflowing(page) == []
+    page.go("overview")
+    page.wait_for("h1", "Client client is frozen")
+    page.wait_for("#worst", "quorate freeze lift")

@@ -38,7 +38,9 @@ fn guards_refuse_strangers(console: &Console, other_token: &str) {
     assert!(console.address.starts_with("127.0.0.1:"));
     let host: &str = &format!("Host: {}", console.address);
     let token: &str = &format!("Authorization: Bearer {}", console.token);
-    let cases: [(&str, &[&str], u16); 14] = [
+    let (own, site) =
+        (&format!("Origin: http://{}", console.address), "Sec-Fetch-Site: same-origin");
+    let cases: [(&str, &[&str], u16); 22] = [
         ("GET /", &[host], 200),
         ("GET /api/state", &["Host: localhost:9", token], 200),
         ("GET /api/state", &[host], 401),
@@ -53,6 +55,15 @@ fn guards_refuse_strangers(console: &Console, other_token: &str) {
         ("GET /api/state", &[token], 421),
         ("GET /api/state", &[host, token, "Origin: http://127.0.0.1:9"], 403),
         ("POST /api/state", &[host, token], 405),
+        // A request that passes the guards fails with 400, since it names nothing to sign.
+        ("POST /api/sign", &[host, token, own, site], 400),
+        ("GET /api/sign", &[host, token, own, site], 405),
+        ("POST /api/sign", &[host, own, site], 401),
+        ("POST /api/sign", &[host, token, site], 403),
+        ("POST /api/sign", &[host, token, own], 403),
+        ("POST /api/sign", &[host, token, own, "Sec-Fetch-Site: same-site"], 403),
+        ("POST /api/sign", &[host, token, "Origin: null", site], 403),
+        ("GET /api/uses?hours=0", &[host, token], 400),
         ("GET /../quorate.toml", &[host, token], 404),
         ("GET /api/keys?page=-1", &[host, token], 400),
         ("GET /api/key?name=%ff%00", &[host, token], 400),
@@ -91,6 +102,7 @@ fn client_sees_only_its_keys(console: &Console) {
     assert!(state["feeds"]["logs"].is_null() && !state.to_string().contains("secret"), "{state}");
     assert_eq!(console.get("/api/key?name=payroll").0, 200);
     assert_eq!(console.get("/api/key?name=secret").0, 403);
+    assert_eq!(console.get("/api/history").0, 403);
 }
 
 struct Console {

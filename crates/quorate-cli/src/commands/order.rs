@@ -9,7 +9,7 @@ mod pending;
 mod posting;
 pub(crate) mod resolve;
 pub(crate) mod submit_directory;
-mod waiting;
+pub(crate) mod waiting;
 mod watch;
 
 use self::{

@@ -1,7 +1,10 @@
 //! What the page can ask the viewer to sign. Checks, texts and signing are those of the commands.
 
 use crate::{
-    commands::{freeze, order::approve},
+    commands::{
+        freeze,
+        order::{approve, waiting},
+    },
     context::Context,
     failure::Failure,
     io::output::{Render, Report},
@@ -14,7 +17,7 @@ use quorate_client::{
     admin::RosterConsent,
     board::{FreezeTarget, Inbox, Pending},
 };
-use quorate_types::KeyName;
+use quorate_types::{Hash, KeyName};
 use std::{sync::Arc, time::Duration};
 
 /// A request of the page. An order is only named there, and is then read from the nodes.
@@ -24,6 +27,10 @@ pub(super) enum Act {
     },
     Reject {
         id: String,
+        reason: Remark,
+    },
+    Veto {
+        order: Hash,
         reason: Remark,
     },
     /// `life` is in seconds.
@@ -44,6 +51,7 @@ pub(super) enum Subject {
 pub(super) enum Draft {
     Approve(Box<Pending>),
     Reject(Box<Pending>, Remark),
+    Veto(Hash, Remark),
     Freeze(FreezeTarget, Remark, u32),
 }
 
@@ -57,6 +65,11 @@ impl Act {
         match given("act")?.as_str() {
             "approve" => Ok(Self::Approve { id: given("id")? }),
             "reject" => Ok(Self::Reject { id: given("id")?, reason: reason()? }),
+            "veto" => {
+                let order = waiting::whole_hash(&given("id")?);
+                let order = order.ok_or_else(|| Failure::usage("give the order's whole hash"))?;
+                Ok(Self::Veto { order, reason: reason()? })
+            }
             "freeze" => {
                 let subject = match given("target")?.as_str() {
                     "all" => Subject::Everything,
@@ -92,6 +105,17 @@ impl Act {
                 let title = render::inbox::title(&pending, &operator.cluster());
                 let lines = vec![format!("REJECT {}  {title}", pending.short_id()), why(&reason)];
                 Ok((Draft::Reject(Box::new(pending), reason), lines))
+            }
+            Self::Veto { order, reason } => {
+                // A veto only stops something, so a failed look-up must not prevent it.
+                let state = operator.cooling_off().await.unwrap_or_default();
+                let list = waiting::List { state, cluster: operator.cluster() };
+                let content = list.state.order(&order).map(|waiting| list.content(waiting));
+                let content =
+                    content.unwrap_or_else(|| vec!["no node shows this order now".into()]);
+                let lines =
+                    [vec![format!("VETO of order {order}"), why(&reason)], content].concat();
+                Ok((Draft::Veto(order, reason), lines))
             }
             Self::Freeze { subject, reason, life } => {
                 let (target, name) = match subject {
@@ -130,6 +154,11 @@ impl Draft {
             }
             Self::Reject(pending, reason) => {
                 approve::sign_rejection(operator, &pending, reason.as_str()).await
+            }
+            Self::Veto(order, reason) => {
+                let veto =
+                    waiting::sign_veto(operator, Some(order), reason.as_str(), waiting::ORDER_VETO);
+                Ok(veto.await?.report())
             }
             Self::Freeze(target, reason, life) => {
                 let life = Duration::from_secs(life.into());

@@ -1,9 +1,14 @@
 //! Freezes, and the orders that await signatures or their cooling-off, as the page lists them.
 
 use super::orders::Orders;
-use crate::{commands::order::approve, io::output::joined, render};
+use crate::{
+    commands::order::{approve, waiting},
+    io::output::{Render, joined},
+    render,
+};
 use quorate_client::{
     Error, Operator,
+    admin::Finding,
     board::{FreezeList, FreezeTarget, Frozen, Inbox, Pending, PendingOrders, Stage},
 };
 use serde_json::{Value, json};
@@ -56,6 +61,18 @@ fn row(operator: &Operator, pending: &Pending) -> Value {
         "is_own": pending.authors == [me],
     });
     joined([render::inbox::json(pending, &operator.cluster()), own])
+}
+
+/// Lists the orders that can still take effect after their cooling-off, as `order waiting` does.
+pub(super) async fn waiting(operator: &Operator) -> Result<Value, Error> {
+    let mut state = operator.cooling_off().await?;
+    let findings: Value = state.findings().iter().map(Finding::json).collect();
+    state.orders.retain(|order| order.is_open());
+    let total = state.orders.len();
+    state.orders.truncate(SHOWN);
+    state.vetoes.truncate(SHOWN);
+    let list = waiting::List { state, cluster: operator.cluster() };
+    Ok(joined([list.json(), json!({ "total": total, "findings": findings })]))
 }
 
 fn shortened(mut lines: Vec<String>) -> Vec<String> {

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    failure::Failure,
+    failure::{Failure, code::WAITING},
     io::output::{Report, tell},
 };
 use http::StatusCode;
@@ -105,6 +105,7 @@ impl Signer {
                 Ok(Report { text, ends: Some(failure), .. }) => {
                     Stage::Failed(format!("{text}\n{}", failure.message))
                 }
+                Err(failure) if failure.code == WAITING => Stage::Done(failure.message),
                 Err(failure) => Stage::Failed(failure.message),
             };
             if let Stage::Done(text) | Stage::Failed(text) = &stage {

@@ -33,6 +33,7 @@ pub(super) struct Sources {
     pub(super) backups: Feed<Backups>,
     pub(super) freezes: Feed<FreezeList>,
     pub(super) pending: Feed<Value>,
+    pub(super) waiting: Feed<Value>,
     pub(super) orders: Feed<Orders>,
     pub(super) moves: Feed<Value>,
     pub(super) logs: Feed<Value>,
@@ -52,6 +53,7 @@ impl Sources {
             backups: Feed::new(),
             freezes: Feed::new(),
             pending: Feed::new(),
+            waiting: Feed::new(),
             orders: Feed::new(),
             moves: Feed::new(),
             logs: Feed::new(),
@@ -87,6 +89,7 @@ impl Sources {
         }
         tokio::join!(
             self.repeat(&self.orders, CONSOLE_BRISK, || Orders::fetch(&self.operator)),
+            self.repeat(&self.waiting, CONSOLE_BRISK, || board::waiting(&self.operator)),
             self.repeat(&self.moves, CONSOLE_BRISK, || moves::fetch(self)),
             self.repeat(&self.logs, CONSOLE_SLOW, || evidence::logs(&self.operator)),
         );

@@ -54,6 +54,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         json!({
             // The page gets only this feed's state and age. Its data is used in the other parts.
             "orders": sources.orders.json(|_| json!({})),
+            "waiting": sources.waiting.json(Value::clone),
             "moves": sources.moves.json(Value::clone),
             "logs": sources.logs.json(Value::clone),
         })

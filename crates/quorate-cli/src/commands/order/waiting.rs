@@ -11,6 +11,7 @@ use crate::{
 use clap::{ArgGroup, Args};
 use quorate_board::{Notice, cooling::Announcement};
 use quorate_client::{
+    Operator,
     admin::RosterConsent,
     backup::{Backups, Proposal},
     board::{CoolingOff, CoolingStage, Waiting},
@@ -79,12 +80,21 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Outcome, Fail
     let life = match (order, args.life) {
         _ if args.end => 0,
         (_, Some(0)) => return Err(Failure::usage("--for needs a time; --end ends a veto")),
-        // No order lives longer.
-        (Some(_), _) => 30 * DAY,
+        (Some(_), _) => ORDER_VETO,
         (None, life) => life.unwrap_or(3 * DAY),
     };
-    let posted = operator.veto(order, &args.reason, Duration::from_secs(life.into())).await?;
-    let state = if args.end {
+    sign_veto(&operator, order, &args.reason, life).await
+}
+
+/// Signs and posts a veto for `life` seconds, and checks that it came in time.
+pub(crate) async fn sign_veto(
+    operator: &Operator,
+    order: Option<Hash>,
+    reason: &str,
+    life: u32,
+) -> Result<Outcome, Failure> {
+    let posted = operator.veto(order, reason, Duration::from_secs(life.into())).await?;
+    let state = if life == 0 {
         CoolingOff::default()
     } else {
         operator.cooling_off().await.unwrap_or_default()
@@ -101,10 +111,12 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Outcome, Fail
             );
         }
     }
-    Ok(Outcome::from_posted(&operator, posted))
+    Ok(Outcome::from_posted(operator, posted))
 }
 
 const DAY: u32 = 86_400;
+/// The life of a veto of one order, in seconds. No order lives longer.
+pub(crate) const ORDER_VETO: u32 = 30 * DAY;
 
 pub(crate) async fn resume(cx: &Context, args: &OrderResume) -> Result<Done, Failure> {
     let operator = cx.up_to_date().await?;
@@ -136,7 +148,7 @@ pub(crate) async fn resume(cx: &Context, args: &OrderResume) -> Result<Done, Fai
     Ok(Done("done".into()))
 }
 
-fn whole_hash(id: &str) -> Option<Hash> {
+pub(crate) fn whole_hash(id: &str) -> Option<Hash> {
     hex::decode(id).ok()?.try_into().ok().map(Hash)
 }
 
@@ -152,12 +164,12 @@ fn find<'a>(state: &'a CoolingOff, id: &str) -> Result<&'a Waiting, Failure> {
 }
 
 pub(crate) struct List {
-    state: CoolingOff,
-    cluster: Arc<Cluster>,
+    pub(crate) state: CoolingOff,
+    pub(crate) cluster: Arc<Cluster>,
 }
 
 impl List {
-    fn content(&self, order: &Waiting) -> Vec<String> {
+    pub(crate) fn content(&self, order: &Waiting) -> Vec<String> {
         let Some(posting) = &order.posting else { return Vec::new() };
         match posting.notice() {
             Notice::Announcement(announced) => render::cooling::content(announced, &self.cluster),

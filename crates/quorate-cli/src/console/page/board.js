@@ -4,11 +4,13 @@ import { h } from "./dom.js";
 import {
   card, count, empty, hash, heading, keyLink, nodeName, note, number, select, status, table, time, verified,
 } from "./parts.js";
-import { printed } from "./records.js";
+import { described } from "./records.js";
 import { signButton, withoutTerminal } from "./signing.js";
 
 /** The number of orders that the viewer can approve or veto. */
-export const awaiting = ({ feeds }) => feeds.pending.data?.rows.filter((order) => order.may_approve).length ?? 0;
+export function awaiting({ feeds }) {
+  return (feeds.pending.data?.rows.filter((order) => order.may_approve).length ?? 0) + (feeds.waiting?.data?.total ?? 0);
+}
 
 /** Freezes and orders, in the form of the cluster's findings. */
 export function boardFindings({ role, roster, feeds }) {
@@ -17,9 +19,13 @@ export function boardFindings({ role, roster, feeds }) {
     const where = freeze.nodes.length < roster.nodes.length ? ` at ${freeze.nodes.length} of ${count(roster.nodes.length, "node")}` : "";
     return { ...freeze.finding, headline: `${what} is frozen${where}`, view: role === "operator" && "freeze" };
   });
+  const { findings = [], total } = feeds.waiting?.data ?? {};
+  // While an order waits, the first finding is about it.
+  const first = total > 0 && { about: "waiting", headline: `${count(total, "order")} will widen access unless vetoed` };
+  const waiting = findings.map((finding, at) => ({ ...finding, ...(at === 0 && first), view: "pending" }));
   const open = feeds.pending.data?.total;
   const text = `${count(open, "order")} ${open === 1 ? "is" : "are"} pending`;
-  return [...frozen, ...(open > 0 ? [{ severity: "notice", text, mend: "quorate order pending", view: "pending" }] : [])];
+  return [...frozen, ...waiting, ...(open > 0 ? [{ severity: "notice", text, mend: "quorate order pending", view: "pending" }] : [])];
 }
 
 function silence(roster, nodes = []) {
@@ -33,6 +39,7 @@ export function pending(state) {
   return [
     heading("Pending", "The page only asks. The terminal shows what will be signed, and you confirm it there."),
     withoutTerminal(state),
+    state.feeds.waiting && waitingCard(state),
     card(
       { id: "inbox", title: "Awaiting signatures", trust: verified(), feeds: [feed] },
       silence(state.roster, silent),
@@ -49,11 +56,10 @@ const reason = (label) =>
 function pendingItem(state, order) {
   const { id, stage, signed_by: signers } = order;
   const standing = stage === "open" ? `${signers.length} of ${count(order.needed, "signature")}` : stage;
-  const lines = order.lines[0] === order.title ? order.lines.slice(1) : order.lines;
   return h(
     "li.order",
     { id: `pending-${id}` },
-    h("details", h("summary", order.title), printed(lines)),
+    described(order.title, order.lines),
     h(
       "div",
       status(stage === "stale" ? "plain" : "warn", standing),
@@ -72,6 +78,28 @@ function pendingItem(state, order) {
         signButton(state, "bad", order.is_own ? "Withdraw" : "Reject", { act: "reject", id }),
       ),
     ),
+  );
+}
+
+function waitingCard(state) {
+  const feed = state.feeds.waiting;
+  const { orders, total, silent, vetoes = [] } = feed.data ?? {};
+  const item = ({ order: id, title, stage, due_at: due, content }) =>
+    h(
+      "li.order",
+      { id: `waiting-${id}` },
+      described(content[0] ?? title, content),
+      h("div", status("warn", stage === "due" ? "Due now" : ["Takes effect ", time(due)]), note(hash(id))),
+      h("form.acts", reason("Reason against it"), signButton(state, "bad", "Veto", { act: "veto", id })),
+    );
+  const veto = ({ by, order, until, reason }) =>
+    h("li", h("div", `${by} vetoes `, order ? hash(order) : ["everything, which ends ", time(until)], note(h("bdi", reason))));
+  return card(
+    { id: "waiting", title: "In their cooling-off", trust: verified(), feeds: [feed] },
+    silence(state.roster, silent),
+    total === 0 && empty("No order waits."),
+    total + vetoes.length > 0 && h("ul.list", { id: "waiting-list" }, orders.map(item), vetoes.map(veto)),
+    total > orders?.length && empty([`And ${number(total - orders.length)} more: `, h("code", "quorate order veto --all")]),
   );
 }
 

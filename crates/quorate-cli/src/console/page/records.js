@@ -15,10 +15,10 @@ function matching(items, parameters, text) {
 
 const tally = (found, all, noun) => (found.length < all.length ? `${number(found.length)} of ` : "") + count(all.length, noun);
 
-/** The text of an order as the commands print it, folded below its headline. */
-const folded = ([headline, ...lines]) => h("details", h("summary", headline), printed(lines));
+/** The text of an order as the commands print it, folded below its title. */
+export const described = (title, lines) => h("details", h("summary", title), printed(lines.slice(lines[0] === title ? 1 : 0)));
 
-export function printed(lines) {
+function printed(lines) {
   // The commands set a label of 14 columns before each value.
   const line = (text) => {
     const [, label, value] = /^ {2}(?=.{13} \S)(.{14})(.*)$/su.exec(text) ?? [];
@@ -33,7 +33,7 @@ export function history(_state, feed, parameters) {
   const row = (order) => ({
     id: `order-${order.hash}`,
     cells: [
-      [folded(order.lines), order.fell && status("warn", "Lost a fork"), order.changes.map((change) => note(change))],
+      [described(order.lines[0], order.lines), order.fell && status("warn", "Lost a fork"), order.changes.map((change) => note(change))],
       [time(order.at), note(h("time", utc(order.at)))],
       [order.signed_by.join(", "), note(hash(order.hash))],
     ],

@@ -54,10 +54,10 @@ function headline({ unusable, feeds }, finding) {
 
 /** Begins a text with a capital, unless its first word may be a name or a command. */
 export const sentence = (text) =>
-  text.replace(/^(the|keys?|none|no|one|all|uses|start|keep|see|if|ask|check|give|every|its) /, (word) => word[0].toUpperCase() + word.slice(1));
+  text.replace(/^(the|keys?|none|no|one|all|uses|start|keep|see|if|ask|check|give|every|its|order|read|only|that) /, (word) => word[0].toUpperCase() + word.slice(1));
 
 /** A finding's cure, with its commands marked. A command ends at punctuation or at a verb. */
 export function cure({ mend, view }) {
-  const parts = sentence(mend).split(/(quorate(?: (?!shows|says|renews|and |or )[\w-]+)+)/);
+  const parts = sentence(mend).split(/(quorate(?: (?!shows|says|renews|stops|submits|spreads|and |or )[\w-]+)+)/);
   return [parts.map((part, at) => (at % 2 ? h("code", part) : part)), view && [" ", h("a", { href: `#${view}` }, "Show")]];
 }
