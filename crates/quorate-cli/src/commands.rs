@@ -15,6 +15,7 @@ pub(crate) mod data;
 pub(crate) mod freeze;
 pub(crate) mod key;
 mod legal;
+pub(crate) mod mandate;
 pub(crate) mod order;
 pub(crate) mod party;
 mod pipeline;

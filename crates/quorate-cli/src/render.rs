@@ -10,6 +10,7 @@ mod freezes;
 pub(crate) mod history;
 pub(crate) mod inbox;
 pub(crate) mod key_state;
+mod mandates;
 mod moves;
 pub(crate) mod ordered;
 mod orders;

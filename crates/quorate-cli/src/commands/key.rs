@@ -11,6 +11,7 @@ pub(crate) mod export;
 mod follow_rotation;
 pub(crate) mod import;
 pub(crate) mod list;
+mod mandated;
 mod rights;
 pub(crate) mod rotate;
 pub(crate) mod schedule_rotation;
@@ -96,6 +97,15 @@ pub(crate) enum Key {
 
 impl Key {
     pub(crate) fn start<'a>(&'a self, cx: &'a Context) -> Running<'a> {
+        Box::pin(async move {
+            match Box::pin(mandated::run(cx, self)).await? {
+                Some(report) => Ok(Some(report)),
+                None => self.start_ordinary(cx).await,
+            }
+        })
+    }
+
+    fn start_ordinary<'a>(&'a self, cx: &'a Context) -> Running<'a> {
         match self {
             Self::Create(args) => boxed(create::create(cx, args)),
             Self::Rotate(args) => boxed(rotate::run(cx, args)),

@@ -106,6 +106,9 @@ pub(crate) enum Command {
     /// Make orders that widen access wait, so that one operator can veto them
     #[command(subcommand)]
     CoolingOff(commands::cooling::Cooling),
+    /// Let programs make their own keys under a prefix
+    #[command(subcommand)]
+    Mandate(commands::mandate::Mandate),
     /// Back up keys to offline custodians, and copy and verify the files
     #[command(subcommand)]
     Backup(Backup),
@@ -182,6 +185,7 @@ impl Command {
             Self::Share(command) => command.start(cx),
             Self::Order(command) => command.start(cx),
             Self::Freeze(command) => command.start(cx),
+            Self::Mandate(command) => command.start(cx),
             Self::CoolingOff(command) => command.start(cx),
             Self::Backup(command) => command.start(cx),
             Self::Custodian(command) => command.start(),

@@ -89,6 +89,13 @@ fn signers(order: &VerifiedOrder, cluster: &Cluster) -> Vec<String> {
     let Some((roster, _)) = cluster.roster_at(order.order().roster_version) else {
         return Vec::new();
     };
+    if let Some(warrant) = order.warrant() {
+        return vec![format!(
+            "{} under the mandate for {}",
+            warrant.signer,
+            warrant.mandate().prefix
+        )];
+    }
     // Anyone who passes an order on can attach further, invalid signatures.
     let valid = roster.operator_signers(&order.signed().0, Label::SIG_ORDER, cluster.fingerprint());
     let signers = roster.operators.iter().filter(|operator| valid.contains(&operator.key));

@@ -19,6 +19,8 @@ pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String>
         // The inbox
 
         // Mandates
+        Notice::Mandate(mandate) => super::mandates::mandate(mandate, cluster),
+        Notice::EndMandate(end) => super::mandates::end(end),
 
         // Approvals
         Notice::ApprovalRule(rule) => super::approvals::rule(rule),

@@ -49,8 +49,10 @@ impl NewGrant {
             || self.limits.any()
     }
 
-    /// Returns the grant that replaces `before`.
-    fn renew(&self, before: KeyGrant, now: Millis) -> KeyGrant {
+    /// Returns the grant that replaces `before`. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn renew(&self, before: KeyGrant, now: Millis) -> KeyGrant {
         let kept_end = before.until.filter(|until| *until >= now || self.states_terms());
         KeyGrant {
             to: before.to,

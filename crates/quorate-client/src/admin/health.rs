@@ -81,6 +81,7 @@ impl Admin<'_> {
             standings,
             oldest,
             freezes,
+            mandates,
             approvals,
             cooling,
             backups,
@@ -93,6 +94,7 @@ impl Admin<'_> {
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
             Box::pin(operator.freezes()),
+            Box::pin(operator.client().mandates()),
             Box::pin(operator.approval_findings()),
             Box::pin(operator.cooling_off()),
             Box::pin(Backups::read(operator, None, status)),
@@ -135,6 +137,8 @@ impl Admin<'_> {
         });
         found.extend(canaries::findings(&canaries, roster, now));
         found.extend(freezes.findings());
+        // They cannot be read only if most nodes are away, which has its own findings.
+        found.extend(mandates.iter().flatten().filter_map(|mandate| mandate.finding()));
         found.extend(approvals);
         found.extend(cooling.findings());
         found.extend(seal::findings(&cluster, &standings));

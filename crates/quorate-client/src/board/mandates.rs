@@ -11,7 +11,9 @@ pub use holder::Mandated;
 
 use super::Posted;
 use crate::{
-    admin::{Admin, AdminError, Nodes, Threshold, Tolerance, internal::receipts},
+    admin::{
+        Admin, AdminError, Finding, Nodes, Severity, Threshold, Tolerance, internal::receipts,
+    },
     client::Client,
     error::Error,
     timing::now,
@@ -124,6 +126,32 @@ pub struct MandateStatus {
     pub posting: std::sync::Arc<quorate_board::VerifiedPosting>,
     /// Whether most nodes state that it is the one in force, whatever keeps its holder from acting.
     is_current: bool,
+}
+
+impl MandateStatus {
+    /// Returns what keeps the holder from making keys, or soon will, with its cure.
+    #[must_use]
+    pub fn finding(&self) -> Option<Finding> {
+        let (prefix, Self { used, quota, .. }) = (&self.prefix, self);
+        let again = format!("quorate mandate give {prefix}");
+        let (text, mend) = match self.stage {
+            MandateStage::Unsigned => (
+                "too few of its signers are operators still".into(),
+                format!("quorate mandate renew {prefix}"),
+            ),
+            MandateStage::Stranded => ("a node of its committees has left".into(), again),
+            MandateStage::Expired => {
+                ("it has expired".into(), format!("{again}, or quorate mandate end {prefix}"))
+            }
+            MandateStage::InForce if u64::from(*used) * 10 >= u64::from(*quota) * 9 => {
+                (format!("{used} of its {quota} keys are made"), format!("{again} --quota N"))
+            }
+            _ => return None,
+        };
+        let is_stuck = matches!(self.stage, MandateStage::Unsigned | MandateStage::Stranded);
+        let severity = if is_stuck { Severity::Warning } else { Severity::Notice };
+        Some(Finding::new(severity, "mandates", format!("mandate for {prefix}: {text}"), mend))
+    }
 }
 
 impl Client {

@@ -75,15 +75,7 @@ pub(crate) struct GrantArgs {
 /// Fails if a client or group is unknown, or the order is refused.
 pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport, Failure> {
     let operator = cx.up_to_date().await?;
-    let mut grant = NewGrant::default();
-    grant.clients.clone_from(&args.client);
-    grant.groups.clone_from(&args.group);
-    grant.until = end(args)?;
-    grant.operations.clone_from(&args.operations);
-    grant.context = args.context.iter().map(|text| entry(text)).collect::<Result<_, _>>()?;
-    grant.claims = super::claims::required_claims(&args.claim)?;
-    grant.limits = Limits { per_minute: args.per_minute, per_day: args.per_day };
-    grant.afresh = args.afresh;
+    let grant = terms(args)?;
     let mut grantees = admin(&operator).grantees(&args.name, &grant).await?;
     let added = add_clients(&operator, &args.new_client, &args.order).await?;
     let new = added.clients.into_iter();
@@ -94,6 +86,19 @@ pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport
         Ok(())
     })
     .await
+}
+
+pub(super) fn terms(args: &GrantArgs) -> Result<NewGrant, Failure> {
+    let mut grant = NewGrant::default();
+    grant.clients.clone_from(&args.client);
+    grant.groups.clone_from(&args.group);
+    grant.until = end(args)?;
+    grant.operations.clone_from(&args.operations);
+    grant.context = args.context.iter().map(|text| entry(text)).collect::<Result<_, _>>()?;
+    grant.claims = super::claims::required_claims(&args.claim)?;
+    grant.limits = Limits { per_minute: args.per_minute, per_day: args.per_day };
+    grant.afresh = args.afresh;
+    Ok(grant)
 }
 
 #[derive(Debug, Default, Args)]

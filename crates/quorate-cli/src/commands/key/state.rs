@@ -118,10 +118,18 @@ pub(crate) struct KeyDescribe {
 /// # Errors
 /// Fails if a tag or alias is invalid, or the order is refused.
 pub(crate) async fn describe(cx: &Context, args: &KeyDescribe) -> Result<StateReport, Failure> {
-    let KeyDescribe { name, description, tag, untag, alias, unalias, order } = args;
-    let key = KeyEditor::read(cx, name).await?;
+    let key = KeyEditor::read(cx, &args.name).await?;
     // An order replaces the whole state, so edit a copy of the current one.
     let mut state = key.next();
+    apply_description(args, &mut state)?;
+    key.order(state, &args.order).await
+}
+
+pub(super) fn apply_description(
+    args: &KeyDescribe,
+    state: &mut SetKeyState,
+) -> Result<(), Failure> {
+    let KeyDescribe { description, tag, untag, alias, unalias, .. } = args;
     if let Some(text) = description {
         state.description.clone_from(text);
     }
@@ -150,7 +158,7 @@ pub(crate) async fn describe(cx: &Context, args: &KeyDescribe) -> Result<StateRe
     for name in unalias {
         state.aliases.retain(|a| a.as_str() != name);
     }
-    key.order(state, order).await
+    Ok(())
 }
 
 /// Refuses a demand that nodes of an older release would store and ignore.
@@ -261,16 +269,28 @@ pub(crate) async fn schedule_deletion(
     args: &KeyDelete,
 ) -> Result<StateReport, Failure> {
     let key = KeyEditor::read(cx, &args.name).await?;
+    // Printed even with `--yes`, so that a script's log records what remains.
+    let warnings = deletion_warnings(&key.operator, std::slice::from_ref(&key.before.name)).await;
+    warnings.iter().for_each(tell);
+    let unless = if warnings.is_empty() { "" } else { ", except from a backup" };
+    let wait = confirm_deletion(args, unless)?;
+    // Nodes count the shortest wait from the order's time, which is read a moment later.
+    let margin = if wait == *DELETION_WAIT.start() { 5000 } else { 0 };
+    let state = SetKeyState { deletion: Some(now().plus(wait + margin)), ..key.next() };
+    // The order stays valid for the whole waiting period, so that absent nodes can still accept it.
+    let days = wait.div_ceil(Millis::DAY).clamp(args.order.order_days, 30);
+    let out = OrderOut { order_out: args.order.order_out.clone(), order_days: days };
+    key.order(state, &out).await
+}
+
+/// Asks unless `--yes` is given, and returns the waiting period.
+pub(super) fn confirm_deletion(args: &KeyDelete, unless: &str) -> Result<u64, Failure> {
     // The waiting period in milliseconds. `--after` takes precedence over `--days`.
     let wait = match args.after {
         Some(seconds) => u64::from(seconds) * 1000,
         None => u64::from(args.days) * Millis::DAY,
     };
-    // Printed even with `--yes`, so that a script's log records what remains.
-    let warnings = deletion_warnings(&key.operator, std::slice::from_ref(&key.before.name)).await;
-    warnings.iter().for_each(tell);
     if !args.yes {
-        let unless = if warnings.is_empty() { "" } else { ", except from a backup" };
         eprintln!(
             "From now on {} refuses every use, and in {} every node destroys its shares of all \
              versions.\nWhat was encrypted under it can then never be decrypted by anybody{unless}.",
@@ -281,13 +301,7 @@ pub(crate) async fn schedule_deletion(
             return Err(Failure::new("not ordered"));
         }
     }
-    // Nodes count the shortest wait from the order's time, which is read a moment later.
-    let margin = if wait == *DELETION_WAIT.start() { 5000 } else { 0 };
-    let state = SetKeyState { deletion: Some(now().plus(wait + margin)), ..key.next() };
-    // The order stays valid for the whole waiting period, so that absent nodes can still accept it.
-    let days = wait.div_ceil(Millis::DAY).clamp(args.order.order_days, 30);
-    let out = OrderOut { order_out: args.order.order_out.clone(), order_days: days };
-    key.order(state, &out).await
+    Ok(wait)
 }
 
 #[derive(Debug, Default, Args)]

@@ -1,0 +1,234 @@
+//! The subcommands of `quorate key` as the holder of a mandate runs them, without operators.
+
+use super::{
+    Key,
+    access::{self, ChangeReport, GrantArgs, KeyUngrant},
+    create::{Create, new_key},
+    rotate::KeyRotate,
+    state::{self, KeyAble, KeyDelete, KeyDescribe, StateReport},
+    version,
+};
+use crate::{
+    context::Context,
+    failure::{Failure, code},
+    io::output::{Render, Report},
+    ordering::OrderOut,
+};
+use quorate_client::{
+    Client, MandateError, Mandated, Role,
+    admin::internal::{sort_state, withdraw},
+};
+use quorate_types::{
+    Disabled, Grantee, GroupName, KeyGrant, KeyVersion, Millis, PartyName, SetAccess, SetKeyState,
+    authority::proof::Claim, ids::parse_public_key,
+};
+
+impl Key {
+    /// Returns the options about orders, if a holder may run this command.
+    fn holders_options(&self) -> Option<&OrderOut> {
+        Some(match self {
+            Self::Create(args) => &args.key.order,
+            Self::Rotate(args) => &args.order,
+            Self::Grant(args) => &args.order,
+            Self::Ungrant(args) => &args.order,
+            Self::Disable(args) | Self::Enable(args) => &args.order,
+            Self::Describe(args) => &args.order,
+            Self::ScheduleDeletion(args) => &args.order,
+            Self::CancelDeletion(args) => &args.order,
+            _ => return None,
+        })
+    }
+}
+
+/// Runs a command under a mandate. Returns `None` unless the home is a client's that holds one.
+pub(super) async fn run(cx: &Context, command: &Key) -> Result<Option<Report>, Failure> {
+    // Any home may write an order to a file, for operators to sign.
+    let is_direct = command.holders_options().is_some_and(|out| out.order_out.is_none());
+    if !is_direct || cx.home()?.config().role != Role::Client {
+        return Ok(None);
+    }
+    let client = cx.client()?;
+    if client.cluster().roster().is_operator(&client.identity()) {
+        return Ok(None);
+    }
+    match client.mandates().await {
+        Ok(mandates) if !mandates.is_empty() => {}
+        Err(error) if !error.is_denied() => return Err(error.into()),
+        _ => return Ok(None),
+    }
+    let holder = client.mandated();
+    Ok(Some(match command {
+        Key::Create(args) => create(&holder, args).await?,
+        Key::Rotate(args) => rotate(&holder, args).await?,
+        Key::Grant(args) => grant(&client, args).await?,
+        Key::Ungrant(args) => ungrant(&holder, args).await?,
+        Key::Disable(args) => set_disabled(&client, args, true).await?,
+        Key::Enable(args) => set_disabled(&client, args, false).await?,
+        Key::Describe(args) => describe(&holder, args).await?,
+        Key::ScheduleDeletion(args) => delete(&holder, args).await?,
+        Key::CancelDeletion(args) => {
+            let edit = |state: &mut SetKeyState, _: Millis| state.deletion = None;
+            StateReport::Cancelled(holder.revise_state(&args.name, Claim::Cancels, &edit).await?)
+                .report()
+        }
+        _ => return Ok(None),
+    }))
+}
+
+impl From<MandateError> for Failure {
+    fn from(error: MandateError) -> Self {
+        match error {
+            MandateError::Call(error) => error.into(),
+            MandateError::Unproven { .. } => Self::with_code(code::NO_QUORUM, error),
+            MandateError::Exists(_) | MandateError::NoKey(_) | MandateError::Contended(_) => {
+                Self::new(error)
+            }
+            _ => Self::with_code(code::REFUSED, error),
+        }
+    }
+}
+
+/// Refuses the options whose values the mandate fixes, since ignoring one could weaken a key.
+fn refuse_fixed(options: &[(bool, &str)]) -> Result<(), Failure> {
+    match options.iter().find(|(is_stated, _)| *is_stated) {
+        Some((_, option)) => Err(Failure::usage(format!(
+            "{option} is for operators; under a mandate, see `quorate mandate show`"
+        ))),
+        None => Ok(()),
+    }
+}
+
+async fn create(holder: &Mandated, args: &Create) -> Result<Report, Failure> {
+    let key = &args.key;
+    refuse_fixed(&[
+        (key.threshold.is_some(), "--threshold"),
+        (!key.committee.is_empty(), "--committee"),
+        (args.place.is_some(), "--place"),
+        (key.allow_absent > 0, "--allow-absent"),
+        (!key.client.is_empty(), "--client"),
+        (!args.new_client.is_empty(), "--new-client"),
+        (key.grant_days.is_some(), "--grant-days"),
+        (key.version != 1, "--version"),
+        (key.exportable, "--exportable"),
+        (key.quick_deletion, "--quick-deletion"),
+    ])?;
+    let new = new_key(key, None)?;
+    Ok(born(&holder.create_with_suite(&key.name, new.purpose, new.suite).await?))
+}
+
+async fn rotate(holder: &Mandated, args: &KeyRotate) -> Result<Report, Failure> {
+    let new = &args.new;
+    refuse_fixed(&[
+        (args.past_failed, "--past-failed"),
+        (new.threshold.is_some(), "--threshold"),
+        (!new.committee.is_empty(), "--committee"),
+        (new.allow_absent > 0, "--allow-absent"),
+        (!new.client.is_empty(), "--client"),
+        (new.grant_days.is_some(), "--grant-days"),
+    ])?;
+    Ok(born(&holder.rotate(&args.name).await?))
+}
+
+fn born(key: &quorate_client::Key) -> Report {
+    let (name, committee) = (key.name(), &key.public().committee);
+    let text = format!(
+        "{name} version {} is created under its mandate: {} of {} nodes use it",
+        key.version(),
+        committee.threshold(),
+        committee.size(),
+    );
+    Report::new(text, version::new_json(key.verified()))
+}
+
+async fn set_disabled(client: &Client, args: &KeyAble, is_off: bool) -> Result<Report, Failure> {
+    let mut only = None;
+    if let Some(wanted) = args.version {
+        let newest = client.key(&args.name).await?.version();
+        let unknown = || Failure::usage(format!("{} has versions 1 to {newest}", args.name));
+        only =
+            Some((KeyVersion::new(wanted).filter(|v| *v <= newest).ok_or_else(unknown)?, newest));
+    }
+    let edit = |state: &mut SetKeyState, _: Millis| {
+        state.disabled = match only {
+            None if is_off => Disabled::All,
+            None => Disabled::Versions(Vec::new()),
+            // Listing the versions would enable future ones.
+            Some(_) if is_off && state.disabled == Disabled::All => Disabled::All,
+            Some((only, newest)) => {
+                let versions = (1..=newest.get()).filter_map(KeyVersion::new);
+                let stays =
+                    |v: &KeyVersion| if *v == only { is_off } else { state.disabled.has(*v) };
+                Disabled::Versions(versions.filter(stays).collect())
+            }
+        };
+    };
+    let claim = if is_off { Claim::Withdraws } else { Claim::Gives };
+    Ok(changed(client.mandated().revise_state(&args.name, claim, &edit).await?))
+}
+
+async fn describe(holder: &Mandated, args: &KeyDescribe) -> Result<Report, Failure> {
+    refuse_fixed(&[(!args.alias.is_empty(), "--alias"), (!args.unalias.is_empty(), "--unalias")])?;
+    // Only the options can be at fault, so a trial shows that the edit cannot fail.
+    state::apply_description(args, &mut holder.inspect(&args.name).await?.0)?;
+    let edit = |state: &mut SetKeyState, _: Millis| {
+        let _ = state::apply_description(args, state);
+        sort_state(state);
+    };
+    Ok(changed(holder.revise_state(&args.name, Claim::Gives, &edit).await?))
+}
+
+async fn delete(holder: &Mandated, args: &KeyDelete) -> Result<Report, Failure> {
+    let wait = state::confirm_deletion(args, "")?;
+    let edit = |state: &mut SetKeyState, now: Millis| {
+        state.deletion = state.deletion.or(Some(now.plus(wait)));
+    };
+    Ok(changed(holder.revise_state(&args.name, Claim::Withdraws, &edit).await?))
+}
+
+fn changed(state: SetKeyState) -> Report {
+    StateReport::Changed { state, cancels: false }.report()
+}
+
+async fn grant(client: &Client, args: &GrantArgs) -> Result<Report, Failure> {
+    refuse_fixed(&[(!args.new_client.is_empty(), "--new-client")])?;
+    let (holder, terms) = (client.mandated(), access::terms(args)?);
+    let before = holder.inspect(&args.name).await?.1;
+    let mut known: Vec<Grantee> = before.grants.iter().map(|grant| grant.to.clone()).collect();
+    known.extend(client.mandates().await?.into_iter().map(|mandate| mandate.holder));
+    let clients = args.client.iter().map(|text| grantee(&known, text));
+    let group = |name: &String| GroupName::new(name).map(Grantee::Group).map_err(Failure::usage);
+    let grantees: Vec<_> = clients.chain(args.group.iter().map(group)).collect::<Result<_, _>>()?;
+    let edit = |access: &mut SetAccess| {
+        for to in &grantees {
+            let old = access.grants.iter().find(|g| g.to.matches(to)).filter(|_| !args.afresh);
+            let old = old.cloned().unwrap_or_else(|| KeyGrant::new(to.clone()));
+            access.put(terms.renew(old, crate::time::now()));
+        }
+    };
+    let after = holder.revise_access(&args.name, Claim::Gives, &edit).await?;
+    Ok(ChangeReport::Ordered { before, after, written: None }.report())
+}
+
+/// Resolves a client. A holder reads no list of clients, so it names a new one with its key.
+fn grantee(known: &[Grantee], text: &str) -> Result<Grantee, Failure> {
+    if let Some((name, key)) = text.split_once('=') {
+        let client = parse_public_key(key).map_err(Failure::usage)?;
+        return Ok(Grantee::Client { client, name: PartyName::new(name).map_err(Failure::usage)? });
+    }
+    let is_named = |to: &&Grantee| matches!(to, Grantee::Client { client, name } if name.as_str() == text || client.to_string() == text);
+    let unknown = "a holder names a client that has no grant yet as --client NAME=KEY";
+    known.iter().find(is_named).cloned().ok_or_else(|| Failure::usage(unknown))
+}
+
+async fn ungrant(holder: &Mandated, args: &KeyUngrant) -> Result<Report, Failure> {
+    let before = holder.inspect(&args.name).await?.1;
+    let mut rest = before.clone();
+    withdraw(&mut rest, &args.client, &args.group)?;
+    let is_withdrawn = |to: &Grantee| {
+        let names = |list: &SetAccess| list.grants.iter().any(|grant| grant.to.matches(to));
+        names(&before) && !names(&rest)
+    };
+    let edit = |access: &mut SetAccess| access.grants.retain(|grant| !is_withdrawn(&grant.to));
+    let after = holder.revise_access(&args.name, Claim::Withdraws, &edit).await?;
+    Ok(ChangeReport::Ordered { before, after, written: None }.report())
+}
