@@ -297,7 +297,7 @@ impl VerifiedOrder {
             // Even a quorum of operators cannot order unsafe parameters, such as too small a `q`.
             check_signed(&order, roster)?;
             // The hash omits the signatures, so an order keeps its name when more operators sign it.
-            Ok(order_hash(cluster.fingerprint(), &signed.0.body))
+            Ok::<_, OrderError>(order_hash(cluster.fingerprint(), &signed.0.body))
         })?;
         Ok(Self { order, hash, signed: signed.clone() })
     }
