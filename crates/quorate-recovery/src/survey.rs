@@ -2,6 +2,7 @@
 
 mod check;
 mod judge;
+mod mandated;
 mod shares;
 mod version;
 
@@ -50,7 +51,7 @@ pub struct Doubts {
     pub other_clusters: BTreeSet<quorate_types::Fingerprint>,
     /// Keys with a version that rests on former operators or nodes, and that no seal has.
     pub unbelieved_keys: BTreeSet<KeyName>,
-    /// The number of orders of former operators that no seal has.
+    /// The number of orders of former operators that no seal has, and of holders beyond their mandates.
     pub unbelieved_orders: usize,
     /// Versions with two public keys. Neither is used.
     pub ambiguous: BTreeSet<VersionId>,
@@ -82,6 +83,7 @@ impl Survey {
         survey.versions.retain(|id, _| !survey.doubts.ambiguous.contains(id));
         later.iter().for_each(|record| survey.add_epoch(&judge, record));
         remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
+        survey.drop_exceeding_orders();
         remains.all().for_each(|public: EpochPublic| survey.add_public(public));
         survey.add_papers(remains);
         remains.all().for_each(|inventory| survey.add_inventory(&inventory));

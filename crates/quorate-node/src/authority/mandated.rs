@@ -19,8 +19,9 @@ use quorate_board::mandate::{Ruling, Verdict};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::Store;
 use quorate_types::{
-    ChainId, CreateKey, Format, Hash, KeyName, KeyVersion, VerifiedOrder,
-    mandate::{Mandate, Warrant},
+    Action, ChainId, CreateKey, Format, Hash, KeyName, KeyVersion, Order, Terms, VerifiedOrder,
+    authority::proof::stated_effect,
+    mandate::{MAX_ORDERS, Mandate, Warrant},
 };
 use quota::Count;
 
@@ -143,9 +144,14 @@ fn judge(
     }
     let Some(create) = order.create_key() else {
         check_owner(store, mandate, name)?;
+        check_room(store, name, order.order())?;
         return values::judge(access, mandate, order.order());
     };
     check_creation(store, mandate, create, &order.order().predecessor)?;
+    check_room(store, name, order.order())?;
+    if create.first_number > first_number(store, name)? {
+        return rule(Ruling::Behind, format!("the order skips epoch numbers of key {name}"));
+    }
     // Last, so that no refused order uses up the quota.
     quota::check(authority, warrant, create, count)
 }
@@ -188,6 +194,29 @@ fn check_owner(store: &dyn Store, mandate: &Mandate, name: &KeyName) -> Result<(
         return rule(Ruling::Outside, format!("key {name} was not made under this mandate"));
     }
     Ok(())
+}
+
+/// Limits the orders that a holder stores about a key. Withdrawals have twice the room, so that a full
+/// key can still be disabled and deleted.
+fn check_room(store: &dyn Store, name: &KeyName, order: &Order) -> Result<(), Objection> {
+    let most = if stated_effect(order).withdraws { 2 * MAX_ORDERS } else { MAX_ORDERS };
+    if values::listed(store, name)?.len() >= most {
+        return rule(Ruling::Outside, format!("key {name} has {most} orders; make another key"));
+    }
+    Ok(())
+}
+
+/// Returns the first epoch number that neither a key's chain nor its schedule has reserved.
+pub(crate) fn first_number(store: &dyn Store, name: &KeyName) -> records::Read<u64> {
+    let mut last = 0;
+    for chain in [ChainId::Key(name.clone()), ChainId::Rotation(name.clone())] {
+        let Some(head) = records::head_order(store, &chain)? else { continue };
+        last = last.max(match &records::parse_order(&head)?.action {
+            Action::RotateKey(rotate) => rotate.last_number(),
+            action => Terms::from_action(action).map_or(0, |terms| *terms.numbers().end()),
+        });
+    }
+    Ok(last.saturating_add(1))
 }
 
 /// Refuses a second order at one place of a chain, where an operators' order would record a fork.

@@ -100,12 +100,6 @@ fn facts(store: &dyn Store, prefix: &KeyName, name: &KeyName) -> Read<Option<Fac
     if !mandates::owns(store, prefix, name)? {
         return Ok(None);
     }
-    let mut last = *terms.numbers().end();
-    if let Some(schedule) = records::head_order(store, &ChainId::Rotation(name.clone()))?
-        && let Action::RotateKey(rotate) = records::parse_order(&schedule)?.action
-    {
-        last = last.max(rotate.last_number());
-    }
     let state = mandated::revision(store, &Revised::KeyState(name.clone()))?;
     let access = mandated::revision(store, &Revised::Access(name.clone()))?;
     let (Action::SetKeyState(state_value), Action::SetAccess(access_value)) =
@@ -115,7 +109,7 @@ fn facts(store: &dyn Store, prefix: &KeyName, name: &KeyName) -> Read<Option<Fac
     };
     Ok(Some(Facts {
         head,
-        first_number: last.saturating_add(1),
+        first_number: mandated::first_number(store, name)?,
         ordered: terms.newest,
         creation: is_mandated(&signed.0.body).then_some(signed),
         state: Revision { base: state.base, merges: state.merges, value: state_value },

@@ -33,10 +33,13 @@ pub const MAX_QUOTA: u32 = 1_000_000;
 /// The longest life of a holder's order, in milliseconds. A backdated order shortens the wait of a
 /// deletion by no more.
 pub const ORDER_LIFE: u64 = 10 * 60 * 1000;
-/// The highest revision of a state or of grants that a holder orders.
-pub const MAX_REVISION: u64 = 10_000;
-/// The highest epoch number with which a holder's order begins, so operators never run out of them.
-pub const MAX_FIRST_NUMBER: u64 = 1 << 24;
+/// The highest revision of a state or of grants that a holder orders. Nodes allow only the next one,
+/// but a recovery has no nodes, and operators must never run out of revisions.
+pub const MAX_REVISION: u64 = 1 << 48;
+/// The highest epoch number with which a holder's order begins, for the same reason.
+pub const MAX_FIRST_NUMBER: u64 = 1 << 56;
+/// The number of orders about one key beyond which its holder can only take away.
+pub const MAX_ORDERS: usize = 4096;
 
 /// A committee of a mandate.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -103,18 +103,24 @@ struct Operators {
     has_withdrawn: bool,
 }
 
-fn by_operators(store: &dyn Store, name: &KeyName, subject: &Revised) -> Read<Operators> {
-    // An order that only narrows may be unlisted.
-    let mut hashes: Vec<Hash> = values::narrowing(store, subject)?.iter().map(|l| l.hash).collect();
+/// Returns the hashes of the listed orders about a key.
+pub(super) fn listed(store: &dyn Store, name: &KeyName) -> Read<Vec<Hash>> {
+    let mut hashes = Vec::new();
     let (topic, mut after) = (Topic::Key(name.clone()), None::<Position>);
     loop {
         let page = index::positions(store, &topic, after, PAGE)?;
         hashes.extend(page.iter().map(|position| position.hash()));
         after = page.last().copied();
         if page.len() < PAGE {
-            break;
+            return Ok(hashes);
         }
     }
+}
+
+fn by_operators(store: &dyn Store, name: &KeyName, subject: &Revised) -> Read<Operators> {
+    // An order that only narrows may be unlisted.
+    let mut hashes: Vec<Hash> = values::narrowing(store, subject)?.iter().map(|l| l.hash).collect();
+    hashes.extend(listed(store, name)?);
     let (mut operators, mut highest) = (Operators::default(), 0);
     for hash in hashes {
         let signed = records::order(store, &hash)?.filter(|signed| !is_mandated(&signed.0.body));
