@@ -220,6 +220,7 @@ impl Waits {
         match notice {
             Notice::Rule(rule) if rule.wait >= self.own(rule.key.as_ref()) => 0,
             Notice::Rule(rule) => self.of(rule.key.as_ref()),
+            Notice::EndMandate(_) => 0,
             Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
             Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
             Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,

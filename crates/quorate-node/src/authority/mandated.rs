@@ -105,6 +105,16 @@ pub(crate) fn may_prepare(authority: &Authority, order: &VerifiedOrder) -> Resul
         .map_err(|e| e.into_fault(authority))
 }
 
+/// Returns whether a holder of the mandate in force has signed an order about one of its keys. A
+/// quorum's keys can make a warrant, and a seal or a later order can bring it past [`admit`].
+pub(super) fn covers(authority: &Authority, order: &VerifiedOrder) -> bool {
+    let (Some(warrant), Some(name)) = (order.warrant(), order.order().action.key()) else {
+        return false;
+    };
+    check_holder(&authority.access, &warrant, name).is_ok()
+        && check_owner(&*authority.local.store, warrant.mandate(), name).is_ok()
+}
+
 /// Returns the verdict on a holder's order that the node lacks, and counts nothing.
 pub(crate) fn verdict(
     authority: &Authority,

@@ -29,11 +29,14 @@ use std::collections::BTreeSet;
 pub(crate) fn check(authority: &Authority, order: &VerifiedOrder) -> Result<(), Fault> {
     let local = &*authority.local;
     let stated = order.order();
+    let wait = wait(local, stated)?;
     // A mandate has waited for its holder's orders, unless their key has a rule of its own.
-    if order.is_mandated() && cooling::waits(local)?.own(stated.action.key()) == 0 {
+    if wait > 0
+        && cooling::waits(local)?.own(stated.action.key()) == 0
+        && super::mandated::covers(authority, order)
+    {
         return Ok(());
     }
-    let wait = wait(local, stated)?;
     let counts_on_wait = order.export().is_some_and(|export| {
         matches!(export.step, ExportStep::Open { danger_no_cooling_off: false, .. })
     });
