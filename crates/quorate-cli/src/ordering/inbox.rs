@@ -1,7 +1,11 @@
 //! The way of an order that needs more signatures and has no file: the cluster's inbox.
 
 use super::{Fate, OrderOut, carry_out, drafter, life, sign};
-use crate::{failure::Failure, io::output::Report, render};
+use crate::{
+    failure::{Failure, code},
+    io::output::Report,
+    render,
+};
 use quorate_client::{
     Operator, PublicKey,
     board::{Inbox, Papers, Pending},
@@ -91,8 +95,10 @@ pub(crate) async fn give_after(
         return Ok(Fate::Written(lines.join("\n")));
     }
     for (order, signed) in earlier.iter().zip(&signed) {
-        if let Fate::Written(text) = carry_out(operator, order, signed, out, None).await? {
-            eprintln!("{text}");
+        match carry_out(operator, order, signed, out, None).await {
+            // The later orders cool off at the same time.
+            Err(failure) if failure.code == code::WAITING => eprintln!("{failure}"),
+            outcome => drop(outcome?),
         }
     }
     carry_out(operator, order, &signed[earlier.len()], out, None).await
