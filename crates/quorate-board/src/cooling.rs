@@ -223,8 +223,6 @@ impl Waits {
             Notice::EndMandate(_) => 0,
             Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
             Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
-            Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
-            Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
             _ => self.longest(),
         }
     }
