@@ -38,6 +38,7 @@ mod kills;
 mod lifecycle;
 mod load;
 mod loss;
+mod mandates;
 mod missed;
 mod nonces;
 mod operators;

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)] // a test
 
 mod commands;
+mod mandates;
 mod refresh;
 mod restore;
 pub(crate) mod seed;

@@ -27,6 +27,7 @@ mod history;
 mod inbox;
 mod inquiry;
 mod item_digests;
+mod mandates;
 mod metrics;
 mod orders;
 mod power;

@@ -1,0 +1,93 @@
+//! A client makes and manages its own keys, with real processes.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use crate::{holders::wait_for, recovery::quorate};
+use quorate_client::{Client, EncryptionContext, MandateError, Purpose, types::Disabled};
+use quorate_tests::{Cluster, json, ok, stderr};
+use std::process::Output;
+
+fn operator(cluster: &Cluster, line: &str) -> String {
+    ok(&quorate(cluster, "operator-1", line))
+}
+
+fn holder(cluster: &Cluster, line: &str) -> Output {
+    quorate(cluster, "client", line)
+}
+
+#[track_caller]
+fn assert_refused(output: &Output, words: &str) {
+    assert_eq!(output.status.code(), Some(3), "{}", stderr(output));
+    assert!(stderr(output).contains(words), "{}", stderr(output));
+}
+
+#[test]
+fn holder_makes_and_manages_keys_alone() {
+    let mut cluster = Cluster::of(4).threshold(2).start();
+    let flags = "--allow-absent 1 --quick-deletion --acknowledge-fragile --danger-concentrated";
+    operator(&cluster, &format!("mandate give shop/ --client client --quota 4 {flags}"));
+    ok(&holder(&cluster, "key create shop/a"));
+    let sealed = cluster.encrypt("shop/a", b"secret");
+    assert_refused(&holder(&cluster, "key create other/a"), "no mandate");
+    assert_eq!(holder(&cluster, "key create shop/b --exportable").status.code(), Some(2));
+
+    // A node that was away gets the holder's orders like any others.
+    cluster.kill(4);
+    ok(&holder(&cluster, "key rotate shop/a"));
+    ok(&holder(&cluster, "key describe shop/a --description bucket --tag team=shop"));
+    ok(&holder(&cluster, "key disable shop/a"));
+    cluster.start_node(4);
+    cluster.wait_until_serving();
+    assert_refused(&cluster.decrypt(&sealed), "disabled");
+    ok(&holder(&cluster, "key enable shop/a"));
+    assert!(ok(&holder(&cluster, "key show shop/a")).contains("bucket"));
+
+    // Operators treat the key like their own, and outrank the holder.
+    operator(&cluster, "share refresh shop/a");
+    operator(&cluster, "cluster seal --yes");
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
+    operator(&cluster, "key disable shop/a --version 2");
+    assert_refused(&holder(&cluster, "key enable shop/a"), "operators have disabled");
+    assert!(operator(&cluster, "order list").contains("under the mandate for shop/"));
+
+    operator(&cluster, "group add pods client");
+    operator(&cluster, &format!("mandate give pods- --group pods --quota 1 {flags}"));
+    tokio::runtime::Runtime::new().unwrap().block_on(Box::pin(race(&cluster)));
+    let listed = json(&holder(&cluster, "--output json mandate show shop/"));
+    assert_eq!(listed["mandates"][0]["used"], 4, "{listed}");
+    assert!(operator(&cluster, "cluster status").contains("4 of its 4 keys"));
+
+    ok(&holder(&cluster, "key schedule-deletion shop/b --after 1s --yes"));
+    wait_for("the quota has room again", || holder(&cluster, "key create shop/z").status.success());
+    operator(&cluster, "mandate end shop/");
+    assert_refused(&holder(&cluster, "key rotate shop/a"), "no mandate");
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
+}
+
+/// Lets calls of the SDK race for one name, and for the quota's last two keys.
+async fn race(cluster: &Cluster) {
+    let client = Client::open(cluster.home("client")).unwrap();
+    let all = async |names: [&'static str; 4]| {
+        let calls = names.map(|name| {
+            let holder = client.mandated();
+            tokio::spawn(async move { holder.create(name, Purpose::Decrypt).await })
+        });
+        let mut errors = Vec::new();
+        for call in calls {
+            errors.extend(call.await.unwrap().err());
+        }
+        errors
+    };
+    let errors = all(["shop/b"; 4]).await;
+    assert!(errors.len() == 3 && errors.iter().all(|e| matches!(e, MandateError::Exists(_))), "{errors:?}");
+    let errors = all(["shop/c", "shop/d", "shop/e", "shop/f"]).await;
+    assert!(errors.len() == 2 && errors.iter().all(|e| matches!(e, MandateError::Quota(_))), "{errors:?}");
+
+    let (holder, context) = (client.mandated(), EncryptionContext::default());
+    let key = holder.create("pods-a", Purpose::Decrypt).await.unwrap();
+    let sealed = client.encrypt(&key, b"secret", &context).await.unwrap();
+    assert_eq!(&client.decrypt(&sealed, &context).await.unwrap()[..], b"secret");
+    holder.disable("pods-a").await.unwrap();
+    assert_eq!(client.key_state("pods-a").await.unwrap().state.disabled, Disabled::All);
+    assert!(matches!(holder.rotate("pods-b").await, Err(MandateError::NoKey(_))));
+}
