@@ -79,9 +79,15 @@ async fn race(cluster: &Cluster) {
         errors
     };
     let errors = all(["shop/b"; 4]).await;
-    assert!(errors.len() == 3 && errors.iter().all(|e| matches!(e, MandateError::Exists(_))), "{errors:?}");
+    assert!(
+        errors.len() == 3 && errors.iter().all(|e| matches!(e, MandateError::Exists(_))),
+        "{errors:?}"
+    );
     let errors = all(["shop/c", "shop/d", "shop/e", "shop/f"]).await;
-    assert!(errors.len() == 2 && errors.iter().all(|e| matches!(e, MandateError::Quota(_))), "{errors:?}");
+    assert!(
+        errors.len() == 2 && errors.iter().all(|e| matches!(e, MandateError::Quota(_))),
+        "{errors:?}"
+    );
 
     let (holder, context) = (client.mandated(), EncryptionContext::default());
     let key = holder.create("pods-a", Purpose::Decrypt).await.unwrap();

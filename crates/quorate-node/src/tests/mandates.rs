@@ -41,7 +41,8 @@ fn group(text: &str) -> Grantee {
 }
 
 fn shop(quota: u32) -> Mandate {
-    let members = roster().nodes.into_iter().map(|n| Member { index: n.index, identity: n.identity });
+    let members =
+        roster().nodes.into_iter().map(|n| Member { index: n.index, identity: n.identity });
     Mandate {
         prefix: name("shop/"),
         revision: 1,
@@ -105,7 +106,14 @@ impl Holder {
         self.warrant.clone().sign(order, &key(self.signer))
     }
 
-    fn version(&self, world: &World, key: &str, version: u32, head: Hash, first: u64) -> SignedOrder {
+    fn version(
+        &self,
+        world: &World,
+        key: &str,
+        version: u32,
+        head: Hash,
+        first: u64,
+    ) -> SignedOrder {
         let (kind, now) = ((Purpose::Decrypt.suite(), Purpose::Decrypt), world.now());
         let version = KeyVersion::new(version).unwrap();
         let create = self.warrant.mandate().creation(&name(key), version, kind, first, now);
@@ -252,7 +260,8 @@ fn wider_mandate_waits_and_narrower_acts_at_once() {
 #[test]
 fn mandates_share_no_names_or_operators_keys() {
     let (world, holder) = shop_with_key();
-    let inner = draft(&world, Notice::Mandate(Mandate { prefix: name("shop/eu-"), ..shop(1) }), HOUR);
+    let inner =
+        draft(&world, Notice::Mandate(Mandate { prefix: name("shop/eu-"), ..shop(1) }), HOUR);
     assert!(post(&world.nodes[0].core, &inner, &QUORUM).is_err());
     let theirs = world.create("shop/theirs", 1, Hash::default());
     world.give_birth(&theirs);
@@ -296,13 +305,15 @@ fn frozen_revoked_or_former_members_do_nothing() {
     let (world, holder) = shop_with_key();
     let issuer = Issuer { key: public(70), name: "issuer".parse().unwrap(), longest: 3600 };
     set_group(&world, "pods", &[], vec![issuer]);
-    let pods = Holder::new(&world, Mandate { prefix: name("pods/"), holder: group("pods"), ..shop(9) });
+    let pods =
+        Holder::new(&world, Mandate { prefix: name("pods/"), holder: group("pods"), ..shop(9) });
     let member = |issuer: u8| {
         let (group, name) = ("pods".parse().unwrap(), "pod".parse().unwrap());
         let (issued_at, until) = (Millis(START), Millis(START + 60_000));
         let stated = Membership { group, client: public(HOLDER), name, issued_at, until };
         let mut warrant = pods.warrant.clone();
-        warrant.statement = Some(SignedMembership::sign(stated, world.cluster.fingerprint(), &key(issuer)));
+        warrant.statement =
+            Some(SignedMembership::sign(stated, world.cluster.fingerprint(), &key(issuer)));
         Holder { warrant, signer: HOLDER }
     };
     assert_eq!(submit(&world, &pods.create(&world, "pods/a")), Ruling::Barred);
@@ -330,7 +341,10 @@ fn mandate_needs_a_quorum_of_todays_operators() {
     assert_eq!(submit(&world, &holder.create(&world, "shop/b")), Ruling::Outside);
     let renewed = signed(&draft(&world, Notice::Mandate(shop(10)), HOUR), &[103, 111]);
     let warrant = Warrant::new(renewed.0, public(HOLDER), None).unwrap();
-    assert_eq!(submit(&world, &Holder { warrant, ..holder }.create(&world, "shop/b")), Ruling::Held);
+    assert_eq!(
+        submit(&world, &Holder { warrant, ..holder }.create(&world, "shop/b")),
+        Ruling::Held
+    );
 }
 
 #[test]

@@ -184,15 +184,15 @@ impl Errand<'_> {
     /// Grants a new key to the holder's group, since the order that creates a key names only clients.
     async fn grant_to_group(&self) -> Result<(), MandateError> {
         let group @ Grantee::Group(_) = &self.warrant.mandate().holder else { return Ok(()) };
-        let granted = self.holder.revise(self.name, Claim::Gives, &|facts, _| {
+        let edit = |facts: &Facts, _: quorate_types::Millis| {
             let mut access = facts.access.value.clone();
             // Any later revision is a decision about the grants.
             if access.revision == 0 {
                 access.put(KeyGrant::new(group.clone()));
             }
             Action::SetAccess(access)
-        });
-        granted.await.map(drop)
+        };
+        self.holder.revise(self.name, Claim::Gives, &edit).await.map(drop)
     }
 }
 

@@ -44,7 +44,12 @@ fn no_race_exceeds_the_quota_or_repeats_a_name() {
             }
             let order = &orders[rng.random_range(0..orders.len())];
             match rng.random_range(0..10) {
-                0..=2 => _ = orders::submit(&world.nodes[rng.random_range(0..3)].core.orders, &order.to_bytes()),
+                0..=2 => {
+                    _ = orders::submit(
+                        &world.nodes[rng.random_range(0..3)].core.orders,
+                        &order.to_bytes(),
+                    )
+                }
                 3..=5 => {
                     let at = rng.random_range(0..2);
                     vouch_falsely(&world, at, order);
