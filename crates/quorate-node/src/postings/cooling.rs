@@ -129,7 +129,8 @@ fn judge(
         Announcement::Decree(_, signed) => {
             let decree = Decree::from_bytes(&signed.body).map_err(invalid)?;
             let kept = core.papers.get(local)?;
-            (kept.wait(local, &decree)?, kept.papers.decree(hash).is_some(), false)
+            let is_overtaken = decree.roster_hash != cluster.roster_hash();
+            (kept.wait(local, &decree)?, kept.papers.decree(hash).is_some(), is_overtaken)
         }
         _ => (0, false, true),
     };
