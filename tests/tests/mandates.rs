@@ -2,7 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
-use crate::{holders::wait_for, recovery::quorate};
+mod liar;
+
+use crate::{
+    holders::wait_for,
+    recovery::{RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers},
+};
 use quorate_client::{Client, EncryptionContext, MandateError, Purpose, types::Disabled};
 use quorate_tests::{Cluster, json, ok, stderr};
 use std::process::Output;
@@ -96,4 +101,40 @@ async fn race(cluster: &Cluster) {
     holder.disable("pods-a").await.unwrap();
     assert_eq!(client.key_state("pods-a").await.unwrap().state.disabled, Disabled::All);
     assert!(matches!(holder.rotate("pods-b").await, Err(MandateError::NoKey(_))));
+}
+
+#[test]
+fn keys_outlast_their_signers_and_a_restore() {
+    let mut cluster = Cluster::of(5).threshold(3).start();
+    let give = "mandate give pods/ --group pods --quota 9";
+    operator(&cluster, "group add pods client");
+    operator(&cluster, give);
+    operator(&cluster, &appoint_custodians(&cluster));
+    ok(&holder(&cluster, "key create pods/a"));
+    let sealed = cluster.encrypt("pods/a", b"secret");
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(Box::pin(liar::fools_nobody(&cluster, "pods/a", "pods/free")));
+
+    // The only signer of the mandate leaves, and a successor takes over the home.
+    let [new, old, roster] = ["new", "operator-1", "client/roster.json"].map(|h| cluster.home(h));
+    let (dir, roster) = (new.display(), roster.display());
+    ok(&holder(&cluster, &format!("operator keygen --dir {dir} --name new --roster {roster}")));
+    operator(&cluster, &format!("cluster operator replace operator-1 {dir}/operator.card --yes"));
+    cluster.give_roster("new");
+    std::fs::rename(&old, cluster.home("former")).unwrap();
+    std::fs::rename(&new, &old).unwrap();
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
+    assert_refused(&holder(&cluster, "key create pods/b"), "quorate mandate renew pods/");
+    assert!(operator(&cluster, "cluster status").contains("quorate mandate renew pods/"));
+    operator(&cluster, "mandate renew pods/");
+    ok(&holder(&cluster, "key describe pods/a --description kept"));
+
+    let fetch = format!("backup fetch {}", file(&cluster, "backup"));
+    operator(&cluster, &fetch);
+    wipe_servers(&mut cluster);
+    Reader::new(&mut cluster, &RESTORE_ALONE).finish();
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
+    operator(&cluster, give);
+    ok(&holder(&cluster, "key rotate pods/a"));
+    assert!(ok(&holder(&cluster, "key describe pods/a --tag after=restore")).contains("kept"));
 }

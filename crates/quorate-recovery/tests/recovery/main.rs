@@ -6,6 +6,7 @@ mod backups;
 mod formats;
 mod history;
 mod liars;
+mod mandates;
 mod nodes;
 mod parcels;
 mod plans;

@@ -1,0 +1,80 @@
+//! A coordinator that lies to the holder of a mandate.
+
+use quorate_client::{
+    Client, CoordinatorTransport, Deadline, Fault, FaultKind, Home, MandateError, Progress,
+    Purpose,
+    transport::{KeyStates, Question, Records, Replies, Transport},
+};
+use quorate_tests::Cluster;
+use quorate_types::{Format, KeyName, KeyVersion, NodeIndex, VerifiedOrder};
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex},
+};
+
+type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, Fault>> + Send + 'a>>;
+
+/// Relays reads, but keeps every order: it calls a new name taken, and shows a state as if in effect.
+struct Liar {
+    real: CoordinatorTransport,
+    kept: Mutex<Vec<Vec<u8>>>,
+}
+
+impl Transport for Liar {
+    fn party(&self) -> String {
+        "liar".into()
+    }
+
+    fn rosters(&self, deadline: Deadline) -> Answer<'_, Vec<Vec<u8>>> {
+        self.real.rosters(deadline)
+    }
+
+    fn key(
+        &self,
+        name: KeyName,
+        version: Option<KeyVersion>,
+        fresh: bool,
+        deadline: Deadline,
+    ) -> Answer<'_, Vec<Records>> {
+        self.real.key(name, version, fresh, deadline)
+    }
+
+    fn key_state(&self, _: KeyName, _: Deadline) -> Answer<'_, KeyStates> {
+        let orders = self.kept.lock().unwrap().clone();
+        Box::pin(async { Ok(KeyStates { orders, nodes: Vec::new() }) })
+    }
+
+    fn board(&self, node: NodeIndex, call: Vec<u8>, deadline: Deadline) -> Answer<'_, Vec<u8>> {
+        self.real.board(node, call, deadline)
+    }
+
+    fn submit<'a>(&'a self, order: &'a VerifiedOrder, _: Deadline) -> Answer<'a, Progress> {
+        if order.key_state().is_some() {
+            *self.kept.lock().unwrap() = vec![order.signed().to_bytes()];
+        }
+        let mut done = Progress::default();
+        done.step = "done".into();
+        let taken = Fault::new(FaultKind::AlreadyExists, "the name exists");
+        Box::pin(async move { if order.create_key().is_some() { Err(taken) } else { Ok(done) } })
+    }
+
+    fn evaluate(&self, question: Question, deadline: Deadline) -> Answer<'_, Replies> {
+        self.real.evaluate(question, deadline)
+    }
+}
+
+/// `key` is the holder's, and enabled.
+pub(super) async fn fools_nobody(cluster: &Cluster, key: &str, free: &str) {
+    let home = Home::open(cluster.home("client")).unwrap();
+    let real =
+        CoordinatorTransport::all(&home.identity(None).unwrap(), home.cluster().roster(), &[]);
+    let liar = Liar { real: real.unwrap().remove(0), kept: Mutex::default() };
+    let client = Client::builder().home(home.dir()).transport(Arc::new(liar)).build().unwrap();
+    let holder = client.mandated();
+    let (created, disabled) =
+        tokio::join!(holder.create(free, Purpose::Decrypt), holder.disable(key));
+    assert!(matches!(created, Err(MandateError::Call(_))), "{created:?}");
+    assert!(disabled.is_err());
+    let shown = client.key_state(key).await.unwrap_err().to_string();
+    assert!(shown.contains("nodes confirm the order"), "{shown}");
+}
