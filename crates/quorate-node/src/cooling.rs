@@ -219,15 +219,14 @@ fn next_mark(
     Mark::Counting { since, is_doubled }
 }
 
-/// Returns the operators that an announced roster removes, if it changes nothing else. Their own
-/// vetoes only delay it, or one operator could hold the cluster for ever.
+/// Returns the operators that an announced roster removes, if it changes nothing else but the quorum.
+/// Their own vetoes only delay it, or one operator could hold the cluster for ever.
 fn only_removes(current: &Roster, notice: &Notice) -> Vec<PublicKey> {
     let Notice::Announcement(Announcement::Rosters(rosters)) = notice else { return Vec::new() };
     let [next] = &rosters[..] else { return Vec::new() };
     let Ok(next) = Roster::from_bytes(&next.0.body) else { return Vec::new() };
     let keeps_rest = next.version == current.version + 1
         && (&next.nodes, &next.coordinators) == (&current.nodes, &current.coordinators)
-        && next.quorum == current.quorum
         && next.operators.iter().all(|operator| current.operators.contains(operator));
     let removed = current.operators.iter().filter(|o| keeps_rest && !next.operators.contains(o));
     removed.map(|operator| operator.key).collect()
