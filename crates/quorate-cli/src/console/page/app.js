@@ -7,7 +7,7 @@ import { key, keys } from "./keys.js";
 import { overview } from "./overview.js";
 import { heading, utc } from "./parts.js";
 import { clients, history as orders, operators } from "./records.js";
-import { press, question } from "./signing.js";
+import { forget, press, question } from "./signing.js";
 import { ranked } from "./verdict.js";
 
 const VIEWS = { overview, pending, freeze, keys, key, uses, clients, operators, history: orders, evidence };
@@ -121,6 +121,8 @@ function navigate() {
   if (token) {
     // Take the secret off the screen. This storage belongs to one tab and one port.
     sessionStorage.setItem("token", token);
+    // A new address is a new run of the program, which knows no earlier request.
+    forget();
     history.replaceState(null, "", "#overview");
   }
   const [name, query] = location.hash.slice(1).split("?");

@@ -2,7 +2,8 @@
 
 import { h } from "./dom.js";
 import {
-  card, count, empty, hash, heading, keyLink, nodeName, note, number, select, status, table, time, verified,
+  card, count, empty, frozenNodes, hash, heading, keyLink, nodeName, note, number, select, status, table, time,
+  verified,
 } from "./parts.js";
 import { described } from "./records.js";
 import { signButton, withoutTerminal } from "./signing.js";
@@ -13,10 +14,13 @@ export function awaiting({ feeds }) {
 }
 
 /** Freezes and orders, in the form of the cluster's findings. */
-export function boardFindings({ role, roster, feeds }) {
+export function boardFindings(state) {
+  const { role, roster, feeds } = state;
   const frozen = (feeds.freezes.data?.rows ?? []).map((freeze) => {
-    const what = freeze.key ? `Key ${freeze.key}` : freeze.client ? `Client ${freeze.client_name ?? freeze.client.slice(0, 16)}` : "Every key";
-    const where = freeze.nodes.length < roster.nodes.length ? ` at ${freeze.nodes.length} of ${count(roster.nodes.length, "node")}` : "";
+    const client = freeze.client && `Client ${freeze.client_name ?? freeze.client.slice(0, 16)}`;
+    const what = freeze.key ? `Key ${freeze.key}` : (client ?? "Every key");
+    const nodes = frozenNodes(state, freeze);
+    const where = nodes < roster.nodes.length ? ` at ${nodes} of ${count(roster.nodes.length, "node")}` : "";
     return { ...freeze.finding, headline: `${what} is frozen${where}`, view: role === "operator" && "freeze" };
   });
   const { findings = [], total } = feeds.waiting?.data ?? {};

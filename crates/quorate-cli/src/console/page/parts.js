@@ -90,9 +90,12 @@ export function freezesOn({ feeds }, { key, client }) {
   return feeds.freezes.data?.rows.filter(stops) ?? [];
 }
 
+/** The number of nodes that stop it. Each administrator's freeze is one of its own. */
+export const frozenNodes = (state, subject) => new Set(freezesOn(state, subject).flatMap(({ nodes }) => nodes)).size;
+
 /** The state of something frozen, or null. A freeze at some nodes may leave enough others. */
 export function frozen(state, subject) {
-  const nodes = new Set(freezesOn(state, subject).flatMap((freeze) => freeze.nodes)).size;
+  const nodes = frozenNodes(state, subject);
   if (nodes === 0) return null;
   return nodes < state.roster.nodes.length ? status("warn", `frozen at ${count(nodes, "node")}`) : status("bad", "frozen");
 }

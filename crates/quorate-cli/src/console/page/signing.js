@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 
-/** This tab's request: { number, code } once the program has taken it, or else { error }. */
+/** This tab's request: { number, code, isOpen } once the program has taken it, or else { error }. */
 let request;
 
 /** A button that submits its form, or the parameters given, to the program. */
@@ -16,23 +16,31 @@ export function withoutTerminal(state) {
   return !state.signing.available && h("p.notice.warn", { id: "no-terminal" }, text);
 }
 
+export function forget() {
+  request = undefined;
+}
+
 /** Handles a click on any button of this module. `post` sends a request to the program. */
 export async function press(button, post) {
-  if (button.id === "dismiss") request = undefined;
+  if (button.id === "dismiss") forget();
   if (button.dataset.sign === undefined || button.form?.reportValidity() === false) return;
   const fields = [...new URLSearchParams(button.dataset.sign), ...new FormData(button.form ?? undefined)];
-  // A second click must not take the code of the open question off the screen.
-  request = await post(`sign?${new URLSearchParams(fields)}`).catch((error) => ({ ...request, error }));
+  try {
+    request = { ...(await post(`sign?${new URLSearchParams(fields)}`)), isOpen: true };
+  } catch (error) {
+    // A second click must not take the code of the open question off the screen.
+    if (!request?.isOpen) request = { error };
+  }
 }
 
 export function question({ signing }) {
   if (!request) return null;
   const box = (tone, ...content) => h(`div.question.${tone}`, content);
   const close = h("button", { id: "dismiss" }, "Close");
+  if (request.error) return box("bad", h("p", request.error.message), close);
   // The state can be a second older than the request.
   const { stage, text } = signing.number === request.number ? signing : { stage: "preparing" };
-  const isOpen = signing.number <= request.number && !["done", "failed"].includes(stage);
-  if (request.error && !isOpen) return box("bad", h("p", request.error.message), close);
+  request.isOpen = signing.number <= request.number && !["done", "failed"].includes(stage);
   if (signing.number > request.number) return box("warn", h("p", "The result is on the terminal."), close);
   switch (stage) {
     case "preparing":
