@@ -238,7 +238,14 @@ fn no_ceremony_or_successor_carries_a_waiting_order() {
     let world = World::empty();
     let born = world.give_birth(&world.create_for(3, KEY, 1, Hash::default()));
     rule(&world, &[0, 1, 2], None, WAIT);
-    let lower = world.create_for(2, KEY, 2, hash(&world, &born.order));
+    let version = |t, version: u32, before| {
+        let mut next =
+            Order::from_bytes(&world.create_for(t, KEY, version, before).0.body).unwrap();
+        let Action::CreateKey(create) = &mut next.action else { panic!() };
+        create.first_number += u64::from(version - 1) * order::NUMBERS_PER_ORDER;
+        world.signed(next, &THIEVES)
+    };
+    let lower = version(2, 2, hash(&world, &born.order));
     let verified = VerifiedOrder::verify(&world.cluster, &lower).unwrap();
     let mut conductor =
         Conductor::new(Arc::new(world.cluster.clone()), verified.clone(), Pace::default()).unwrap();
@@ -251,7 +258,7 @@ fn no_ceremony_or_successor_carries_a_waiting_order() {
         let Some(Outcome::Fault(fault)) = results.remove(0).outcome else { panic!("it began") };
         assert!(fault.message.contains(MUST_WAIT), "{}", fault.message);
     }
-    let harmless = world.create_for(3, KEY, 3, verified.hash());
+    let harmless = version(3, 3, verified.hash());
     let page = [VerifiedOrder::verify(&world.cluster, &harmless).unwrap(), verified];
     waits(chains::follow_verified(&world.nodes[0].core.orders, &page), "no operator has announced");
     (0..3).for_each(|i| announce(&world, i, Announcement::Order(lower.clone())).unwrap());
@@ -278,7 +285,7 @@ fn shorter_wait_waits_for_the_longer() {
 fn returning_node_takes_a_threshold_of_peers_word() {
     let world = ruled();
     let grant = order(&world, access(1, &[50, 51]), Hash::default());
-    let (chain, roster) = roster_with(&world, |next| next.quorum = 1);
+    let (chain, roster) = roster_with(&world, |next| next.quorum = 3);
     for i in 1..3 {
         announce(&world, i, Announcement::Order(grant.clone())).unwrap();
         announce(&world, i, Announcement::Rosters(chain.clone())).unwrap();
