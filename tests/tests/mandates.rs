@@ -127,6 +127,7 @@ fn keys_outlast_their_signers_and_a_restore() {
     assert_refused(&holder(&cluster, "key create pods/b"), "quorate mandate renew pods/");
     assert!(operator(&cluster, "cluster status").contains("quorate mandate renew pods/"));
     operator(&cluster, "mandate renew pods/");
+    operator(&cluster, "backup cover");
     ok(&holder(&cluster, "key describe pods/a --description kept"));
 
     let fetch = format!("backup fetch {}", file(&cluster, "backup"));

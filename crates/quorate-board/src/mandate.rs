@@ -77,6 +77,12 @@ pub fn subject(held: &Held) -> Option<(&KeyName, u64)> {
     }
 }
 
+/// Ranks the postings of one prefix. Two proposals can have one revision, and then the later counts.
+#[must_use]
+pub fn rank(held: &Held) -> (u64, Millis) {
+    (subject(held).map_or(0, |(_, revision)| revision), held.posting.posting().issued_at)
+}
+
 /// Returns the postings that a confirmed end has made pointless.
 #[must_use]
 pub fn superseded(sheet: &Sheet) -> Vec<Hash> {
@@ -102,7 +108,7 @@ fn ends(sheet: &Sheet) -> BTreeMap<&KeyName, u64> {
     ends
 }
 
-/// The confirmed mandates of a sheet that no posting ends: by prefix, then by revision and hash.
+/// The confirmed mandates of a sheet that no posting ends: by prefix, then by [`rank`] and hash.
 #[derive(Clone, Debug, Default)]
 pub struct Mandates(BTreeMap<String, Vec<Held>>);
 
@@ -118,7 +124,7 @@ impl Mandates {
             }
         }
         // The sort is stable, and the sheet ascends by hash.
-        index.0.values_mut().for_each(|list| list.sort_by_key(|held| subject(held).map(|s| s.1)));
+        index.0.values_mut().for_each(|list| list.sort_by_key(rank));
         index
     }
 

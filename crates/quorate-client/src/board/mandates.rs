@@ -187,8 +187,12 @@ impl Client {
     }
 }
 
-/// Returns the status of a posting that gives a mandate, and its revision.
-fn status(cluster: &Cluster, held: &Held, annexes: &[InForce]) -> Option<(MandateStatus, u64)> {
+/// Returns the status of a posting that gives a mandate, and its rank.
+fn status(
+    cluster: &Cluster,
+    held: &Held,
+    annexes: &[InForce],
+) -> Option<(MandateStatus, (u64, Millis))> {
     let (given, order, roster) = (mandate::given(held)?, held.posting.hash(), cluster.roster());
     let counts = annexes.iter().filter_map(|annex| annex.0.iter().find(|u| u.posting == order));
     let mut counts: Vec<u32> = counts.map(|used| used.keys).collect();
@@ -223,7 +227,7 @@ fn status(cluster: &Cluster, held: &Held, annexes: &[InForce]) -> Option<(Mandat
         posting: held.posting.clone(),
         is_current,
     };
-    Some((status, given.revision))
+    Some((status, mandate::rank(held)))
 }
 
 impl Admin<'_> {
