@@ -41,8 +41,10 @@ pub(crate) const RESTORE_ALONE: Route =
     Route { sections: &[RANSOMWARE, COMMON], skipped: &[PLAN_FROM_OFFERS, BOB, REFRESH] };
 
 /// The same restore by two operators.
-pub(crate) const RESTORE_TOGETHER: Route =
-    Route { sections: &[RANSOMWARE, COMMON], skipped: &[PLAN_FROM_OFFERS, REFRESH] };
+pub(crate) const RESTORE_TOGETHER: Route = Route {
+    sections: &[RANSOMWARE, COMMON],
+    skipped: &[PLAN_FROM_OFFERS, REFRESH, "order sign refresh", "order submit refresh"],
+};
 
 impl Route {
     pub(super) fn steps(&self) -> Vec<Step> {
