@@ -29,8 +29,8 @@ fn assert_refused(output: &Output, words: &str) {
 #[test]
 fn holder_makes_and_manages_keys_alone() {
     let mut cluster = Cluster::of(4).threshold(2).start();
-    let flags = "--allow-absent 1 --quick-deletion --acknowledge-fragile --danger-concentrated";
-    operator(&cluster, &format!("mandate give shop/ --client client --quota 4 {flags}"));
+    let flags = "--quick-deletion --acknowledge-fragile";
+    operator(&cluster, &format!("mandate give shop/ --client client --quota 5 {flags}"));
     ok(&holder(&cluster, "key create shop/a"));
     let sealed = cluster.encrypt("shop/a", b"secret");
     assert_refused(&holder(&cluster, "key create other/a"), "no mandate");
@@ -38,13 +38,15 @@ fn holder_makes_and_manages_keys_alone() {
 
     // A node that was away gets the holder's orders like any others.
     cluster.kill(4);
-    ok(&holder(&cluster, "key rotate shop/a"));
+    assert!(!holder(&cluster, "key create shop/late").status.success());
     ok(&holder(&cluster, "key describe shop/a --description bucket --tag team=shop"));
     ok(&holder(&cluster, "key disable shop/a"));
     cluster.start_node(4);
     cluster.wait_until_serving();
     assert_refused(&cluster.decrypt(&sealed), "disabled");
     ok(&holder(&cluster, "key enable shop/a"));
+    ok(&holder(&cluster, "key create shop/late"));
+    ok(&holder(&cluster, "key rotate shop/a"));
     assert!(ok(&holder(&cluster, "key show shop/a")).contains("bucket"));
 
     // Operators treat the key like their own, and outrank the holder.
@@ -59,8 +61,8 @@ fn holder_makes_and_manages_keys_alone() {
     operator(&cluster, &format!("mandate give pods- --group pods --quota 1 {flags}"));
     tokio::runtime::Runtime::new().unwrap().block_on(Box::pin(race(&cluster)));
     let listed = json(&holder(&cluster, "--output json mandate show shop/"));
-    assert_eq!(listed["mandates"][0]["used"], 4, "{listed}");
-    assert!(operator(&cluster, "cluster status").contains("4 of its 4 keys"));
+    assert_eq!(listed["mandates"][0]["used"], 5, "{listed}");
+    assert!(operator(&cluster, "cluster status").contains("5 of its 5 keys"));
 
     ok(&holder(&cluster, "key schedule-deletion shop/b --after 1s --yes"));
     wait_for("the quota has room again", || holder(&cluster, "key create shop/z").status.success());

@@ -29,7 +29,7 @@ pub(crate) fn mandate(mandate: &Mandate, cluster: &Cluster) -> Vec<String> {
         let committee = &seat.committee;
         let members: Vec<String> = committee.members().iter().map(|m| member(cluster, m)).collect();
         lines.push(format!(
-            "  {} keys on {} of {} ({} must take part in a creation)",
+            "  {} keys on {} of {} ({} must confirm a new key)",
             mandate.part(at),
             committee.threshold(),
             members.join(", "),

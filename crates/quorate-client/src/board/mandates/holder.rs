@@ -68,7 +68,7 @@ impl Mandated {
         suite: Suite,
     ) -> Result<Key, MandateError> {
         let name = &parse(name)?;
-        let mut unfinished: Option<Facts> = None;
+        let (begun, mut unfinished) = ((self.client.0.clock)(), None::<Facts>);
         for _ in 0..ATTEMPTS {
             let errand = self.errand(name).await?;
             match errand.order(KeyVersion::FIRST, (suite, purpose), unfinished.as_ref()).await? {
@@ -79,10 +79,21 @@ impl Mandated {
                     let Some(facts) = facts.filter(|f| f.state.value.deletion.is_none()) else {
                         return Err(MandateError::Exists(name.clone()));
                     };
-                    if facts.ordered != KeyVersion::FIRST || errand.finish(&facts).await?.is_some()
-                    {
+                    let found = if facts.ordered == KeyVersion::FIRST {
+                        errand.finish(&facts).await?
+                    } else {
+                        Found::Born(self.client.0.newest_key(name, false).await?)
+                    };
+                    if let Found::Born(key) | Found::Finished(key) = &found {
                         errand.grant_to_group().await?;
-                        return Err(MandateError::Exists(name.clone()));
+                        let order = key.verified().order();
+                        // An order from before this call is an attempt that failed, and no rival's.
+                        let is_own_retry = matches!(found, Found::Finished(_))
+                            && order.order().issued_at.plus(RETRY_GAP) < begun
+                            && order.warrant().is_some_and(|w| w.signer == self.client.identity())
+                            && (key.ordered().suite, key.ordered().purpose) == (suite, purpose);
+                        let exists = || MandateError::Exists(name.clone());
+                        return is_own_retry.then(|| key.clone()).ok_or_else(exists);
                     }
                     unfinished = Some(facts);
                 }
@@ -108,7 +119,7 @@ impl Mandated {
                 return Ok(newest);
             }
             if facts.ordered == version
-                && let Some(key) = errand.finish(&facts).await?
+                && let Found::Born(key) | Found::Finished(key) = errand.finish(&facts).await?
             {
                 return Ok(key);
             }
@@ -120,6 +131,18 @@ impl Mandated {
         Err(MandateError::Contended(name.clone()))
     }
 }
+
+/// What has become of an ordered version.
+enum Found {
+    Born(Key),
+    /// This call has had its ceremony conducted.
+    Finished(Key),
+    /// Only a new order can create it.
+    Nothing,
+}
+
+/// The milliseconds by which a client's earlier order must precede a call to be no rival of it.
+const RETRY_GAP: u64 = 1000;
 
 impl Errand<'_> {
     /// Orders a version after the chain's head, or as the first order of a name.
@@ -158,8 +181,8 @@ impl Errand<'_> {
     }
 
     /// Returns the version that the chain orders last, once it is born. Its creator may still be at
-    /// work, or have died. `None` if only a new order can create it.
-    async fn finish(&self, facts: &Facts) -> Result<Option<Key>, Error> {
+    /// work, or have died.
+    async fn finish(&self, facts: &Facts) -> Result<Found, Error> {
         let inner = &self.holder.client.0;
         let head = facts.creation.as_ref();
         let head = head.and_then(|signed| VerifiedOrder::verify(&inner.cluster(), signed).ok());
@@ -172,12 +195,12 @@ impl Errand<'_> {
             match inner.fresh_version(self.name, facts.ordered).await {
                 Err(Error::UnknownKey { .. }) if running.is_some() => pause(attempt).await,
                 Err(Error::UnknownKey { .. }) => break,
-                born => return born.map(Some),
+                born => return born.map(Found::Born),
             }
         }
         match running {
-            Some(order) => self.conduct(&order, facts.ordered).await.map(Some),
-            None => Ok(None),
+            Some(order) => self.conduct(&order, facts.ordered).await.map(Found::Finished),
+            None => Ok(Found::Nothing),
         }
     }
 
