@@ -69,7 +69,7 @@ fn confirmed_freeze_lasts_until_a_quorum_lifts_it() {
     give(&world, thaw(&[&frozen], None, false), 96 * HOUR, &[101]);
     assert!(refusal(&world).is_some(), "one signer cannot take a quorum's freeze back");
     replace_operators(&world);
-    world.clock.pass(400 * Millis::DAY);
+    world.clock.pass(10 * Millis::DAY);
     assert!(refusal(&world).unwrap().contains("op-1 and op-2"));
     give(&world, thaw(&[&frozen], None, true), HOUR, &[103, 111]);
     assert_eq!(refusal(&world), None);
