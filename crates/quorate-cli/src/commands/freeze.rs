@@ -207,7 +207,7 @@ impl Render for ListReport {
                 freeze.order.map_or("-".into(), |order| order.short()),
                 freeze.target.to_string(),
                 freeze.by.join(", "),
-                freeze.until.map_or("lifted".into(), |until| until.to_string()),
+                freeze.until.map_or("no end".into(), |until| until.to_string()),
                 freeze.nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
                 freeze.reason.clone(),
             ]

@@ -63,7 +63,7 @@ impl Outcome {
 impl Render for Outcome {
     fn text(&self) -> String {
         let mut lines = render::postings::lines(&self.posting, &self.cluster);
-        let (roster, id) = (self.cluster.roster(), self.posting.hash().short());
+        let (roster, id) = (self.cluster.roster(), &self.posting.hash().to_string()[..16]);
         match &self.fate {
             Fate::Written(file) => lines.push(format!(
                 "written to {}; next: quorate order sign, then quorate order submit",

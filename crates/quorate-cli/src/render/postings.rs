@@ -7,25 +7,15 @@ use quorate_types::Cluster;
 /// Describes all that a posting does. The first line is its title.
 pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
     let mut lines = match posting.notice() {
-        // Freezes
         Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting()),
         Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
-
-        // Cooling-off
         Notice::Rule(rule) => super::cooling::rule(rule),
         Notice::Veto(veto) => super::cooling::veto(veto),
         Notice::Announcement(announced) => super::cooling::announcement(announced, cluster),
-
-        // The inbox
-
-        // Mandates
         Notice::Mandate(mandate) => super::mandates::mandate(mandate, cluster),
         Notice::EndMandate(end) => super::mandates::end(end),
-
-        // Approvals
         Notice::ApprovalRule(rule) => super::approvals::rule(rule),
         Notice::Use(asked) => super::approvals::asked_use(asked, posting.posting(), cluster),
-
         // The kinds are open.
         _ => vec!["an order of a kind that this command cannot show: do not sign it".into()],
     };

@@ -150,14 +150,15 @@ impl Frozen {
     /// Returns the freeze as a finding, with the commands that keep or end it.
     #[must_use]
     pub fn finding(&self) -> Finding {
-        let (severity, mend) = match (self.order.map(|order| order.short()), self.until) {
-            (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
-            (Some(id), None) => (Severity::Warning, format!("quorate freeze lift {id}")),
-            (Some(id), Some(_)) => (
-                Severity::Critical,
-                format!("keep it with quorate order approve {id}, or quorate freeze lift {id}"),
-            ),
-        };
+        let (severity, mend) =
+            match (self.order.map(|order| order.to_string()[..16].to_owned()), self.until) {
+                (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
+                (Some(id), None) => (Severity::Warning, format!("quorate freeze lift {id}")),
+                (Some(id), Some(_)) => (
+                    Severity::Critical,
+                    format!("keep it with quorate order approve {id}, or quorate freeze lift {id}"),
+                ),
+            };
         Finding::new(severity, "freezes", self.line(), mend)
     }
 }

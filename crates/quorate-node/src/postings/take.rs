@@ -109,7 +109,7 @@ fn store(
     let mut batch = Batch::new().put(Tree::Orders, place(section, &hash), held.stored().to_bytes());
     let mut after = Sheet::clone(before);
     after.0.insert(hash, held);
-    let superseded = sections::superseded(core, section, &after, now);
+    let superseded = sections::superseded(core, section, &after);
     if superseded.contains(&hash) {
         let text = "a later order has already lifted or replaced this one";
         return Err(Fault::new(FaultKind::FailedPrecondition, text));
