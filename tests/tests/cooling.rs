@@ -55,7 +55,7 @@ fn until_stage(cluster: &Cluster, order: &str, stage: &str) {
 fn orders_wait_and_one_operator_vetoes() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
     for key in ["demo", "vault"] {
-        ok(&order(&cluster, &["key", "create", key, "--exportable", "--grant", "client"]));
+        ok(&order(&cluster, &["key", "create", key, "--exportable", "--client", "client"]));
     }
     let sealed = cluster.encrypt("demo", b"secret");
     ok(&order(&cluster, &["cooling-off", "set", "3s"]));
@@ -106,7 +106,7 @@ fn orders_wait_and_one_operator_vetoes() {
 #[test]
 fn roster_is_resumed_and_reaches_a_returning_node() {
     let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
-    ok(&order(&cluster, &["key", "create", "demo", "--grant", "client"]));
+    ok(&order(&cluster, &["key", "create", "demo", "--client", "client"]));
     ok(&order(&cluster, &["cooling-off", "set", "3s"]));
     cluster.kill(3);
     let roster =
