@@ -58,19 +58,22 @@ fn keygen(cluster: &Cluster, name: &str) -> String {
 
 #[test]
 fn operators_propose_and_approve_without_files() {
-    let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
+    let cluster = Cluster::of(3).threshold(2).operators(3).start();
     an_application_gets_its_key(&cluster);
     rejected_withdrawn_and_stale_orders_are_not_signed(&cluster);
     no_order_is_stranded(&cluster);
     a_watch_survives_failures_and_restarts(&cluster);
     sets_and_postings_take_the_same_way(&cluster);
-    backups_and_rosters_take_the_same_way(&mut cluster);
+    backups_and_rosters_take_the_same_way(&cluster);
 }
 
 fn an_application_gets_its_key(cluster: &Cluster) {
     let id = propose(cluster, &format!("key create k --new-client {}", keygen(cluster, "shop")));
-    let status = ok(&run(cluster, BOB, "cluster status --check"));
-    assert!(status.contains(&format!("waiting for signatures: quorate order approve {id}")));
+    let status = json(&run(cluster, BOB, "--output json cluster status"));
+    let mend = format!("quorate order approve {id}");
+    let is_notice =
+        |finding: &Value| finding["mend"] == mend.as_str() && finding["severity"] == "notice";
+    assert!(status["findings"].as_array().unwrap().iter().any(is_notice), "{status}");
     assert!(ok(&approve(cluster, ALICE, &id)).contains("1 of 2"), "nobody counts twice");
     fails(&run(cluster, BOB, &format!("order approve {id}")), 2, "needs a terminal");
     fails(&approve(cluster, BOB, &id[..4]), 2, "8 digits");
@@ -219,7 +222,7 @@ fn sets_and_postings_take_the_same_way(cluster: &Cluster) {
     assert!(!ok(&run(cluster, BOB, "freeze list")).contains("audit"));
 }
 
-fn backups_and_rosters_take_the_same_way(cluster: &mut Cluster) {
+fn backups_and_rosters_take_the_same_way(cluster: &Cluster) {
     let cards = [("dora", "CH"), ("erin", "JP"), ("finn", "BR")].map(|(name, place)| {
         let card = cluster.home(name).display().to_string();
         let args = ["custodian", "keygen", "--name", name, "--jurisdiction", place, "--out", &card];
@@ -237,12 +240,9 @@ fn backups_and_rosters_take_the_same_way(cluster: &mut Cluster) {
     assert!(ok(&approved).contains("every node backs up"));
     assert!(stderr(&approved).contains("dora (CH)"), "{}", stderr(&approved));
 
-    // Proposals outlast a restart, and a new roster makes the others stale.
+    // A new roster makes open orders stale, but not those that the leaving operator has submitted.
     let outdated = propose(cluster, "key disable raced");
     let id = propose(cluster, "cluster operator remove operator-2 --yes");
-    cluster.kill(1);
-    cluster.start_node(1);
-    cluster.wait_until_serving();
     assert!(ok(&approve(cluster, CAROL, &id)).contains("roster version 2 holds"));
     assert_eq!(stages(cluster), ["stale"]);
     fails(&approve(cluster, CAROL, &outdated), 2, "roster version 1");

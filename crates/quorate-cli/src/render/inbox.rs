@@ -67,7 +67,7 @@ pub(crate) fn next_step(pending: &Pending, cluster: &Cluster) -> String {
         (Stage::Ready, None) => {
             format!("not carried out yet; to submit it: quorate order approve {id}")
         }
-        (Stage::Stale(reason), _) => format!("make it again: {reason}"),
+        (Stage::Stale(reason), _) => reason.clone(),
         (Stage::Rejected, _) => "too few operators are left to sign it".into(),
         (Stage::Withdrawn, _) => "its author has taken it back".into(),
         (Stage::Submitted, _) => match &pending.submitted_by {

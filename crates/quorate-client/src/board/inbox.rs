@@ -119,7 +119,7 @@ impl<'a> Inbox<'a> {
     pub fn check_approvable(&self, pending: &Pending) -> Result<(), Error> {
         let reason = match &pending.stage {
             _ if !pending.eligible.contains(&self.own_key()) => "this home's key may not sign it",
-            Stage::Stale(reason) => &format!("it is stale, so make it again: {reason}"),
+            Stage::Stale(reason) => reason.as_str(),
             Stage::Rejected | Stage::Submitted if pending.is_use() => {
                 "the use is rejected or spent"
             }

@@ -182,7 +182,9 @@ fn decode(
 ) -> Result<(Papers, Option<Stage>), Error> {
     let newest = cluster.roster().version;
     let outdated = |version: u32| {
-        Stage::Stale(format!("it was made under roster version {version}, and {newest} holds"))
+        Stage::Stale(format!(
+            "it was made under roster version {version}, and {newest} holds: make it again"
+        ))
     };
     if form == Form::Orders {
         papers.iter().try_for_each(|paper| Order::from_bytes(&paper.body).map(drop))?;

@@ -76,7 +76,8 @@ pub(crate) async fn review(
     pending: &Pending,
     consent: RosterConsent,
 ) -> Result<Vec<String>, Failure> {
-    Inbox::new(operator).check_approvable(pending)?;
+    // The exit code of `order sign` for the same refusals.
+    Inbox::new(operator).check_approvable(pending).map_err(Failure::usage)?;
     let mut lines = match effects(cx, operator, pending, consent).await {
         Ok(lines) => lines,
         // A part of it may be in effect already. Nothing is signed, and the submission has its checks.

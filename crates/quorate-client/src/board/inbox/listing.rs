@@ -124,21 +124,29 @@ impl Inbox<'_> {
         let is_reported = |pending: &Pending| {
             pending.stage == Stage::Submitted && matches!(pending.papers, Papers::Orders(_))
         };
-        let reported: Vec<_> =
-            orders.iter().filter(|p| is_reported(p)).flat_map(subjects).collect();
+        // A new roster can remove the operator who has reported a submission, and so the report.
+        let version = self.operator.cluster().roster().version;
+        let is_earlier = |pending: &Pending| {
+            pending.held.posting.posting().roster_version < version
+                && matches!(pending.papers, Papers::Orders(_))
+        };
+        let doubted = orders.iter().filter(|pending| is_reported(pending) || is_earlier(pending));
+        let doubted: Vec<_> = doubted.flat_map(subjects).collect();
         // Without the nodes' answers the reports stand.
-        let holders = self.operator.acknowledgements(&reported).await.unwrap_or_default();
+        let holders = self.operator.acknowledgements(&doubted).await.unwrap_or_default();
         let is_absent = |order: &Hash| {
             !announced.contains(order) && holders.get(order).is_some_and(BTreeSet::is_empty)
         };
+        let is_held = |order: &Hash| holders.get(order).is_some_and(|nodes| !nodes.is_empty());
         for pending in orders {
             let subjects = subjects(pending);
             if is_reported(pending) && subjects.iter().any(is_absent) {
                 pending.submitted_by = None;
                 pending.stage = pending.stage_by_count(None);
-            } else if pending.stage == Stage::Ready
-                && !subjects.is_empty()
-                && subjects.iter().all(|subject| announced.contains(subject))
+            } else if !subjects.is_empty()
+                && ((pending.stage == Stage::Ready
+                    && subjects.iter().all(|s| announced.contains(s)))
+                    || (is_earlier(pending) && subjects.iter().all(is_held)))
             {
                 pending.stage = Stage::Submitted;
             }
@@ -147,6 +155,12 @@ impl Inbox<'_> {
 
     /// Marks an unfinished order that no longer fits what it builds on.
     async fn checked(&self, mut pending: Pending) -> Pending {
+        // Of the backup orders under earlier rosters, only the one in effect meets no objection.
+        if let (Papers::Backup(proposal), Stage::Stale(_)) = (&pending.papers, &pending.stage)
+            && Backups::new(self.operator).review(proposal).await.objection.is_none()
+        {
+            pending.stage = Stage::Submitted;
+        }
         if !matches!(pending.stage, Stage::Open | Stage::Ready) {
             return pending;
         }
@@ -179,7 +193,9 @@ impl Inbox<'_> {
         };
         if order.roster_hash != cluster.roster_hash() && !outlives_roster {
             let (then, now) = (order.roster_version, cluster.roster().version);
-            return Ok(Some(format!("it was made under roster version {then}, and {now} holds")));
+            return Ok(Some(format!(
+                "it was made under roster version {then}, and {now} holds: make it again"
+            )));
         }
         let (name, head) = match order.chain().filter(|_| !set.contains(&order.predecessor)) {
             Some(ChainId::Key(name)) => (name.clone(), operator.heads(Some(&name)).await?.key),
@@ -193,7 +209,7 @@ impl Inbox<'_> {
         }
         let holders = operator.acknowledgements(&[hash(order)]).await?;
         let is_held = holders.values().any(|nodes| !nodes.is_empty());
-        Ok((!is_held).then(|| format!("another order about {name} came first")))
+        Ok((!is_held).then(|| format!("another order about {name} came first: make it again")))
     }
 }
 
