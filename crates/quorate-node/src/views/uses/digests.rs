@@ -9,17 +9,20 @@ use quorate_types::{
     digests::DigestList,
     uses::{LoggedUse, PageEntry},
 };
+use std::collections::BTreeMap;
 
 /// The reader of digests during one search.
 pub(super) struct Digests<'a> {
     core: &'a Core,
+    /// The entries that were last read from the store, by index.
+    stored: BTreeMap<u64, Vec<u8>>,
     /// The archived bundle that was read last, with its number; empty if it cannot be read.
     bundle: Option<(u64, Vec<Vec<u8>>)>,
 }
 
 impl<'a> Digests<'a> {
     pub(super) fn new(core: &'a Core) -> Self {
-        Self { core, bundle: None }
+        Self { core, stored: BTreeMap::new(), bundle: None }
     }
 
     /// Returns all entries with the digests of the use at `index`, or none: an earlier release has
@@ -31,19 +34,29 @@ impl<'a> Digests<'a> {
     ) -> Result<Vec<PageEntry>, Fault> {
         let count = DigestList::entries_before(logged);
         let Some(start) = index.checked_sub(count as u64) else { return Ok(Vec::new()) };
-        let local = &self.core.local;
-        let mut stored = Vec::new();
-        if count > 0 && index > local.store.audit_first() {
-            stored = local.store.audit_read(start, count).map_err(|e| local.store_fault(&e))?;
+        if !(start..index).all(|index| self.stored.contains_key(&index)) {
+            self.read(start, count)?;
         }
-        // If the first ones are archived, the read has begun at a later entry.
-        let mut stored = stored.into_iter().peekable();
         let entries = (start..index).map(|index| {
-            let leaf = stored.next_if(|(at, _)| *at == index).map(|(_, leaf)| leaf);
-            let leaf = leaf.or_else(|| self.archived(index))?;
+            let leaf = self.stored.get(&index).cloned().or_else(|| self.archived(index))?;
             DigestList::from_leaf(&leaf).map(|_| PageEntry { index, leaf })
         });
         Ok(entries.collect::<Option<_>>().unwrap_or_default())
+    }
+
+    /// Reads these entries from the store, as far as it still has them.
+    fn read(&mut self, start: u64, count: usize) -> Result<(), Fault> {
+        let local = &self.core.local;
+        if start + count as u64 <= local.store.audit_first() {
+            return Ok(());
+        }
+        // Each read decodes whole frames, so uses that lie close together share one.
+        let near = start.saturating_sub(NEAR as u64)..start + NEAR as u64;
+        let is_dense = self.stored.range(near).next().is_some();
+        let margin = if is_dense { MARGIN } else { 0 };
+        let read = local.store.audit_read(start.saturating_sub(margin as u64), count + 2 * margin);
+        self.stored = read.map_err(|e| local.store_fault(&e))?.into_iter().collect();
+        Ok(())
     }
 
     fn archived(&mut self, index: u64) -> Option<Vec<u8>> {
@@ -56,3 +69,8 @@ impl<'a> Digests<'a> {
         leaves.get(usize::try_from(index % TILE_WIDTH).ok()?).cloned()
     }
 }
+
+/// The distance in entries within which two uses count as close.
+const NEAR: usize = 64;
+/// The entries that are read ahead on each side, since a search can run in either direction.
+const MARGIN: usize = 256;
