@@ -70,8 +70,10 @@ fn orders_wait_and_one_operator_vetoes() {
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
 
     // A roster needs an operator when it is due, and can be vetoed until then.
-    let roster =
-        announced(&cluster, &order(&cluster, &["cluster", "operator", "remove", "operator-1"]));
+    let roster = announced(
+        &cluster,
+        &order(&cluster, &["cluster", "operator", "remove", "operator-1", "--yes"]),
+    );
     until_stage(&cluster, &roster, "due");
     ok(&carol(&cluster, &["order", "veto", &roster[..8], "--reason", "not yet"]));
     until_stage(&cluster, &roster, "vetoed");
@@ -109,8 +111,10 @@ fn roster_is_resumed_and_reaches_a_returning_node() {
     ok(&order(&cluster, &["key", "create", "demo", "--client", "client"]));
     ok(&order(&cluster, &["cooling-off", "set", "3s"]));
     cluster.kill(3);
-    let roster =
-        announced(&cluster, &order(&cluster, &["cluster", "operator", "remove", "operator-3"]));
+    let roster = announced(
+        &cluster,
+        &order(&cluster, &["cluster", "operator", "remove", "operator-3", "--yes"]),
+    );
     until_stage(&cluster, &roster, "due");
     ok(&cluster.operator(&["order", "resume", &roster]));
     cluster.start_node(3);

@@ -1,7 +1,8 @@
-//! Tells the first signer of an order that could not outlast its cooling-off.
+//! Tells signers what a cooling-off does to their order.
 
 use crate::{render::cooling::wait, timing::COOLING_LOOKUP};
-use quorate_client::Operator;
+use quorate_board::Section;
+use quorate_client::{Operator, board::Posted};
 use quorate_types::{Format, Millis, Order, SignedOrder, authority::proof::stated_effect};
 
 /// Warns before others sign. Nodes make the same check when the order is announced.
@@ -24,5 +25,18 @@ pub(super) async fn warn_of_expiry(operator: &Operator, orders: &[SignedOrder]) 
             );
             return;
         }
+    }
+}
+
+/// Says so if a rule or a mandate has its signatures, and now waits.
+pub(super) async fn tell_wait(operator: &Operator, posted: &Posted) {
+    let section = posted.posting.notice().section();
+    let can_wait = matches!(section, Section::Cooling | Section::Mandates | Section::Approvers);
+    if can_wait
+        && posted.confirmations() > 0
+        && let Ok(state) = Box::pin(operator.cooling_off()).await
+        && let Some(waiting) = state.order(&posted.posting.hash())
+    {
+        eprintln!("cooling-off: {}", waiting.line());
     }
 }
