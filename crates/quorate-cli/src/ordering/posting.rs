@@ -40,7 +40,9 @@ pub(crate) async fn give(
 
 /// Sends a posting with the signatures that it has.
 pub(crate) async fn post(operator: &Operator, signed: &SignedPosting) -> Result<Outcome, Failure> {
-    Ok(Outcome::from_posted(operator, operator.post(signed).await?))
+    let posted = operator.post(signed).await?;
+    super::cooling::tell_wait(operator, &posted).await;
+    Ok(Outcome::from_posted(operator, posted))
 }
 
 impl Outcome {

@@ -53,10 +53,7 @@ pub(crate) fn content(announced: &Announcement, cluster: &Cluster) -> Vec<String
         }
         Announcement::Rosters(rosters) => {
             let last = rosters.last().and_then(|last| Roster::from_bytes(&last.0.body).ok());
-            last.map(|next| {
-                [vec![format!("ROSTER version {}", next.version)], describe_roster(cluster, &next)]
-                    .concat()
-            })
+            last.map(|next| describe_roster(cluster, &next))
         }
         Announcement::Decree(_, signed) => Decree::from_bytes(&signed.body).ok().and_then(backup),
         _ => None,
