@@ -139,6 +139,7 @@ def test_pod_decrypts_with_its_service_account(site: Site, cluster: Cluster, tmp
     token = write_secret(tmp_path / "token", site.token("cart")).read_text()
     assert site.decrypt(home) == (0, "hello")
     assert site.decrypt(home, "--direct") == (0, "hello")
+    assert site.key.encode() in run(QUORATE, "--home", home, "key", "list").stdout
     assert not (home / "identity.key").exists()
     assert b"default.cart" in b"".join(cluster.operator("audit", "tail", str(i)) for i in cluster.nodes)
     assert "system:serviceaccount:default:cart" in site.issuer.log()

@@ -83,7 +83,11 @@ impl Operator {
         via: &Via,
     ) -> Result<Self, Error> {
         let home = Home::open(home)?;
-        let identity = home.identity(passphrase)?;
+        // Clients read lists and status through an `Operator` too.
+        let identity = match home.workload() {
+            Some(_) => IdentityKey::generate(&mut rand::rng()),
+            None => home.identity(passphrase)?,
+        };
         let mut builder = Client::builder().home(home.dir()).identity(identity.clone());
         // The embedded client and the operator's own calls both follow `via`.
         match via {

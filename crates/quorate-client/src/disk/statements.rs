@@ -110,8 +110,12 @@ impl Statements {
 
     /// Replaces the cluster's denial by its cause, if a workload has no statement.
     pub(crate) fn explain_denial(&self, error: Error) -> Error {
-        let workload = self.workload.as_ref().filter(|_| error.kind() == ErrorKind::Denied);
-        workload.and_then(|workload| workload.failure()).unwrap_or(error)
+        self.failure().filter(|_| error.kind() == ErrorKind::Denied).unwrap_or(error)
+    }
+
+    /// Returns why a workload has no statement, if it has none.
+    pub(crate) fn failure(&self) -> Option<Error> {
+        self.workload.as_ref()?.failure()
     }
 
     /// Returns the valid statements for a request, and reads or renews them if that is due.

@@ -130,7 +130,8 @@ impl Client {
                 GrantStatus::None if newest.groups.is_empty() => newest.group_status(now),
                 status => status,
             }),
-            Err(Error::Party { .. }) => Ok(known),
+            // A workload without a statement cannot tell which grants are its own.
+            Err(Error::Party { .. }) => inner.statements.failure().map_or(Ok(known), Err),
             Err(error) => Err(error),
         }
     }
