@@ -71,6 +71,6 @@ impl<'a> Digests<'a> {
 }
 
 /// The distance in entries within which two uses count as close.
-const NEAR: usize = 64;
+const NEAR: usize = 256;
 /// The entries that are read ahead on each side, since a search can run in either direction.
-const MARGIN: usize = 256;
+const MARGIN: usize = 512;
