@@ -113,7 +113,7 @@ def test_keyboard_alone_reaches_a_key(page: Browser) -> None:
 def test_new_use_appears_and_focus_stays(page: Browser, cluster: Cluster) -> None:
     page.go("uses")
     page.wait_for("#recent", "note=")
-    page.press(TAB)
+    page.evaluate("document.querySelector('#recent a').focus()")
     focused = page.evaluate("document.activeElement.closest('tr').id")
     assert decrypt(cluster, "batch=live")
     page.wait_for("#recent tbody tr:first-child", "batch=live")

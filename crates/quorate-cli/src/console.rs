@@ -57,7 +57,7 @@ pub(crate) async fn run(cx: &Context, args: &Console) -> Result<(), Failure> {
     tokio::spawn(server::serve(listener, guard, Arc::clone(&sources), desk));
     tokio::select! {
         () = sources.poll() => Ok(()),
-        () = signer.run(cx, &sources.operator) => Ok(()),
+        () = signer.run(cx, &sources) => Ok(()),
         signal = tokio::signal::ctrl_c() => signal.map_err(|e| Failure::io("waiting for Ctrl-C", &e)),
     }
 }

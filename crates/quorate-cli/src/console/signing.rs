@@ -3,6 +3,7 @@
 use super::{
     acts::Act,
     guard::Refusal,
+    sources::Sources,
     terminal::{self, Terminal},
 };
 use crate::{
@@ -97,9 +98,9 @@ impl Desk {
 
 impl Signer {
     /// Serves requests as long as the server runs.
-    pub(super) async fn run(mut self, cx: &Context, operator: &Arc<Operator>) {
+    pub(super) async fn run(mut self, cx: &Context, sources: &Sources) {
         while let Some(request) = self.requests.recv().await {
-            let stage = match Box::pin(self.sign(request, cx, operator)).await {
+            let stage = match Box::pin(self.sign(request, cx, &sources.operator)).await {
                 Ok(Report { text, ends: None, .. }) => Stage::Done(text),
                 // Too few nodes have acknowledged it, which must not look like success.
                 Ok(Report { text, ends: Some(failure), .. }) => {
@@ -112,6 +113,7 @@ impl Signer {
                 tell(terminal::visible(text));
             }
             self.reach(stage);
+            sources.note_signature();
         }
     }
 

@@ -18,7 +18,10 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 /// Everything that the console knows.
 pub(super) struct Sources {
@@ -38,6 +41,7 @@ pub(super) struct Sources {
     pub(super) moves: Feed<Value>,
     pub(super) logs: Feed<Value>,
     viewed: watch::Sender<()>,
+    signed: watch::Sender<()>,
 }
 
 impl Sources {
@@ -58,12 +62,18 @@ impl Sources {
             moves: Feed::new(),
             logs: Feed::new(),
             viewed: watch::Sender::new(()),
+            signed: watch::Sender::new(()),
         }
     }
 
     /// Keeps the look-ups going for one more round.
     pub(super) fn note_viewer(&self) {
         self.viewed.send_replace(());
+    }
+
+    /// Ends every rest, so that the viewer sees what their signature has changed.
+    pub(super) fn note_signature(&self) {
+        self.signed.send_replace(());
     }
 
     /// Fills the feeds, and never returns.
@@ -114,7 +124,7 @@ impl Sources {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let mut viewed = self.viewed.subscribe();
+        let (mut viewed, mut signed) = (self.viewed.subscribe(), self.signed.subscribe());
         loop {
             let begun = Instant::now();
             let result = Box::pin(fetch()).await;
@@ -123,7 +133,7 @@ impl Sources {
             let cost = if result.is_ok() { begun.elapsed() } else { Duration::ZERO };
             let pause = (cost * CONSOLE_REST_FACTOR).clamp(interval, CONSOLE_LONGEST_PAUSE);
             feed.put(result, pause);
-            sleep(pause).await;
+            let _ = timeout(pause, signed.changed()).await;
             // A forgotten console must not keep the cluster listing its keys.
             let _ = viewed.changed().await;
         }

@@ -35,7 +35,7 @@ export function history(_state, feed, parameters) {
     cells: [
       [described(order.lines[0], order.lines), order.fell && status("warn", "Lost a fork"), order.changes.map((change) => note(change))],
       [time(order.at), note(h("time", utc(order.at)))],
-      [order.signed_by.join(", "), note(hash(order.hash))],
+      [order.signed_by.map((name, at, all) => h("span.name", name, at + 1 < all.length && ",")), note(hash(order.hash))],
     ],
   });
   return [
