@@ -228,10 +228,11 @@ impl Operator {
 
     /// Adds advice to the error of a call for which no coordinator was reachable.
     pub(crate) fn explain_outage(&self, error: Error) -> Error {
-        match self.parties.coordinators_asked(self.cluster().roster()) {
+        let error = match self.parties.coordinators_asked(self.cluster().roster()) {
             Some(asked) => error.with_outage_advice(asked),
             None => error,
-        }
+        };
+        self.client.0.statements.explain_denial(error)
     }
 
     /// Returns the newest verified roster chain that the operator knows.
