@@ -66,7 +66,7 @@ pub(super) fn take(
     if known.is_none() && sheet.check_room(&held, now).is_err() {
         // Only this commit would remove the postings that have become pointless.
         let mut rest = Sheet::clone(&sheet);
-        for hash in sections::superseded(core, section, &sheet, now) {
+        for hash in sections::superseded(core, section, &sheet) {
             rest.0.remove(&hash);
         }
         rest.check_room(&held, now).map_err(|e| Fault::new(FaultKind::FailedPrecondition, e))?;
