@@ -27,6 +27,10 @@ pub mod inbox;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod lasting;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod mandate;
 
 /// Not a stable interface.

@@ -26,6 +26,8 @@ mod sources;
 mod survivors;
 
 pub use crate::disk::volumes::DamagedFile;
+#[doc(hidden)]
+pub use confirm::Restrictions;
 pub use confirm::{AccessList, ConfirmOptions, Confirmed, KeptDisabled, Review};
 pub use error::RecoveryError;
 pub use folder::Folder;

@@ -8,6 +8,7 @@ mod dealing;
 mod papers;
 mod pass;
 mod pieces;
+mod postings;
 mod shelf;
 mod state;
 mod tally;
@@ -37,6 +38,7 @@ pub(crate) struct Backups {
     papers: PaperWatch,
     pub(crate) shelf: Arc<Shelf>,
     copied: state::Copied,
+    postings: tokio::sync::Mutex<postings::Readings>,
     births: births::Queue,
     tally: Mutex<Tally>,
     /// Woken when the tally wants a pass.
@@ -60,6 +62,7 @@ impl Backups {
             directory,
             metrics,
             copied: state::Copied::default(),
+            postings: tokio::sync::Mutex::default(),
             births: births::Queue::default(),
             tally: Mutex::default(),
             pass_wanted: Notify::new(),
@@ -67,7 +70,7 @@ impl Backups {
         }
     }
 
-    /// Notes that nodes have applied an order, which the folder should get soon.
+    /// Notes that nodes have applied an order or a posting, which the folder should get soon.
     pub(crate) fn note_order(&self) {
         self.state_changed.notify_one();
     }

@@ -3,10 +3,12 @@
 mod access;
 mod earlier;
 mod late;
+mod restrictions;
 mod seen;
 mod untouched;
 
 pub use access::AccessList;
+pub use restrictions::Restrictions;
 
 use super::{
     Folder, Outlook, PartlySigned, RecoveryError, Sources, Step, new_nodes::NewNodes,
@@ -20,10 +22,11 @@ use crate::{
 use access::Values;
 use earlier::Earlier;
 use late::LateFinds;
+use quorate_board::lasting::Lasting;
 use quorate_crypto::hash::Label;
 use quorate_recovery::{Recovery, VersionId, volume::Volume};
 use quorate_types::{
-    Action, Disabled, Format, KeyName, Millis, NodeIndex, PartyName, SetKeyState, Signed,
+    Action, Disabled, Format, Hash, KeyName, Millis, NodeIndex, PartyName, SetKeyState, Signed,
     SignedOrder, VerifiedOrder,
     authority::meet::{effect, meet},
 };
@@ -38,6 +41,8 @@ pub struct ConfirmOptions {
     pub except: Vec<KeyName>,
     /// Erase the receiving keys although versions are awaited. These then need a new recovery.
     pub finish: bool,
+    /// Freezes and rules that this operator does not give again, each by 8 or more digits of its hash.
+    pub dropped: Vec<String>,
 }
 
 /// The reason for which a confirmation leaves a key disabled.
@@ -84,6 +89,11 @@ pub struct Review {
     pub known_until: Millis,
     /// The versions that are not back.
     pub awaited: Vec<VersionId>,
+    /// The freezes, rules and mandates that were in force. Not a stable interface.
+    #[doc(hidden)]
+    pub restrictions: Restrictions,
+    /// The postings that the plan lacks.
+    late_postings: Vec<Lasting>,
     values: Values,
     /// The state that each key gets, where that differs from its hold.
     wanted: BTreeMap<KeyName, SetKeyState>,
@@ -100,6 +110,8 @@ pub struct Confirmed {
     pub unsigned: Vec<KeyName>,
     /// The keys whose orders too few nodes have acknowledged, each with an unsigned reason.
     pub unproven: BTreeMap<KeyName, String>,
+    /// The earlier freezes and rules that do not bind the new nodes yet. Until then no key is enabled.
+    pub unrenewed: Vec<Hash>,
     /// The operators whose confirmation is still of use.
     pub others: Vec<PartyName>,
     /// The operators who must confirm again, because access has widened since they signed.
@@ -138,6 +150,10 @@ impl Review {
         let partly_signed =
             partly_signed::find(&operator.cluster(), &found, plan.survey().orders());
         folder.confirmations().into_iter().for_each(|frames| found.append(frames));
+        let mut postings: Vec<Lasting> = folder.plan_file()?.all().collect();
+        let late_postings: Vec<Lasting> = found.all().filter(|p| !postings.contains(p)).collect();
+        postings.extend(late_postings.iter().cloned());
+        let restrictions = Restrictions::new(&operator.cluster(), &postings, &options.dropped)?;
         let late = LateFinds::new(&operator.cluster(), recovery, &found);
         let earlier = Earlier::read(&operator.cluster(), recovery, &sources.recoveries, found);
         let delivered = late.deliver(operator, recovery, &mut progress).await?;
@@ -162,6 +178,8 @@ impl Review {
             left_out: outlook.left_out(),
             known_until: outlook.known_until,
             awaited: awaited.into_iter().map(|to| (to.name.clone(), to.version)).collect(),
+            restrictions,
+            late_postings,
             values,
             wanted: BTreeMap::new(),
             finish: options.finish,
@@ -170,12 +188,17 @@ impl Review {
         let is_lacking = |found: &PartlySigned| review.lacks(&found.order.action, states_before);
         review.partly_signed = partly_signed.into_iter().filter(is_lacking).collect();
         recovery.holds().iter().for_each(|hold| review.decide(hold, states_before, options));
+        if review.keys.is_empty() && review.enabled > 0 {
+            // The confirmation is over, and operators may have lifted a restriction since.
+            review.restrictions.renewed.clear();
+        }
         review.access = review.values.list(&review.keys, now());
         Ok(review)
     }
 
-    /// Signs the orders that enable [`Self::keys`], and stores them in the folder. Those that have their
-    /// quorum with this signature are submitted and proven.
+    /// Signs the earlier freezes and rules anew. Signs the orders that enable [`Self::keys`], and stores
+    /// them in the folder. Once the restrictions bind, the orders that have their quorum with this
+    /// signature are submitted and proven.
     ///
     /// # Errors
     /// [`RecoveryError::File`], [`RecoveryError::Call`].
@@ -186,8 +209,10 @@ impl Review {
         recovery: &Recovery,
         mut progress: impl FnMut(Step, BatchProgress) + Send,
     ) -> Result<Confirmed, RecoveryError> {
-        let mut result = Confirmed::default();
-        let complete = self.sign(operator, folder, recovery, &mut result)?;
+        let unrenewed = self.restrictions.renew(operator, recovery).await?;
+        let mut result = Confirmed { unrenewed, ..Confirmed::default() };
+        let mut complete = self.sign(operator, folder, recovery, &mut result)?;
+        complete.retain(|_| result.unrenewed.is_empty());
         let nodes = NewNodes::new(operator, BTreeMap::new());
         self.submit(&nodes, &complete, &mut result, &mut progress).await?;
         if self.awaited.is_empty() || self.finish {
@@ -306,6 +331,7 @@ impl Review {
         result.others = others.into_iter().map(|entry| entry.plain_name()).collect();
         // The next operator must know the late finds, or would restore other states.
         self.late.iter().chain(&self.untaken).for_each(|order| volume.push(order.signed()));
+        self.late_postings.iter().for_each(|posting| volume.push(posting));
         seen::record(&mut volume, recovery, &self.values, identity);
         folder.write_confirmation(&own.plain_name(), &volume.finish())?;
         Ok(complete)

@@ -39,6 +39,9 @@ impl Board for BoardService {
         if matches!(call, Call::Post(..)) {
             self.0.catch_up.board.note_posting();
         }
+        if matches!(&call, Call::Post(query, ..) if query.section.is_logged()) {
+            self.0.backups.note_order();
+        }
         Ok(Response::new(BoardResponse { reply }))
     }
 }

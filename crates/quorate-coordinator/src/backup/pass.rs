@@ -79,7 +79,8 @@ impl Backups {
     async fn copy_state(&self, view: &View) -> Result<(), Fault> {
         self.shelf.inspect(self.nodes.cluster()).await?;
         self.copy_foundation(view).await?;
-        self.copy_orders().await
+        self.copy_orders().await?;
+        self.copy_postings().await
     }
 
     /// Enters the living versions into the tally, and returns those that need work.

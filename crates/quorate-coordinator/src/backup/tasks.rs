@@ -73,7 +73,7 @@ async fn run_passes(backups: Arc<Backups>) {
     }
 }
 
-/// Copies new orders and papers. The task that spreads papers wakes this one regularly.
+/// Copies new orders, postings and papers. The task that spreads papers wakes this one regularly.
 async fn follow_orders(backups: Arc<Backups>) {
     loop {
         backups.state_changed.notified().await;
@@ -82,7 +82,8 @@ async fn follow_orders(backups: Arc<Backups>) {
         let Some(view) = view.filter(|_| backups.shelf.is_read()) else { continue };
         let copy = async {
             backups.copy_foundation(&view).await?;
-            backups.copy_orders().await
+            backups.copy_orders().await?;
+            backups.copy_postings().await
         };
         if let Err(fault) = copy.await {
             // The next pass meets the same fault, and reports it.

@@ -8,7 +8,7 @@ use crate::setup::{
     config::Config,
     home::{self, HomeError},
     kek::{self, Membership},
-    receiving,
+    own_freezes, receiving,
 };
 use quorate_host::tree;
 use quorate_recovery::{
@@ -63,7 +63,8 @@ pub struct DealtDisk {
 
 impl Dealing {
     /// Verifies the recovery in `dir`, that it has the node of `home`, and that it continues the
-    /// rosters of each old home. `warn` gets each file that is damaged.
+    /// rosters of each old home. `warn` gets each file that is damaged, and each freeze of an old home's
+    /// administrator.
     ///
     /// # Errors
     /// [`RecoveryError`].
@@ -72,9 +73,9 @@ impl Dealing {
         home: &Path,
         from: &[PathBuf],
         now: Millis,
-        warn: impl FnMut(String),
+        mut warn: impl FnMut(String),
     ) -> Result<Self, RecoveryError> {
-        let files = read_plan(dir, warn)?;
+        let files = read_plan(dir, &mut warn)?;
         let consent = Consent::read(&files, now);
         let consent = consent.map_err(|error| {
             match (&error, files.all().map(|choices: Choices| choices.now).max()) {
@@ -93,6 +94,17 @@ impl Dealing {
             }
             let follows = consent.check_follows(&old.cluster);
             follows.map_err(|error| RecoveryError::Refused(old.path.clone(), error))?;
+            for freeze in own_freezes::read(&old.path).iter().filter(|freeze| freeze.acts(now)) {
+                let (target, by, reason) =
+                    (&freeze.target, freeze.by.as_str(), freeze.reason.as_str());
+                warn(format!(
+                    "{by} has frozen {target} in {} ({reason}). The shares are dealt all the same; to \
+                     keep the freeze, copy the file `{}` into {}",
+                    old.path.display(),
+                    own_freezes::FILE,
+                    home.display()
+                ));
+            }
         }
         let expects_disk = files.all().any(|disk: SignedInventory| {
             consent.cluster().entry_of(disk.author()).is_some_and(|old| old.index == node.index)

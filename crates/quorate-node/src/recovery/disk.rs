@@ -2,7 +2,11 @@
 //!
 //! Nothing here is trusted: shares are checked against their commitments, and a survey verifies the rest.
 
-use crate::records::{self, tag};
+use crate::{
+    local::counts::{Counts, Mark},
+    records::{self, tag},
+};
+use quorate_board::{Posting, lasting::Lasting, sheet::Stored};
 use quorate_ceremony::Attempt;
 use quorate_crypto::IdentityKey;
 use quorate_recovery::{
@@ -13,7 +17,10 @@ use quorate_types::{
     AuditEntry, Cluster, EpochPublic, Format, Hash, KeyRecord, Millis, RosterChain, SignedOrder,
     SignedRoster, order::order_hash,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// The records that are read at once.
 const PAGE: usize = 256;
@@ -59,6 +66,7 @@ pub fn list(
     orders(store, cluster).for_each(|order| remains.add(&order));
     key_records(store).for_each(|record| remains.add(&record));
     values::<Paper>(store, Tree::Orders, tag::PAPER).for_each(|paper| remains.add(&paper));
+    postings(store).for_each(|posting| remains.add(&posting));
     shares.iter().for_each(|share| remains.add(&share.public));
     let node = identity.public();
     let held: Vec<_> = shares.iter().filter_map(|share| share.prove(&node)).collect();
@@ -88,6 +96,17 @@ fn orders<'a>(
         let hash = order_hash(cluster.fingerprint(), &signed.0.body);
         let is_chained = records::parse_order(signed).is_ok_and(|order| order.chain().is_some());
         !(is_chained && records::is_cut(store, &hash).unwrap_or(false))
+    })
+}
+
+/// Iterates over the confirmed lasting postings. Without its mark, a posting ends no restriction.
+fn postings(store: &dyn Store) -> impl Iterator<Item = Lasting> + use<> {
+    let marks = Counts::load(store, Duration::ZERO).map(|counts| counts.marks).unwrap_or_default();
+    values(store, Tree::Orders, tag::POSTING).filter_map(move |stored: Stored| {
+        let lasts = Posting::from_bytes(&stored.signed.0.body).ok()?.notice.lasts();
+        let has_passed = marks.get(&stored.signed.hash()) == Some(&Mark::Passed);
+        (lasts && stored.confirmed.is_some())
+            .then_some(Lasting { signed: stored.signed, has_passed })
     })
 }
 

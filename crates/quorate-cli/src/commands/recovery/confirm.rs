@@ -15,12 +15,12 @@ use crate::{
         output::{Render, count, tell},
         prompt::confirmed,
     },
-    render::{access, time},
+    render::{access, postings, time},
     time::now,
 };
 use clap::Args;
 use quorate_client::recovery::{ConfirmOptions, Confirmed, Folder, KeptDisabled, Review, Sources};
-use quorate_types::{Grantee, KeyGrant, KeyName, Roster};
+use quorate_types::{Cluster, Grantee, KeyGrant, KeyName, Roster};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,6 +39,9 @@ pub(crate) struct RecoveryConfirm {
     /// Leave this key disabled (repeat)
     #[arg(long, value_name = "KEY")]
     except: Vec<KeyName>,
+    /// Do not give this earlier freeze or rule again, named by the digits of its order (repeat)
+    #[arg(long, value_name = "ORDER")]
+    drop: Vec<String>,
     /// Stop waiting for dealers: versions that are not back then need a new recovery
     #[arg(long)]
     finish: bool,
@@ -66,19 +69,40 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     let operator = cx.operator()?;
     let mut options = ConfirmOptions::default();
     (options.except, options.finish) = (args.except.clone(), args.finish);
+    options.dropped.clone_from(&args.drop);
     let review = Review::new(&operator, &folder, &recovery, sources, &options, step_line()).await?;
     // Printed even with `--yes`, so that a script's log records what it signed.
-    tell(review_lines(&review).join("\n"));
+    tell(
+        [restriction_lines(&review, &operator.cluster()), review_lines(&review)]
+            .concat()
+            .join("\n"),
+    );
     let question =
         format!("Enable {} with this access? [y/N] ", count(review.keys.len(), "key", "keys"));
-    if !args.yes && !review.keys.is_empty() && !confirmed(&question)? {
+    let signs = !review.keys.is_empty() || !review.restrictions.renewed.is_empty();
+    if !args.yes && signs && !confirmed(&question)? {
         return Err(Failure::new("nothing is signed"));
     }
     let result = review.confirm(&operator, &folder, &recovery, step_line()).await?;
     let direct = if cx.direct { " --direct" } else { "" };
     let except: String = args.except.iter().map(|key| format!(" --except {key}")).collect();
-    let again = format!("  quorate{direct} recovery confirm {}{except}", word(&args.dir));
+    let dropped: String = args.drop.iter().map(|order| format!(" --drop {order}")).collect();
+    let again = format!("  quorate{direct} recovery confirm {}{except}{dropped}", word(&args.dir));
     Ok(ConfirmReport { review, result, roster: operator.cluster().roster().clone(), again })
+}
+
+fn restriction_lines(review: &Review, cluster: &Cluster) -> Vec<String> {
+    let (found, mut lines) = (&review.restrictions, Vec::new());
+    for (heading, list) in [
+        ("in force before, and signed again now (--drop ORDER leaves one out)", &found.renewed),
+        ("in force before, and DROPPED", &found.dropped),
+        ("ended by the recovery; give them again with `quorate mandate`", &found.mandates),
+    ] {
+        lines.extend((!list.is_empty()).then(|| format!("{heading}:")));
+        let described = list.iter().flat_map(|posting| postings::lines(posting, cluster));
+        lines.extend(described.map(|line| format!("  {line}")));
+    }
+    lines
 }
 
 fn review_lines(review: &Review) -> Vec<String> {
@@ -165,6 +189,8 @@ impl Render for ConfirmReport {
         lines.extend(listed("not back", review.awaited.iter().map(title)));
         let unproven = result.unproven.iter().map(|(key, reason)| format!("{key} ({reason})"));
         lines.extend(listed("NOT PROVEN", unproven));
+        let unrenewed = result.unrenewed.iter().map(|order| order.short());
+        lines.extend(listed("restrictions that lack signatures or nodes", unrenewed));
         lines.push(receiving_line(&self.roster, result.receiving.as_ref()));
         if !result.unsigned.is_empty() {
             let widened = "access has widened since these operators signed, so they start again";
@@ -172,6 +198,9 @@ impl Render for ConfirmReport {
             lines.extend(listed("signed, and waiting for further operators", &result.unsigned));
             lines.push(format!("Next, one of {}, with this folder:", some(&result.others)));
             lines.push(self.again.clone());
+        } else if !result.unrenewed.is_empty() {
+            let next = "Next, the other operators, when the nodes answer:";
+            lines.extend([next.into(), self.again.clone()]);
         } else if !result.unproven.is_empty() {
             lines.extend(["Next, an operator, when the nodes answer:".into(), self.again.clone()]);
         } else if review.kept.values().any(|why| *why == KeptDisabled::Withdrawal) {
@@ -200,6 +229,10 @@ impl Render for ConfirmReport {
                 "group": access::group_json(group), "grants": grants(own),
             })).collect::<Vec<_>>(),
             "revoked": grants(&review.access.revoked), "expired": grants(&review.access.expired),
+            "renewed": strings(review.restrictions.renewed.iter().map(|p| p.hash())),
+            "dropped": strings(review.restrictions.dropped.iter().map(|p| p.hash())),
+            "mandates": strings(review.restrictions.mandates.iter().map(|p| p.hash())),
+            "unrenewed": strings(&result.unrenewed),
             "known_until": review.known_until.0,
             "left_out": strings(&review.left_out),
             "partly_signed_withdrawals": strings(review.partly_signed.iter().map(|found| found.hash)),
@@ -216,6 +249,11 @@ impl Render for ConfirmReport {
     }
 
     fn ends(&self) -> Option<Failure> {
+        if self.result.unsigned.is_empty() && !self.result.unrenewed.is_empty() {
+            let text =
+                "no key is enabled before the earlier restrictions bind again, or are dropped";
+            return Some(Failure::with_code(code::NO_QUORUM, text));
+        }
         let text = "too few nodes acknowledge the confirmation";
         (!self.result.unproven.is_empty()).then(|| Failure::with_code(code::NO_QUORUM, text))
     }
@@ -231,7 +269,7 @@ fn afterwards(missing: &BTreeSet<&KeyName>) -> String {
 }
 
 const REPEAT: &str = "Repeat any missing withdrawal BEFORE you confirm: quorate client revoke, \
-    quorate key ungrant, quorate group remove";
+    quorate key ungrant, quorate group remove, and any freeze that no quorum had confirmed";
 const AFTERWARDS: &str = "Next, the operators:\n  \
     quorate share refresh --all\n  \
     quorate share schedule, quorate key schedule-rotation: order the schedules again\n  \

@@ -1,10 +1,11 @@
 //! What the intact files of the backup folder contain.
 
 use super::folder::Stamp;
+use quorate_board::lasting::Lasting;
 use quorate_recovery::{Paper, SealPart, ShareId, VersionId, epoch_id, identifier};
 use quorate_types::{
-    EpochPublic, Fingerprint, Format, Hash, NodeIndex, RosterChain, SignedOrder, VerifiedEpoch,
-    order::order_hash,
+    EpochPublic, Fingerprint, Format, Hash, NodeIndex, RosterChain, Signed, SignedOrder,
+    VerifiedEpoch, order::order_hash,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -16,6 +17,7 @@ pub(crate) enum Entry {
     Order(SignedOrder),
     Record(Box<VerifiedEpoch>),
     Paper(Paper),
+    Posting(Lasting),
 }
 
 impl Entry {
@@ -31,6 +33,11 @@ impl Entry {
             Self::Order(order) => order_hash(fingerprint, &order.0.body),
             Self::Record(epoch) => epoch_id(epoch.public()),
             Self::Paper(paper) => paper.hash().unwrap_or_else(|_| identifier(paper)),
+            Self::Posting(posting) => {
+                let mut bare = posting.clone();
+                bare.signed.0 = Signed::unsigned(posting.signed.0.body.clone());
+                identifier(&bare)
+            }
         }
     }
 
@@ -41,6 +48,7 @@ impl Entry {
             Self::Order(order) => order.to_bytes(),
             Self::Record(epoch) => epoch.record().to_bytes(),
             Self::Paper(paper) => paper.to_bytes(),
+            Self::Posting(posting) => posting.to_bytes(),
         }
     }
 }

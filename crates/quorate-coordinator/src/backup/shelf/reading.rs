@@ -5,6 +5,7 @@ use super::{
     index::{Entry, Index},
 };
 use crate::backup::pieces::good_shares;
+use quorate_board::lasting::Lasting;
 use quorate_recovery::{Generation, Paper, Parcel, SealPart, VerifiedDecree, names::twin, volume};
 use quorate_types::{Cluster, Format, Hash, KeyRecord, RosterChain, SignedOrder};
 use std::{collections::HashMap, io};
@@ -70,6 +71,7 @@ impl<'a> Reading<'a> {
         }
         (SignedOrder::from_bytes(frame).map(Entry::Order))
             .or_else(|_| Paper::from_bytes(frame).map(Entry::Paper))
+            .or_else(|_| Lasting::from_bytes(frame).map(Entry::Posting))
             .or_else(|_| SealPart::from_bytes(frame).map(Entry::Seal))
             .or_else(|_| RosterChain::from_bytes(frame).map(Entry::Chain))
             .ok()
