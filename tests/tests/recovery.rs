@@ -4,6 +4,7 @@
 
 mod mishaps;
 mod reader;
+mod restrictions;
 mod route;
 mod runbook;
 

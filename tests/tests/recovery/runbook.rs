@@ -2,7 +2,7 @@
 //! and is given no file.
 
 use super::{
-    PLAINTEXT, Reader, appoint_custodians, assert_opens, desk, file, quorate,
+    PLAINTEXT, Reader, appoint_custodians, assert_opens, desk, file, quorate, restrictions,
     route::{self, BAD_RELEASE, ONE_DISK, RESCUE, RESTORE, ROUTES},
     wait_for_quarantine, wipe_servers,
 };
@@ -25,6 +25,7 @@ const SIGNING_SUITES: [&str; 3] = ["frost-ed25519", "ecdsa-p256", "ecdsa-secp256
 const WRONG_DIGITS: &str = "0123456789abcdef";
 const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
+const NO_QUORUM: i32 = 4;
 /// The longest wait for an event, also on a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -72,6 +73,7 @@ fn bad_release_needs_only_a_restart() {
 #[test]
 fn older_copies_replace_three_lost_disks() {
     let (mut cluster, ciphertext) = cluster_with_data();
+    restrictions::restrict(&cluster);
     (3..=5).for_each(|node| snapshot(&cluster, node));
     order(&cluster, "key rotate files");
     let lost = cluster.encrypt("files", PLAINTEXT.as_bytes());
@@ -93,7 +95,10 @@ fn older_copies_replace_three_lost_disks() {
     reader.stop_before("recovery deal");
     let identity = reader.cluster.home("node-1/identity.key");
     let unretired = fs::read(&identity).unwrap();
-    assert_has(&refused_attempt(&reader, "RECOVERY", WRONG_DIGITS), "nothing was dealt");
+    fs::write(reader.cluster.home("node-1/frozen"), "").unwrap();
+    let refusal = refused_attempt(&reader, "RECOVERY", WRONG_DIGITS);
+    assert_has(&refusal, "nothing was dealt");
+    assert_has(&refusal, "has frozen every key");
     assert_eq!(fs::read(&identity).unwrap(), unretired);
 
     reader.stop_before("systemctl start");
@@ -110,6 +115,10 @@ fn older_copies_replace_three_lost_disks() {
     assert_has(&stderr(&early), "run `quorate recovery run`");
     assert_has(&reader.stop_after("bob: quorate recovery confirm"), "KEEP every old disk");
     reader.finish();
+
+    restrictions::assert_rules_are_back(&cluster);
+    let [freeze] = &restrictions::freezes(&cluster)[..] else { panic!("not one lasting freeze") };
+    order(&cluster, &format!("freeze lift {freeze}"));
 
     assert_opens(&cluster, &ciphertext);
     assert!(!cluster.decrypt(&lost).status.success());
@@ -160,7 +169,9 @@ fn hot_snapshots_bring_back_no_revoked_client() {
 fn paper_and_backup_outlast_ransomware() {
     let (mut cluster, first) = cluster_with_data();
     admit_leaver(&cluster, &first);
+    let freeze = restrictions::restrict(&cluster);
     order(&cluster, &appoint_custodians(&cluster));
+    restrictions::back_up_mandate(&cluster);
     order(&cluster, "client revoke leaver --yes");
     let suites = Suites::create(&cluster);
     order(&cluster, "key rotate files");
@@ -177,10 +188,29 @@ fn paper_and_backup_outlast_ransomware() {
     assert_has(&refused_attempt(&reader, "RECOVERY", WRONG_DIGITS), "nothing is dealt");
     reader.stop_before("recovery run");
     interrupt(reader.cluster, reader.attempt());
-    assert_has(&reader.stop_after("recovery run"), "7 key versions are back");
+    assert_has(&reader.stop_after("recovery run"), "8 key versions are back");
     assert_has(&ends(&reader.cluster.decrypt(&first), REFUSED), "disabled");
+    let confirm = format!("recovery confirm {} --yes", file(reader.cluster, "recovery"));
+    let mistyped = quorate(reader.cluster, ALICE, &format!("{confirm} --drop {WRONG_DIGITS}"));
+    assert!(!mistyped.status.success());
+    assert_has(&stderr(&mistyped), "no restriction");
+    reader.add_option("alice: quorate recovery confirm", &format!("--drop {freeze}"));
+    let review = reader.stop_after("recovery confirm");
+    for part in ["DROPPED", "burglary", "keys under shop/"] {
+        assert_has(&review, part);
+    }
+    // Bob's signature completes the keys' orders, but he has not dropped the freeze.
+    assert_has(&ends(&reader.attempt().output().unwrap(), NO_QUORUM), "no key is enabled before");
+    assert_has(&ends(&reader.cluster.decrypt(&first), REFUSED), "disabled");
+    let listed = ok(&quorate(reader.cluster, BOB, "--output json freeze list"));
+    let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+    let proposed = listed["freezes"][0]["order"].as_str().unwrap();
+    ok(&quorate(reader.cluster, BOB, &format!("freeze lift {proposed}")));
+    reader.add_option("bob: quorate recovery confirm", &format!("--drop {freeze}"));
     reader.finish();
 
+    restrictions::assert_rules_are_back(&cluster);
+    assert_eq!(restrictions::freezes(&cluster), [""; 0]);
     assert_opens(&cluster, &second);
     suites.assert_unchanged(&cluster);
     assert_leaver_is_out(&cluster, &first);
@@ -242,7 +272,7 @@ fn cluster_with_data() -> (Cluster, Vec<u8>) {
 }
 
 /// Has alice write orders, and bob sign and submit them.
-fn order(cluster: &Cluster, command: &str) {
+pub(super) fn order(cluster: &Cluster, command: &str) {
     let folder = tempfile::tempdir().unwrap();
     let orders = folder.path().join("orders").display().to_string();
     ok(&quorate(cluster, ALICE, &format!("{command} --order-out {orders}")));

@@ -1,0 +1,63 @@
+//! What a recovery takes to be in force.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use quorate_board::{
+    Notice, Posting, SignedPosting,
+    cooling::Rule,
+    freeze::{Freeze, Target, Thaw},
+    lasting::{Lasting, in_force},
+    notice::Remark,
+};
+use quorate_crypto::{IdentityKey, hash::Label};
+use quorate_types::{Cluster, Format, Hash, Millis, Signed};
+
+/// The seeds of a quorum of the vector's operators.
+const QUORUM: &[u8] = &[101, 102];
+
+fn cluster() -> Cluster {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/protocol/vectors/mandate.json");
+    let vectors: serde_json::Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    let roster = hex::decode(vectors["roster"].as_str().unwrap()).unwrap();
+    Cluster::from_genesis(&[Format::from_bytes(&roster).unwrap()]).unwrap()
+}
+
+fn frame(at: u64, notice: Notice, signers: &[u8], has_passed: bool) -> Lasting {
+    let cluster = cluster();
+    let mut signed = SignedPosting::unsigned(&Posting::new(&cluster, Millis(at), 1, notice));
+    for seed in signers {
+        let identity = IdentityKey::from_seed(&[*seed; 32]);
+        signed.0.sign(&identity, Label::SIG_POSTING, cluster.fingerprint());
+    }
+    Lasting { signed, has_passed }
+}
+
+fn acting(frames: &[&Lasting]) -> Vec<Hash> {
+    let frames: Vec<Lasting> = frames.iter().copied().cloned().collect();
+    in_force(&cluster(), &frames, Millis(100)).iter().map(|posting| posting.hash()).collect()
+}
+
+#[test]
+fn only_a_passed_rule_shortens_a_wait() {
+    let rule = |at, wait, passed| frame(at, Notice::Rule(Rule { key: None, wait }), QUORUM, passed);
+    let (long, waiting, passed) = (rule(1, 9, true), rule(2, 5, false), rule(2, 5, true));
+    assert_eq!(acting(&[&long, &waiting]), [long.signed.hash()]);
+    assert_eq!(acting(&[&long, &passed, &waiting]), [passed.signed.hash()]);
+    assert_eq!(acting(&[&long, &rule(3, 0, true)]), []);
+}
+
+#[test]
+fn only_a_quorum_lifts_a_freeze() {
+    let notice = Freeze { target: Target::Everything, reason: Remark::default(), may_last: true };
+    let freeze = frame(1, Notice::Freeze(notice), QUORUM, true);
+    let thaw = Thaw { lifts: vec![freeze.signed.hash()], bars: None, by_quorum: true };
+    let thaw = |signers| frame(2, Notice::Thaw(thaw.clone()), signers, true);
+    assert_eq!(acting(&[&freeze, &thaw(&QUORUM[..1])]), [freeze.signed.hash()]);
+    assert_eq!(acting(&[&freeze, &thaw(QUORUM)]), []);
+}
+
+#[test]
+fn frame_keeps_its_bytes() {
+    let frame = Lasting { signed: SignedPosting(Signed::unsigned(vec![7])), has_passed: true };
+    assert_eq!(hex::encode(frame.to_bytes()), "514c504f00010000000107000001");
+}
