@@ -1,6 +1,7 @@
 // Asks the program to sign, and shows how that goes. The consent itself is given on the terminal.
 
 import { h } from "./dom.js";
+import { status } from "./parts.js";
 
 /** This tab's request: { number, code, isOpen } once the program has taken it, or else { error }. */
 let request;
@@ -53,7 +54,9 @@ export function question({ signing }) {
       );
     case "signing":
       return box("plain", h("p", "Signing, and sending to the nodes …"));
-    default:
-      return box(stage === "done" ? "good" : "bad", h("div", text.split("\n").map((line) => h("p", line))), close);
+    default: {
+      const [tone, title] = stage === "done" ? ["good", "Signed"] : ["bad", "Not completed"];
+      return box(tone, h("div", status(tone, title), text.split("\n").map((line) => h("p", line))), close);
+    }
   }
 }

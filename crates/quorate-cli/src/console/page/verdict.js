@@ -8,11 +8,15 @@ import { count, isCurrent, number } from "./parts.js";
 
 const SEVERITIES = ["critical", "warning", "notice"];
 // Within a severity, what happens now comes before a standing risk.
-const URGENT = ["keys", "freezes", "alarms", "coordinators", "waiting", "nodes", "refusals"];
+const URGENT = {
+  critical: ["keys", "freezes", "alarms", "coordinators", "waiting"],
+  warning: ["freezes", "waiting", "nodes", "coordinators", "refusals", "keys"],
+  notice: [],
+};
 
 /** All findings, the worst first. */
 export function ranked(state) {
-  const urgency = ({ about }) => (URGENT.includes(about) ? URGENT.indexOf(about) : URGENT.length);
+  const urgency = ({ severity, about }) => [...URGENT[severity], about].indexOf(about);
   const severity = (finding) => SEVERITIES.indexOf(finding.severity);
   const all = [...alarms(state), ...state.findings, ...boardFindings(state), ...refusals(state), ...warnings(state)];
   return all.sort((a, b) => severity(a) - severity(b) || urgency(a) - urgency(b));
