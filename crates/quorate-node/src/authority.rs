@@ -10,6 +10,7 @@ pub(crate) mod consent;
 pub(crate) mod inheritance;
 mod inventory;
 pub(crate) mod mandated;
+pub(crate) mod peers;
 pub(crate) mod seals;
 pub(crate) mod steps;
 pub(crate) mod values;
@@ -28,6 +29,7 @@ pub(crate) struct Authority {
     keys: Arc<Keys>,
     pub(crate) seal: NewestSeal,
     pub(crate) vouched: Vouched,
+    highest: peers::Highest,
     inherited: Inherited,
     quotas: mandated::Quotas,
 }
@@ -40,6 +42,7 @@ impl Authority {
             keys: Arc::clone(keys),
             seal: NewestSeal::new(local.cluster().seal()),
             vouched: Vouched::default(),
+            highest: peers::Highest::default(),
             inherited: Inherited::default(),
             quotas: mandated::Quotas::default(),
         }

@@ -147,3 +147,6 @@ pub(crate) const COOLING_TICK: Duration = Duration::from_secs(1);
 
 /// The most counted time of a cooling-off that a restart loses.
 pub(crate) const COOLING_SAVE: Duration = Duration::from_secs(30);
+
+/// The time for which the highest threshold of all keys is kept, since finding it reads them all.
+pub(crate) const HIGHEST_THRESHOLD_AGE: Duration = Duration::from_secs(10);

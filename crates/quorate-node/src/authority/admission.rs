@@ -47,7 +47,13 @@ impl Vouched {
         self.note(order, roster, usize::MAX);
     }
 
-    fn peers(&self, order: &Hash, roster: &Hash) -> usize {
+    /// Counts an order's acknowledgements for its predecessor too. It gets no more than those, since
+    /// liars can acknowledge an order that names any hash.
+    pub(crate) fn note_predecessor(&self, predecessor: Hash, order: &Hash, roster: Hash) {
+        self.note(predecessor, roster, self.peers(order, &roster));
+    }
+
+    pub(super) fn peers(&self, order: &Hash, roster: &Hash) -> usize {
         let counts = lock(&self.0);
         counts.get(order).filter(|(counted_in, _)| counted_in == roster).map_or(0, |(_, n)| *n)
     }
@@ -75,7 +81,9 @@ pub(crate) fn vouch(authority: &Authority, request: &VouchRequest) -> Result<(),
     }
     for (order, peers) in orders.into_iter().zip(counts).filter(|(_, peers)| *peers > 0) {
         authority.vouched.note(order, cluster.roster_hash(), peers);
-        if cooling::is_open(&authority.local, &order) && is_vouched(authority, &order, None)? {
+        if cooling::is_open(&authority.local, &order)
+            && super::peers::has_waited(authority, &order, None)?
+        {
             cooling::pass(&authority.local, &order)?;
         }
     }
@@ -103,11 +111,7 @@ pub(crate) fn decide(authority: &Authority, order: &VerifiedOrder) -> Result<Adm
 }
 
 /// Returns whether so many peers have acknowledged a hash that one of them is honest.
-pub(crate) fn is_vouched(
-    authority: &Authority,
-    hash: &Hash,
-    key: Option<&KeyName>,
-) -> Result<bool, Fault> {
+fn is_vouched(authority: &Authority, hash: &Hash, key: Option<&KeyName>) -> Result<bool, Fault> {
     let local = &*authority.local;
     let peers = authority.vouched.peers(hash, &local.cluster().roster_hash());
     // Finding the threshold can read all keys, so it waits for an order that needs it.
@@ -157,11 +161,6 @@ pub(crate) fn threshold(keys: &Keys, key: Option<&KeyName>) -> Read<usize> {
     // A node without shares knows no threshold.
     let threshold = own.or_else(|| keys.greatest_threshold());
     Ok(threshold.map_or(nodes / 2 + 1, |t| t.as_usize()).min(nodes - 1))
-}
-
-/// Returns [`threshold`] for a statement about the whole cluster.
-pub(crate) fn peers_needed(authority: &Authority) -> Result<usize, Fault> {
-    threshold(&authority.keys, None).map_err(|e| e.fault(&authority.local))
 }
 
 pub(crate) fn order_fault(error: &OrderError) -> Fault {

@@ -4,7 +4,7 @@
 //! The node compares an order with its own state. What the order states about itself does not count,
 //! and neither does a seal, since a quorum's signatures make both.
 
-use super::{Authority, admission, answers::holds, values::initial};
+use super::{Authority, answers::holds, peers, values::initial};
 use crate::{
     access, cooling,
     local::Local,
@@ -59,22 +59,22 @@ pub(crate) fn check(authority: &Authority, order: &VerifiedOrder) -> Result<(), 
     cooling::check(local, &order.hash(), wait)
 }
 
-/// Checks orders of one chain, newest first. Returns whether peers answer for all before them too.
+/// Checks orders of one chain, newest first. Returns the one by which peers answer for all before it.
 pub(crate) fn check_chain<'a>(
     authority: &Authority,
     orders: impl Iterator<Item = &'a VerifiedOrder>,
-) -> Result<bool, Fault> {
+) -> Result<Option<Hash>, Fault> {
     if cooling::waits(&authority.local)?.longest() == 0 {
-        return Ok(false);
+        return Ok(None);
     }
     for order in orders {
         // An honest peer has applied this order, and so its predecessors.
         if is_acknowledged(authority, order)? {
-            return Ok(true);
+            return Ok(Some(order.hash()));
         }
         check(authority, order)?;
     }
-    Ok(false)
+    Ok(None)
 }
 
 /// Checks the orders that a ceremony step would store, or whose epoch it would.
@@ -101,11 +101,10 @@ pub(crate) fn check_step(
         for record in epochs {
             let epoch = record.verify_epoch(&cluster).map_err(|e| Fault::invalid(e.to_string()))?;
             let order = epoch.order();
-            let needed = admission::threshold(&authority.keys, order.order().action.key());
             let signers = record.actives.iter().filter(|s| epoch.public().verifies_active(s));
             let signers: BTreeSet<_> = signers.map(|signature| signature.node).collect();
             // Among so many members of the epoch, an honest one has let its order wait.
-            if signers.len() >= needed.map_err(failed)? {
+            if peers::include_honest(authority, signers.len(), order.order().action.key())? {
                 heads.retain(|head| head.hash() != order.hash());
             } else if holds(&*local.store, &order.hash()).map_err(failed)? != Holds::Whole {
                 check(authority, order)?;
@@ -116,7 +115,7 @@ pub(crate) fn check_step(
 }
 
 fn is_acknowledged(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fault> {
-    admission::is_vouched(authority, &order.hash(), order.order().action.key())
+    peers::has_waited(authority, &order.hash(), order.order().action.key())
 }
 
 /// Returns the milliseconds for which an order has to wait at this node.

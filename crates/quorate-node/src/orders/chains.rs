@@ -122,8 +122,9 @@ pub(crate) fn follow_verified(
         admission::check(&orders.authority, newest)?;
     }
     let before = oldest.order().predecessor;
-    if crate::authority::widening::check_chain(&orders.authority, missed.iter())? {
-        orders.authority.vouched.note_own(before, local.cluster().roster_hash());
+    if let Some(proven) = crate::authority::widening::check_chain(&orders.authority, missed.iter())?
+    {
+        orders.authority.vouched.note_predecessor(before, &proven, local.cluster().roster_hash());
     }
     if before != Hash::default() && !forks::holds(local, &before)? {
         // A gap remains. Remember the hash, so that the next page needs no proof of its age.

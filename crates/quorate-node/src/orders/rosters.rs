@@ -5,7 +5,7 @@
 
 use super::{OrderTables, Orders, forks, sweep};
 use crate::{
-    authority::{admission, seals},
+    authority::{peers, seals},
     cooling,
     local::Local,
     orders,
@@ -80,7 +80,7 @@ pub(crate) fn put(orders: &Orders, rosters: &[Vec<u8>]) -> Result<u32, Fault> {
     if let Some(longer) = known.extended(&parsed).map_err(|e| invalid(&e))? {
         // Every roster waits, since even an address can cut an operator off from the nodes.
         let (hash, wait) = (longer.roster_hash(), cooling::waits(local)?.longest());
-        if wait > 0 && !admission::is_vouched(&orders.authority, &hash, None)? {
+        if wait > 0 && !peers::has_waited(&orders.authority, &hash, None)? {
             cooling::check(local, &hash, wait)?;
         }
         take(orders, longer)?;

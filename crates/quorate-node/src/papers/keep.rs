@@ -5,7 +5,7 @@ use super::{
     room::{self, Room},
 };
 use crate::{
-    authority::{Authority, admission},
+    authority::{Authority, peers::include_honest},
     local::Local,
     log::{AuditLog, unlogged},
     records::{tag, tagged},
@@ -43,8 +43,7 @@ impl Vouchers<'_> {
                 && register.answers(&question, cluster.fingerprint(), cluster.roster())
         };
         let peers: BTreeSet<_> = self.registers.iter().filter(counts).map(|r| r.node).collect();
-        // Finding the threshold can read all keys, so it waits for a peer.
-        Ok(!peers.is_empty() && peers.len() >= admission::peers_needed(authority)?)
+        include_honest(authority, peers.len(), None)
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::sections;
 use crate::{
-    authority::admission, core::Core, local::board::place, log::unlogged, views::readers::Reader,
+    authority::peers::include_honest, core::Core, local::board::place, log::unlogged,
+    views::readers::Reader,
 };
 use quorate_board::{
     Held, PostingError, Section, Sheet, SignedPosting, VerifiedPosting,
@@ -92,8 +93,7 @@ fn is_vouched(
             && voucher.answers(&question, cluster.fingerprint(), cluster.roster())
     };
     let peers: BTreeSet<_> = vouchers.iter().filter(counts).map(|voucher| voucher.node).collect();
-    // Finding the threshold can read all keys, so it waits for a peer.
-    Ok(!peers.is_empty() && peers.len() >= admission::peers_needed(&core.authority)?)
+    include_honest(&core.authority, peers.len(), None)
 }
 
 /// Commits a posting, and removes those that are over or superseded.
