@@ -27,7 +27,9 @@ fn checked_decryption_is_compared_with_a_plain_one() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let [with, without] = runtime.block_on(Box::pin(medians([&checked, &plain])));
     let ratio = with.div_duration_f64(without);
-    println!("a decryption takes {with:.2?} and {without:.2?}; ratio {ratio:.3} (bar: at most 1.05)");
+    println!(
+        "a decryption takes {with:.2?} and {without:.2?}; ratio {ratio:.3} (bar: at most 1.05)"
+    );
 
     let begun = Instant::now();
     let frozen = ok(&checked.operator(&["freeze", "key", "demo", "--reason", "measured"]));
