@@ -116,6 +116,8 @@ fn roster_is_resumed_and_reaches_a_returning_node() {
         &order(&cluster, &["cluster", "operator", "remove", "operator-3", "--yes"]),
     );
     until_stage(&cluster, &roster, "due");
+    let veto = carol(&cluster, &["order", "veto", &"ab".repeat(32)]);
+    assert_eq!(veto.status.code(), Some(4), "a veto must reach every node");
     ok(&cluster.operator(&["order", "resume", &roster]));
     cluster.start_node(3);
     until("node 3 follows", || {

@@ -5,7 +5,10 @@ use crate::{
     posting::Posting,
     sheet::{Held, MAX_POSTINGS, Sheet},
 };
-use quorate_crypto::PublicKey;
+use quorate_crypto::{
+    PublicKey,
+    hash::{Label, hash32},
+};
 use quorate_types::{
     CodecError, Fingerprint, Format, Hash, KeyName, Millis, Part, Reader, Signed, SignedOrder,
     SignedRoster, Writer,
@@ -107,7 +110,7 @@ pub enum Announcement {
     Order(SignedOrder),
     /// A new roster; at the end of a fork, with the winning rosters before it.
     Rosters(Vec<SignedRoster>),
-    /// A backup order, with its identifier. Nodes check that both agree.
+    /// A backup order, with its identifier.
     Decree(Hash, Signed),
 }
 
@@ -131,6 +134,18 @@ impl Kind for Announcement {
 
     fn lasts(&self) -> bool {
         false
+    }
+
+    // Readers check this too, or a lying node could show a harmless text under any order's hash.
+    fn check(&self, _: &Posting) -> Result<(), String> {
+        match self {
+            Self::Decree(hash, decree)
+                if hash.0 != hash32(Label::RECOVERY_HASH, &[&decree.body]) =>
+            {
+                Err("the announced backup order has another hash".into())
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -339,6 +354,19 @@ impl Format for Stages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn backup_order_cannot_borrow_another_hash() {
+        let posting = |hash| Posting {
+            fingerprint: Fingerprint([7; 32]),
+            roster_version: 1,
+            issued_at: Millis(2),
+            expires_at: Millis(3),
+            notice: Notice::Announcement(Announcement::Decree(hash, Signed::unsigned(vec![7]))),
+        };
+        assert!(posting(Hash([9; 32])).check().is_err());
+        assert_eq!(posting(Hash(hash32(Label::RECOVERY_HASH, &[&[7u8][..]]))).check(), Ok(()));
+    }
 
     #[test]
     fn notices_and_stages_keep_their_bytes() {

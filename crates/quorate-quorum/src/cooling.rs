@@ -66,13 +66,63 @@ pub fn courses(reading: &Reading, others: &[Reading]) -> BTreeMap<Hash, Course> 
     for (node, stages) in stages(reading) {
         for (hash, stage) in stages.0 {
             let posting = [reading].into_iter().chain(others).find_map(|r| r.postings.get(&hash));
-            let course = courses
-                .entry(posting.map_or(hash, |posting| subject(posting)))
-                .or_insert_with(|| Course { posting: posting.cloned(), stages: BTreeMap::new() });
-            // One order can have several announcements.
-            let known = course.stages.entry(node).or_insert(stage);
-            *known = std::cmp::min_by_key(*known, stage, nearness);
+            let course = Course { posting: posting.cloned(), stages: [(node, stage)].into() };
+            add(&mut courses, posting.map_or(hash, |posting| subject(posting)), course);
         }
     }
     courses
+}
+
+/// Returns the courses of all announcements, and of the postings that have not passed everywhere.
+#[must_use]
+pub fn all_courses(
+    rules: &Reading,
+    waiting: &Reading,
+    others: &[Reading],
+) -> BTreeMap<Hash, Course> {
+    let mut all = courses(rules, others);
+    // A rule that has passed everywhere is only a rule.
+    all.retain(|_, course| course.stage() != Stage::Passed);
+    courses(waiting, &[]).into_iter().for_each(|(hash, course)| add(&mut all, hash, course));
+    all
+}
+
+/// One order can have several announcements. A liar can name any hash in any section, so nothing
+/// replaces what another node has stated.
+fn add(courses: &mut BTreeMap<Hash, Course>, hash: Hash, new: Course) {
+    let course = courses.entry(hash).or_insert(Course { posting: None, stages: BTreeMap::new() });
+    course.posting = course.posting.take().or(new.posting);
+    for (node, stage) in new.stages {
+        let known = course.stages.entry(node).or_insert(stage);
+        *known = std::cmp::min_by_key(*known, stage, nearness);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_board::call::Listing;
+    use quorate_crypto::IdentityKey;
+    use quorate_types::{Attested, Fingerprint, Millis};
+
+    const HASH: Hash = Hash([9; 32]);
+
+    fn reading(node: u16, stage: Stage) -> Reading {
+        let (node, annex) =
+            (NodeIndex::new(node).unwrap(), Stages([(HASH, stage)].into()).to_bytes());
+        let listing =
+            Listing { roster: Hash::default(), now: Millis(1), entries: Vec::new(), annex };
+        let key = IdentityKey::from_seed(&[1; 32]);
+        let mut reading = Reading::default();
+        reading.by.insert(node, Attested::sign(node, &[], listing, &Fingerprint([7; 32]), &key));
+        reading
+    }
+
+    #[test]
+    fn liar_hides_nothing_through_the_other_section() {
+        let (honest, liar) = (reading(2, Stage::Waits(5)), reading(1, Stage::Overtaken));
+        for (rules, waiting) in [(&honest, &liar), (&liar, &honest)] {
+            assert_eq!(all_courses(rules, waiting, &[])[&HASH].stage(), Stage::Waits(5));
+        }
+    }
 }

@@ -158,7 +158,7 @@ pub(crate) async fn sign(
     let hash = posted.posting.hash();
     // Nodes also hold the freezes of a barred operator, without obeying them.
     if let Ok(Ok(list)) = timeout(FREEZE_LOOKUP, operator.freezes()).await
-        && list.silent.is_empty()
+        && posted.holders.keys().any(|node| list.silent.iter().all(|m| m.node.index != *node))
         && !list.freezes.iter().any(|freeze| freeze.order == Some(hash))
     {
         let text = "no node obeys the freeze: a quorum has barred you from freezing alone, so ask \

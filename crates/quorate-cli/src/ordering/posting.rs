@@ -109,8 +109,10 @@ impl Render for Outcome {
     fn ends(&self) -> Option<Failure> {
         let acts = !self.is_pending() || matches!(self.posting.notice(), Notice::Freeze(_));
         // The board knows no committee, but no key's threshold is below 2.
-        let could_be_quorum = matches!(&self.fate, Fate::Posted(p) if p.missing.len() >= 2);
+        // With liars, one node that lacks a veto lets the order through at all the others.
+        let too_many = if matches!(self.posting.notice(), Notice::Veto(_)) { 1 } else { 2 };
+        let falls_short = matches!(&self.fate, Fate::Posted(p) if p.missing.len() >= too_many);
         let text = "it acts only at the nodes that hold it, until a coordinator reaches the others";
-        (acts && could_be_quorum).then(|| Failure::with_code(4, text))
+        (acts && falls_short).then(|| Failure::with_code(4, text))
     }
 }

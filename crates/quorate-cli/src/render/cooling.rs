@@ -3,7 +3,7 @@
 use super::{order_after, roster::describe_roster, span};
 use quorate_board::cooling::{Announcement, Rule, Veto};
 use quorate_recovery::{Decree, Decreed};
-use quorate_types::{Cluster, Format, KeyName, Order, Roster};
+use quorate_types::{Cluster, Format, KeyName, Order, Roster, SignedRoster, roster::roster_hash};
 
 /// Returns what a rule is about.
 pub(crate) fn scope(key: Option<&KeyName>) -> String {
@@ -51,14 +51,25 @@ pub(crate) fn content(announced: &Announcement, cluster: &Cluster) -> Vec<String
         Announcement::Order(signed) => {
             Order::from_bytes(&signed.0.body).ok().map(|order| order_after(&order, cluster, None).0)
         }
-        Announcement::Rosters(rosters) => {
-            let last = rosters.last().and_then(|last| Roster::from_bytes(&last.0.body).ok());
-            last.map(|next| describe_roster(cluster, &next))
-        }
+        Announcement::Rosters(rosters) => chain(rosters, cluster),
         Announcement::Decree(_, signed) => Decree::from_bytes(&signed.body).ok().and_then(backup),
         _ => None,
     };
     lines.unwrap_or_else(|| vec!["an order that this command cannot show: veto it".into()])
+}
+
+/// Describes every roster, since a node that lags can be given only the first ones. `None` if one is
+/// missing between them and those that this home knows.
+fn chain(rosters: &[SignedRoster], cluster: &Cluster) -> Option<Vec<String>> {
+    let first = Roster::from_bytes(&rosters.first()?.0.body).ok()?;
+    let mut previous = cluster.roster_at(first.version.checked_sub(1)?)?.1;
+    let mut lines = Vec::new();
+    for signed in rosters {
+        let next = Roster::from_bytes(&signed.0.body).ok().filter(|r| r.previous == previous)?;
+        lines.extend(describe_roster(cluster, &next));
+        previous = roster_hash(cluster.fingerprint(), &signed.0.body);
+    }
+    Some(lines)
 }
 
 fn backup(decree: Decree) -> Option<Vec<String>> {
@@ -69,4 +80,63 @@ fn backup(decree: Decree) -> Option<Vec<String>> {
         lines.push(format!("  custodian     {} ({})", card.body().name, card.author()));
     }
     Some(lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_crypto::{IdentityKey, hash::Label};
+    use quorate_types::{
+        CoordinatorEntry, Hash, Millis, NodeEntry, NodeIndex, OperatorEntry, Signed,
+        roster::fingerprint,
+    };
+
+    fn key(n: u8) -> IdentityKey {
+        IdentityKey::from_seed(&[n; 32])
+    }
+
+    fn roster(version: u32, previous: Hash, operator: &str, seed: u8) -> Signed {
+        let node = |i: u8| NodeEntry {
+            index: NodeIndex::new(i.into()).unwrap(),
+            name: format!("node-{i}").parse().unwrap(),
+            endpoint: format!("127.0.0.1:740{i}").parse().unwrap(),
+            provider: "Alpenhost".parse().unwrap(),
+            location: "CH".parse().unwrap(),
+            home: "CH".parse().unwrap(),
+            identity: key(i).public(),
+        };
+        let roster = Roster {
+            cluster: "test".parse().unwrap(),
+            version,
+            previous,
+            nonce: [7; 32],
+            written_at: Millis(1_760_000_000_000),
+            nodes: (1..=3).map(node).collect(),
+            coordinators: vec![CoordinatorEntry {
+                name: "coordinator".parse().unwrap(),
+                endpoint: "127.0.0.1:7400".parse().unwrap(),
+                tls_key: key(120).public(),
+            }],
+            operators: vec![OperatorEntry {
+                name: operator.parse().unwrap(),
+                key: key(seed).public(),
+            }],
+            quorum: 1,
+        };
+        Signed::unsigned(roster.to_bytes())
+    }
+
+    #[test]
+    fn harmless_roster_hides_none_before_it() {
+        let mut genesis = roster(1, Hash::default(), "alice", 101);
+        let fingerprint = fingerprint(&genesis.body);
+        genesis.sign(&key(101), Label::SIG_ROSTER, &fingerprint);
+        let cluster = Cluster::from_genesis(&[SignedRoster(genesis)]).unwrap();
+        let takeover = SignedRoster(roster(2, cluster.roster_hash(), "mallory", 102));
+        let harmless =
+            SignedRoster(roster(3, roster_hash(&fingerprint, &takeover.0.body), "alice", 101));
+        let text = |rosters| content(&Announcement::Rosters(rosters), &cluster).join("\n");
+        assert!(text(vec![takeover, harmless.clone()]).contains("mallory"));
+        assert!(text(vec![harmless]).contains("cannot show: veto it"));
+    }
 }

@@ -19,7 +19,7 @@ use quorate_crypto::PublicKey;
 use quorate_quorum::{
     Pool,
     board::{Reading, parse},
-    cooling::{courses, waits},
+    cooling::{all_courses, courses, waits},
 };
 use quorate_rpc::Deadline;
 use quorate_types::{Cluster, Format, Hash, KeyName, Millis, NodeIndex, text::one_line};
@@ -188,11 +188,7 @@ impl CoolingOff {
         for (node, waits) in waits(rules) {
             waits.0.into_iter().for_each(|rule| enforced.entry(rule).or_default().push(node));
         }
-        let mut found = courses(rules, others);
-        // A rule that has passed everywhere is only a rule.
-        found.retain(|_, course| course.stage() != Stage::Passed);
-        found.extend(courses(waiting, &[]));
-        let orders = found.into_iter().map(|(order, course)| {
+        let orders = all_courses(rules, waiting, others).into_iter().map(|(order, course)| {
             let (stage, notice) =
                 (course.stage(), course.posting.as_deref().map(VerifiedPosting::notice));
             let (title, needs_operator) = findings::describe(notice);

@@ -78,13 +78,10 @@ fn verify(core: &Core, announced: &Announcement, held: &Held) -> Result<(), Faul
             }
             (cluster.roster_hash(), Millis(u64::MAX))
         }
-        Announcement::Decree(hash, signed) => {
-            let decree = VerifiedDecree::verify(&cluster, &SignedDecree(signed.clone()));
-            let decree = decree.map_err(|e| invalid(&e))?;
+        Announcement::Decree(_, signed) => {
+            VerifiedDecree::verify(&cluster, &SignedDecree(signed.clone()))
+                .map_err(|e| invalid(&e))?;
             let stated = Decree::from_bytes(&signed.body).map_err(|e| invalid(&e))?;
-            if decree.hash() != *hash {
-                return Err(invalid(&"it has another hash"));
-            }
             (stated.roster_hash, stated.expires_at)
         }
         _ => return Err(invalid(&"its kind is not known here")),
