@@ -75,4 +75,12 @@ fn one_person_freezes_and_a_quorum_decides() {
     assert!(ok(&cluster.operator(&["freeze", "list"])).contains("ada, administrator of node-1"));
     administer(&cluster, 1, &["thaw"]);
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
+
+    // A barred operator learns that nothing stops, also while a node is away.
+    let bar =
+        json(&cluster.operator(&["--output", "json", "freeze", "lift", "--bar", "operator-3"]));
+    approve(&cluster, &bar["order"]);
+    cluster.kill(2);
+    let void = cluster.quorate("operator-3", &["freeze", "all", "--reason", "again"], b"");
+    assert!(refusal(&void).contains("barred"));
 }
