@@ -8,6 +8,8 @@ FILES = (
     "quorate/v1/types.proto",
     "quorate/v1/client.proto",
     "quorate/v1/authority.proto",
+    "quorate/v1/board.proto",
+    "quorate/v1/order.proto",
     "quorate/v1/issuer.proto",
 )
 

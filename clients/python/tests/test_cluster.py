@@ -18,6 +18,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -28,13 +29,21 @@ from fake import FakeCluster, Link
 from nacl.signing import VerifyKey
 
 from quorate import (
+    BarredError,
     CiphertextError,
     Client,
     EcdsaSignature,
+    Grant,
+    Grantee,
     HomeError,
     IssuerError,
+    KeyExistsError,
+    NoMandatedKeyError,
+    NoMandateError,
     NoQuorumError,
+    OutsideMandateError,
     PartyError,
+    QuotaError,
     RefusedError,
     SignatureError,
     UnknownKeyError,
@@ -543,6 +552,67 @@ def test_only_the_rosters_key_is_talked_to(cluster: RealCluster) -> None:
             ask(key)
 
 
+def test_holder_makes_and_manages_keys_alone(
+    cluster: RealCluster, client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    holder, readers = client.mandated(), Grantee("readers")
+    with pytest.raises(NoMandateError):
+        holder.create("shop/a")
+    cluster.operator("group", "add", "readers", "client")
+    cluster.operator("mandate", "give", "shop/", "--client=client", "--quota=2", "--grant-within=readers")
+    with ThreadPoolExecutor(2) as pool:
+        rivals = [pool.submit(holder.create, "shop/a") for _ in range(2)]
+    assert {type(rival.exception()) for rival in rivals} == {type(None), KeyExistsError}
+    sealed = client.encrypt("shop/a", b"secret")
+    assert client.decrypt(sealed) == cluster.rust("decrypt", stdin=sealed) == b"secret"
+    cluster.rust("key", "create", "shop/b", "--purpose", "sign")
+    client.verify("shop/b", b"hello", client.sign("shop/b", b"hello"))
+    with pytest.raises(QuotaError):
+        holder.create("shop/c")
+    with pytest.raises(NoMandatedKeyError):
+        holder.rotate("shop/c")
+    assert holder.rotate("shop/a").version == client.key("shop/a").version == 2
+
+    holder.describe("shop/a", "bucket")
+    holder.tag("shop/a", "team", "shop")
+    holder.disable("shop/a")
+    with pytest.raises(RefusedError, match="disabled"):
+        client.decrypt(sealed)
+    with monkeypatch.context() as patch, pytest.raises(PartyError, match="nodes confirm the order"):
+        patch.setattr("quorate.board._relay", lambda *_: b"")
+        client.key_state("shop/a")
+    holder.enable("shop/a")
+    due = holder.schedule_deletion("shop/a", timedelta(days=7))
+    assert holder.schedule_deletion("shop/a", timedelta(days=8)) == client.key_state("shop/a").deletion == due
+    holder.cancel_deletion("shop/a")
+    assert client.key_state("shop/a").tags == (("team", "shop"),)
+    assert b"bucket" in cluster.rust("key", "show", "shop/a")
+    with pytest.raises(OutsideMandateError):
+        holder.schedule_deletion("shop/a", timedelta(seconds=1))
+
+    grant = Grant(readers, operations=("decrypt",), required=(("app", "crm"),), per_day=9)
+    holder.grant("shop/a", grant)
+    assert grant in holder.inspect("shop/a")[1]
+    holder.ungrant("shop/a", readers)
+    assert [grant.to.name for grant in holder.inspect("shop/a")[1]] == ["client"]
+    with pytest.raises(OutsideMandateError):
+        holder.grant("shop/a", Grant(Grantee("stranger", Identity(bytes(32)).public)))
+
+    cluster.operator("mandate", "give", "readers-", "--group=readers", "--quota=1", "--quick-deletion")
+    holder.create("readers-a", "wrap")
+    assert client.unwrap("readers-a", client.wrap("readers-a", b"secret")) == b"secret"
+    cluster.operator("freeze", "key", "readers-a", "--reason", "a stolen laptop")
+    with pytest.raises(RefusedError, match=r"frozen by operator-1 until .*: a stolen laptop"):
+        client.wrap("readers-a", b"secret")
+    with pytest.raises(BarredError, match="frozen"):
+        holder.rotate("readers-a")
+
+    cluster.operator("mandate", "end", "shop/")
+    with pytest.raises(NoMandateError):
+        holder.disable("shop/a")
+    assert client.decrypt(sealed) == b"secret"
+
+
 def test_after_a_refresh(cluster: RealCluster, client: Client) -> None:
     sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice")
     under, wrapped = client.encrypt("vault", b"hello"), client.wrap("vault", b"hello")
@@ -717,6 +787,9 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
             issuer.terminate()
             assert issuer.wait(60) == 0
             assert cluster.until(lambda: pod.decrypt(sealed)) == b"hello"
+            cluster.operator("mandate", "give", "pods/", "--group=pods", "--quota=1")
+            pod.mandated().create("pods/a")
+            assert pod.decrypt(pod.encrypt("pods/a", b"own")) == b"own"
     finally:
         issuer.kill()
         issuer.wait()

@@ -9,52 +9,75 @@ with Client.open("c/client") as client:
     assert client.unwrap("vault", client.wrap("vault", b"hello")) == b"hello"
 """
 
+from .access import Grant, Grantee
 from .asking import Report
 from .client import Client
 from .conditions import Unmet
 from .datakey import DataKey
 from .ecdsa import EcdsaSignature
 from .errors import (
+    BarredError,
     CertificateError,
     CiphertextError,
     CodecError,
+    ContendedError,
     HomeError,
     InvalidError,
     IssuerError,
+    KeyExistsError,
+    MandateError,
+    NoMandatedKeyError,
+    NoMandateError,
     NoQuorumError,
     OrderError,
+    OutsideMandateError,
     PartyError,
     QuorateError,
+    QuotaError,
     RefusedError,
     RosterError,
     SignatureError,
     UnknownKeyError,
+    UnprovenError,
     VerificationError,
     WrongPurposeError,
 )
-from .states import KeyState
+from .holder import Mandated
+from .key_state import KeyState
 
 __all__ = [
+    "BarredError",
     "CertificateError",
     "CiphertextError",
     "Client",
     "CodecError",
+    "ContendedError",
     "DataKey",
     "EcdsaSignature",
+    "Grant",
+    "Grantee",
     "HomeError",
     "InvalidError",
     "IssuerError",
+    "KeyExistsError",
     "KeyState",
+    "MandateError",
+    "Mandated",
+    "NoMandateError",
+    "NoMandatedKeyError",
     "NoQuorumError",
     "OrderError",
+    "OutsideMandateError",
     "PartyError",
     "QuorateError",
+    "QuotaError",
     "RefusedError",
     "Report",
     "RosterError",
     "SignatureError",
     "UnknownKeyError",
     "Unmet",
+    "UnprovenError",
     "VerificationError",
     "WrongPurposeError",
 ]

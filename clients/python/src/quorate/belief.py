@@ -10,10 +10,11 @@ from dataclasses import dataclass
 
 from .certificate import EpochPublic, Key, KeyRecord
 from .hashing import H32
+from .mandates import HolderOrder, is_mandated
 from .orders import Front
 from .roster import Cluster, Roster
 from .seal import Seal
-from .wire import Reader, Signed, prefixed, u16, u32
+from .wire import Signed, prefixed, u16, u32
 
 #: What a client judges: a verified order, the verified record of a birth, or a key with its newest epoch.
 Judged = Signed | KeyRecord | Key
@@ -49,7 +50,7 @@ class Belief:
     def _order(self, order: Signed) -> bool:
         # A roster without a seal voids nothing, so the sealing roster's operators still count.
         return (
-            Front.read(Reader(order.body)).roster_version >= self.sealing.version
+            Front.from_order(order).roster_version >= self.sealing.version
             or self._order_hash(order) in self.seal
             or self._is_signed_under(order, self.sealing)
             or self._is_signed_under(order, self.cluster.roster)
@@ -84,6 +85,8 @@ class Belief:
         return epoch.public.count_valid("sig/active.", actives) >= committee.threshold
 
     def _is_signed_under(self, order: Signed, roster: Roster) -> bool:
+        if is_mandated(order):
+            return HolderOrder.parse(order).warrant.is_given_by(roster, self.cluster.fingerprint)
         return roster.count_signers(order, "sig/order.", self.cluster.fingerprint) >= roster.quorum
 
     def _order_hash(self, order: Signed) -> bytes:

@@ -23,6 +23,7 @@ from .errors import (
 from .group import Point
 from .hashing import verify
 from .jws import ecdsa_jwk, ed25519_jwk
+from .mandates import is_mandated, verify_creation
 from .orders import Committee, VerifiedOrder, verify_order
 from .roster import Cluster
 from .sharing import verifying_key
@@ -147,9 +148,9 @@ class KeyRecord:
         )
 
     def verify(self, cluster: Cluster) -> VerifiedOrder:
-        """Verifies that `m` operators ordered the epoch, `q` members hold it, and `q` activated it."""
+        """Verifies the epoch's order, that `q` members hold the epoch, and that `q` activated it."""
         try:
-            order = verify_order(cluster, self.order)
+            order = (verify_creation if is_mandated(self.order) else verify_order)(cluster, self.order)
         except UnknownRosterError:
             raise
         except (CodecError, OrderError) as error:

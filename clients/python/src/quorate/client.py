@@ -17,6 +17,7 @@ from typing import BinaryIO, TypeVar
 from . import jws, stream, tdh2
 from .answers import OLDER_VERSION, AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
+from .board import Board
 from .certificate import Key, KeyRecord
 from .chain import fetch_chain
 from .datakey import DATA_KEY_BYTES, DataKey, data_key
@@ -24,6 +25,7 @@ from .decrypting import Item, Opened, Opening, binding_of, decrypt
 from .deriving import derive
 from .ecdsa import EcdsaSignature, check_digest
 from .ecdsa_signing import MAX_PRESIGNED, presign, sign_leading
+from .errand import Office
 from .errors import (
     CertificateError,
     CiphertextError,
@@ -41,13 +43,15 @@ from .errors import (
     heaviest,
 )
 from .frost import MAX_NONCES
+from .holder import Mandated
 from .home import Home, Pin
+from .key_state import KeyState
 from .nonces import NoncePool
 from .presignatures import MAX_PRESIGNATURES, Stocks
 from .request import MAX_HEAD, EncryptedHead, Head, encode_context, encode_header
 from .roster import Cluster, parse_signed_roster
 from .signing import check_lengths, draw_ahead, in_requests, sign
-from .states import KeyState, Shown, States
+from .states import Shown, States
 from .strangers import ADVICE, Strangers
 from .transport import Coordinator
 from .v1 import client_pb2
@@ -90,7 +94,16 @@ class Client:
         self._given = links is not None
         self._links: list[Link] = list(links) if links is not None else self._coordinators()
         self._keys: dict[tuple[str, int], Key] = {}
-        self._states = States(home, lambda: self._cluster, self._refresh_roster_from, self._was_saved)
+        board = Board(home.identity, lambda: self._cluster, self._statements)
+        self._states = States(home, lambda: self._cluster, self._refresh_roster_from, self._was_saved, board)
+        self._office = Office(
+            board,
+            links=lambda: list(self._links),
+            now=lambda: int(clock() * 1000),
+            refresh_roster=self.refresh_roster,
+            fetch=partial(self._fetch, fresh=True),
+            pin=partial(self._pin, is_newest=False),
+        )
         self._verdicts = Verdicts(home, lambda: self._cluster, self._refresh_roster_from)
         self._strangers = Strangers(home.identity, self._statements, self._adopt)
         self._roster_asked = False
@@ -128,6 +141,10 @@ class Client:
     @property
     def cluster(self) -> Cluster:
         return self._cluster
+
+    def mandated(self) -> Mandated:
+        """Returns the calls that this client may make as the holder of a mandate."""
+        return Mandated(self._office)
 
     def _coordinators(self) -> list[Link]:
         roster, identity = self._cluster.roster, self._home.identity
@@ -274,9 +291,9 @@ class Client:
         except PartyError:
             pass  # the next request meets the same outage, and reports it
 
-    def _fetch(self, name: str, version: int | None) -> Key:
+    def _fetch(self, name: str, version: int | None, *, fresh: bool = False) -> Key:
         self._ask_roster_once()
-        return self._each(lambda link: self._fetch_from(link, name, version, fresh=False))
+        return self._each(lambda link: self._fetch_from(link, name, version, fresh=fresh))
 
     def _fetch_from(self, link: Link, name: str, version: int | None, *, fresh: bool) -> Key:
         request = client_pb2.GetKeyRequest(name=name, version=version or 0, fresh=fresh)

@@ -1,23 +1,38 @@
-"""The detail of a refusal (`QRFD`), which names the grant's condition that a request does not meet."""
+"""The detail of a refusal (`QRFD`), which names a grant's unmet condition, a freeze or a missing approval."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 from .errors import CodecError
 from .hashing import verify
+from .transport import printable
 from .wire import Reader
 
 #: Bytes of a name or value in an encryption context.
 _MAX_TEXT = 1024
 _MAX_CLAIM_VALUE = 2048
 _WINDOWS = {1: "minute", 2: "day"}
+_MAX_FREEZE_TEXT = 8192
+#: The last second that `datetime` can show.
+_LAST_SECOND = 253_402_300_799
+_UNAPPROVED = {
+    1: "each use of this key needs approval, for which this client cannot ask: use `quorate` with "
+    "--ask-approval",
+    2: "the approval has expired, or is unknown to the node",
+    3: "the approval is for other items or another committee",
+    4: "too few approvers have signed yet",
+    5: "an approver has rejected this use",
+    6: "the approval is spent on an earlier attempt",
+    7: "too few nodes have bound the approval to this request",
+}
 
 
 @dataclass(frozen=True, order=True)
 class Unmet:
-    """A condition of a grant that is not met."""
+    """A condition of a grant that is not met, a freeze, or a missing approval."""
 
     #: The time at which the limit resets, in ms since 1970; 0 if the condition is not a limit.
     retry_at: int
@@ -67,7 +82,20 @@ def _condition(r: Reader) -> Unmet:
     if kind == 32:
         r.u8("canary state")
         return Unmet(0, "the key demands canaries, and the node has no valid one")
+    if kind == 40:
+        return _freeze(r)
+    if kind == 44:
+        return Unmet(0, r.word(_UNAPPROVED, "defect of an approval"))
     raise CodecError("detail of a refusal: it is not known here")
+
+
+def _freeze(r: Reader) -> Unmet:
+    what, by, reason = (printable(r.text(_MAX_FREEZE_TEXT, "freeze"), _MAX_FREEZE_TEXT) for _ in range(3))
+    end, until = r.option("end of the freeze", lambda r: r.u64("time")), "it is lifted"
+    if end is not None:
+        until = f"{datetime.fromtimestamp(min(end // 1000, _LAST_SECOND), UTC):%Y-%m-%d %H:%M:%S} UTC"
+    # No time to retry: a quorum may lift the freeze sooner, or make it last.
+    return Unmet(0, f"{what} is frozen by {by} until {until}: {reason}")
 
 
 def in_the_middle(stated: Iterable[Unmet | None]) -> Unmet | None:

@@ -80,9 +80,11 @@ class PartyError(QuorateError):
         late: bool = False,
         unimplemented: bool = False,
         silent: bool = False,
+        denied: bool = False,
     ):
         super().__init__(f"{party}: {message}")
         self.not_found, self.late, self.unimplemented = not_found, late, unimplemented
+        self.denied = denied
         #: Whether the coordinator appears not to have answered.
         self.silent = silent or late
         # A response explains more than silence does.
@@ -142,10 +144,80 @@ class RefusedError(QuorateError):
     def __init__(self, reason: str, nodes: Sequence[str], code: int, *, unmet: Unmet | None = None):
         super().__init__(f"refused: {reason} ({', '.join(nodes)})")
         self.nodes, self.code = tuple(nodes), code
-        #: The grant's unmet condition, if that caused the refusal, with the time to retry.
+        #: The unmet condition, freeze or missing approval that caused the refusal, with the time to retry.
         self.unmet = unmet
         # A coordinator can cause these refusals by delaying or repeating a request.
         self.elsewhere = code in (5, 6, 7)
+
+
+class MandateError(QuorateError):
+    """A holder's call has failed, by the mandate itself or by the signed word of nodes."""
+
+    exit_code = 3
+
+
+class NoMandateError(MandateError):
+    """This client holds no mandate in force over the name."""
+
+    def __init__(self, name: str):
+        super().__init__(
+            f"this client holds no mandate in force for {name}: see `quorate mandate list`, or ask "
+            "operators for one"
+        )
+        self.name = name
+
+
+class KeyExistsError(MandateError):
+    """The name is taken: by a key, a deleted key or an alias."""
+
+    def __init__(self, name: str):
+        super().__init__(f"the name {name} is taken")
+        self.name = name
+
+
+class QuotaError(MandateError):
+    """The mandate's quota is used up."""
+
+
+class OutsideMandateError(MandateError):
+    """The mandate does not allow the change, or operators have decided otherwise about the key."""
+
+    def __init__(self, reason: str):
+        super().__init__(f"the mandate does not allow this: {reason}")
+
+
+class BarredError(MandateError):
+    """The client or the key is frozen, or the client is no longer in the holder's group."""
+
+
+class NoMandatedKeyError(MandateError):
+    """No key of this name was made under the mandate, or it was destroyed."""
+
+    def __init__(self, name: str):
+        super().__init__(f"the mandate has no key {name}")
+        self.name = name
+
+
+class ContendedError(MandateError):
+    """Other orders kept changing the key."""
+
+    exit_code = 1
+
+    def __init__(self, name: str):
+        super().__init__(f"other orders keep changing key {name}; try again")
+        self.name = name
+
+
+class UnprovenError(MandateError):
+    """The change acts at some nodes, and too few have signed that. The same call continues."""
+
+    exit_code = 4
+
+    def __init__(self, name: str, got: int, needed: int, missing: Sequence[int]):
+        super().__init__(
+            f"too few nodes confirm the change of key {name}: {got} of {needed}; repeat it when more answer"
+        )
+        self.name, self.got, self.needed, self.missing = name, got, needed, tuple(missing)
 
 
 class NoQuorumError(QuorateError):

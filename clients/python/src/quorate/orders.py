@@ -146,8 +146,13 @@ class Front:
     nonce: bytes = b""
 
     @classmethod
-    def read(cls, r: Reader) -> Front:
-        r.kind("QORD")
+    def from_order(cls, signed: Signed) -> Front:
+        """Reads the front of an operators' order or of a holder's."""
+        return cls.read(Reader(signed.body), "QMOR" if signed.body.startswith(b"QMOR") else "QORD")
+
+    @classmethod
+    def read(cls, r: Reader, kind: str = "QORD") -> Front:
+        r.kind(kind)
         fingerprint, version, roster = r.hash32(), r.u32("roster version"), r.hash32("roster hash")
         issued_at, expires_at = r.u64("issued at"), r.u64("expires at")
         front = cls(fingerprint, version, roster, issued_at, expires_at, r.take(32, "order nonce"))
@@ -165,6 +170,18 @@ class Front:
 
     def check(self, cluster: Cluster, signed: Signed) -> Roster:
         """Checks the order's lifetime and its `m` operators' signatures. Returns its roster."""
+        roster = self.roster(cluster)
+        got = roster.count_signers(signed, "sig/order.", self.fingerprint)
+        if got < roster.quorum:
+            raise OrderError(
+                f"{got} of the {roster.quorum} operators that an order needs have signed it validly"
+            )
+        if not self.issued_at < self.expires_at <= self.issued_at + MAX_ORDER_LIFE:
+            raise OrderError("the order breaks a rule: it lives longer than 0 and at most 30 days")
+        return roster
+
+    def roster(self, cluster: Cluster) -> Roster:
+        """Returns the roster that the order names."""
         if self.fingerprint != cluster.fingerprint:
             raise OrderError(
                 f"the order is for cluster {self.fingerprint.hex()}, this is {cluster.fingerprint.hex()}"
@@ -174,15 +191,7 @@ class Front:
             raise UnknownRosterError(
                 f"the order was signed under roster version {self.roster_version}, which is not known here"
             )
-        roster = known[0]
-        got = roster.count_signers(signed, "sig/order.", self.fingerprint)
-        if got < roster.quorum:
-            raise OrderError(
-                f"{got} of the {roster.quorum} operators that an order needs have signed it validly"
-            )
-        if not self.issued_at < self.expires_at <= self.issued_at + MAX_ORDER_LIFE:
-            raise OrderError("the order breaks a rule: it lives longer than 0 and at most 30 days")
-        return roster
+        return known[0]
 
 
 @dataclass(frozen=True)
@@ -199,13 +208,13 @@ def verify_order(cluster: Cluster, signed: Signed) -> VerifiedOrder:
     front, action = Front.read(r), r.u8("action")
     issued_at = front.issued_at
     if action == 1:
-        terms, latest_grant = _read_create(r)
+        terms, latest_grant = read_create(r)
         rule: bool | str = latest_grant <= issued_at + MAX_GRANT_LIFE or "a grant lasts at most ten years"
     elif action == 8:
         rights = r.u8("rights")
         if not 1 <= rights <= 3:
             raise CodecError(f"rights: {rights} is not known here")
-        terms, latest_grant = _read_create(r)
+        terms, latest_grant = read_create(r)
         rule = latest_grant <= issued_at + MAX_GRANT_LIFE or "a grant lasts at most ten years"
     elif action == 4:
         terms, rule = _read_reshare(r, issued_at)
@@ -228,7 +237,7 @@ def verify_order(cluster: Cluster, signed: Signed) -> VerifiedOrder:
     return VerifiedOrder(H32("order/hash.", front.fingerprint, signed.body), terms)
 
 
-def _read_create(r: Reader) -> tuple[Terms, int]:
+def read_create(r: Reader) -> tuple[Terms, int]:
     name, version = r.key_name(), r.key_version()
     suite, purpose = r.word(SUITES, "suite"), r.word(PURPOSES, "purpose")
     committee, q, first = Committee.read(r), r.u16("q"), r.u64("first epoch number")
@@ -247,7 +256,7 @@ def _read_import(r: Reader) -> tuple[Terms, int]:
     rights = r.option("rights", lambda r: r.u8("rights"))
     if rights is not None and not 1 <= rights <= 3:
         raise CodecError(f"rights: {rights} is not known here")
-    terms, latest_grant = _read_create(r)
+    terms, latest_grant = read_create(r)
     public_key, dealer = r.take(32, "public key"), r.public_key("dealer")
     return replace(terms, public_key=public_key, dealer=dealer), latest_grant
 
@@ -257,7 +266,7 @@ def _read_rotation(r: Reader, issued_at: int) -> tuple[Terms, bool | str]:
     rights = r.option("rights", lambda r: r.u8("rights"))
     if rights is not None and not 1 <= rights <= 3:
         raise CodecError(f"rights: {rights} is not known here")
-    terms, latest_grant = _read_create(r)
+    terms, latest_grant = read_create(r)
     begin, every, times, until = r.u64("from"), r.u32("interval"), r.u16("times"), r.u64("until")
     if times == 0:
         raise OrderError("expected an order that makes an epoch, got one that ends a schedule of versions")

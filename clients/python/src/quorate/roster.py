@@ -192,6 +192,11 @@ class Cluster:
         return self._rosters[-1][0]
 
     @property
+    def roster_hash(self) -> bytes:
+        """The hash of the newest roster."""
+        return self._rosters[-1][1]
+
+    @property
     def rosters(self) -> list[Roster]:
         """All rosters, genesis first."""
         return [roster for roster, _ in self._rosters]

@@ -7,111 +7,31 @@ docs/protocol/lifecycle.md.
 
 from __future__ import annotations
 
-import re
-import unicodedata
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from .asking import Link
+from .board import Board
 from .errors import CodecError, OrderError, PartyError, UnknownRosterError, VerificationError
 from .hashing import verify
 from .home import Home
-from .orders import DAY, MAX_VERSIONS, Front
+from .key_state import KeyState
+from .mandates import HolderOrder, is_mandated
+from .orders import Front
 from .roster import Cluster
 from .v1 import client_pb2
 from .verdicts import Verdict, Verdicts
-from .wire import Reader, Signed, ascending
+from .wire import Reader, Signed
 
-MAX_DESCRIPTION = 1024
-MAX_TAGS = 32
-MAX_ALIASES = 16
-#: How long a key waits for its deletion at most.
-MAX_WAIT = 30 * DAY
 #: The limit for orders read from one response.
 MAX_STATES = 64
 #: The limit for nodes in a roster.
 MAX_NODES = 128
-_TAG_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._/:-]*")
-
-
-@dataclass(frozen=True)
-class KeyState:
-    """The complete state of a key, as one order sets it."""
-
-    name: str
-    #: Increases with each order; 0 if operators have ordered no state.
-    revision: int = 0
-    description: str = ""
-    tags: tuple[tuple[str, str], ...] = ()
-    #: Other names of the key.
-    aliases: tuple[str, ...] = ()
-    #: The versions that refuse every use; `None` for every one.
-    disabled: tuple[int, ...] | None = ()
-    #: When every node destroys its shares of the key, in milliseconds since 1970, by its own clock.
-    deletion: int | None = None
-
-    @classmethod
-    def read(cls, r: Reader) -> KeyState:
-        name, revision = r.key_name(), r.u64("revision")
-        description = _plain(r.text(MAX_DESCRIPTION, "description"), "description")
-        tags = r.many(MAX_TAGS, "tags", _read_tag)
-        ascending(tags, "tags", lambda t: t[0])
-        aliases = r.many(MAX_ALIASES, "aliases", Reader.key_name)
-        ascending(aliases, "aliases", str)
-        disabled, deletion = _read_disabled(r), r.option("deletion", lambda r: r.u64("deletion"))
-        return cls(name, revision, description, tuple(tags), tuple(aliases), disabled, deletion)
-
-    def check(self, issued_at: int) -> None:
-        if self.revision == 0:
-            raise OrderError("the order breaks a rule: revisions of a key's state begin at 1")
-        if self.name in self.aliases:
-            raise OrderError("the order breaks a rule: an alias is another name than the key's own")
-        if self.deletion is not None and not issued_at <= self.deletion <= issued_at + MAX_WAIT:
-            raise OrderError(
-                "the order breaks a rule: a deletion is not before its order, and waits for 30 days at most"
-            )
-
-    @property
-    def rank(self) -> tuple[int, bool]:
-        """Orders states as nodes do: by revision, and then one that keeps the key above a deletion."""
-        return self.revision, self.deletion is None
-
-    def waits(self, now: int) -> bool:
-        """Returns whether the key has no deletion that is due."""
-        return self.deletion is None or now < self.deletion
-
-
-def _plain(text: str, what: str) -> str:
-    if any(unicodedata.category(c) == "Cc" for c in text):
-        raise CodecError(f"{what}: has no control characters")
-    return text
-
-
-def _read_tag(r: Reader) -> tuple[str, str]:
-    name, value = r.text(64, "a tag's name"), _plain(r.text(256, "a tag's value"), "a tag's value")
-    if not _TAG_NAME.fullmatch(name):
-        raise CodecError(
-            "a tag's name: 1 to 64 letters, digits and . _ - / :, beginning with a letter or digit"
-        )
-    if not value:
-        raise CodecError("a tag's value: 1 to 256 bytes of text")
-    return name, value
-
-
-def _read_disabled(r: Reader) -> tuple[int, ...] | None:
-    kind = r.u8("disabled versions")
-    if kind == 2:
-        return None
-    if kind != 1:
-        raise CodecError(f"disabled versions: {kind} is not known here")
-    versions = r.many(MAX_VERSIONS, "disabled versions", Reader.key_version)
-    ascending(versions, "disabled versions", int)
-    return tuple(versions)
 
 
 @dataclass(frozen=True)
 class StateOrder:
-    """An order of action 5 that `m` operators of its roster signed."""
+    """An order of action 5 that `m` operators of its roster signed, or the holder of their mandate."""
 
     signed: Signed
     state: KeyState
@@ -127,6 +47,12 @@ def parse_signed_order(data: bytes) -> Signed:
 
 def verify_state(cluster: Cluster, signed: Signed) -> StateOrder:
     """Verifies signatures and rules. An expired order passes, since the newest counts at any age."""
+    if is_mandated(signed):
+        order = HolderOrder.parse(signed)
+        if not isinstance(order.action, KeyState):
+            raise OrderError("expected an order about a key's state (action 5), got another")
+        order.verify(cluster)
+        return StateOrder(signed, order.action)
     r = Reader(signed.body)
     front, action = Front.read(r), r.u8("action")
     if action != 5:
@@ -188,7 +114,9 @@ class States:
         cluster: Callable[[], Cluster],
         refresh_roster: Callable[[Link], None],
         was_saved: Callable[[str, Link | None], bool],
+        board: Board,
     ):
+        self._board = board
         #: Tells whether a key has a pinned version that the newest recovery may have saved.
         self._was_saved = was_saved
         self._home, self._cluster, self._refresh_roster = home, cluster, refresh_roster
@@ -256,6 +184,7 @@ class States:
             self._verdicts.require(link, order.signed, f"a state of key {order.state.name}", timeout)
             if self._verdicts.predates_recovery(order.signed):
                 continue  # a recovery states every saved key anew, so an earlier state is a replay
+            self._confirm(link, order)
             known = orders.get(order.state.name)
             if known is None or known.state.rank < order.state.rank:
                 orders[order.state.name] = order
@@ -271,6 +200,11 @@ class States:
                 f"shows no state of key {name}, of which revision {seen.state.revision} was seen",
             )
         return Shown(orders, self._receipts(answer))
+
+    def _confirm(self, link: Link, order: StateOrder) -> None:
+        """Refuses a holder's order that is not pinned, unless `t` nodes sign that they hold it."""
+        if is_mandated(order.signed) and order.signed != self._home.state_pin(order.state.name):
+            self._board.confirm(link, HolderOrder.parse(order.signed))
 
     def _receipts(self, answer: client_pb2.KeyStateResponse) -> tuple[DestroyedReceipt, ...]:
         """Returns the receipts with valid signatures, one for each node."""

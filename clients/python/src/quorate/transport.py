@@ -50,7 +50,13 @@ Keys = Mapping[bytes, str] | None
 #: The largest answer that is read.
 MAX_MESSAGE = 16 * 1024 * 1024
 MAX_HEADERS = 16 * 1024
-NOT_FOUND, LATE, UNIMPLEMENTED, UNAVAILABLE = 5, 4, 12, 14
+NOT_FOUND, LATE, DENIED, UNIMPLEMENTED, UNAVAILABLE = 5, 4, 7, 12, 14
+#: The services of the methods that are not in `Keys`.
+SERVICES = {"ReadSeal": "Authority", "ExchangeToken": "Issuer", "Call": "Board", "Submit": "Orders"}
+#: Methods that wait for single nodes or a whole ceremony. They get connections of their own.
+SLOW_METHODS = ("Call", "Submit")
+#: The most idle connections that are kept for them.
+MAX_SPARES = 8
 STATUS = {
     3: "invalid argument",
     4: "timed out",
@@ -251,7 +257,7 @@ class _Connection:
         self._stream.close()
 
     def call(self, path: str, message: bytes, more: Headers, deadline: float) -> tuple[int, str, bytes]:
-        """gRPC status, its text, and the bytes of the one answer."""
+        """gRPC status, its text, and the bytes of the one answer, or of a stream's last."""
         try:
             return self._call(path, message, more, deadline)
         except (h2.exceptions.H2Error, FrameError):
@@ -299,11 +305,18 @@ class _Connection:
             if not ended and self._goodbye.at_once:
                 raise PeerError("the peer closes the connection")
         self._tell(deadline)
-        return _unframe(answer, bytes(body))
+        return _unframe(answer, _last_frame(bytes(body)) if path.endswith("/Submit") else bytes(body))
 
 
 def _text(header: bytes | str) -> str:
     return header if isinstance(header, str) else header.decode("utf-8", "replace")
+
+
+def _last_frame(body: bytes) -> bytes:
+    at = 0
+    while (end := at + 5 + int.from_bytes(body[at + 1 : at + 5], "big")) < len(body):
+        at = end
+    return body[at:]
 
 
 def _unframe(headers: Mapping[str, str], body: bytes) -> tuple[int, str, bytes]:
@@ -340,6 +353,8 @@ class Coordinator:
         self.met_stranger = False
         self._connection: _Connection | None = None
         self._lock = threading.Lock()
+        self._spares: list[Coordinator] = []
+        self._spares_lock = threading.Lock()
 
     def __repr__(self) -> str:
         return f"Coordinator({self.party})"
@@ -347,6 +362,10 @@ class Coordinator:
     def close(self) -> None:
         with self._lock:
             self._drop()
+        with self._spares_lock:
+            spares, self._spares = self._spares, []
+        for spare in spares:
+            spare.close()
 
     def _drop(self) -> None:
         if self._connection is not None:
@@ -354,9 +373,29 @@ class Coordinator:
             self._connection = None
 
     def call(self, method: str, request: Message, answer: type[M], timeout: float) -> M:
-        """A unary call of the service `quorate.v1.Keys`, `Authority.ReadSeal` or `Issuer.ExchangeToken`."""
+        """Calls a method of `quorate.v1.Keys` or of `SERVICES`. Of a stream it returns the last message."""
+        if method not in SLOW_METHODS:
+            return self._call(method, request, answer, timeout)
+        with self._spares_lock:
+            spares = self._spares
+            spare = spares.pop() if spares else None
+        if spare is None:
+            spare = Coordinator(
+                self.party, self.address, self._allowed or {}, self._identity, self._statements
+            )
+        try:
+            return spare._call(method, request, answer, timeout)
+        finally:
+            with self._spares_lock:
+                # `close` replaces the list, so a call that outlasts it leaves no connection open.
+                if spares is self._spares and len(spares) < MAX_SPARES:
+                    spares.append(spare)
+                else:
+                    spare.close()
+
+    def _call(self, method: str, request: Message, answer: type[M], timeout: float) -> M:
         deadline = time.monotonic() + timeout
-        service = {"ReadSeal": "Authority", "ExchangeToken": "Issuer"}.get(method, "Keys")
+        service = SERVICES.get(method, "Keys")
         data, path = request.SerializeToString(), f"/quorate.v1.{service}/{method}"
         # `Evaluate` carries the statements in its message instead.
         stated = [] if method == "Evaluate" else self._statements()
@@ -377,6 +416,7 @@ class Coordinator:
                 late=status == LATE,
                 unimplemented=status == UNIMPLEMENTED,
                 silent=status == UNAVAILABLE,
+                denied=status == DENIED,
             )
         try:
             return answer.FromString(body)

@@ -15,7 +15,7 @@ from .orders import Front
 from .roster import Cluster
 from .seal import Seal, newest_recovery, sealing_roster
 from .v1 import authority_pb2
-from .wire import Reader, Signed
+from .wire import Signed
 
 #: The most parts of a seal that are fetched ahead of need, so that pins work in an outage: 256 KiB, or about
 #: two thousand keys.
@@ -76,7 +76,7 @@ class Verdicts:
 
     def predates_recovery(self, order: Signed) -> bool:
         """Returns whether an order was given before the newest recovery."""
-        return Front.read(Reader(order.body)).roster_version < newest_recovery(self._cluster())
+        return Front.from_order(order).roster_version < newest_recovery(self._cluster())
 
     def prefetch(self, link: Link, timeout: float) -> None:
         """Fetches all of a small seal. A failure is harmless, since each part is fetched when needed."""

@@ -32,6 +32,10 @@ class Reader:
     def used(self) -> int:
         return self._at
 
+    def since(self, start: int) -> bytes:
+        """Returns the bytes that were read after a position."""
+        return self._data[start : self._at]
+
     def take(self, n: int, what: str) -> bytes:
         if n > len(self._data) - self._at:
             raise TruncatedError(f"{what}: the input ends too early")
@@ -217,6 +221,14 @@ def prefixed(data: bytes) -> bytes:
 def listed(items: Sequence[bytes]) -> bytes:
     """Encodes a list after its count as a u16."""
     return u16(len(items)) + b"".join(items)
+
+
+def string(text: str) -> bytes:
+    return prefixed(text.encode())
+
+
+def optional(value: T | None, encode: Callable[[T], bytes]) -> bytes:
+    return u8(0) if value is None else u8(1) + encode(value)
 
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
