@@ -4,7 +4,7 @@ use super::{Authority, Objection, rule};
 use crate::{
     access::mandates,
     lifecycle::states,
-    records::{self, Read, tag, version_key},
+    records::{self, Read, tag, versions_prefix},
     sync::lock,
 };
 use quorate_board::mandate::Ruling;
@@ -64,10 +64,14 @@ pub(super) fn check(
     create: &CreateKey,
     count: Count,
 ) -> Result<(), Objection> {
-    if create.version != KeyVersion::FIRST {
+    let (mandate, name) = (warrant.mandate(), &create.name);
+    // A holder can skip the ceremony of version 1, so any version can be a name's first.
+    if create.version != KeyVersion::FIRST
+        && (count != Count::Share
+            || records::newest_version(&*authority.local.store, name)?.is_some())
+    {
         return Ok(());
     }
-    let (mandate, name) = (warrant.mandate(), &create.name);
     let seat = mandate.seat_of(name);
     let fits = with_tally(authority, warrant.posting_hash(), mandate, |tally| {
         let names = if count == Count::Share { &mut tally.joined } else { &mut tally.ordered };
@@ -128,8 +132,8 @@ impl Tally {
                 continue;
             }
             let seat = mandate.seat_of(&name);
-            let epochs = version_key(tag::EPOCHS, &name, KeyVersion::FIRST);
-            if store.get(Tree::Records, &epochs)?.is_some() {
+            let epochs = versions_prefix(tag::EPOCHS, &name);
+            if !store.scan(Tree::Records, &epochs, None, 1)?.is_empty() {
                 joined[seat].insert(name.clone());
             }
             ordered[seat].insert(name);

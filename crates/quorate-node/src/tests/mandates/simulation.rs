@@ -72,11 +72,10 @@ fn no_race_exceeds_the_quota_or_repeats_a_name() {
     assert!(reached >= 12, "the runs must create keys");
 }
 
-#[test]
-fn acknowledged_orders_begin_no_ceremony_past_the_quota() {
+/// Has each honest node admit another name under a quota of one, and the liar's word spread both.
+fn two_names_for_one_place() -> (World, Holder, [SignedOrder; 2]) {
     let world = World::empty();
     let holder = Holder::new(&world, shop(1));
-    // Each honest node admits another name, and the liar's word spreads both.
     let orders = ["shop/a", "shop/b"].map(|key| holder.create(&world, key));
     for (first, order) in orders.iter().enumerate() {
         orders::submit(&world.nodes[first].core.orders, &order.to_bytes()).unwrap();
@@ -86,8 +85,29 @@ fn acknowledged_orders_begin_no_ceremony_past_the_quota() {
         orders::submit(&world.nodes[1 - first].core.orders, &order.to_bytes()).unwrap();
         world.bring_to_third(order);
     }
+    (world, holder, orders)
+}
+
+#[test]
+fn acknowledged_orders_begin_no_ceremony_past_the_quota() {
+    let (world, _, orders) = two_names_for_one_place();
     assert!(conduct(&world, &orders[0]).is_some());
     assert!(conduct(&world, &orders[1]).is_none());
+}
+
+#[test]
+fn key_without_a_first_version_counts_too() {
+    let (mut world, holder, orders) = two_names_for_one_place();
+    let [a, b] = [("shop/a", &orders[0]), ("shop/b", &orders[1])].map(|(key, first)| {
+        let head = VerifiedOrder::verify(&world.cluster, first).unwrap().hash();
+        holder.version(&world, key, 2, head, 1025)
+    });
+    assert!(conduct(&world, &a).is_some());
+    assert!(conduct(&world, &b).is_none());
+    (0..3).for_each(|node| world.restart(node, LIMITS));
+    assert!(conduct(&world, &b).is_none());
+    let head = VerifiedOrder::verify(&world.cluster, &a).unwrap().hash();
+    assert!(conduct(&world, &holder.version(&world, "shop/a", 3, head, 2049)).is_some());
 }
 
 impl World {
