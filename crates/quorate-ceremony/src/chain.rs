@@ -170,6 +170,17 @@ fn sequence(heads: Heads<'_>, order: &VerifiedOrder) -> Result<(), ChainFault> {
             (false, _) => fault("no key has been made whose shares could move".into()),
         };
     };
+    // The holder may have ordered grants for the name, and they would open the operators' key.
+    if terms.is_birth()
+        && terms.version.get() == 1
+        && heads.head.is_some_and(VerifiedOrder::is_mandated)
+        && !order.is_mandated()
+    {
+        return fault(format!(
+            "the holder of a mandate has taken the name {}; choose another",
+            terms.name
+        ));
+    }
     // A schedule may have created versions up to `most`, which this chain does not show.
     let old = before.newest.get();
     let new = terms.newest.get();

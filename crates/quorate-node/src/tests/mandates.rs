@@ -278,6 +278,23 @@ fn mandates_share_no_names_or_operators_keys() {
 }
 
 #[test]
+fn operators_key_inherits_no_grants_of_a_holder() {
+    let world = World::with_key();
+    set_group(&world, "readers", &[60], Vec::new());
+    let holder = Holder::new(&world, shop(10));
+    assert_eq!(submit(&world, &holder.create(&world, "shop/a")), Ruling::Held);
+    let grant = holder.access(&world, |access| access.put(KeyGrant::new(group("readers"))));
+    assert_eq!(submit(&world, &grant), Ruling::Held);
+    let again = holder.version(&world, "shop/a", 1, facts(&world).head, 1025);
+    // The same order, with a quorum's signatures in place of the warrant.
+    let theirs = world.signed(Order::from_bytes(&again.0.body).unwrap(), &QUORUM);
+    let fault = orders::submit(&world.nodes[0].core.orders, &theirs.to_bytes()).unwrap_err();
+    assert!(fault.message.contains("has taken the name"), "{fault}");
+    assert!(simulation::conduct(&world, &theirs).is_none());
+    assert!(simulation::conduct(&world, &again).is_some());
+}
+
+#[test]
 fn holder_undoes_nothing_that_operators_ordered() {
     let (world, holder) = shop_with_key();
     let enabled = Disabled::Versions(Vec::new());
