@@ -762,7 +762,7 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
 
     public = Home(cluster.home).identity.public.hex()
     cluster.operator("group", "issuer", "pods", public)
-    cluster.operator("key", "create", "carts")
+    cluster.operator("key", "create", "carts", "--threshold=3")
     cluster.operator("key", "grant", "carts", "--group", "pods")
     sealed = cluster.run("--home", str(cluster.operator_home), "encrypt", "--key", "carts", stdin=b"hello")
     command = [f"{BIN}/quorate", "--home", cluster.home, "issuer", "serve", rules, "--listen=127.0.0.1:0"]
@@ -787,7 +787,7 @@ def test_workload_fetches_and_renews_its_statement(cluster: RealCluster, tmp_pat
             issuer.terminate()
             assert issuer.wait(60) == 0
             assert cluster.until(lambda: pod.decrypt(sealed)) == b"hello"
-            cluster.operator("mandate", "give", "pods/", "--group=pods", "--quota=1")
+            cluster.operator("mandate", "give", "pods/", "--group=pods", "--quota=1", "--threshold=3")
             pod.mandated().create("pods/a")
             assert pod.decrypt(pod.encrypt("pods/a", b"own")) == b"own"
     finally:
