@@ -7,7 +7,7 @@ use crate::{
 };
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Format, GroupName, SetGroup, SignedMembership,
+    Format, GroupName, PartyName, SetGroup, SignedMembership,
     group::{MAX_STATEMENT, MAX_STATEMENTS, MembershipError},
 };
 use std::{
@@ -52,6 +52,13 @@ impl Groups {
     pub(crate) fn has(&self, name: &GroupName, client: &PublicKey) -> bool {
         let groups = sync::read(&self.groups);
         groups.get(name).is_some_and(|group| group.has(client))
+    }
+
+    /// Returns the name under which operators have put a client into a group.
+    pub(crate) fn name_in(&self, name: &GroupName, client: &PublicKey) -> Option<PartyName> {
+        let groups = sync::read(&self.groups);
+        let member = groups.get(name)?.members.iter().find(|member| member.client == *client);
+        member.map(|member| member.name.clone())
     }
 
     /// Returns whether operators have put a client into any group.

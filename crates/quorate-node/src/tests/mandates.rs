@@ -71,7 +71,8 @@ fn decree(world: &World, order: Order) {
 }
 
 fn set_group(world: &World, text: &str, members: &[u8], issuers: Vec<Issuer>) {
-    let member = |n: &u8| GroupMember { client: public(*n), name: "member".parse().unwrap() };
+    let member =
+        |n: &u8| GroupMember { client: public(*n), name: format!("client-{n}").parse().unwrap() };
     let members = members.iter().map(member).collect();
     let group = SetGroup { name: text.parse().unwrap(), revision: 1, members, issuers };
     decree(world, world.order(Action::SetGroup(group), Hash::default()));
@@ -292,6 +293,17 @@ fn operators_key_inherits_no_grants_of_a_holder() {
     assert!(fault.message.contains("has taken the name"), "{fault}");
     assert!(simulation::conduct(&world, &theirs).is_none());
     assert!(simulation::conduct(&world, &again).is_some());
+}
+
+#[test]
+fn holder_gives_no_client_another_name() {
+    let (world, holder) = shop_with_key();
+    let grant = |to: Grantee| submit(&world, &holder.access(&world, |a| a.put(KeyGrant::new(to))));
+    for n in [HOLDER, 60] {
+        let renamed = Grantee::Client { client: public(n), name: "payments".parse().unwrap() };
+        assert_eq!(grant(renamed), Ruling::Outside);
+    }
+    assert_eq!(grant(client(60)), Ruling::Held);
 }
 
 #[test]

@@ -186,6 +186,7 @@ fn check_grants(
     if let Some(grant) = changed.grants.iter().find(|grant| !is_in_reach(&grant.to)) {
         return rule(Ruling::Outside, format!("the mandate allows no grant to {}", grant.to));
     }
+    changed.grants.iter().try_for_each(|grant| check_name(access, mandate, before, &grant.to))?;
     let changed = Action::SetAccess(changed);
     for ordered in &operators.newest {
         let Action::SetAccess(theirs) = ordered else { continue };
@@ -202,4 +203,24 @@ fn check_grants(
         }
     }
     Ok(())
+}
+
+/// Refuses a client's name that operators have not given. They grant other keys by such names, and
+/// approvers read them.
+fn check_name(
+    access: &Access,
+    mandate: &Mandate,
+    before: &SetAccess,
+    to: &Grantee,
+) -> Result<(), Objection> {
+    let Grantee::Client { client, name } = to else { return Ok(()) };
+    let in_group = mandate.grant_within.as_ref().and_then(|g| access.groups.name_in(g, client));
+    if *to == mandate.holder
+        || in_group.as_ref() == Some(name)
+        || before.grants.iter().any(|grant| grant.to == *to)
+    {
+        return Ok(());
+    }
+    let known = in_group.map_or_else(|| mandate.holder.to_string(), |n| format!("client {n}"));
+    rule(Ruling::Outside, format!("operators call {client} {known}; grant to it under that name"))
 }
