@@ -81,6 +81,15 @@ fn orders_wait_and_one_operator_vetoes() {
 
     // An export needs no flag under a cooling-off, shows while it waits, and one operator stops it.
     ok(&order(&cluster, &["cooling-off", "set", "2d", "--key", "vault"]));
+    // A waiting grant shows who gains, and its ID from the inbox vetoes it.
+    ok(&order(&cluster, &["key", "ungrant", "vault", "--client", "client"]));
+    let proposed = ok(&cluster.operator(&["key", "grant", "vault", "--client", "client"]));
+    let id = &proposed.rsplit_once("quorate order approve ").unwrap().1[..16];
+    let approved = cluster.quorate("operator-2", &["order", "approve", id, "--yes"], b"");
+    let grant = announced(&cluster, &approved);
+    until("the gain is shown", || ok(&cluster.operator(&["order", "waiting"])).contains("GAINS"));
+    ok(&carol(&cluster, &["order", "veto", id]));
+    until_stage(&cluster, &grant, "vetoed");
     let recipient = format!("09{}", "00".repeat(31));
     let export = announced(
         &cluster,

@@ -68,6 +68,7 @@ async fn ciphertexts_are_found(cluster: &Cluster, client: &Client) {
         text.contains("read:2: ciphertext of rows version 1: FOUND: decrypted in 1 request"),
         "{text}"
     );
+    assert!(text.contains("\n  client  20"), "the client is named: {text}");
     assert!(text.contains("unread: ciphertext of rows version 1: not decrypted"), "{text}");
 }
 

@@ -13,6 +13,7 @@ use crate::{
     time::seconds,
 };
 use clap::{Args, Subcommand};
+use quorate_board::cooling::MAX_WAIT;
 use quorate_client::{Error, Operator, board::CoolingOff};
 use quorate_types::KeyName;
 use serde_json::{Value, json};
@@ -61,6 +62,9 @@ async fn set(cx: &Context, args: &Set) -> Result<Outcome, Failure> {
             Err(Error::UnknownKey { .. }) if wait.is_zero() => {}
             Err(error) => return Err(error.into()),
         }
+    }
+    if u64::from(args.wait) * 1000 > MAX_WAIT {
+        return Err(Failure::usage("a cooling-off lasts at most 14d"));
     }
     if args.wait >= WEEK {
         let days = args.wait / 86_400 + 2;

@@ -56,9 +56,19 @@ pub(crate) struct Terms {
     #[arg(long, value_name = "TEXT")]
     reason: String,
     /// The time after which it ends unless a quorum confirms it, at most 3d
-    #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = seconds)]
+    #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = life)]
     life: u32,
 }
+
+fn life(text: &str) -> Result<u32, String> {
+    match seconds(text)? {
+        life @ 1..=LONGEST => Ok(life),
+        _ => Err("one operator freezes for 1s to 3d; a quorum's approval makes it last".into()),
+    }
+}
+
+/// The longest freeze that nodes take from one operator, in seconds.
+const LONGEST: u32 = 3 * 86_400;
 
 #[derive(Debug, Args)]
 pub(crate) struct Lift {
@@ -174,6 +184,14 @@ async fn lift(cx: &Context, args: &Lift) -> Result<Outcome, Failure> {
     let freezes = args.orders.iter().map(|id| find(&list, id)).collect::<Result<Vec<_>, _>>()?;
     let bars = args.bar.as_deref().map(|name| operator_key(&operator, name)).transpose()?;
     freezes.iter().for_each(|freeze| eprintln!("{}", freeze.line()));
+    for other in list.freezes.iter().filter(|other| !freezes.iter().any(|f| f.order == other.order))
+    {
+        if freezes.iter().any(|f| f.target == other.target)
+            || other.target == FreezeTarget::Everything
+        {
+            eprintln!("warning: this freeze stays: {}", labelled(other));
+        }
+    }
     let notice = Operator::thaw_notice(&freezes, bars);
     // A freeze that its author takes back would act again if this expired first.
     let days = if notice.lasts() { args.out.order_days } else { args.out.order_days.max(4) };
@@ -187,8 +205,18 @@ fn find<'a>(list: &'a FreezeList, id: &str) -> Result<&'a Frozen, Failure> {
     let mut named = list.freezes.iter().filter(is_named).filter(|_| id.len() >= 4);
     match (named.next(), named.next()) {
         (Some(freeze), None) => Ok(freeze),
-        _ => Err(Failure::usage("name a freeze by its order, as quorate freeze list shows it")),
+        _ if list.freezes.is_empty() => Err(Failure::usage("nothing is frozen")),
+        _ => {
+            let all: Vec<_> = list.freezes.iter().map(labelled).collect();
+            Err(Failure::usage(format!("name a freeze by its order:\n  {}", all.join("\n  "))))
+        }
     }
+}
+
+/// Describes a freeze, after what lifts it.
+fn labelled(freeze: &Frozen) -> String {
+    let label = freeze.order.map_or("(quorate-node thaw)".into(), |order| order.short());
+    format!("{label}  {}", freeze.line())
 }
 
 fn operator_key(operator: &Operator, name: &str) -> Result<PublicKey, Failure> {

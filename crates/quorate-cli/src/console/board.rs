@@ -71,7 +71,7 @@ pub(super) async fn waiting(operator: &Operator) -> Result<Value, Error> {
     let total = state.orders.len();
     state.orders.truncate(SHOWN);
     state.vetoes.truncate(SHOWN);
-    let list = waiting::List { state, cluster: operator.cluster() };
+    let list = waiting::List::new(state, operator);
     Ok(joined([list.json(), json!({ "total": total, "findings": findings })]))
 }
 

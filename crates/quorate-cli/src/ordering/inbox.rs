@@ -31,6 +31,14 @@ pub(crate) async fn propose(
 ) -> Result<String, Failure> {
     let pending = Inbox::new(operator).propose(papers, life).await.map_err(|error| {
         let (failure, m) = (Failure::from(error), operator.cluster().roster().quorum);
+        if !operator.cluster().roster().is_operator(&operator.identity().public()) {
+            let message = format!(
+                "{m} operators must sign, and nothing is proposed: this home's key is no operator's. \
+                 Name an operator's home with --home, or use {instead} and pass it on. To manage \
+                 its own keys, a client needs a mandate in force: see `quorate mandate list`"
+            );
+            return Failure { message, ..failure };
+        }
         let message = format!(
             "{m} operators must sign, and nothing is proposed: {}. Without the inbox: use {instead}, \
              and pass it on",

@@ -17,6 +17,8 @@ pub(crate) struct Outcome {
     cluster: Arc<Cluster>,
     posting: VerifiedPosting,
     fate: Fate,
+    /// Whether the signer has just read its whole text.
+    is_reviewed: bool,
 }
 
 enum Fate {
@@ -35,7 +37,7 @@ pub(crate) async fn give(
     let cluster = operator.cluster();
     let posting = VerifiedPosting::verify(&cluster, &signed).map_err(Failure::usage)?;
     text_file::write(file, &armor::write(TITLE, &signed))?;
-    Ok(Outcome { cluster, posting, fate: Fate::Written(file.clone()) })
+    Ok(Outcome { cluster, posting, fate: Fate::Written(file.clone()), is_reviewed: false })
 }
 
 /// Sends a posting with the signatures that it has.
@@ -48,7 +50,17 @@ pub(crate) async fn post(operator: &Operator, signed: &SignedPosting) -> Result<
 impl Outcome {
     pub(crate) fn from_posted(operator: &Operator, posted: Posted) -> Self {
         let posting = posted.posting.clone();
-        Self { cluster: operator.cluster(), posting, fate: Fate::Posted(Box::new(posted)) }
+        Self {
+            cluster: operator.cluster(),
+            posting,
+            fate: Fate::Posted(Box::new(posted)),
+            is_reviewed: false,
+        }
+    }
+
+    /// Shortens the posting's text to its title and its signers.
+    pub(crate) fn reviewed(self) -> Self {
+        Self { is_reviewed: true, ..self }
     }
 
     /// Returns whether it still needs signatures.
@@ -65,6 +77,9 @@ impl Outcome {
 impl Render for Outcome {
     fn text(&self) -> String {
         let mut lines = render::postings::lines(&self.posting, &self.cluster);
+        if self.is_reviewed && lines.len() > 2 {
+            lines.drain(1..lines.len() - 1);
+        }
         let (roster, id) = (self.cluster.roster(), &self.posting.hash().to_string()[..16]);
         match &self.fate {
             Fate::Written(file) => lines.push(format!(
@@ -79,10 +94,14 @@ impl Render for Outcome {
                 ));
                 let missing = posted.missing.iter();
                 lines.extend(missing.map(|m| format!("{} lacks it: {}", m.node, m.reason)));
+                let is_freeze = matches!(self.posting.notice(), Notice::Freeze(_));
+                lines.extend(is_freeze.then(|| format!("to end it: quorate freeze lift {id}")));
                 if self.is_pending() {
                     let (got, needed) = (self.posting.operators().len(), roster.quorum);
+                    let next = if is_freeze { "only to make it last" } else { "next" };
                     lines.push(format!(
-                        "signed by {got} of {needed} operators; next: quorate order approve {id}"
+                        "signed by {got} of {needed} operators; {next}, by another operator: \
+                         quorate order approve {id}"
                     ));
                 }
             }

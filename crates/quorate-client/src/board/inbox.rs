@@ -118,7 +118,10 @@ impl<'a> Inbox<'a> {
     #[doc(hidden)]
     pub fn check_approvable(&self, pending: &Pending) -> Result<(), Error> {
         let reason = match &pending.stage {
-            _ if !pending.eligible.contains(&self.own_key()) => "this home's key may not sign it",
+            _ if !pending.eligible.contains(&self.own_key()) => match pending.is_use() {
+                true => "this home's key is no approver's: `quorate key show` names them",
+                false => "this home's key may not sign it",
+            },
             Stage::Stale(reason) => reason.as_str(),
             Stage::Rejected | Stage::Submitted if pending.is_use() => {
                 "the use is rejected or spent"
@@ -136,7 +139,11 @@ impl<'a> Inbox<'a> {
     /// [`Error::Invalid`] if it is submitted, or the reason is not one line of at most 200 bytes.
     pub async fn reject(&self, pending: &Pending, reason: &str) -> Result<Pending, Error> {
         if pending.stage == Stage::Submitted {
-            return Err(Error::Invalid("it is submitted already: undo it by a new order".into()));
+            return Err(Error::Invalid(format!(
+                "it is submitted already: while it cools off, `quorate order veto {}` stops it; \
+                 afterwards only a new order undoes it",
+                pending.short_id()
+            )));
         }
         let reason = Remark::new(reason).map_err(Error::Invalid)?;
         if pending.is_use() {

@@ -1,6 +1,6 @@
 //! `quorate audit find`: who has decrypted or signed what a file contains, and when.
 
-use super::filter::{self, AuditFilter};
+use super::filter::{self, AuditFilter, Names};
 use crate::{
     context::Context,
     failure::{Failure, code},
@@ -9,7 +9,7 @@ use crate::{
     time::moment,
 };
 use clap::Args;
-use quorate_client::audit::{Doubt, FoundUses, Sought, Trace, Verdict};
+use quorate_client::audit::{Doubt, FoundUses, Sought, Trace, Use, Verdict};
 use quorate_types::{KeyName, Millis, Operation, Roster, digests::ItemDigest};
 use serde_json::{Value, json};
 use std::{
@@ -70,12 +70,12 @@ pub(crate) async fn run(cx: &Context, args: &AuditFind) -> Result<Report, Failur
         legal: false,
         flagged: false,
     };
-    let (client, filter) = filter::open(cx, &conditions, args.until).await?;
+    let (client, filter, names) = filter::open_with_names(cx, &conditions, args.until).await?;
     let found = client.find_uses(&sought, &filter).await?;
     let is_filtered =
         args.key.is_some() || args.client.is_some() || args.since.or(args.until).is_some();
     let roster = client.cluster().roster().clone();
-    Ok(Listing { sources, sought, found, roster, is_filtered }.report())
+    Ok(Listing { sources, sought, found, roster, names, is_filtered }.report())
 }
 
 fn digest(text: &str) -> Result<ItemDigest, &'static str> {
@@ -113,6 +113,7 @@ struct Listing {
     sought: Vec<Sought>,
     found: FoundUses,
     roster: Roster,
+    names: Names,
     is_filtered: bool,
 }
 
@@ -128,6 +129,10 @@ impl Listing {
             (!is_container || trace.verdict() != Verdict::NotFound)
                 .then_some((source, sought, trace))
         })
+    }
+
+    fn client_name(&self, used: &Use) -> Option<&str> {
+        Some(self.names.get(&used.client()?)?.as_str())
     }
 
     fn number(&self, verdict: Verdict) -> usize {
@@ -194,7 +199,9 @@ impl Render for Listing {
             lines.push(format!("{source}{line}: {what}{key}: {}", self.headline(sought, trace)));
             for found in &trace.matches {
                 let mark = if found.is_disputed { "DISPUTED  " } else { "" };
-                lines.push(format!("  {mark}{}", uses::line(&found.used, &self.roster)));
+                let name = self.client_name(&found.used).map(|name| format!("{name}  "));
+                let name = name.unwrap_or_default();
+                lines.push(format!("  {mark}{name}{}", uses::line(&found.used, &self.roster)));
             }
             if let more @ 1.. = trace.total - trace.matches.len() as u64 {
                 lines.push(format!("  and {more} more: narrow the period to see them"));
@@ -211,7 +218,10 @@ impl Render for Listing {
         let items = self.rows().map(|(source, sought, trace)| {
             let matches = trace.matches.iter().map(|found| {
                 let nodes: Vec<_> = found.nodes.iter().map(|node| node.get()).collect();
-                let support = json!({ "matched_by": nodes, "disputed": found.is_disputed });
+                let support = json!({
+                    "matched_by": nodes, "disputed": found.is_disputed,
+                    "client_name": self.client_name(&found.used),
+                });
                 // A request has up to 1,024 digests, which each of its matches would repeat.
                 let mut fields = joined([uses::json(&found.used, &self.roster), support]);
                 fields.as_object_mut().and_then(|fields| fields.remove("digests"));

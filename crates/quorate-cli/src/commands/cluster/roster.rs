@@ -1,6 +1,7 @@
 //! `quorate cluster sign|submit`, and the path of every new roster: draft, sign, submit.
 
 mod advice;
+mod mandates;
 pub(crate) mod nodes;
 pub(crate) mod report;
 pub(crate) mod resolve;
@@ -112,6 +113,7 @@ pub(crate) async fn review(
     let draft = admin(operator).review_roster(chain, consent).await?;
     let mut lines = describe_roster(draft.follows(), draft.roster());
     lines.extend(Ending::for_roster(operator, draft.roster()).await.warning());
+    lines.extend(mandates::warnings(operator, draft.roster()).await);
     lines.extend(seal::describe(draft.seal(), operator.cluster().roster()));
     Ok((draft, lines))
 }
@@ -189,11 +191,13 @@ pub(super) async fn change_as(
     let checked = admin.check_roster(next).await?;
     // Before the seal, which leaves out whatever is ordered after it.
     let ending = Ending::for_roster(operator, checked.roster()).await;
+    let pausing = mandates::warnings(operator, checked.roster()).await;
     let draft = admin.seal_roster(checked).await?;
     // Show the consequences, including those that the roster's text does not state.
     let roster = draft.roster();
     let mut shown = differences(before, roster);
     shown.extend(ending.warning());
+    shown.extend(pausing);
     shown.extend(new_findings(before, roster));
     shown.extend(seal::describe(draft.seal(), before));
     let shown = shown.join("\n");

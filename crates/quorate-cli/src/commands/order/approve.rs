@@ -19,6 +19,7 @@ use crate::{
     render,
 };
 use clap::Args;
+use quorate_board::Notice;
 use quorate_client::{
     Operator,
     admin::RosterConsent,
@@ -26,7 +27,7 @@ use quorate_client::{
     board::{Inbox, Papers, Pending, Stage},
 };
 use quorate_crypto::hash::Label;
-use quorate_types::{Action, SignedOrder};
+use quorate_types::{Action, Hash, SignedOrder};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -121,9 +122,22 @@ pub(super) async fn effects(
             lines.extend(proposal.order().generation.as_ref().map(|_| backup::CARDS.into()));
             Ok(lines)
         }
-        Papers::Posting(_) => Ok(content(operator, pending)),
+        Papers::Posting(posting) => {
+            Ok([content(operator, pending), lifted(operator, posting.notice()).await].concat())
+        }
         _ => Err(unknown()),
     }
+}
+
+/// Describes the freezes that a notice lifts, since it names only their hashes.
+async fn lifted(operator: &Operator, notice: &Notice) -> Vec<String> {
+    let Notice::Thaw(thaw) = notice else { return Vec::new() };
+    let Ok(list) = operator.freezes().await else { return Vec::new() };
+    let line = |hash: &Hash| match list.freezes.iter().find(|f| f.order == Some(*hash)) {
+        Some(freeze) => format!("  LIFTS         {}", freeze.line()),
+        None => format!("  no node that answers obeys freeze {} any more", hash.short()),
+    };
+    thaw.lifts.iter().map(line).collect()
 }
 
 /// Describes the papers alone.
@@ -154,7 +168,7 @@ pub(crate) async fn carry_on(
         inbox.check_approvable(pending)?;
         let mut signed = posted.signed().clone();
         operator.sign(&mut signed.0, Label::SIG_POSTING)?;
-        return Ok(posting::post(operator, &signed).await?.report());
+        return Ok(posting::post(operator, &signed).await?.reviewed().report());
     }
     // The signatures are at the nodes first. After a crash from here on, the order is listed as ready.
     let pending = if is_signed(pending) { pending.clone() } else { inbox.approve(pending).await? };

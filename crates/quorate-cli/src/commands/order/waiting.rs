@@ -1,12 +1,14 @@
 //! `quorate order waiting`, `veto` and `resume`: the orders in their cooling-off.
 
 use crate::{
+    commands::key::access,
     context::{Context, require_operator},
     failure::{Failure, code},
     io::output::Render,
     ordering::{self, Done, posting::Outcome},
     render,
     time::seconds,
+    timing::NAME_LOOKUP_TIMEOUT,
 };
 use clap::{ArgGroup, Args};
 use quorate_board::{Notice, cooling::Announcement};
@@ -14,12 +16,16 @@ use quorate_client::{
     Operator,
     admin::RosterConsent,
     backup::{Backups, Proposal},
-    board::{CoolingOff, CoolingStage, Waiting},
+    board::{CoolingOff, CoolingStage, Inbox, Papers, Pending, Stage, Waiting},
 };
 use quorate_recovery::SignedDecree;
-use quorate_types::{Cluster, Format, Hash, Roster, RosterChain};
+use quorate_types::{
+    Cluster, Fingerprint, Format, Hash, Order, Roster, RosterChain, order::order_hash,
+    roster::roster_hash,
+};
 use serde_json::{Value, json};
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::timeout;
 
 #[derive(Debug, Args)]
 pub(crate) struct OrderWaiting {
@@ -64,7 +70,10 @@ pub(crate) async fn list(cx: &Context, args: &OrderWaiting) -> Result<List, Fail
     require_operator(&operator)?;
     let mut state = operator.cooling_off().await?;
     state.orders.retain(|order| args.all || order.is_open());
-    Ok(List { state, cluster: operator.cluster() })
+    let mut list = List::new(state, &operator);
+    // The orders are shown in full without this, so a coordinator must not hold it up.
+    let _ = timeout(NAME_LOOKUP_TIMEOUT, list.compare_grants(&operator)).await;
+    Ok(list)
 }
 
 pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Outcome, Failure> {
@@ -73,7 +82,7 @@ pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Outcome, Fail
         // A whole hash needs no look-up, which a coordinator could hinder.
         Some(id) => Some(match whole_hash(id) {
             Some(hash) => hash,
-            None => find(&operator.cooling_off().await?, id)?.order,
+            None => find(&operator, &operator.cooling_off().await?, id).await?.order,
         }),
         None => None,
     };
@@ -121,7 +130,7 @@ pub(crate) const ORDER_VETO: u32 = 30 * DAY;
 pub(crate) async fn resume(cx: &Context, args: &OrderResume) -> Result<Done, Failure> {
     let operator = cx.up_to_date().await?;
     let state = operator.cooling_off().await?;
-    let waiting = find(&state, &args.order)?;
+    let waiting = find(&operator, &state, &args.order).await?;
     match waiting.posting.as_ref().map(|posting| posting.notice()) {
         Some(Notice::Announcement(Announcement::Order(signed))) => {
             let is_import = waiting.needs_operator;
@@ -152,27 +161,90 @@ pub(crate) fn whole_hash(id: &str) -> Option<Hash> {
     hex::decode(id).ok()?.try_into().ok().map(Hash)
 }
 
-fn find<'a>(state: &'a CoolingOff, id: &str) -> Result<&'a Waiting, Failure> {
+/// Finds an announced order by the start of its hash, or of the ID that it had in the inbox.
+async fn find<'a>(
+    operator: &Operator,
+    state: &'a CoolingOff,
+    id: &str,
+) -> Result<&'a Waiting, Failure> {
     let id = id.to_lowercase();
     let mut named =
         state.orders.iter().filter(|o| id.len() >= 4 && o.order.to_string().starts_with(&id));
     match (named.next(), named.next()) {
         (Some(order), None) => Ok(order),
         (Some(_), _) => Err(Failure::usage("several orders begin so: give the whole hash")),
-        _ => Err(Failure::usage("no such order is announced: see quorate order waiting")),
+        _ => match Inbox::new(operator).find(&id).await {
+            Ok(pending) => announced_part(state, &pending, operator.cluster().fingerprint()),
+            Err(_) => Err(Failure::usage("no such order is announced: see quorate order waiting")),
+        },
     }
+}
+
+/// Returns the one order of a proposal that is announced.
+fn announced_part<'a>(
+    state: &'a CoolingOff,
+    pending: &Pending,
+    fingerprint: &Fingerprint,
+) -> Result<&'a Waiting, Failure> {
+    let hashes: Vec<Hash> = match &pending.papers {
+        Papers::Orders(orders) => {
+            orders.iter().map(|o| order_hash(fingerprint, &o.0.body)).collect()
+        }
+        Papers::Roster(chain) => {
+            Vec::from_iter(chain.0.last().map(|r| roster_hash(fingerprint, &r.0.body)))
+        }
+        _ => Vec::new(),
+    };
+    let parts: Vec<_> = hashes.iter().filter_map(|hash| state.order(hash)).collect();
+    let id = pending.short_id();
+    Err(Failure::usage(match parts[..] {
+        [order] => return Ok(order),
+        [] if pending.stage == Stage::Open => {
+            format!(
+                "{id} still needs signatures, so it does not wait yet: see quorate order reject"
+            )
+        }
+        [] => format!("{id} is an ID of the inbox: name the order as quorate order waiting does"),
+        _ => {
+            let ids: Vec<_> = parts.iter().map(|part| part.order.short()).collect();
+            format!("{id} is a set: name each of its orders, {}", ids.join(", "))
+        }
+    }))
 }
 
 pub(crate) struct List {
     pub(crate) state: CoolingOff,
-    pub(crate) cluster: Arc<Cluster>,
+    cluster: Arc<Cluster>,
+    /// Who gains and loses access, for each open order about grants.
+    changes: BTreeMap<Hash, Vec<String>>,
 }
 
 impl List {
+    pub(crate) fn new(state: CoolingOff, operator: &Operator) -> Self {
+        Self { state, cluster: operator.cluster(), changes: BTreeMap::new() }
+    }
+
+    /// Compares the open orders about grants with today's, since each lists the unchanged ones too.
+    async fn compare_grants(&mut self, operator: &Operator) {
+        for waiting in self.state.orders.iter().filter(|waiting| waiting.is_open()) {
+            if let Some(Notice::Announcement(Announcement::Order(signed))) =
+                waiting.posting.as_ref().map(|posting| posting.notice())
+                && let Ok(order) = Order::from_bytes(&signed.0.body)
+                && access::concerns(&order)
+            {
+                let changes = access::against(operator, &order, &waiting.order).await;
+                self.changes.insert(waiting.order, changes);
+            }
+        }
+    }
+
     pub(crate) fn content(&self, order: &Waiting) -> Vec<String> {
         let Some(posting) = &order.posting else { return Vec::new() };
         match posting.notice() {
-            Notice::Announcement(announced) => render::cooling::content(announced, &self.cluster),
+            Notice::Announcement(announced) => {
+                let changes = self.changes.get(&order.order).cloned().unwrap_or_default();
+                [render::cooling::content(announced, &self.cluster), changes].concat()
+            }
             _ => render::postings::lines(posting, &self.cluster),
         }
     }

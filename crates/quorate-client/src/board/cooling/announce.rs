@@ -84,9 +84,9 @@ fn outcome(state: &CoolingOff, waiting: &Waiting) -> Error {
         vetoes.for_each(|veto| text += &format!("; {}: {}", veto.by, veto.reason));
         return Error::Ceremony(text);
     }
-    text += match waiting.needs_operator {
-        true => "; then submit it again, or run quorate order resume",
-        false => "; a coordinator then submits it",
+    text += &match waiting.needs_operator {
+        true => format!("; then an operator runs quorate order resume {id}"),
+        false => "; a coordinator then submits it".into(),
     };
     text += &format!("; until then any operator can stop it: quorate order veto {id}");
     let is_rival = |other: &&Waiting| {

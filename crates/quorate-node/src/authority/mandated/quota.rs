@@ -87,8 +87,8 @@ pub(super) fn check(
     let (quota, prefix) = (mandate.quota, &mandate.prefix);
     let whose = if mandate.seats.len() > 1 { "this name's part of the" } else { "the" };
     let text = format!(
-        "{whose} quota of {quota} keys under {prefix} is used up; delete keys, or ask operators \
-         for more"
+        "{whose} quota of {quota} keys under {prefix} is used up; a deleted key counts until it \
+         is destroyed, so ask operators for more"
     );
     rule(Ruling::Quota, text)
 }
