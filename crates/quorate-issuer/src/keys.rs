@@ -76,7 +76,16 @@ impl KeySet {
         if let Some(keys) = self.matching(header, now).filter(|keys| !keys.is_empty()) {
             return Some(keys);
         }
-        // The provider may have a new key. A task fetches it, so a caller that leaves wastes no attempt.
+        self.find_anew(header, now).await
+    }
+
+    /// Like [`Self::find`], but first asks the provider for new keys, unless it was just asked.
+    pub(crate) async fn find_anew(
+        self: &Arc<Self>,
+        header: &Header,
+        now: Millis,
+    ) -> Option<Vec<DecodingKey>> {
+        // A task fetches, so a caller that leaves wastes no attempt.
         let this = Arc::clone(self);
         let _ = tokio::spawn(async move { this.fetch_unless_recent(now).await }).await;
         self.matching(header, now)

@@ -188,7 +188,8 @@ async fn expired_early_and_misdirected_tokens_are_refused() {
         (json!({"iat": NOW + 600}), Refusal::Early(600)),
         (json!({"aud": "vault"}), Refusal::Audience),
         (json!({"aud": []}), Refusal::Audience),
-        (json!({"iss": format!("{}/", f.url)}), Refusal::Provider),
+        (json!({"iss": format!("{}/", f.url)}), Refusal::Slash),
+        (json!({"iss": format!("{}/other", f.url)}), Refusal::Provider),
         (json!({"aud": null}), Refusal::Malformed),
         (json!({"exp": null}), Refusal::Malformed),
         (json!({"nbf": "soon"}), Refusal::Malformed),
@@ -235,6 +236,29 @@ async fn unknown_key_ids_cause_few_fetches() {
     assert_eq!(f.served.lock().unwrap().fetches.len(), 1);
     f.served.lock().unwrap().keys = Some(key_set(&[1, 2]));
     assert_eq!(f.refusal(2, 2 * PAUSE_MILLIS).await, None);
+}
+
+#[tokio::test]
+async fn new_key_under_an_old_id_is_fetched() {
+    let f = Fixture::new().await;
+    assert_eq!(f.refusal(1, 0).await, None);
+    let mut keys = key_set(&[2]);
+    keys["keys"][0]["kid"] = "1".into();
+    f.served.lock().unwrap().keys = Some(keys);
+    let token = sign(2, 1, &f.claims(&json!({})));
+    assert_eq!(f.exchange(&token, at(PAUSE_MILLIS - 1)).await, Err(Refusal::Signature));
+    assert!(f.exchange(&token, at(PAUSE_MILLIS)).await.is_ok());
+    assert_eq!(f.refusal(1, PAUSE_MILLIS).await, Some(Refusal::Signature));
+    assert_eq!(f.served.lock().unwrap().fetches.len(), 2);
+}
+
+#[tokio::test]
+async fn unusable_keys_do_not_spoil_a_set() {
+    let f = Fixture::new().await;
+    let good = key_set(&[1])["keys"][0].clone();
+    let keys = json!({"keys": [7, {"kty": "AKP", "kid": "1"}, {"kty": "RSA"}, good]});
+    f.served.lock().unwrap().keys = Some(keys);
+    assert_eq!(f.refusal(1, 0).await, None);
 }
 
 #[tokio::test]

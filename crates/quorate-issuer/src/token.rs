@@ -26,6 +26,8 @@ pub(crate) enum Refusal {
     Algorithm,
     #[error("the token's `iss` is no provider in the issuer's rules")]
     Provider,
+    #[error("the token's `iss` and `issuer` in the rules differ by a final slash: mend the rules")]
+    Slash,
     #[error("the token names a key that its provider does not publish")]
     UnknownKey,
     #[error("the token's signature is invalid")]
@@ -74,11 +76,24 @@ pub(crate) async fn verify<'a>(
     let stated: Value = insecure_decode_claims(token).map_err(|_| Refusal::Malformed)?;
     let issuer = stated["iss"].as_str().ok_or(Refusal::Malformed)?;
     let provider = rules.providers.iter().find(|provider| provider.issuer == issuer);
-    let provider = provider.ok_or(Refusal::Provider)?;
+    let provider = provider.ok_or_else(|| unknown_provider(rules, issuer))?;
     let keys = provider.keys.find(&header, now).await.ok_or(Refusal::NoKeys)?;
-    let claims = signed_claims(token, &header, provider, &keys)?;
+    let claims = match signed_claims(token, &header, provider, &keys) {
+        // Some providers give a new key the id of the old one, or give none.
+        Err(Refusal::Signature) => {
+            let keys = provider.keys.find_anew(&header, now).await.ok_or(Refusal::NoKeys)?;
+            signed_claims(token, &header, provider, &keys)
+        }
+        result => result,
+    }?;
     let expires = expiry(&claims, now)?;
     Ok(Verified { provider, claims, expires })
+}
+
+fn unknown_provider(rules: &Rules, issuer: &str) -> Refusal {
+    let bare = issuer.trim_end_matches('/');
+    let is_near = rules.providers.iter().any(|known| known.issuer.trim_end_matches('/') == bare);
+    if is_near { Refusal::Slash } else { Refusal::Provider }
 }
 
 fn header(token: &str) -> Result<Header, Refusal> {
