@@ -10,6 +10,7 @@ use quorate_board::{Held, Notice, Section, cooling::subject};
 use quorate_client::audit::{Coverage, Outcome, Unread, Use};
 use quorate_types::{Cluster, Millis, VerifiedOrder};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The form of uses for other systems.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -187,12 +188,28 @@ pub(super) fn body(format: EventFormat, events: &[Event]) -> (&'static str, Stri
     match format {
         // Receivers of webhooks expect one JSON document.
         EventFormat::Jsonl => {
+            let text = summary(events);
             let events: Vec<&Value> = events.iter().map(|event| &event.fields).collect();
-            ("application/json", json!({ "events": events }).to_string())
+            ("application/json", json!({ "events": events, "text": text }).to_string())
         }
         EventFormat::Cef => ("text/plain; charset=utf-8", lines(format, events)),
         EventFormat::Otlp => ("application/json", lines(format, events)),
     }
+}
+
+/// Returns the message that a chat's webhook demands. Chats turn users' text into links and
+/// mentions, so it has none.
+fn summary(events: &[Event]) -> String {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for Event { class, fields, .. } in events {
+        let what = match (*class, fields["id"].as_str(), fields["stage"].as_str()) {
+            ("pending_order", Some(id), Some(stage)) => format!("order {id} is {stage}"),
+            _ => class.replace('_', " "),
+        };
+        *counts.entry(what).or_default() += 1;
+    }
+    let part = |(what, count)| if count == 1 { what } else { format!("{what} ({count})") };
+    format!("Quorate: {}", counts.into_iter().map(part).collect::<Vec<String>>().join(", "))
 }
 
 fn json_line(value: &Value) -> String {
@@ -292,6 +309,16 @@ mod tests {
         let line = lines(EventFormat::Jsonl, &event());
         assert!(line.is_ascii() && line.lines().count() == 1, "{line}");
         assert_eq!(serde_json::from_str::<Value>(&line).unwrap(), event()[0].fields);
+    }
+
+    #[test]
+    fn chats_get_a_text_without_users_words() {
+        let ([first], [second], [order]) = (event(), event(), event());
+        let fields = json!({ "id": "3f9a", "stage": "open", "text": "<!channel>" });
+        let events = [first, second, Event { class: "pending_order", fields, ..order }];
+        let sent: Value = serde_json::from_str(&body(EventFormat::Jsonl, &events).1).unwrap();
+        assert_eq!(sent["text"], "Quorate: granted (2), order 3f9a is open");
+        assert_eq!(sent["events"][2], events[2].fields);
     }
 
     #[test]
