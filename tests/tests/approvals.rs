@@ -60,6 +60,9 @@ async fn approvers_allow_each_use_once() {
     }
     commands_ask_and_approve(&cluster);
     programs_wait_for_approvals(&cluster, &wrapped).await;
+    operator(&cluster, "key require-approval disks --approver client --approver bob --needed 2");
+    let own = stderr(&cluster.client(&[&["decrypt"][..], &ASK].concat(), &wrapped));
+    assert!(own.contains("nobody approves their own request"), "{own}");
     operator(&cluster, "key require-approval disks --none");
     assert_eq!(ok(&cluster.decrypt(&wrapped)), "volume key");
     operator(&cluster, "client revoke bob");

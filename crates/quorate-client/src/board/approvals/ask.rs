@@ -42,6 +42,7 @@ impl Client {
         if rules.is_empty() {
             return Ok(self.clone());
         }
+        rules.iter().try_for_each(|rule| self.check_attainable(rule))?;
         // A pin may have an old committee, whose approval no node would take.
         let moved = self.0.routes.in_order();
         let moved = match moved.first() {
@@ -78,6 +79,19 @@ impl Client {
         let approval =
             Approval { posting: posting.posting().clone(), claims, bound: Mutex::default() };
         Ok(Self(Arc::clone(&self.0), Arc::clone(&self.1), Approving::Holds(Arc::new(approval))))
+    }
+
+    /// Fails if a rule needs this client's own approval, for which it would wait in vain.
+    fn check_attainable(&self, rule: &Rule) -> Result<(), Error> {
+        let others = rule.approvers.iter().filter(|a| a.key != self.identity()).count();
+        if others >= usize::from(rule.needed) {
+            return Ok(());
+        }
+        Err(Error::Invalid(format!(
+            "the rule about {} needs all its approvers, and nobody approves their own request: let \
+             another client ask, or have operators add an approver",
+            rule.key
+        )))
     }
 
     /// Returns the rules about this client that half of the answering nodes enforce. A liar alone
