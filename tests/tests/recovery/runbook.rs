@@ -169,8 +169,8 @@ fn hot_snapshots_bring_back_no_revoked_client() {
 fn paper_and_backup_outlast_ransomware() {
     let (mut cluster, first) = cluster_with_data();
     admit_leaver(&cluster, &first);
-    let freeze = restrictions::restrict(&cluster);
     order(&cluster, &appoint_custodians(&cluster));
+    let freeze = restrictions::restrict(&cluster);
     restrictions::back_up_mandate(&cluster);
     order(&cluster, "client revoke leaver --yes");
     let suites = Suites::create(&cluster);
