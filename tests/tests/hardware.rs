@@ -60,11 +60,12 @@ fn operators_order_and_recover_with_ssh_keys() {
     assert!(!shown.contains(".ssh-"), "{shown}");
 
     // The identity file, as an earlier release would use it, adds nothing to Bob's signature.
-    ok(&desk.run(BOB, "key disable files --order-out disable"));
-    assert_has(&ends(&desk.without_agent(ALICE, "order sign disable --yes"), 1), "names no agent");
-    sign_with_the_file(&cluster.home(ALICE), &desk.dir.join("disable"));
-    assert!(!desk.run(BOB, "order submit disable").status.success());
-    assert_eq!(ok(&cluster.decrypt(&ciphertext)), "secret");
+    ok(&desk.run(BOB, "key create other --client client --order-out other"));
+    assert_has(&ends(&desk.without_agent(ALICE, "order sign other --yes"), 1), "names no agent");
+    sign_with_the_file(&cluster.home(ALICE), &desk.dir.join("other"));
+    assert!(!desk.run(BOB, "order submit other").status.success());
+    let keys = ok(&desk.run(BOB, "key list"));
+    assert!(keys.contains("files") && !keys.contains("other"), "{keys}");
 
     let custodians = appoint_custodians(&cluster);
     ok(&desk.run(ALICE, &format!("{custodians} --order-out backups")));
