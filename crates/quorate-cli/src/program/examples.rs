@@ -48,6 +48,15 @@ mod tests {
         line.split(['|', '>']).map(str::trim).find(|part| part.starts_with("quorate "))
     }
 
+    /// Splits a call at its spaces, except between double quotes.
+    fn words(call: &str) -> Vec<OsString> {
+        let parts = call.split('"').enumerate().flat_map(|(at, part)| match at % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        parts.map(Into::into).collect()
+    }
+
     #[test]
     fn every_command_has_an_example() {
         let paths = paths(&Cli::command(), "");
@@ -63,8 +72,7 @@ mod tests {
     #[test]
     fn every_example_parses_without_a_warning() {
         for call in EXAMPLES.lines().filter_map(invocation) {
-            let words: Vec<OsString> = call.split(' ').map(Into::into).collect();
-            let line = parse(&words, |_| Ok(1)).unwrap_or_else(|error| panic!("{call}: {error}"));
+            let line = parse(&words(call), |_| Ok(1)).unwrap_or_else(|error| panic!("{call}: {error}"));
             assert!(line.ineffective.is_empty(), "{call}: {:?}", line.ineffective);
         }
     }
