@@ -54,6 +54,7 @@ fn one_person_freezes_and_a_quorum_decides() {
         ok(&cluster.operator(&["cluster", "status"])).contains("key demo is frozen by operator-3")
     );
 
+    assert!(ok(&cluster.operator(&["key", "show", "demo"])).contains("FROZEN"));
     let lift = json(&cluster.operator(&["--output", "json", "freeze", "lift", &order]));
     refusal(&cluster.decrypt(&sealed));
     approve(&cluster, &lift["order"]);

@@ -64,7 +64,7 @@ fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Repl
         roster: core.local.cluster().roster_hash(),
         now,
         entries: held.iter().map(|held| held.entry()).collect(),
-        annex: sections::annex(core, query.section, &held)?,
+        annex: sections::annex(core, query.section, &held, reader)?,
     };
     Ok(Reply::Listing(core.local.attest(&query.to_bytes(), listing)))
 }

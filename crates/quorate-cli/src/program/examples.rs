@@ -72,7 +72,8 @@ mod tests {
     #[test]
     fn every_example_parses_without_a_warning() {
         for call in EXAMPLES.lines().filter_map(invocation) {
-            let line = parse(&words(call), |_| Ok(1)).unwrap_or_else(|error| panic!("{call}: {error}"));
+            let line =
+                parse(&words(call), |_| Ok(1)).unwrap_or_else(|error| panic!("{call}: {error}"));
             assert!(line.ineffective.is_empty(), "{call}: {:?}", line.ineffective);
         }
     }

@@ -43,8 +43,15 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
 }
 
 /// Returns what the node adds to its listing of these postings.
-pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
+pub(super) fn annex(
+    core: &Core,
+    section: Section,
+    listed: &[&Held],
+    reader: &Reader,
+) -> Result<Vec<u8>, Fault> {
     match section {
+        // The administrator's freezes can name the keys of other tenants.
+        Section::Freezes if *reader != Reader::Party => Ok(Vec::new()),
         Section::Freezes => Ok(core.access.freezes.own(core.local.now().wall).to_bytes()),
         Section::Cooling | Section::Waiting => super::cooling::annex(core, section, listed),
         Section::Mandates => super::mandates::annex(core, listed),

@@ -91,6 +91,7 @@ fn strangers_and_late_signatures_are_refused() {
     let viewer = Some(Viewer { key: public(50), statements: Vec::new() });
     let seen = listing(core, &Call::List(Query { viewer, ..query(&posting) })).unwrap();
     assert_eq!(seen.body.entries, [], "a client does not read freezes");
+    assert!(seen.body.annex.is_empty() && !list(core, &posting).body.annex.is_empty());
     world.clock.pass(HOUR + 1);
     assert!(post(core, &posting, &[102]).unwrap_err().message.contains("expired"));
     assert_eq!(list(core, &posting).body.entries, []);

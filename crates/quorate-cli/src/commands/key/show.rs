@@ -25,7 +25,7 @@ use clap::Args;
 use quorate_client::{
     Client, Error, Key, KeyState, VerifyingKey,
     admin::internal::{Backups, KeyBackups},
-    board::ApprovalRule,
+    board::{ApprovalRule, Frozen},
     minisign,
     operator::NEVER,
 };
@@ -153,6 +153,8 @@ struct ShowReport {
     backups: Backups,
     /// `None` if no node can be asked.
     approvals: Option<Vec<ApprovalRule>>,
+    /// The freezes that cover the key. Only operators see any.
+    freezes: Vec<Frozen>,
 }
 
 /// The grants of the newest access order, or else of the order that created the version.
@@ -183,11 +185,14 @@ impl ShowReport {
         let client = &reader.client;
         let grants = Grants::read(reader, &key).await?;
         let asker = client.chain_reader()?;
-        let (state, backups, approvals) = tokio::join!(
+        let (state, backups, approvals, freezes) = tokio::join!(
             State::read(reader, &key),
             Box::pin(Backups::read(&asker, Some(key.name()), &[])),
             Box::pin(client.approval_rules(Some(key.name().as_str()))),
+            Box::pin(asker.freezes()),
         );
+        let mut freezes = freezes.map_or(Vec::new(), |list| list.freezes);
+        freezes.retain(|freeze| freeze.target.covers(Some(key.name()), None));
         let state = state?;
         // Pins keep the epoch of a version's last use, and operators want to see today's.
         let is_deleted = state.as_ref().is_some_and(State::is_deleted);
@@ -222,6 +227,7 @@ impl ShowReport {
             history,
             backups,
             approvals: approvals.ok(),
+            freezes,
         })
     }
 
@@ -291,6 +297,8 @@ impl Render for ShowReport {
         lines.extend(self.grants.lines());
         let rules = self.approvals.iter().flatten();
         lines.extend(rules.map(|rule| render::approvals::in_force(rule, &self.cluster)));
+        lines
+            .extend(self.freezes.iter().map(|freeze| format!("  FROZEN        {}", freeze.line())));
         if let Some(State { reported, doubts }) = &self.state {
             lines.extend(reported_lines(reported, self.cluster.roster()));
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
@@ -336,6 +344,7 @@ impl Render for ShowReport {
             version::json(key.verified(), key.epoch()),
             self.grants.json(key),
             json!({ "approvals": approvals }),
+            json!({ "freezes": self.freezes.iter().map(Frozen::line).collect::<Vec<_>>() }),
             state.into(),
             json!({ "rights": rights::json(&self.versions), "backup": self.backups().json() }),
             history,

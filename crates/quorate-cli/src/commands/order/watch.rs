@@ -30,7 +30,10 @@ const MAX_CURSOR: u64 = 16 << 20;
 /// Follows the inbox until the process is ended. It waits out every outage of cluster or receiver.
 pub(super) async fn run(cx: &Context, args: &OrderPending) -> Result<(), Failure> {
     let (headers, authorities) = (args.header_file.as_deref(), args.ca_file.as_deref());
-    let mut sink = Sink::new(args.webhook.as_deref(), headers, authorities, &args.program)?;
+    // Other users of the machine can read the arguments, and an address can be a secret.
+    let hidden = std::env::var("QUORATE_WEBHOOK").ok().filter(|_| args.program.is_empty());
+    let webhook = args.webhook.clone().or(hidden.filter(|address| !address.is_empty()));
+    let mut sink = Sink::new(webhook.as_deref(), headers, authorities, &args.program)?;
     let operator = cx.operator()?;
     let mut told = Told::open(args.cursor.as_deref())?;
     let pause = Duration::from_secs(args.interval.unwrap_or(INTERVAL).into());
