@@ -1,8 +1,8 @@
 //! Approvals for a single use (`docs/protocol/board.md#approvals`).
 //!
-//! A [`Rule`] demands them. A client posts a [`Use`], and approvers add their signatures or post a
-//! [`Rejection`]. The client then posts a [`Binding`] of the use to one request. Each node takes only
-//! one binding, and answers once [`binders`] members have taken the same.
+//! A `Rule` demands them. A client posts a `Use`, and approvers add their signatures or post a
+//! `Rejection`. The client then posts a `Binding` of the use to one request. Each node takes only
+//! one binding, and answers once `binders` members have taken the same.
 
 mod item;
 mod rule;
