@@ -225,7 +225,9 @@ fn stored_things_open_after_400_days() {
     );
     // Standing orders go on: a version is due, and is born.
     let begun = Instant::now();
-    while !text(cluster.client(&["key", "show", "clockwork"], b"")).contains("version 2") {
+    // Further versions follow every few seconds, so a slow machine may never see the second as newest.
+    let show = ["--output", "json", "key", "show", "clockwork"];
+    while quorate_tests::json(&cluster.client(&show, b""))["version"].as_u64().unwrap() < 2 {
         assert!(begun.elapsed() < Duration::from_secs(30), "no version is born by itself");
         std::thread::sleep(Duration::from_millis(200));
     }
