@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod earlier;
 mod liar;
 
 use crate::{
@@ -56,6 +57,7 @@ fn holder_makes_and_manages_keys_alone() {
     operator(&cluster, "key disable shop/a --version 2");
     assert_refused(&holder(&cluster, "key enable shop/a"), "operators have disabled");
     assert!(operator(&cluster, "order list").contains("under the mandate for shop/"));
+    earlier::history_omits_holders_orders(&cluster);
 
     operator(&cluster, "group add pods client");
     operator(&cluster, &format!("mandate give pods- --group pods --quota 1 {flags}"));

@@ -6,7 +6,7 @@ use crate::{
     timing,
 };
 use quorate_rpc::{
-    Deadline, Fault,
+    Deadline, Fault, KnownSuites,
     v1::{
         ArrivalsRequest, ArrivalsResponse, ReadHistoryRequest, ReadHistoryResponse,
         history_server::History,
@@ -32,6 +32,7 @@ impl History for HistoryService {
         let deadline =
             Deadline::from_metadata(request.metadata(), timing::ORDER_TIMEOUT).for_collecting();
         let reader = self.0.readers.reader(Caller::new(&request), deadline).await?;
+        let suites = KnownSuites::from_metadata(request.metadata());
         let request = request.into_inner();
         let topics =
             Topic::parse_all(&request.topics).map_err(|e| Fault::invalid(e.to_string()))?;
@@ -46,8 +47,10 @@ impl History for HistoryService {
             return Err(Fault::not_granted().into());
         }
         let page = self.0.orders.history(&topics, after, request.page_size, deadline).await?;
+        let mut orders = page.orders.iter().map(|order| order.signed().to_bytes()).collect();
+        suites.retain_orders(&mut orders);
         Ok(Response::new(ReadHistoryResponse {
-            orders: page.orders.iter().map(|order| order.signed().to_bytes()).collect(),
+            orders,
             next: page.next.map(Position::to_vec).unwrap_or_default(),
             has_unregistered: page.has_unregistered,
         }))
@@ -62,7 +65,10 @@ impl History for HistoryService {
         if !matches!(self.0.readers.reader(Caller::new(&request), deadline).await?, Reader::Party) {
             return Err(Fault::denied("this is for the parties of the roster").into());
         }
-        Ok(Response::new(self.0.orders.arrivals(request.get_ref(), deadline).await?))
+        let suites = KnownSuites::from_metadata(request.metadata());
+        let mut arrivals = self.0.orders.arrivals(request.get_ref(), deadline).await?;
+        arrivals.pages.iter_mut().for_each(|page| suites.retain_orders(&mut page.orders));
+        Ok(Response::new(arrivals))
     }
 }
 
