@@ -67,7 +67,13 @@ fn holder_makes_and_manages_keys_alone() {
     assert!(operator(&cluster, "cluster status").contains("5 of its 5 keys"));
 
     ok(&holder(&cluster, "key schedule-deletion shop/b --after 1s --yes"));
-    wait_for("the quota has room again", || holder(&cluster, "key create shop/z").status.success());
+    wait_for("the quota has room again", || {
+        // Members destroy at different moments. A call that finishes the attempt just before it
+        // takes that for a rival's, and reports that the key exists.
+        holder(&cluster, "key create shop/z");
+        holder(&cluster, "key show shop/z").status.success()
+    });
+    assert_eq!(ok(&cluster.decrypt(&cluster.encrypt("shop/z", b"room"))), "room");
     operator(&cluster, "mandate end shop/");
     assert_refused(&holder(&cluster, "key rotate shop/a"), "no mandate");
     assert_eq!(ok(&cluster.decrypt(&sealed)), "secret");
