@@ -7,7 +7,7 @@ use crate::{
 };
 use quorate_host::{rest, sync::lock};
 use quorate_rpc::{Deadline, Fault, FaultKind, v1::ListSchedulesRequest};
-use quorate_types::{ChainId, Millis, VerifiedOrder, fork::fallen};
+use quorate_types::{ChainId, Hash, Millis, VerifiedOrder, fork::fallen};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The most pages of one reading: enough for millions of keys, and an end if most nodes lie.
@@ -18,7 +18,7 @@ const PAGE_KEYS: usize = 2048;
 /// Reads the schedules at intervals, until the future is dropped.
 pub(super) async fn run(scheduler: Arc<Scheduler>) {
     loop {
-        let sealing = scheduler.nodes.cluster().sealing_hash();
+        let basis = scheduler.basis();
         // The count of orders decides how other tasks read them, and must not grow stale.
         scheduler
             .orders
@@ -33,16 +33,20 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
         };
         // A clock that was set back must not postpone the next reading.
         let last_read = now();
-        // A seal can void schedules, and a recovery can lose their keys.
-        while (last_read..last_read.plus(pause)).contains(&now())
-            && scheduler.nodes.cluster().sealing_hash() == sealing
-        {
+        while (last_read..last_read.plus(pause)).contains(&now()) && scheduler.basis() == basis {
             tokio::time::sleep(timing::SCHEDULE_TICK).await;
         }
     }
 }
 
 impl Scheduler {
+    /// Returns what a reading rests on: the newest roster, and whether most nodes are up to date. A
+    /// roster can void schedules or make them verifiable, and a few nodes may not have them all.
+    fn basis(&self) -> (Hash, bool) {
+        let (nodes, away) = (self.nodes.all().len(), self.nodes.away().len());
+        (self.nodes.cluster().roster_hash(), 2 * away < nodes)
+    }
+
     /// Returns the number of full pages; 0 unless most nodes have answered for each.
     async fn read_schedules(&self) -> Result<usize, Fault> {
         let begun = monotonic();
