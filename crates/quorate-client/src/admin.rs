@@ -53,6 +53,7 @@ mod cancellations;
 mod chain;
 mod clients;
 mod committee;
+mod deletions;
 mod error;
 mod exports;
 mod findings;
@@ -60,6 +61,7 @@ mod forks;
 mod health;
 #[doc(hidden)]
 pub mod hint;
+mod hybrid;
 mod keys;
 mod many;
 mod notice;
@@ -107,11 +109,13 @@ pub mod internal {
         chain::{Chain, first_number},
         clients::{end_of_grants, find_client, grants},
         committee::{committee, receipts},
+        deletions::{delete_versions, keep_versions, not_scheduled},
         findings::{
             Known, about_keys, age, backups::findings as backup_findings,
             ends::findings as end_findings, findings, logs::findings as log_findings,
             of_keys as key_findings, out_of_reach, schedules as schedule_finding,
         },
+        hybrid::hybrid_committee,
         refreshes::{cannot_list, is_gap},
         rosters::{CheckedRoster, hash_prefix},
         rotations::next_rotation,

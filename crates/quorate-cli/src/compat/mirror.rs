@@ -32,11 +32,12 @@ impl From<Unmatched> for Failure {
 
 const UNMATCHED: &str = "only the program `quorate` has this command";
 
-/// Refuses `--suite rsa-…`, which a released type would take for the suite of the carrier.
-pub(crate) fn refuse_rsa(matches: &ArgMatches) -> Result<(), Unmatched> {
+/// Refuses `--suite rsa-…` and hybrid keys, which a released type would take for their carrier.
+pub(crate) fn refuse_layers(matches: &ArgMatches) -> Result<(), Unmatched> {
     match (matches.subcommand(), matches.try_get_one::<Scheme>("suite")) {
-        (Some((_, inner)), _) => refuse_rsa(inner),
-        (None, Ok(Some(scheme))) if scheme.is_rsa() => Err(Unmatched),
+        (Some((_, inner)), _) => refuse_layers(inner),
+        (None, Ok(Some(scheme))) if !matches!(scheme, Scheme::Suite(_)) => Err(Unmatched),
+        _ if matches!(matches.try_get_one("hybrid"), Ok(Some(true))) => Err(Unmatched),
         _ => Ok(()),
     }
 }
@@ -163,7 +164,7 @@ macro_rules! parsed_as {
     ($name:ident, $own:ty) => {
         impl clap::FromArgMatches for $name {
             fn from_arg_matches(matches: &clap::ArgMatches) -> Result<Self, clap::Error> {
-                $crate::compat::mirror::refuse_rsa(matches)?;
+                $crate::compat::mirror::refuse_layers(matches)?;
                 Ok(Self::try_from(<$own>::from_arg_matches(matches)?).map_err(Unmatched::from)?)
             }
 
@@ -171,7 +172,7 @@ macro_rules! parsed_as {
                 &mut self,
                 matches: &clap::ArgMatches,
             ) -> Result<(), clap::Error> {
-                $crate::compat::mirror::refuse_rsa(matches)?;
+                $crate::compat::mirror::refuse_layers(matches)?;
                 let mut own = <$own>::try_from(self.clone()).map_err(Unmatched::from)?;
                 own.update_from_arg_matches(matches)?;
                 *self = Self::try_from(own).map_err(Unmatched::from)?;

@@ -5,6 +5,7 @@ use crate::{
     io::output::count,
 };
 use quorate_client::admin::{AdminError, Notice};
+use quorate_types::layer::MAX_LAYERED_COMMITTEE;
 
 impl From<AdminError> for Failure {
     fn from(error: AdminError) -> Self {
@@ -34,6 +35,10 @@ fn message(error: &AdminError) -> String {
         AdminError::TooManyNodes(_) => {
             format!("{error}: use --committee, or let `key create --place` choose")
         }
+        AdminError::HybridSize { n, .. } if *n > MAX_LAYERED_COMMITTEE => {
+            format!("{error} with --committee NODES, or let `key create --place` choose five")
+        }
+        AdminError::HybridSize { .. } => format!("{error} with --threshold"),
         AdminError::Absent { most, t, n } => {
             format!("--allow-absent is at most {most} for {t} of {n}")
         }

@@ -5,7 +5,7 @@ use crate::error::Error;
 use quorate_crypto::MAX_COMMITTEE;
 use quorate_types::{
     GroupName, Hash, KeyName, KeyVersion, Millis, NodeIndex, OrderError, PartyName,
-    order::MAX_VERSIONS,
+    layer::MAX_LAYERED_COMMITTEE, order::MAX_VERSIONS,
 };
 use std::io;
 use thiserror::Error;
@@ -39,6 +39,19 @@ pub enum AdminError {
         t: u16,
         /// The size of the committee.
         n: u16,
+    },
+    /// A hybrid version would have too many nodes, or none to spare.
+    #[error(
+        "a hybrid key is shared among at most {MAX_LAYERED_COMMITTEE} nodes, and among more than \
+         its threshold, not {t} of {n}: {}",
+        super::hybrid::size_advice(*.n)
+    )]
+    #[non_exhaustive]
+    HybridSize {
+        /// The threshold.
+        t: u16,
+        /// The size of the committee.
+        n: usize,
     },
     /// No key shows a threshold to follow, in a roster of this many nodes.
     #[error("state a threshold: the cluster of {0} nodes has no key to take it from")]

@@ -5,6 +5,7 @@ use super::{
     chain::first_number,
     clients::{end_of_grants, grants},
     committee::receipts,
+    hybrid::make_hybrid,
 };
 use crate::{
     error::Error,
@@ -40,6 +41,9 @@ pub struct NewKey {
     pub grant_days: Option<u64>,
     /// Whether the key can be exported, or deleted quickly. No later order changes that.
     pub rights: Rights,
+    /// Whether the key's data outlasts a quantum computer (`docs/post-quantum.md`). Such a key wraps
+    /// or decrypts, has at most seven nodes, and is neither imported nor exported.
+    pub hybrid: bool,
 }
 
 impl NewKey {
@@ -58,13 +62,15 @@ impl NewKey {
             clients: Clients::default(),
             grant_days: None,
             rights: Rights::NONE,
+            hybrid: false,
         }
     }
 
     /// Builds the action from what was chosen for these options. Not a stable interface.
     ///
     /// # Errors
-    /// [`AdminError::Absent`].
+    /// [`AdminError::Absent`]; [`AdminError::HybridSize`] or [`AdminError::Invalid`] for a key that
+    /// cannot be hybrid.
     #[doc(hidden)]
     pub fn action(
         &self,
@@ -72,7 +78,7 @@ impl NewKey {
         first_number: u64,
         grants: Vec<Grant>,
     ) -> Result<CreateKey, AdminError> {
-        Ok(CreateKey {
+        let create = CreateKey {
             name: self.name.clone(),
             version: self.version,
             suite: self.suite,
@@ -84,7 +90,8 @@ impl NewKey {
             danger_concentrated: self.tolerance.danger_concentrated,
             acknowledge_fragile: self.tolerance.acknowledge_fragile,
             rights: self.rights,
-        })
+        };
+        if self.hybrid { make_hybrid(create) } else { Ok(create) }
     }
 }
 
@@ -117,6 +124,13 @@ impl Admin<'_> {
     /// [`AdminError::Invalid`] for a key of another suite, and a committee too large for it.
     #[doc(hidden)]
     pub fn import_action(&self, create: CreateKey, owned: &OwnedKey) -> Result<Action, AdminError> {
+        if create.scheme().is_hybrid() {
+            let name = &create.name;
+            return Err(AdminError::Invalid(format!(
+                "a hybrid version cannot be imported: import the key as it is, and then run \
+                 `quorate key rotate {name} --hybrid`"
+            )));
+        }
         let public_key = owned.public_key(create.suite).map_err(AdminError::invalid)?;
         let committee = create.committee.with_layer(owned.layer()).map_err(AdminError::invalid)?;
         // The order names the dealer, so nodes accept the dealing only from this home's identity.

@@ -200,6 +200,8 @@ fn as_before(create: &CreateKey, roster: &Roster) -> Result<NewVersion, AdminErr
             danger_concentrated: create.danger_concentrated,
             acknowledge_fragile: create.acknowledge_fragile,
         },
+        // A schedule from before the key became hybrid follows the key.
+        hybrid: create.scheme().is_hybrid().then_some(true),
         ..NewVersion::default()
     })
 }

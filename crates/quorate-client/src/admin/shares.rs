@@ -112,7 +112,12 @@ impl Admin<'_> {
         };
         versions.retain(|key| key.version().get() == wanted);
         if versions.is_empty() {
-            let rule = format!("{name} has no version {wanted}; its newest is {newest}");
+            let destroyed = self.operator.client().0.destroyed_versions(name).await;
+            let rule = if destroyed.is_ok_and(|all| all.iter().any(|v| v.get() == wanted)) {
+                format!("version {wanted} of {name} was destroyed, and nothing brings it back")
+            } else {
+                format!("{name} has no version {wanted}; its newest is {newest}")
+            };
             return Err(AdminError::Invalid(rule));
         }
         Ok(versions)
@@ -163,8 +168,7 @@ fn reshare(
     // Identities come from the current roster, which is how a replacement gets its share.
     let committee = committee(roster, &nodes, threshold)?;
     // The layer is part of the key: nodes refuse a reshare that drops or changes it.
-    let layer = public.committee.layer().cloned();
-    let committee = committee.with_layer(layer).map_err(AdminError::invalid)?;
+    let committee = committee.continuing(&public.committee).map_err(AdminError::invalid)?;
     // Risks that operators accepted for these nodes need no second consent.
     let is_unchanged = indices(&public.committee) == nodes;
     Ok(Some(Reshare {

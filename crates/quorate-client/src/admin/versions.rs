@@ -5,6 +5,7 @@ use super::{
     chain::Chain,
     clients::{end_of_grants, grants, restated},
     committee::{committee, indices, receipts},
+    hybrid::make_hybrid,
 };
 use crate::{key::Key, network::api::Heads, transfer::import::OwnedKey};
 use quorate_recovery::recovery_between;
@@ -30,6 +31,8 @@ pub struct NewVersion {
     pub grant_days: Option<u64>,
     /// Whether [`Admin::rotate_key`] skips an unfinished version, instead of trying it again.
     pub past_failed: bool,
+    /// Whether the version is [hybrid](super::NewKey::hybrid); `None` to be so if the newest is.
+    pub hybrid: Option<bool>,
 }
 
 /// A drafted rotation.
@@ -162,7 +165,7 @@ impl NewVersion {
         first_number: u64,
         grants: Vec<Grant>,
     ) -> Result<CreateKey, AdminError> {
-        if newest.public().committee.layer().is_some() {
+        if newest.public().scheme().is_rsa() {
             let (name, scheme) = (newest.name(), newest.public().scheme());
             return Err(AdminError::Invalid(format!(
                 "{name} is an {scheme} key, whose versions nodes cannot generate: an operator makes \
@@ -172,7 +175,7 @@ impl NewVersion {
         self.parameters(roster, newest, version, first_number, grants)
     }
 
-    /// Returns a version's parameters, without a layer. Name, suite, purpose and rights are always
+    /// Returns a version's parameters, without an RSA key. Name, suite, purpose and rights are always
     /// those of the newest version.
     fn parameters(
         &self,
@@ -191,7 +194,7 @@ impl NewVersion {
         let committee = committee(roster, nodes, threshold)?;
         // Risks that operators accepted for this committee need no second consent.
         let is_unchanged = old_nodes == *nodes && old_threshold == threshold;
-        Ok(CreateKey {
+        let create = CreateKey {
             version,
             q: receipts(&committee, self.tolerance.allow_absent)?,
             committee,
@@ -202,7 +205,9 @@ impl NewVersion {
             acknowledge_fragile: self.tolerance.acknowledge_fragile
                 || (is_unchanged && terms.acknowledge_fragile),
             ..newest.ordered().clone()
-        })
+        };
+        let is_hybrid = self.hybrid.unwrap_or(newest.public().scheme().is_hybrid());
+        if is_hybrid { make_hybrid(create) } else { Ok(create) }
     }
 }
 

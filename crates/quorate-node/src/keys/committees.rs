@@ -65,9 +65,9 @@ fn read(store: &dyn Store, prefix: Vec<u8>) -> Read<Option<Vec<Committee>>> {
         }
         let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
         // A dealer that has erased its share may be the only node to answer that knows where it went.
-        committees.extend(records::current_committee(store, &key)?.and_then(seats_alone));
+        committees.extend(records::current_committee(store, &key)?.map(seats_alone));
         if has_dealt(&epochs) {
-            committees.extend(ordered_committee(store, &key)?.and_then(seats_alone));
+            committees.extend(ordered_committee(store, &key)?.map(seats_alone));
         }
         if committees.len() > MAX_COMMITTEES {
             return Ok(None);
@@ -76,10 +76,10 @@ fn read(store: &dyn Store, prefix: Vec<u8>) -> Read<Option<Vec<Committee>>> {
     Ok(Some(committees.into_iter().collect()))
 }
 
-/// Drops a committee's layer. With it each RSA key would count as a committee of its own, and
+/// Drops a committee's layer. With it each RSA or moved hybrid key would count as a committee of its own, and
 /// earlier programs could not read the answer.
-fn seats_alone(committee: Committee) -> Option<Committee> {
-    committee.with_layer(None).ok()
+fn seats_alone(committee: Committee) -> Committee {
+    committee.without_layer()
 }
 
 /// Returns whether the node takes part in an epoch that may still come into force.

@@ -40,7 +40,7 @@ pub(crate) struct Create {
     #[arg(long, value_name = "NAME=KEY", conflicts_with = "order_out")]
     pub(crate) new_client: Vec<String>,
     /// For a certificate authority: an ecdsa-p256 key that refuses presignatures, in one approval
-    #[arg(long, conflicts_with_all = ["purpose", "suite", "order_out"])]
+    #[arg(long, conflicts_with_all = ["purpose", "suite", "hybrid", "order_out"])]
     pub(crate) authority: bool,
     /// Whether `demo` or `dev` creates the key, whose users have no `--client` to give.
     #[arg(skip)]
@@ -56,6 +56,9 @@ pub(crate) struct KeyCreate {
     pub(crate) purpose: Purpose,
     #[command(flatten)]
     pub(crate) suite: SuiteOption,
+    /// Protect the key's data from a later quantum computer: for decrypt and wrap, on at most 7 nodes
+    #[arg(long)]
+    pub(crate) hybrid: bool,
     /// Number of nodes needed to use the key (default: the operator's setting)
     #[arg(long)]
     pub(crate) threshold: Option<u16>,
@@ -98,7 +101,8 @@ pub(crate) struct KeyCreate {
 #[group(skip)]
 pub(crate) struct SuiteOption {
     /// The scheme, which implies a purpose: frost-ed25519, ecdsa-p256, ecdsa-secp256k1, rsa-2048,
-    /// rsa-3072 or rsa-4096 (sign), tdh2-ristretto255 (decrypt), voprf-ristretto255 (derive)
+    /// rsa-3072 or rsa-4096 (sign), tdh2-ristretto255 (decrypt), voprf-ristretto255 (derive),
+    /// hybrid-tdh2-ristretto255 (decrypt), hybrid-voprf-ristretto255 (wrap)
     #[arg(long = "suite", id = "suite", value_name = "SUITE")]
     pub(crate) scheme: Option<Scheme>,
 }
@@ -121,6 +125,7 @@ impl Default for KeyCreate {
             name: String::new(),
             purpose: Purpose::Decrypt,
             suite: SuiteOption::default(),
+            hybrid: false,
             threshold: None,
             committee: Vec::new(),
             allow_absent: 0,
@@ -296,9 +301,10 @@ fn ask_for_clients(known: &[Grant]) -> Result<Vec<String>, Failure> {
 pub(super) fn announce_rotation(key: &VerifiedKey) -> String {
     let create = key.create();
     format!(
-        "{} version {} is created: {} of {} nodes use it; who may use it is unchanged: quorate key access {}",
+        "{} version {} is created{}: {} of {} nodes use it; who may use it is unchanged: quorate key access {}",
         create.name,
         create.version,
+        if create.scheme().is_hybrid() { ", hybrid" } else { "" },
         create.committee.threshold(),
         create.committee.size(),
         create.name,
@@ -321,9 +327,10 @@ pub(super) fn announce_creation(key: &VerifiedKey) -> String {
         clients.join(", ")
     };
     format!(
-        "{} version {} is created: {} of {} nodes use it; granted to {clients}",
+        "{} version {} is created{}: {} of {} nodes use it; granted to {clients}",
         create.name,
         create.version,
+        if create.scheme().is_hybrid() { ", hybrid" } else { "" },
         create.committee.threshold(),
         create.committee.size(),
     )
@@ -332,10 +339,13 @@ pub(super) fn announce_creation(key: &VerifiedKey) -> String {
 /// The options of `key create` and `key import`. `--threshold` overrides the home's default.
 pub(crate) fn new_key(args: &KeyCreate, default_threshold: Option<u16>) -> Result<NewKey, Failure> {
     let suite = args.suite.scheme.map_or(args.purpose.suite(), Scheme::suite);
+    let hybrid = args.hybrid || args.suite.scheme.is_some_and(Scheme::is_hybrid);
+    let implied = if hybrid { Scheme::Hybrid(suite).purpose() } else { suite.purpose() };
     // `--suite` alone states the purpose too. The parser has refused a contradiction.
-    let purpose = if suite.allows(args.purpose) { args.purpose } else { suite.purpose() };
+    let purpose = if suite.allows(args.purpose) { args.purpose } else { implied };
     let mut key = NewKey::new(KeyName::new(&args.name).map_err(Failure::usage)?, purpose);
     key.suite = suite;
+    key.hybrid = hybrid;
     key.version =
         KeyVersion::new(args.version).ok_or_else(|| Failure::usage("--version begins at 1"))?;
     key.nodes = Nodes::Indices(args.committee.clone());

@@ -39,6 +39,12 @@ pub(crate) struct KeyRotate {
 /// The parameters of a new version.
 #[derive(Debug, Default, Args)]
 pub(crate) struct NewVersion {
+    /// Protect the new version's data from a later quantum computer (default: as the newest)
+    #[arg(long)]
+    pub(crate) hybrid: bool,
+    /// Give up that protection for new data, as more than 7 nodes require
+    #[arg(long, conflicts_with = "hybrid")]
+    pub(crate) no_hybrid: bool,
     /// Number of nodes needed to use the new version (default: as the newest)
     #[arg(long)]
     pub(crate) threshold: Option<u16>,
@@ -187,6 +193,7 @@ pub(crate) fn new_version(args: &NewVersion) -> quorate_client::admin::NewVersio
     let mut new = quorate_client::admin::NewVersion::default();
     new.nodes.clone_from(&args.committee);
     new.threshold = args.threshold;
+    new.hybrid = (args.hybrid || args.no_hybrid).then_some(args.hybrid);
     new.tolerance =
         tolerance(args.allow_absent, args.danger_concentrated, args.acknowledge_fragile);
     new.clients.clone_from(&args.client);

@@ -47,11 +47,13 @@ pub(crate) struct KeyScheduleRotation {
     /// Renew a schedule for today's nodes, with its remaining dates and clients
     #[arg(long, conflicts_with_all = [
         "from", "times", "days", "threshold", "committee", "allow_absent", "client", "grant_days",
+        "hybrid", "no_hybrid",
     ])]
     pub(crate) again: bool,
     /// End the schedule; existing versions are kept
     #[arg(long, conflicts_with_all = [
         "from", "times", "days", "threshold", "committee", "allow_absent", "client", "grant_days",
+        "hybrid", "no_hybrid",
     ])]
     pub(crate) end: bool,
     #[command(flatten)]

@@ -5,7 +5,7 @@ use crate::{
     timing::EXPLANATION_TIMEOUT,
 };
 use quorate_client::{Home, Operator};
-use quorate_types::{Action, EpochPublic, Hash, Order, Reshare};
+use quorate_types::{Action, Committee, EpochPublic, Hash, Layer, Order, Reshare};
 use tokio::time::timeout;
 
 /// Returns whether an order says too little alone: a revocation has no name, and a key's state or a
@@ -61,7 +61,10 @@ pub(super) async fn read(
 }
 
 fn is_another_key(own: &EpochPublic, to: &Reshare) -> bool {
-    *own.public_key() != to.public_key || own.committee.layer() != to.committee.layer()
+    let rsa = |committee: &Committee| committee.layer().and_then(Layer::rsa_public_key);
+    *own.public_key() != to.public_key
+        || own.scheme() != to.scheme()
+        || rsa(&own.committee) != rsa(&to.committee)
 }
 
 fn another_key(own: &EpochPublic) -> Before {
