@@ -78,7 +78,7 @@ impl Plan {
                 let is_same_key = (&public.key, public.version) == (terms.name, terms.version)
                     && (public.suite, public.purpose) == (terms.suite, terms.purpose)
                     && public.public_key() == y
-                    && public.committee.layer() == terms.committee.layer();
+                    && terms.committee.continues(&public.committee);
                 let child = (order.hash(), number);
                 let origin = (public.order, public.epoch);
                 // A schedule of versions refreshes a version only until another order has moved it.

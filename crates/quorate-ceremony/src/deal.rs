@@ -4,11 +4,11 @@ use crate::{
     Fault, Plan, PrepareList,
     bundle::dealing_params,
     current, layer,
-    member::{Done, Me},
+    member::{Done, Findings, Me},
     message::{DealRequest, SignedDealing},
     state::{Attempt, Change, Dealt, SecretKind, VersionState},
 };
-use quorate_crypto::{dealing, rsa::Pieces, sharing::Polynomial};
+use quorate_crypto::{dealing, sharing::Polynomial};
 use quorate_types::{CeremonyStep, VerifiedEpoch};
 use rand_core::CryptoRng;
 
@@ -16,7 +16,7 @@ pub(crate) fn deal(
     me: &Me<'_>,
     state: &VersionState,
     request: &DealRequest,
-    pieces: Option<&Pieces>,
+    findings: &Findings<'_>,
     rng: &mut impl CryptoRng,
 ) -> Result<Done, Fault> {
     let subject = &request.subject;
@@ -64,7 +64,7 @@ pub(crate) fn deal(
     let identity = me.identity.public();
     let params = dealing_params(&plan, &list, me.index, identity.as_bytes())
         .map_err(|_| Fault::Alarm("a verified list has no dealing"))?;
-    let annex = layer::deal(&plan, &list, pieces, rng)?;
+    let annex = layer::deal(me, &plan, &list, findings, rng)?;
     let dealing = dealing::deal_annexed(&params, &polynomial, annex.as_ref(), rng)
         .map_err(|_| Fault::Alarm("the stored polynomial does not deal"))?;
     let signed =

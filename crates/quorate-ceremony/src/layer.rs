@@ -1,30 +1,39 @@
 //! The part of each step that concerns a layer. For a key without one, every function does nothing.
 //!
-//! The pieces of an RSA key travel in the annexes of its carrier's dealings, and rest in one record
-//! with the carrier's share. So an epoch has both or neither, at every node.
+//! A layer's secrets travel in the annexes of its carrier's dealings, and rest in one record with the
+//! carrier's share. So an epoch has both or neither, at every node.
 
-use crate::{Fault, Plan, PrepareList};
+mod hybrid;
+pub(crate) mod receiving;
+mod rsa;
+
+use crate::{
+    Fault, Plan, PrepareList,
+    member::{Findings, Me},
+};
 use quorate_crypto::{
     SecretScalar,
     dealing::{Annex, AnnexShape, VerifiedDealing},
-    rsa::{self, Layout, Pieces, Seats, Sharing},
+    layer::LayerSecret,
 };
-use quorate_types::{EpochPublic, NodeIndex, layer::to_words};
+use quorate_types::{EpochPublic, NodeIndex};
 use rand_core::CryptoRng;
 use zeroize::Zeroizing;
+
+pub(crate) use rsa::is_valid;
 
 /// The length of a carrier's stored share.
 const SHARE_LEN: usize = 32;
 
-/// Returns the stored form of a share with the pieces of its layer.
+/// Returns the stored form of a share with the secret of its layer.
 ///
 /// Not a stable interface.
 #[doc(hidden)]
 #[must_use]
-pub fn join_share(share: &SecretScalar, pieces: Option<&Pieces>) -> Zeroizing<Vec<u8>> {
+pub fn join_share(share: &SecretScalar, layer: Option<&LayerSecret>) -> Zeroizing<Vec<u8>> {
     let share = share.to_stored();
-    match pieces {
-        Some(pieces) => Zeroizing::new([&share[..], &pieces.to_stored()[..]].concat()),
+    match layer {
+        Some(layer) => Zeroizing::new([&share[..], &layer.to_stored()[..]].concat()),
         None => share,
     }
 }
@@ -34,113 +43,76 @@ pub fn join_share(share: &SecretScalar, pieces: Option<&Pieces>) -> Zeroizing<Ve
 /// Not a stable interface.
 #[doc(hidden)]
 #[must_use]
-pub fn split_share(stored: &[u8]) -> Option<(SecretScalar, Option<Pieces>)> {
+pub fn split_share(stored: &[u8]) -> Option<(SecretScalar, Option<LayerSecret>)> {
     if let Some(share) = SecretScalar::from_stored(stored) {
         return Some((share, None));
     }
-    let (share, pieces) = stored.split_at_checked(SHARE_LEN)?;
-    Some((SecretScalar::from_stored(share)?, Some(Pieces::from_stored(pieces)?)))
-}
-
-/// Returns the RSA key that the attempt deals, and the layout of the new committee.
-fn key(plan: &Plan) -> Option<(rsa::PublicKey, Layout)> {
-    let committee = plan.committee();
-    committee.layer()?.rsa_public_key().zip(committee.layout())
-}
-
-/// Returns the parent's sharing, and the seats that the dealers have in it.
-fn origin(parent: &EpochPublic, list: &PrepareList) -> Option<(Sharing, Seats)> {
-    let seats = list.dealers().iter().filter_map(|dealer| parent.committee.seat(*dealer));
-    parent.rsa_sharing().zip(Seats::new(seats).ok())
-}
-
-fn decode(plan: &Plan, dealing: &VerifiedDealing) -> Option<rsa::Dealing> {
-    let (key, layout) = key(plan)?;
-    rsa::Dealing::from_bytes(&key, layout, dealing.annex()).ok()
+    let (share, layer) = stored.split_at_checked(SHARE_LEN)?;
+    Some((SecretScalar::from_stored(share)?, Some(LayerSecret::from_stored(layer)?)))
 }
 
 /// Returns the lengths of the annex that each dealing must have.
 pub(crate) fn shape(plan: &Plan) -> Option<AnnexShape> {
-    key(plan).map(|(key, layout)| rsa::Dealing::annex_shape(&key, layout))
+    hybrid::Attempt::new(plan).map(|attempt| attempt.shape()).or_else(|| rsa::shape(plan))
 }
 
-/// Deals a node's part of the parent's pieces to the receivers.
+/// Returns the annex of a node's dealing.
 pub(crate) fn deal(
+    me: &Me<'_>,
     plan: &Plan,
     list: &PrepareList,
-    pieces: Option<&Pieces>,
+    findings: &Findings<'_>,
     rng: &mut impl CryptoRng,
 ) -> Result<Option<Annex>, Fault> {
-    let Some((_, layout)) = key(plan) else { return Ok(None) };
-    let pieces = pieces.ok_or(Fault::SecretMissing("RSA key's pieces"))?;
-    let dealt = plan
-        .parent()
-        .and_then(|parent| origin(parent.public(), list))
-        .and_then(|(parent, dealers)| pieces.deal(&parent, dealers, layout, rng).ok())
-        .ok_or(Fault::Alarm("the stored pieces do not deal"))?;
-    let seats = list.receivers().iter().filter_map(|(index, _)| plan.committee().seat(index));
-    Ok(Some(dealt.annex(seats)))
+    match hybrid::Attempt::new(plan) {
+        Some(attempt) => attempt.deal(me, list, findings, rng).map(Some),
+        None => rsa::deal(plan, list, findings.layer.and_then(LayerSecret::rsa), rng),
+    }
 }
 
-/// Returns whether an annex adds up to what its dealer owes: the whole key, or its part of the parent.
+/// Returns whether the public part of an annex is what its dealer owes.
 pub(crate) fn adds_up(plan: &Plan, list: &PrepareList, dealing: &VerifiedDealing) -> bool {
-    let verify = || {
-        let dealt = decode(plan, dealing)?;
-        let Some(parent) = plan.parent() else { return dealt.verify_owner().ok() };
-        let (sharing, dealers) = origin(parent.public(), list)?;
-        dealt.verify(&sharing, dealers, parent.public().committee.seat(dealing.dealer())?).ok()
-    };
-    key(plan).is_none() || verify().is_some()
+    match hybrid::Attempt::new(plan) {
+        Some(attempt) => attempt.is_well_formed(dealing),
+        None => rsa::adds_up(plan, list, dealing),
+    }
 }
 
 /// Returns the words that follow the carrier's commitments; `None` if the dealings make another key.
 pub(crate) fn words(plan: &Plan, dealings: &[VerifiedDealing]) -> Option<Vec<[u8; 32]>> {
-    if key(plan).is_none() {
-        return Some(Vec::new());
+    match hybrid::Attempt::new(plan) {
+        Some(attempt) => attempt.words(dealings),
+        None => rsa::words(plan, dealings),
     }
-    let parent = plan.parent().and_then(|parent| parent.public().rsa_sharing());
-    let dealt: Vec<_> = dealings.iter().map(|d| decode(plan, d)).collect::<Option<_>>()?;
-    Some(to_words(&Sharing::combine(parent.as_ref(), &dealt).ok()?.to_bytes()))
 }
 
-/// Returns whether `secret` is what a dealing owes to a receiver.
-pub(crate) fn is_valid(
-    plan: &Plan,
-    dealing: &VerifiedDealing,
-    receiver: NodeIndex,
-    secret: Option<&[u8]>,
-) -> bool {
-    key(plan).is_none() || secret.and_then(|s| checked(plan, dealing, receiver, s)).is_some()
+/// The reason for which a receiver gets no secret of the layer.
+pub(crate) enum Unopened<'a> {
+    /// A complaint about this dealing proves its dealer's fault.
+    Cheated(&'a VerifiedDealing),
+    /// Nothing proves a fault.
+    Refused(Fault),
 }
 
-fn checked(
-    plan: &Plan,
-    dealing: &VerifiedDealing,
-    receiver: NodeIndex,
-    secret: &[u8],
-) -> Option<Pieces> {
-    decode(plan, dealing)?.open(plan.committee().seat(receiver)?, secret).ok()
+/// A receiver with its secrets for the attempt.
+pub(crate) struct Receiver<'a> {
+    pub(crate) index: NodeIndex,
+    pub(crate) ceremony_key: &'a SecretScalar,
+    pub(crate) findings: &'a Findings<'a>,
 }
 
-/// Opens and checks a receiver's pieces in every dealing. Fails with the first dealing that cheats.
+/// Opens, checks and joins what the dealings of `epoch` hold for a receiver.
 pub(crate) fn open<'a>(
     plan: &Plan,
+    epoch: &EpochPublic,
     dealings: &'a [VerifiedDealing],
-    receiver: NodeIndex,
-    ceremony_key: &SecretScalar,
-) -> Result<Vec<Pieces>, &'a VerifiedDealing> {
-    if key(plan).is_none() {
-        return Ok(Vec::new());
+    receiver: &Receiver<'_>,
+) -> Result<Option<LayerSecret>, Unopened<'a>> {
+    if let Some(attempt) = hybrid::Attempt::new(plan) {
+        let seat = attempt.open(epoch, dealings, receiver).map_err(Unopened::Refused)?;
+        return Ok(Some(LayerSecret::Hybrid(seat)));
     }
-    let open = |dealing: &'a VerifiedDealing| {
-        let secret = dealing.open_annex(receiver, ceremony_key);
-        secret.and_then(|secret| checked(plan, dealing, receiver, &secret)).ok_or(dealing)
-    };
-    dealings.iter().map(open).collect()
-}
-
-/// Adds what [`open`] returned.
-pub(crate) fn combine(parts: &[Pieces]) -> Result<Option<Pieces>, Fault> {
-    let sum = (!parts.is_empty()).then(|| Pieces::combine(parts)).transpose();
-    sum.map_err(|_| Fault::Alarm("verified pieces do not combine"))
+    let parts = rsa::open(plan, dealings, receiver.index, receiver.ceremony_key);
+    let pieces = rsa::combine(&parts.map_err(Unopened::Cheated)?).map_err(Unopened::Refused)?;
+    Ok(pieces.map(LayerSecret::Rsa))
 }

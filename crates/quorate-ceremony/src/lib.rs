@@ -49,7 +49,7 @@ pub use conductor::{
 };
 pub use fault::{Advice, Fault, Whose};
 #[doc(hidden)]
-pub use layer::{join_share, split_share};
+pub use layer::{join_share, receiving::receiving_seed, split_share};
 pub use message::{
     ActivateAnswer, ActivateRequest, Certified, DealRequest, Descent, PrepareAnswer, PrepareReply,
     PrepareRequest, Receipt, ReceiveAnswer, ReceiveRequest, RetireAnswer, RetireRequest,

@@ -4,7 +4,8 @@ use crate::state::Change;
 use quorate_crypto::{
     IdentityKey,
     hash::{Label, hash32},
-    rsa::Pieces,
+    kem::Seed,
+    layer::LayerSecret,
 };
 use quorate_types::{CeremonyStep, Cluster, Event, Format, Hash, NodeIndex, Subject};
 
@@ -39,8 +40,12 @@ pub struct Repair {
 pub struct Findings<'a> {
     /// The findings about lost shares.
     pub repair: Repair,
-    /// In the deal step of a key with a layer: the pieces that are stored with the share in force.
-    pub pieces: Option<&'a Pieces>,
+    /// In the deal step of a key with a layer: the secret that is stored with the share in force.
+    pub layer: Option<&'a LayerSecret>,
+    /// In an attempt of a hybrid key: the seed that is stored with the ceremony key.
+    pub receiving_seed: Option<&'a Seed>,
+    /// The bytes of the request, which for a hybrid key include the receivers' keys.
+    pub request: &'a [u8],
 }
 
 /// The effects of a successful step.

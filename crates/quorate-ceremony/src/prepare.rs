@@ -4,14 +4,20 @@ use crate::{
     Fault, Plan,
     chain::{Heads, advance, join},
     current,
-    member::{Done, Me, Repair},
+    layer::receiving::{Keyed, ReceivingKey},
+    member::{Done, Findings, Me, Repair},
     message::{Descent, PrepareAnswer, PrepareReply, PrepareRequest},
     retire::Adopted,
     state::{Attempt, Change, MAX_LIVE, SecretKind, VersionState},
 };
-use quorate_crypto::{EncodedPoint, SecretScalar, dealing::commitment_hash, sharing::Polynomial};
+use quorate_crypto::{
+    EncodedPoint, SecretScalar,
+    dealing::commitment_hash,
+    kem::{Seed, draw_seed},
+    sharing::Polynomial,
+};
 use quorate_types::{
-    CeremonyStep, Event, Millis, Subject, VerifiedEpoch, VerifiedKey, VerifiedOrder,
+    CeremonyStep, Event, Format, Millis, Subject, VerifiedEpoch, VerifiedKey, VerifiedOrder,
 };
 use rand_core::CryptoRng;
 use zeroize::Zeroizing;
@@ -21,7 +27,7 @@ pub(crate) fn prepare(
     subject: &Subject,
     state: &VersionState,
     request: &PrepareRequest,
-    repair: Repair,
+    findings: &Findings<'_>,
     now: Millis,
     rng: &mut impl CryptoRng,
 ) -> Result<Done, Fault> {
@@ -36,7 +42,8 @@ pub(crate) fn prepare(
     // A second ceremony key for one number would be evidence of equivocation against this node.
     if let Some(attempt) = &state.attempt {
         check_same_attempt(state, &plan, attempt)?;
-        return Ok(reply_only(me, subject, &PrepareReply::Prepared(attempt.prepared().clone())));
+        let answer = attempt.prepared().clone();
+        return Ok(prepared(me, subject, &plan, Vec::new(), answer, findings.receiving_seed));
     }
     // Another genesis would make a second public key. Show the conductor the first instead.
     if parent.is_none()
@@ -61,7 +68,7 @@ pub(crate) fn prepare(
     let Adopted { mut history, mut persist } = adopted;
     // A schedule is signed once and applied often. Only the nodes' clocks keep a conductor from
     // using up its runs at once.
-    check_reshare_due(&plan, history.in_force_since, repair, now)?;
+    check_reshare_due(&plan, history.in_force_since, findings.repair, now)?;
     check_rotation_due(&plan, now)?;
 
     // Make the order the head of its chain. A superseded or forked order is refused here.
@@ -76,11 +83,31 @@ pub(crate) fn prepare(
     // Use the updated history: catching up above may just have activated the parent's share.
     let holds_parent = parent.is_some_and(|p| history.holds_active(p) && plan.may_deal(me.index));
     // An offer to deal a share that is gone would cost the order an attempt.
-    let (answer, changes) = take_part(me, &plan, holds_parent && !repair.lacks_share, rng)?;
+    let offers = holds_parent && !findings.repair.lacks_share;
+    let is_hybrid = plan.terms().scheme().is_hybrid();
+    let seed = is_hybrid.then(|| draw_seed(me.identity, plan.id().hash().as_bytes(), rng));
+    let (answer, changes) = take_part(me, &plan, offers, seed.as_ref(), rng)?;
     persist.extend(changes);
     persist.push(Change::Standing(Box::new(history)));
+    Ok(prepared(me, subject, &plan, persist, answer, seed.as_ref()).after(events))
+}
+
+/// Replies with the node's answer and, if it has one, its receiving key.
+fn prepared(
+    me: &Me<'_>,
+    subject: &Subject,
+    plan: &Plan,
+    persist: Vec<Change>,
+    answer: PrepareAnswer,
+    seed: Option<&Seed>,
+) -> Done {
+    let key = seed.map(|seed| ReceivingKey::sign(me, plan, &answer, seed));
     let reply = PrepareReply::Prepared(answer);
-    Ok(Done::new(me, CeremonyStep::Prepare, subject, persist, &reply).after(events))
+    let Some(key) = key else {
+        return Done::new(me, CeremonyStep::Prepare, subject, persist, &reply);
+    };
+    let reply = Keyed { message: reply.to_bytes(), keys: vec![key] };
+    Done::new(me, CeremonyStep::Prepare, subject, persist, &reply)
 }
 
 /// Plans a reshare, a version that the order names, or a version from a schedule.
@@ -204,6 +231,7 @@ fn take_part(
     me: &Me<'_>,
     plan: &Plan,
     holds_parent: bool,
+    seed: Option<&Seed>,
     rng: &mut impl CryptoRng,
 ) -> Result<(PrepareAnswer, Vec<Change>), Fault> {
     // A fresh key for each attempt: once it is erased, recorded dealings stay closed even to a
@@ -212,7 +240,8 @@ fn take_part(
     let public = EncodedPoint::new(ceremony_key.public())
         .map_err(|_| Fault::Alarm("the random generator gave a ceremony key of zero"))?;
     let number = plan.number();
-    let key_bytes = Zeroizing::new(ceremony_key.to_bytes().to_vec());
+    let seed = seed.map_or(&[][..], |seed| seed.expose());
+    let key_bytes = Zeroizing::new([&ceremony_key.to_bytes()[..], seed].concat());
     let mut changes = vec![Change::Seal(number, SecretKind::CeremonyKey, key_bytes)];
 
     let id = plan.id();

@@ -3,8 +3,9 @@
 use crate::{
     Bundle, BundleFault, Fault, Plan, PrepareList,
     bundle::bundle_hash,
-    current, layer,
-    member::{Done, Me},
+    current,
+    layer::{self, Receiver, Unopened},
+    member::{Done, Findings, Me},
     message::{Receipt, ReceiveAnswer, ReceiveRequest, SignedComplaint, SignedDealing},
     prepare_list::list_hash,
     state::{Attempt, Change, Dealt, Forgery, Receiving, SecretKind, VersionState},
@@ -12,7 +13,7 @@ use crate::{
 use quorate_crypto::{
     SecretScalar, ShareIndex,
     dealing::{OpenError, VerifiedDealing, combine_share},
-    rsa::Pieces,
+    layer::LayerSecret,
 };
 use quorate_types::{CeremonyStep, Format, Hash};
 use rand_core::CryptoRng;
@@ -21,6 +22,7 @@ pub(crate) fn receive(
     me: &Me<'_>,
     state: &VersionState,
     request: &ReceiveRequest,
+    findings: &Findings<'_>,
     rng: &mut impl CryptoRng,
 ) -> Result<Done, Fault> {
     let subject = &request.subject;
@@ -95,21 +97,22 @@ pub(crate) fn receive(
             }
         }
     }
-    let pieces = match layer::open(&plan, bundle.dealings(), me.index, secret) {
-        Ok(pieces) => pieces,
-        Err(dealing) => {
+    let receiver = Receiver { index: me.index, ceremony_key: secret, findings };
+    let layer = match layer::open(&plan, bundle.public(), bundle.dealings(), &receiver) {
+        Ok(layer) => layer,
+        Err(Unopened::Refused(fault)) => return Err(fault),
+        Err(Unopened::Cheated(dealing)) => {
             let proof = complain(me, &plan, &ctx, dealing, secret, rng)?;
             return Ok(store_complaint(me, &dealt, request, proof));
         }
     };
-    store_share(me, state, &plan, dealt, request, &bundle, &Opened { values, pieces })
+    store_share(me, state, &plan, dealt, request, &bundle, &Opened { values, layer })
 }
 
-/// What a node has opened and checked, from each dealer.
+/// What a node has opened and checked.
 struct Opened {
     values: Vec<(ShareIndex, SecretScalar)>,
-    /// Empty without a layer.
-    pieces: Vec<Pieces>,
+    layer: Option<LayerSecret>,
 }
 
 /// Checks that the bundle is under the newest known order and follows from the current epoch.
@@ -223,7 +226,7 @@ fn store_share(
     dealt: Dealt,
     request: &ReceiveRequest,
     bundle: &Bundle,
-    Opened { values, pieces }: &Opened,
+    Opened { values, layer }: &Opened,
 ) -> Result<Done, Fault> {
     // s'_j = Σ w_d·f_d(j), with the same weights as the bundle's commitments
     let share = combine_share(values, plan.weights())
@@ -232,7 +235,6 @@ fn store_share(
     if !bundle.commitments().verify_share(me.index, &share) {
         return Err(Fault::Alarm("verified values combine to a wrong share"));
     }
-    let pieces = layer::combine(pieces)?;
     let public = bundle.public().clone();
     let signature = public.sign_receipt(me.index, me.identity);
     let receipt = Box::new(Receipt { public, signature });
@@ -249,7 +251,7 @@ fn store_share(
         Change::Attempt(number, Box::new(attempt)),
         // Members that miss this step can fetch the bundle from here.
         Change::Bundle(number, request.to_bytes()),
-        Change::Seal(number, SecretKind::Share, layer::join_share(&share, pieces.as_ref())),
+        Change::Seal(number, SecretKind::Share, layer::join_share(&share, layer.as_ref())),
     ];
     let answer = ReceiveAnswer::Receipt(receipt);
     Ok(Done::new(me, CeremonyStep::Receive, &request.subject, persist, &answer))

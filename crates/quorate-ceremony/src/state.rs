@@ -321,7 +321,7 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Encodes a secret as in [`Change::Seal`], without the pieces of a layer.
+    /// Encodes a secret as in [`Change::Seal`], without the secrets of a layer.
     #[must_use]
     pub fn get(&self, kind: SecretKind) -> Option<Zeroizing<Vec<u8>>> {
         match kind {
@@ -341,6 +341,9 @@ impl Secrets {
             self.polynomial = Some(Zeroizing::new(bytes.to_vec()));
             return Ok(());
         }
+        // A hybrid key's ceremony key is followed by a seed, which the driver passes beside the state.
+        let has_seed = kind == SecretKind::CeremonyKey && crate::receiving_seed(bytes).is_some();
+        let bytes = if has_seed { &bytes[..32] } else { bytes };
         let scalar = crate::layer::split_share(bytes)
             .map(|(scalar, _)| scalar)
             // Ceremony keys are over ristretto255 in every suite, so they name no curve.

@@ -3,6 +3,7 @@
 pub use crate::member::{Findings, Me, Repair};
 use crate::{
     Fault, activate, deal,
+    layer::receiving::Keyed,
     member::Done,
     message::{
         ActivateRequest, DealRequest, PrepareRequest, ReceiveRequest, RetireRequest, SurveyRequest,
@@ -80,7 +81,7 @@ impl Request {
         let request = match step {
             StepKind::Survey => Self::Survey(Format::from_bytes(bytes)?),
             StepKind::Prepare => Self::Prepare(Format::from_bytes(bytes)?),
-            StepKind::Deal => Self::Deal(Format::from_bytes(bytes)?),
+            StepKind::Deal => Self::Deal(Keyed::open(bytes)?.0),
             StepKind::Receive => Self::Receive(Format::from_bytes(bytes)?),
             StepKind::Activate => Self::Activate(Format::from_bytes(bytes)?),
             StepKind::Retire => Self::Retire(Format::from_bytes(bytes)?),
@@ -151,7 +152,7 @@ pub fn perform(
     perform_repairing(me, subject, state, request, Findings::default(), now, rng)
 }
 
-/// Performs one step like [`perform`], with the driver's findings. An RSA key deals only so.
+/// Performs one step like [`perform`], with the driver's findings. A key with a layer needs them.
 ///
 /// Not a stable interface.
 #[doc(hidden)]
@@ -160,7 +161,7 @@ pub fn perform_repairing(
     subject: &Subject,
     state: &VersionState,
     request: &Request,
-    Findings { repair, pieces }: Findings<'_>,
+    findings: Findings<'_>,
     now: Millis,
     rng: &mut impl CryptoRng,
 ) -> Step {
@@ -169,9 +170,9 @@ pub fn perform_repairing(
         (_, Request::Survey(r)) => survey::survey(state, r),
         // Somebody else holds this identity, so the node's signatures promise nothing any more.
         (Some(_), _) => Err(Fault::Frozen),
-        (None, Request::Prepare(r)) => prepare::prepare(me, subject, state, r, repair, now, rng),
-        (None, Request::Deal(r)) => deal::deal(me, state, r, pieces, rng),
-        (None, Request::Receive(r)) => receive::receive(me, state, r, rng),
+        (None, Request::Prepare(r)) => prepare::prepare(me, subject, state, r, &findings, now, rng),
+        (None, Request::Deal(r)) => deal::deal(me, state, r, &findings, rng),
+        (None, Request::Receive(r)) => receive::receive(me, state, r, &findings, rng),
         (None, Request::Activate(r)) => activate::activate(me, subject, state, r),
         (None, Request::Retire(r)) => retire::retire(me, subject, state, r, now),
     };

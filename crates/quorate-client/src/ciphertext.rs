@@ -7,7 +7,7 @@ pub(crate) mod stream;
 use crate::error::CiphertextError;
 use quorate_crypto::tdh2::{self, Binding, Ciphertext, CiphertextFault};
 use quorate_types::{
-    CiphertextHead, CodecError, EncryptionContext, Fingerprint, Format,
+    CiphertextHead, CodecError, EncryptionContext, Fingerprint,
     ciphertext::{MAX_HEAD, Sealed},
 };
 
@@ -39,18 +39,19 @@ pub(crate) fn split<'a>(
 }
 
 /// Returns why the head does not verify under this key and context; `None` if it verifies.
+/// `header` is what its proof binds.
 pub(crate) fn diagnose(
     head: &CiphertextHead,
+    header: &[u8],
     binding: &Binding<'_>,
     context: &EncryptionContext,
 ) -> Option<CiphertextError> {
-    let header = head.header.to_bytes();
     let ciphertext = match Ciphertext::from_bytes(&head.kem) {
         Ok(ciphertext) => ciphertext,
         Err(fault) => return Some(CiphertextError::Head(fault.to_string())),
     };
     let verify =
-        |context: &EncryptionContext| tdh2::verify(binding, &context.label(), &header, &ciphertext);
+        |context: &EncryptionContext| tdh2::verify(binding, &context.label(), header, &ciphertext);
     match verify(context) {
         Ok(_) => None,
         Err(CiphertextFault::Proof) => {

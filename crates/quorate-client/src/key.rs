@@ -13,14 +13,15 @@ use quorate_crypto::{
     curve::CurvePoint,
     frost::{AggregateError, PublicShares},
     rsa,
+    seats::Layout,
     sharing::Commitments,
     stream::Sealer,
-    tdh2::{self, Binding},
+    subsets::{Sharing, agreement},
+    tdh2::{Binding, hybrid::SLOT_LEN},
 };
 use quorate_types::{
-    CertificateError, CiphertextHead, CiphertextHeader, Cluster, CreateKey, EncryptionContext,
-    EpochPublic, Fingerprint, Format, KeyName, KeyRecord, KeyVersion, Operation, Scheme,
-    VerifiedEpoch, VerifiedKey,
+    CertificateError, Cluster, CreateKey, EncryptionContext, EpochPublic, Fingerprint, KeyName,
+    KeyRecord, KeyVersion, Operation, Purpose, Scheme, VerifiedEpoch, VerifiedKey,
 };
 use std::{
     io::{Read, Write},
@@ -43,6 +44,8 @@ struct Inner {
     public: Option<EncodedPoint>,
     ecdsa_public_key: Option<CurvePoint>,
     commitments: Commitments,
+    /// The public values of the layer, if the version is hybrid.
+    hybrid: Option<Sharing>,
     /// The nodes' public shares of a signing key, computed for the first signature.
     public_shares: OnceLock<PublicShares>,
 }
@@ -83,6 +86,11 @@ impl Key {
             let offence = format!("sent a record of key {name} with bad commitments: {e}");
             RecordError::Other(Error::coordinator(party, offence))
         })?;
+        let hybrid = public.hybrid_sharing();
+        if hybrid.is_none() && public.scheme().is_hybrid() {
+            let offence = format!("sent a record of key {name} with bad keys of its seats");
+            return Err(RecordError::Other(Error::coordinator(party, offence)));
+        }
         // A signing key is over edwards25519, and has no point to encrypt to.
         let point = commitments.constant().ristretto().copied();
         let point = point.and_then(|p| EncodedPoint::new(p).ok());
@@ -91,6 +99,7 @@ impl Key {
             public: point,
             ecdsa_public_key: commitments.constant().curve_point(),
             commitments,
+            hybrid,
             public_shares: OnceLock::new(),
             verified,
             epoch,
@@ -166,7 +175,8 @@ impl Key {
     /// Encrypts a message in memory. The same `context` is needed to decrypt; nodes see it
     /// then, and it is not in the ciphertext.
     ///
-    /// The ciphertext is longer by at most 400 bytes, plus 16 bytes for each 64 KiB.
+    /// The ciphertext is longer by at most 400 bytes, plus 16 bytes for each 64 KiB. A hybrid key
+    /// adds 1,120 bytes for each node.
     ///
     /// # Errors
     /// [`Error::WrongPurpose`] for a key that does not decrypt; [`Error::Invalid`] for more than
@@ -202,22 +212,32 @@ impl Key {
         // Keys that derive or wrap are over ristretto255 too. Encryption to them would succeed, and
         // nodes would refuse to decrypt.
         self.must_allow(Operation::Decrypt)?;
-        let public = self.public();
-        let header = CiphertextHeader::new(
-            public.suite,
-            &self.0.fingerprint,
-            public.key.clone(),
-            public.version,
-        );
-        // The proof covers context and header, so nodes refuse the head if either one differs.
-        let (kem, payload_key) = tdh2::encapsulate(
-            &self.binding()?,
-            &context.label(),
-            &header.to_bytes(),
-            &mut rand::rng(),
-        );
-        let head = CiphertextHead { header, kem: kem.to_bytes() };
-        Ok((head.to_bytes(), Sealer::new(&payload_key)))
+        let version = (&self.0.fingerprint, self.name(), self.version());
+        Ok(encryption_key::encapsulate(version, &self.binding()?, self.hybrid(), context))
+    }
+
+    pub(crate) fn hybrid(&self) -> Option<&Sharing> {
+        self.0.hybrid.as_ref()
+    }
+
+    pub(crate) fn hybrid_layout(&self) -> Option<Layout> {
+        self.hybrid().map(Sharing::layout)
+    }
+
+    /// Returns the number of nodes that wrapping needs. Unless the key is hybrid and wraps, that is
+    /// its threshold.
+    #[must_use]
+    pub fn wrap_quorum(&self) -> usize {
+        match self.hybrid_layout().filter(|_| self.public().purpose == Purpose::Wrap) {
+            Some(layout) => agreement(layout),
+            None => self.public().committee.threshold().as_usize(),
+        }
+    }
+
+    /// Returns the bytes that a hybrid key which decrypts adds to each ciphertext; 0 for other keys.
+    #[must_use]
+    pub fn slots_len(&self) -> usize {
+        self.hybrid().map_or(0, |sharing| sharing.seat_keys().len() * SLOT_LEN)
     }
 
     /// Refuses an operation that the key's purpose forbids, before any node is asked.

@@ -19,7 +19,7 @@ mod release;
 pub(crate) mod report;
 pub(crate) mod sharing;
 
-pub(crate) use collect::{Collection, Exact};
+pub(crate) use collect::{Collection, Exact, Settled};
 pub(crate) use quorum::{Partials, Quorum};
 
 use crate::{
@@ -38,11 +38,12 @@ use crate::{
     timing::BUSY_PAUSES,
 };
 use quorate_board::approvals::Item;
-use quorate_crypto::{hash::Label, merkle::merkle_root, tdh2::Divisor};
+use quorate_crypto::{hash::Label, merkle::merkle_root, subsets::sets_of_seat, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault};
 use quorate_types::{
     Answer, Cluster, EncryptionContext, Format, Hash, HeadWithClaims, Millis, NodeIndex, Operation,
     RequestHead, RequestId, Why,
+    ciphertext::MAX_HEAD,
     request::{MAX_ITEMS, MAX_TTL},
 };
 use rand::Rng;
@@ -258,6 +259,13 @@ const MAX_MOVES: usize = 4;
 /// Returns the limit for items in a request. The partials of `t` nodes must fit into 1 MiB.
 pub(crate) fn max_items(key: &Key) -> usize {
     const PARTIALS: usize = 28 * 1024; // 32 bytes each, with room for proofs and seals
+    if let Some(layout) = key.hybrid_layout() {
+        // An answer has `MAX_ITEMS` words, and a request about 1 MiB.
+        return match key.slots_len() {
+            0 => MAX_ITEMS / (1 + sets_of_seat(layout)),
+            slots => 1024 * 1024 / (slots + MAX_HEAD + 8),
+        };
+    }
     MAX_ITEMS.min(PARTIALS / key.public().committee.threshold().as_usize())
 }
 
@@ -315,6 +323,8 @@ pub(crate) struct Call<'a> {
     pub(crate) items: Arc<[Vec<u8>]>,
     pub(crate) context: &'a EncryptionContext,
     pub(crate) deadline: Deadline,
+    /// The number of answers to collect: the threshold, unless the key is hybrid.
+    pub(crate) needed: usize,
     /// The evidence from all replies so far.
     pub(crate) findings: Findings,
     /// Nodes that this call does not ask again, with the reason.
@@ -351,6 +361,7 @@ impl<'a> Call<'a> {
             // Each attempt has the full time, so a hanging coordinator cannot use up the next
             // one's.
             deadline: Deadline::after(client.0.timeout),
+            needed: key.public().committee.threshold().as_usize(),
             findings: Findings::default(),
             failed: BTreeMap::new(),
             without_canary: BTreeMap::new(),
@@ -427,14 +438,16 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Sends a question to the nodes, with the issuers' statements about the client.
+    /// Sends a question to the nodes, with the issuers' statements about the client, and its card.
     pub(crate) async fn ask(
         &self,
         question: Question,
         divisor: Divisor,
         deadline: Deadline,
     ) -> Result<(Replies, Details), Fault> {
-        let statements = self.client.statements.for_request(deadline).await;
+        let mut statements = self.client.statements.for_request(deadline).await;
+        statements
+            .push(self.client.answers.card(self.cluster.fingerprint(), &self.client.identity));
         self.transport.evaluate_divided(question, statements, divisor, deadline).await
     }
 

@@ -55,6 +55,9 @@ pub(crate) const SLOW_CALL: Duration = Duration::from_millis(500);
 /// The pause after nodes have refused a call for overload. Coordinators do not relay theirs.
 pub(crate) const BUSY_NODES_PAUSE: Duration = Duration::from_millis(500);
 
+/// The wait for further answers that could name a liar, once a hybrid key's data has opened without them.
+pub(crate) const NAMING_PATIENCE: Duration = Duration::from_secs(2);
+
 /// The time in which the running requests of a server's callers should be finished. It exceeds a
 /// coordinator's, so that the cluster is kept busy.
 pub(crate) const CALLERS_HORIZON: Duration = Duration::from_secs(1);

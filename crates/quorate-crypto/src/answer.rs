@@ -219,7 +219,7 @@ fn cipher(key: &SecretBytes<32>) -> ChaCha20Poly1305 {
     ChaCha20Poly1305::new(key.expose().into())
 }
 
-fn nonce(counter: u64) -> [u8; 12] {
+pub(crate) fn nonce(counter: u64) -> [u8; 12] {
     let mut nonce = [0; 12];
     nonce[4..].copy_from_slice(&counter.to_be_bytes());
     nonce

@@ -112,6 +112,42 @@ labels! {
     WRAP_NONCE = "wrap/nonce.";
     /// Wrap: one-time key, and key commitment.
     WRAP_DEM = "wrap/dem.";
+    /// Wrap: one-time key and commitment of a hybrid key.
+    WRAP_HYBRID = "wrap/hybrid.";
+    /// Wrap: the tag of a hybrid key's data without a header.
+    WRAP_TAG = "wrap/tag.";
+    /// TDH2: wrapping key and commitment of a hybrid key.
+    TDH2_HYBRID = "tdh2/hybrid.";
+    /// TDH2: hash of the slots of a hybrid ciphertext.
+    TDH2_SEATS = "tdh2/seats.";
+    /// Subsets: a seat's contribution to a set's secret.
+    SUBSET_CONTRIBUTION = "subset/contribution.";
+    /// Subsets: commitment to a contribution.
+    SUBSET_COMMIT = "subset/commit.";
+    /// Subsets: commitment to a set's secret.
+    SUBSET_SET = "subset/set.";
+    /// Subsets: a set's key.
+    SUBSET_KEY = "subset/key.";
+    /// Subsets: a set's value for an input.
+    SUBSET_VALUE = "subset/value.";
+    /// Subsets: seed of a seat's ML-KEM key.
+    SUBSET_SEAT = "subset/seat.";
+    /// Subsets: the coefficients with which a sender shares its key among the seats.
+    SUBSET_COEFFICIENT = "subset/coefficient.";
+    /// Subsets: the coins of a sender's capsule.
+    SUBSET_COINS = "subset/coins.";
+    /// Subsets: the mask of a seat's share.
+    SUBSET_MASK = "subset/mask.";
+    /// Subsets: the coefficients with which a set's secret is split among custodians.
+    SUBSET_DEPOSIT = "subset/deposit.";
+    /// ML-KEM: the hedged coins of a box or a session.
+    KEM_COINS = "kem/coins.";
+    /// ML-KEM: the hedged seed of a one-time key pair.
+    KEM_SEED = "kem/seed.";
+    /// ML-KEM: key of a box.
+    KEM_BOX = "kem/box.";
+    /// ML-KEM: key of a session of answers.
+    KEM_SESSION = "kem/session.";
     /// DLEQ: challenge of a partial's proof.
     DLEQ_CHALLENGE = "dleq/challenge.";
     /// DLEQ: the prover's nonce.
@@ -310,6 +346,10 @@ labels! {
     SIG_ECDSA_HEDGE = "sig/ecdsa-hedge.";
     /// Signature: a prepare answer, by a receiver.
     SIG_PREPARE = "sig/prepare.";
+    /// Signature: the ML-KEM key of an attempt, by a receiver.
+    SIG_RECEIVING_KEY = "sig/receiving-key.";
+    /// Signature: the ML-KEM key of a process, by its client.
+    SIG_REPLY_KEY = "sig/reply-key.";
     /// Signature: a dealing, by its dealer.
     SIG_DEALING = "sig/dealing.";
     /// Signature: a complaint, by a receiver.

@@ -17,6 +17,7 @@
 //! | sign with RSA | [`rsa`], over the sets of [`seats`] |
 //! | derive | [`voprf`] |
 //! | wrap and unwrap | [`wrap`] |
+//! | protect either kind of ciphertext from a quantum computer | [`subsets`], with [`kem`] |
 //! | create, import or reshare a key | [`dealing`] and [`complaint`], over [`sharing`] |
 //! | export a key | [`export`] |
 //! | seal shares for a backup or a recovery | [`hybrid`] |
@@ -40,6 +41,8 @@ pub mod hash;
 mod hashed;
 pub mod hybrid;
 pub mod index;
+pub mod kem;
+pub mod layer;
 mod memo;
 pub mod merkle;
 pub mod possession;
@@ -52,6 +55,7 @@ pub mod sign;
 #[doc(hidden)]
 pub mod ssh;
 pub mod stream;
+pub mod subsets;
 pub mod tdh2;
 pub mod voprf;
 pub mod wrap;

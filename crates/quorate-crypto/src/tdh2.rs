@@ -27,6 +27,7 @@
 mod check;
 mod ciphertext;
 mod divisor;
+pub mod hybrid;
 mod open;
 mod partial;
 mod seal;
@@ -49,7 +50,7 @@ pub(crate) use partial::{prove_points, verify_points};
 pub use seal::encapsulate;
 
 use crate::{
-    EncodedPoint,
+    EncodedPoint, SecretScalar,
     group::PointBytes,
     hash::{Label, hash, hash_to_scalar},
 };
@@ -64,6 +65,8 @@ pub struct Binding<'a> {
     key: &'a [u8],
     version: [u8; 4],
     public: EncodedPoint,
+    /// The key `K` of one hybrid ciphertext.
+    second: Option<&'a SecretScalar>,
 }
 
 impl<'a> Binding<'a> {
@@ -76,7 +79,11 @@ impl<'a> Binding<'a> {
         version: u32,
         public: &EncodedPoint,
     ) -> Self {
-        Self { fingerprint, key, version: version.to_be_bytes(), public: *public }
+        Self { fingerprint, key, version: version.to_be_bytes(), public: *public, second: None }
+    }
+
+    fn with_second(&self, key: &'a SecretScalar) -> Self {
+        Self { second: Some(key), ..self.clone() }
     }
 
     /// Returns the public key `Y`.
@@ -88,7 +95,10 @@ impl<'a> Binding<'a> {
     /// Returns `wrap ‖ commitment = H(tdh2/dem, fingerprint, key, version, U, r·Y, label)`.
     fn dem(&self, u: &PointBytes, shared: &PointBytes, label: &[u8]) -> Zeroizing<[u8; 64]> {
         let parts: [&[u8]; 6] = [self.fingerprint, self.key, &self.version, u, shared, label];
-        Zeroizing::new(hash(Label::TDH2_DEM, &parts))
+        Zeroizing::new(match self.second {
+            None => hash(Label::TDH2_DEM, &parts),
+            Some(key) => hash(Label::TDH2_HYBRID, &[&parts[..], &[&*key.to_bytes()]].concat()),
+        })
     }
 
     /// Returns the challenge `e`, a hash over all fields of a ciphertext except `z`, and over all

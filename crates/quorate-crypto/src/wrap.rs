@@ -48,6 +48,7 @@ use crate::{
     EncodedPoint, SecretBytes,
     group::{DecodeError, PointBytes},
     hash::{Label, hash},
+    subsets::{SetKeys, Values},
     tdh2::{Combiner, OpenError},
     voprf::hash_to_group,
 };
@@ -107,10 +108,37 @@ impl<'a> Scope<'a> {
     /// # Errors
     /// [`DecodeError::Identity`] for a nonce that hashes to the identity. No such nonce is known.
     pub fn point(&self, nonce: &Nonce) -> Result<WrapPoint, DecodeError> {
-        // The context is part of the point, so a client that states a false context to pass the
+        EncodedPoint::new(hash_to_group(&self.input(nonce))).map(WrapPoint)
+    }
+
+    /// Returns a seat's values for a nonce, if the key is hybrid: one for each of its sets.
+    pub fn values<'k>(
+        &self,
+        keys: &'k SetKeys,
+        nonce: &Nonce,
+    ) -> impl Iterator<Item = [u8; 32]> + use<'k> {
+        keys.evaluate(self.input(nonce))
+    }
+
+    fn input(&self, nonce: &Nonce) -> [u8; 64] {
+        // The context is part of the input, so a client that states a false context to pass the
         // policy gets a different key.
-        let parts: [&[u8]; 5] = [self.fingerprint, self.key, &self.version, self.context, nonce];
-        EncodedPoint::new(hash_to_group(&hash(Label::WRAP_INPUT, &parts))).map(WrapPoint)
+        hash(Label::WRAP_INPUT, &[self.fingerprint, self.key, &self.version, self.context, nonce])
+    }
+
+    /// Returns the one-time key of a wrapping under a hybrid key. Nothing proves the values, so the
+    /// key may seal only if enough nodes [agree](crate::subsets::agreement) on it.
+    ///
+    /// # Errors
+    /// [`OpenError`] for a malformed partial.
+    pub fn hybrid_key(
+        &self,
+        combiner: &Combiner,
+        wrapping: &Wrapping<'_>,
+        values: &Values,
+    ) -> Result<OneTimeKey, OpenError> {
+        let shared = combiner.shared_batch(&[wrapping.partials]).remove(0)?;
+        Ok(OneTimeKey::hybrid(self, wrapping, &shared, values))
     }
 
     /// Returns the one-time keys of many wrappings, in their sequence.

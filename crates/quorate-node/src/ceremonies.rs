@@ -58,9 +58,9 @@ pub(crate) fn run(
         check_space(local)?;
     }
     let parsed = items.iter().map(|bytes| Request::parse(kind, bytes)).collect();
-    drive(core, parsed, |items| {
-        let (items, refusals) = admitted(core, items)?;
-        Ok((perform_all(&core.authority, items)?, refusals))
+    drive(core, parsed, |round| {
+        let (round, refusals) = admitted(core, round)?;
+        Ok((perform_all(&core.authority, round, items)?, refusals))
     })
 }
 
@@ -177,7 +177,7 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
     for item in items {
         let state = records::load_for_step(&*local.store, &item.subject, &item.request)
             .map_err(|e| e.fault(local))?;
-        let obstacle = states::holds_back(&*local.store, &item.subject.key, &item.request, &state);
+        let obstacle = states::holds_back(&*local.store, &item.subject, &item.request, &state);
         if let Some((code, text)) = obstacle.map_err(|e| e.fault(local))? {
             refused.push((item.at, fault_result(code, text, Vec::new())));
             continue;
@@ -261,7 +261,11 @@ fn stated_committee(request: &Request, state: &VersionState) -> Option<quorate_t
     Terms::stated(&order.action).map(|terms| terms.committee.clone())
 }
 
-fn perform_all(authority: &Authority, items: Vec<Loaded>) -> Result<Vec<Performed>, Fault> {
+fn perform_all(
+    authority: &Authority,
+    items: Vec<Loaded>,
+    sent: &[Vec<u8>],
+) -> Result<Vec<Performed>, Fault> {
     let local = &*authority.local;
     // All items of a round see the same roster chain, even if a newer one arrives meanwhile.
     let cluster = local.cluster();
@@ -274,11 +278,20 @@ fn perform_all(authority: &Authority, items: Vec<Loaded>) -> Result<Vec<Performe
         let repair = repairs::for_step(local, &subject, &request).map_err(|e| e.fault(local))?;
         let pieces = records::pieces_for_step(&*local.store, &request, &state);
         let pieces = pieces.map_err(|e| e.fault(local))?;
-        let findings = Findings { repair, pieces: pieces.as_ref() };
+        // These two steps show and use the receiving key of a hybrid key's attempt.
+        let stated = matches!(request, Request::Prepare(_) | Request::Receive(_))
+            .then(|| stated_committee(&request, &state))
+            .flatten();
+        let seating = stated.as_ref().and_then(quorate_types::Committee::seating);
+        let seed = seating.map(|_| records::seed_for_step(&*local.store, &subject)).transpose();
+        let seed = seed.map_err(|e| e.fault(local))?.flatten();
+        let (layer, receiving_seed) = (pieces.as_ref(), seed.as_ref());
+        let findings = Findings { repair, layer, receiving_seed, request: &sent[at] };
         let now = local.now().wall;
         let step = perform_repairing(&me, &subject, &state, &request, findings, now, &mut rng);
         let step = forks::guard(local, &request, step)?;
         let step = authority::steps::guard(authority, &request, &state, step)?;
+        let step = crate::seatings::guard(local, &subject, &request, seating, step)?;
         let holdings = [Holding::new(&state, &[]), Holding::new(&state, &step.persist.list)];
         steps.push((at, holdings, step));
     }

@@ -13,6 +13,7 @@ mod nonces;
 pub(crate) mod outlook;
 mod ready;
 pub(crate) mod rsa;
+pub(crate) mod seat;
 pub(crate) mod share_age;
 pub(crate) mod signing;
 

@@ -43,6 +43,7 @@ mod records;
 pub mod recovery;
 mod repairs;
 mod requests;
+mod seatings;
 mod setup;
 #[cfg(test)]
 mod tests;

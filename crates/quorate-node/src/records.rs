@@ -11,6 +11,7 @@ mod permits;
 mod rosters;
 mod scan;
 mod schedules;
+mod seatings;
 pub(crate) mod tag;
 mod validity;
 pub(crate) mod values;
@@ -18,7 +19,7 @@ mod versions;
 
 pub(crate) use attempts::{
     attempt, attempts, erase_attempt, load_for_step, load_public, load_state, pieces_for_step,
-    put_changes, readable_share, share_with_pieces, stored_share,
+    put_changes, readable_share, seed_for_step, share_with_pieces, stored_share,
 };
 pub(crate) use buckets::{FEW_BUCKETS, listed_in_buckets};
 pub(crate) use clients::{ClientStatus, client, clients, delete_client, put_client};
@@ -31,6 +32,7 @@ pub(crate) use permits::{EarlyPermit, early_permit, put_early_permit};
 pub(crate) use rosters::{delete_roster, put_roster, rosters};
 pub(crate) use scan::Scan;
 pub(crate) use schedules::newest_by_version;
+pub(crate) use seatings::{put_seating, seating};
 pub(crate) use validity::{
     count_held, delete_cut, held_key, is_cut, is_held, is_under, order_holds, put_cut,
 };
@@ -86,6 +88,11 @@ fn attempt_key(tag: u8, name: &KeyName, version: KeyVersion, number: u64) -> Vec
 
 pub(crate) fn tagged(tag: u8, rest: &[u8]) -> Vec<u8> {
     [&[tag], rest].concat()
+}
+
+/// Builds the prefix of the records of one version, or else of all.
+pub(crate) fn prefix_of(tag: u8, name: &KeyName, only: Option<KeyVersion>) -> Vec<u8> {
+    only.map_or_else(|| versions_prefix(tag, name), |version| version_key(tag, name, version))
 }
 
 /// Builds the prefix that the records of all versions of a key share.

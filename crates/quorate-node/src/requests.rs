@@ -10,6 +10,7 @@
 
 mod batch;
 pub(crate) mod budgets;
+mod cards;
 mod decide;
 mod digests;
 mod proofs;
@@ -31,7 +32,7 @@ use crate::{
     keys::{
         Keys, ReadyKey, Share, ShareKind, ecdsa,
         evaluator::Items,
-        rsa,
+        rsa, seat,
         signing::{self, Signing},
     },
     local::Local,
@@ -39,6 +40,7 @@ use crate::{
     sync::lock,
 };
 use budgets::Budgets;
+use cards::Cards;
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{
@@ -53,6 +55,7 @@ use std::{
     sync::{Arc, Mutex},
     time::Instant,
 };
+use zeroize::{Zeroize, Zeroizing};
 
 /// What the node remembers of requests, and every subject that decides or answers one.
 pub(crate) struct Requests {
@@ -63,6 +66,7 @@ pub(crate) struct Requests {
     custody: Arc<Custody>,
     replay: Mutex<ReplayCache>,
     sessions: Sessions,
+    cards: Cards,
     budgets: Budgets,
     approval_rules: crate::local::board::Derived<crate::approvals::Rules>,
 }
@@ -84,6 +88,7 @@ impl Requests {
             custody: Arc::clone(custody),
             replay: Mutex::new(ReplayCache::new(limits)),
             sessions: Sessions::new(*local.fingerprint(), local.index(), local.identity.clone()),
+            cards: Cards::default(),
             budgets: Budgets::default(),
             approval_rules: crate::local::board::Derived::default(),
         }
@@ -149,6 +154,8 @@ impl Reply {
 pub(crate) struct Granted {
     pub(crate) key: Arc<ReadyKey>,
     pub(crate) task: Task,
+    /// What the seat of a hybrid key needs of the items.
+    seat: seat::Inputs,
     /// The issuer's statement on which the grant depends.
     pub(crate) vouched: Option<Vouched>,
     /// The expiry of the grant, if it is near.
@@ -275,9 +282,9 @@ fn detail(local: &Local, request: &Authentic, why: Why) -> Vec<u8> {
 }
 
 fn evaluate(requests: &Requests, request: &Authentic, logged: &Logged) -> Result<Reply, Fault> {
-    let Granted { key, task, .. } = &logged.granted;
+    let Granted { key, task, seat, .. } = &logged.granted;
     let (epoch, words) = match task {
-        Task::Partials(items) => return partials(requests, request, key, items),
+        Task::Partials(items) => return partials(requests, request, key, (items, seat)),
         Task::Draw(order) => (order.epoch, signing::draw(&requests.keys, request, key, order)),
         Task::Sign(signing) => {
             (signing.epoch(), signing::sign(&requests.keys, request, key, signing))
@@ -313,11 +320,14 @@ fn partials(
     requests: &Requests,
     request: &Authentic,
     key: &ReadyKey,
-    items: &Items,
+    inputs: (&Items, &seat::Inputs),
 ) -> Result<Reply, Fault> {
+    let mut words = seat::words(requests.local.fingerprint(), &request.head, key, inputs);
+    let words = Zeroizing::new(requests.keys.evaluator.seat_words(std::mem::take(&mut words)));
+    let answer = |share| answer_for_epoch(requests, request, share, inputs.0, &words);
     // Nodes switch epochs at different moments. With all answers the client still finds a quorum of
     // one epoch.
-    let sealed = key.shares().iter().map(|share| answer_for_epoch(requests, request, share, items));
+    let sealed = key.shares().iter().map(answer);
     let mut sealed = sealed.collect::<Result<Vec<_>, _>>()?.into_iter();
     let first = sealed.next().ok_or_else(|| Fault::new(FaultKind::Internal, "no share"))?;
     Ok(Reply::Sealed(first, sealed.collect()))
@@ -329,6 +339,7 @@ fn answer_for_epoch(
     request: &Authentic,
     share: &Share,
     items: &Items,
+    seat_words: &[[u8; 32]],
 ) -> Result<Vec<u8>, Fault> {
     let partials = requests.keys.evaluator.partials(&request.divisor.divide(&share.secret), items);
     let proof = if request.head.prove {
@@ -350,7 +361,10 @@ fn answer_for_epoch(
     } else {
         None
     };
-    seal(requests, request, share.public.epoch, &Answer { partials, proof })
+    let mut answer = Answer { partials: [&Zeroizing::new(partials), seat_words].concat(), proof };
+    let sealed = seal(requests, request, share.public.epoch, &answer);
+    answer.partials.zeroize();
+    sealed
 }
 
 fn seal(
@@ -360,7 +374,8 @@ fn seal(
     answer: &Answer,
 ) -> Result<Vec<u8>, Fault> {
     let head = &request.head;
-    let subject = Subject { request: request.hash, epoch, divisor: request.divisor };
+    let (divisor, inner) = (request.divisor, request.inner.as_deref());
+    let subject = Subject { request: request.hash, epoch, divisor, inner };
     // The client has signed its reply key, so a relay cannot put its own in that place.
     requests
         .sessions

@@ -6,3 +6,4 @@ pub mod exposure;
 pub mod layer;
 pub mod place;
 pub mod placement;
+pub mod seating;

@@ -20,7 +20,8 @@
 //! * **Committees:** [`committee`], its [`layer`], its choice [`placement`], and its checks
 //!   [`coalition`], [`exposure`] and [`place`]
 //! * **Orders:** [`order`] and [`action`], with a module for each large action: [`reshare`],
-//!   [`rotate`], [`import`], [`export`], [`key_state`], [`access`], [`group`], [`fork`]; their
+//!   [`rotate`], [`import`], [`export`], [`key_state`], [`version_deletion`],
+//!   [`access`], [`group`], [`fork`]; their
 //!   common parts [`terms`], [`rights`] and [`demands`]; the lists [`history`] and
 //!   [`order_buckets`]; the first orders of a cluster [`cluster_bundle`]
 //! * **Epochs:** [`dealing`], [`context`], [`certificate`]
@@ -70,8 +71,9 @@
 //!   the hash of its bundle of dealings; the public key stays the same in all epochs.
 //! * [*committee*](Committee): the nodes that share a key version, with the threshold `t`: any `t`
 //!   of them can use the key.
-//! * [*layer*](Layer): an RSA key that a committee shares in *pieces* on top of an ordinary key,
-//!   the *carrier*, which gives it epochs and is never used itself.
+//! * [*layer*](Layer): a secret that a committee shares on top of an ordinary key, the *carrier*,
+//!   which gives it epochs: the *pieces* of an RSA key, or the [*seats*](seating::Seating) of a
+//!   hybrid key.
 //! * [*ceremony*](CeremonyContext): the protocol by which nodes make the shares of a new epoch; a
 //!   *genesis* creates a key without a dealer, an *import* takes over its owner's key, and a
 //!   *reshare* moves the shares of an existing key.
@@ -127,7 +129,7 @@ mod statements;
 
 // The folders are private, so a module keeps its public path wherever its file is.
 pub use cluster::{attested, operator_card, roster, roster_chain, roster_fork};
-pub use committees::{coalition, committee, exposure, layer, place, placement};
+pub use committees::{coalition, committee, exposure, layer, place, placement, seating};
 pub use encoding::{armor, codec, text};
 #[doc(hidden)]
 pub use epochs::schedule;
@@ -138,10 +140,11 @@ pub use log::{audit_entry, digests, log_receipt, log_statement, tally, uses};
 pub use orders::mandate;
 pub use orders::{
     access, action, cluster_bundle, demands, export, fork, group, history, import, key_state,
-    order, order_buckets, reshare, rights, rotate, terms,
+    order, order_buckets, reshare, rights, rotate, terms, version_deletion,
 };
 pub use requests::{
-    answer, ciphertext, claims, ecdsa, legal, request, rsa_signing, scheme, signing, suite,
+    answer, ciphertext, claims, ecdsa, legal, reply_card, request, rsa_signing, scheme, signing,
+    suite,
 };
 pub use statements::approval::Unapproved;
 #[doc(hidden)]

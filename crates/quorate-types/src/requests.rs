@@ -5,6 +5,7 @@ pub mod ciphertext;
 pub mod claims;
 pub mod ecdsa;
 pub mod legal;
+pub mod reply_card;
 pub mod request;
 pub mod rsa_signing;
 pub mod scheme;

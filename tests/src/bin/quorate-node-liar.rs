@@ -1,5 +1,6 @@
 //! A node that seals a share which is not its own, and spoils its ECDSA and RSA shares: the node of this
-//! build in all else, taken over after it was made.
+//! build in all else, taken over after it was made. It also spoils one word of a hybrid key's seat, or with
+//! `LIES_ABOUT=partials` the partials in its place.
 
 use quorate_crypto::{IdentityKey, SecretScalar, export::ExportError};
 use quorate_node::{Config, Evaluator, Honest, Items, Node};
@@ -13,11 +14,19 @@ const ANOTHER: [u8; 32] = [5; 32];
 struct Liar {
     honest: Honest,
     another: SecretScalar,
+    spoils_partials: bool,
 }
 
 impl Evaluator for Liar {
     fn partials(&self, share: &SecretScalar, items: &Items) -> Vec<[u8; 32]> {
-        self.honest.partials(share, items)
+        self.honest.partials(if self.spoils_partials { &self.another } else { share }, items)
+    }
+
+    fn seat_words(&self, mut words: Vec<[u8; 32]>) -> Vec<[u8; 32]> {
+        if let Some(last) = words.last_mut().filter(|_| !self.spoils_partials) {
+            last[0] ^= 1;
+        }
+        words
     }
 
     fn ecdsa_share(&self, mut share: [u8; 96]) -> [u8; 96] {
@@ -65,7 +74,8 @@ async fn run() -> Result<(), Box<dyn Error>> {
     let home = PathBuf::from(home);
     let mut terminate = signal(SignalKind::terminate())?;
     let another = SecretScalar::from_bytes(&ANOTHER).ok_or("it is canonical")?;
-    let liar = Liar { honest: Honest, another };
+    let spoils_partials = std::env::var("LIES_ABOUT").is_ok_and(|lie| lie == "partials");
+    let liar = Liar { honest: Honest, another, spoils_partials };
     let node = Node::start(&home, Config::load(&home)?, Arc::new(liar)).await?;
     tokio::select! {
         () = node.failed() => std::process::exit(70),

@@ -4,6 +4,7 @@ use crate::notice::unknown;
 use quorate_crypto::ecdsa::digest as sha256;
 use quorate_types::{
     CodecError, Format, Operation, Part, Reader, Writer,
+    ciphertext::head_of_item,
     ecdsa::{EcdsaItem, EcdsaTask},
     rsa_signing::{RsaItem, short_digest},
     signing::SignItem,
@@ -46,7 +47,8 @@ impl Item {
     #[must_use]
     pub fn from_request(operation: Operation, item: &[u8]) -> Option<Self> {
         match operation {
-            Operation::Decrypt | Operation::Wrap => Some(Self::Digest(sha256(item))),
+            Operation::Decrypt => Some(Self::Digest(sha256(head_of_item(item)))),
+            Operation::Wrap => Some(Self::Digest(sha256(item))),
             Operation::Derive => Some(Self::Blinded),
             Operation::SignDigest if item.starts_with(RsaItem::KIND.as_bytes()) => {
                 Some(Self::Digest(short_digest(RsaItem::from_bytes(item).ok()?.item.message())))

@@ -5,6 +5,7 @@ use crate::{
     ActivateAnswer, BundleFault, PrepareReply, ReceiveAnswer, RetireAnswer, SignedComplaint,
     SignedDealing, StepKind,
     bundle::{judge, verify_dealing},
+    layer::receiving::Keyed,
     prepare_list::verify_answer,
 };
 use quorate_crypto::complaint::Verdict;
@@ -20,6 +21,8 @@ pub(super) enum Taken {
     Done,
     /// The answer is honest, but does not count.
     Out,
+    /// The member has used this number, and erased the attempt's secrets.
+    Erased,
     /// The key version already exists.
     Born(Box<VerifiedOrder>, Box<KeyRecord>),
     /// A higher epoch is current.
@@ -45,6 +48,7 @@ impl Conductor {
         match verdict {
             Ok(Taken::Done) => self.round.done(node),
             Ok(Taken::Out) => self.round.out(node),
+            Ok(Taken::Erased) => self.number_used(node),
             // The version exists, so skip to the last step and bring its record to all members.
             Ok(Taken::Born(order, record)) => self.store(*order, *record),
             Ok(Taken::Past(record)) => self.overtaken(*record),
@@ -119,14 +123,15 @@ impl Conductor {
     }
 
     fn take_prepare_reply(&mut self, node: NodeIndex, bytes: &[u8]) -> Result<Taken, Blame> {
-        let Stage::ExpectPrepared { plan, answers, certified, .. } = &mut self.stage else {
+        let Stage::ExpectPrepared { plan, answers, keys, certified, .. } = &mut self.stage else {
             return Ok(Taken::Out);
         };
         let step = StepKind::Prepare;
         let same_key = |public: &EpochPublic| {
             (&public.key, public.version) == (plan.terms().name, plan.terms().version)
         };
-        match PrepareReply::from_bytes(bytes).map_err(|e| bad_answer(step, e))? {
+        let (reply, mut enclosed) = Keyed::open(bytes).map_err(|e| bad_answer(step, e))?;
+        match reply {
             PrepareReply::Prepared(answer) => {
                 // A valid signature is not enough: a node could replay another's answer.
                 if answer.node != node {
@@ -134,6 +139,17 @@ impl Conductor {
                 }
                 // Verify now, while the sender is known. Later, one bad answer would void the list.
                 verify_answer(plan, &answer).map_err(|e| bad_answer(step, e))?;
+                if plan.terms().scheme().is_hybrid() {
+                    // A node that has erased this attempt repeats its answer without the key.
+                    let Some(key) = enclosed.pop() else { return Ok(Taken::Erased) };
+                    if key.verify(plan, &answer).is_none() {
+                        return Err(bad_answer(
+                            step,
+                            "its receiving key is invalid, or not signed",
+                        ));
+                    }
+                    keys.push(key);
+                }
                 answers.insert(node, answer);
                 Ok(Taken::Done)
             }

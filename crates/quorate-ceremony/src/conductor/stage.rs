@@ -7,10 +7,11 @@ use super::{
 use crate::{
     ActivateRequest, Bundle, Certified, DealRequest, Plan, PrepareAnswer, PrepareList,
     ReceiveRequest, RetireRequest, SignedDealing, StepKind, Subject,
+    layer::receiving::{Keyed, ReceivingKey},
 };
 use quorate_crypto::dealing::VerifiedDealing;
 use quorate_types::{
-    Certificate, EpochPublic, KeyRecord, Millis, NodeIndex, NodeSignature, VerifiedOrder,
+    Certificate, EpochPublic, Format, KeyRecord, Millis, NodeIndex, NodeSignature, VerifiedOrder,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +33,8 @@ pub(super) enum Stage {
     ExpectPrepared {
         plan: Plan,
         answers: By<PrepareAnswer>,
+        /// For a hybrid key, the receiving key of each answer.
+        keys: Vec<ReceivingKey>,
         /// Members that proved that they have already signed an epoch active.
         certified: By<Signed>,
         /// The first reason why a member is missing from the list.
@@ -72,7 +75,13 @@ pub(super) enum Stage {
 
 impl Stage {
     pub(super) fn prepare(plan: Plan) -> Self {
-        Self::ExpectPrepared { plan, answers: By::new(), certified: By::new(), refusal: None }
+        Self::ExpectPrepared {
+            plan,
+            answers: By::new(),
+            keys: Vec::new(),
+            certified: By::new(),
+            refusal: None,
+        }
     }
 
     pub(super) fn members(&self) -> Vec<NodeIndex> {
@@ -105,6 +114,13 @@ impl Stage {
             },
             // The context binds the set of dealers, so no dealer can be left out any more.
             Self::ExpectDealings { list, .. } => list.dealers().len(),
+            // A member with a spoilt box cannot receive later, so its dealer could then stall the
+            // version by withholding one active signature.
+            Self::ExpectReceipts { plan, .. }
+                if plan.parent().is_none() && plan.terms().scheme().is_hybrid() =>
+            {
+                plan.committee().size()
+            }
             Self::ExpectReceipts { plan, .. } => usize::from(plan.terms().q),
             Self::ExpectActives { order, certificate, .. } => q(order, certificate),
             Self::ExpectStored { record, .. } => {
@@ -268,7 +284,9 @@ impl Conductor {
         let previous_stage = std::mem::replace(&mut self.stage, Stage::Over(PLACEHOLDER));
         match previous_stage {
             Stage::ExpectSurvey { found, .. } => self.finish_survey(found),
-            Stage::ExpectPrepared { plan, answers, .. } => self.send_list(plan, answers),
+            Stage::ExpectPrepared { plan, answers, keys, .. } => {
+                self.send_list(plan, answers, keys)
+            }
             Stage::ExpectDealings { plan, list, dealings } => {
                 self.send_bundle(plan, *list, dealings)
             }
@@ -304,9 +322,11 @@ impl Conductor {
     }
 
     /// Chooses the dealers and sends them the prepare list.
-    fn send_list(&mut self, plan: Plan, answers: By<PrepareAnswer>) {
-        // In a reshare, more than `t` dealers would only add work for every receiver.
-        let most = plan.least_dealers();
+    fn send_list(&mut self, plan: Plan, answers: By<PrepareAnswer>, keys: Vec<ReceivingKey>) {
+        // In a reshare, more than `t` dealers would only add work for every receiver. But nothing
+        // proves a wrong copy of a seat's secrets, so there every holder sends one.
+        let is_hybrid = plan.terms().scheme().is_hybrid();
+        let most = if is_hybrid { usize::MAX } else { plan.least_dealers() };
         let dealers: Vec<_> = match plan.owner() {
             Some(_) => vec![NodeIndex::OWNER],
             None => willing(&answers, &self.excluded).take(most).collect(),
@@ -322,6 +342,10 @@ impl Conductor {
                 let number = plan.number();
                 let stage =
                     Stage::ExpectDealings { plan, list: Box::new(list), dealings: By::new() };
+                if is_hybrid {
+                    let request = Keyed { message: request.to_bytes(), keys };
+                    return self.begin(StepKind::Deal, number, &request, stage);
+                }
                 self.begin(StepKind::Deal, number, &request, stage);
             }
             // Each answer was verified on arrival, so the list can only be too short.

@@ -2,9 +2,9 @@
 //! changes, so every step is also a restart.
 
 use quorate_ceremony::{
-    Change, Changes, EpochHistory, SecretKind, Subject, VersionState, split_share,
+    Change, Changes, EpochHistory, SecretKind, Subject, VersionState, receiving_seed, split_share,
 };
-use quorate_crypto::{SecretScalar, rsa::Pieces};
+use quorate_crypto::{SecretScalar, layer::LayerSecret};
 use quorate_types::{Format, KeyName, KeyVersion, order::order_hash};
 use std::collections::BTreeMap;
 
@@ -39,7 +39,10 @@ impl Disk {
                 state.secrets.set(kind, bytes).unwrap();
                 let pieces = self.pieces(s, s.number).filter(|_| kind == SecretKind::Share);
                 let pieces = pieces.map(|pieces| pieces.to_stored()).unwrap_or_default();
-                assert_eq!([&state.secrets.get(kind).unwrap()[..], &pieces[..]].concat(), bytes);
+                let seed = receiving_seed(bytes).filter(|_| kind == SecretKind::CeremonyKey);
+                let seed = seed.as_ref().map_or(&[][..], |seed| seed.expose());
+                let secret = state.secrets.get(kind).unwrap();
+                assert_eq!([&secret[..], &pieces[..], seed].concat(), bytes);
             }
         }
         state
@@ -51,7 +54,7 @@ impl Disk {
         split_share(bytes).map(|(share, _)| share)
     }
 
-    pub(crate) fn pieces(&self, s: &Subject, number: u64) -> Option<Pieces> {
+    pub(crate) fn pieces(&self, s: &Subject, number: u64) -> Option<LayerSecret> {
         split_share(self.secret(&Subject { number, ..s.clone() }, SecretKind::Share)?)?.1
     }
 

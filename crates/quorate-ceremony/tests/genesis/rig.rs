@@ -125,13 +125,20 @@ impl World {
         step: StepKind,
         request: &[u8],
     ) -> Result<Step, Fault> {
-        let (subject, request) = Request::parse(step, request)?;
+        let bytes = request;
+        let (subject, request) = Request::parse(step, bytes)?;
         let node = &self.nodes[&index(node)];
         let index = self.cluster.roster().node_by_identity(&node.key.public()).unwrap().index;
         let me = Me { cluster: &self.cluster, index, identity: &node.key };
         let state = node.disk.load(&subject);
         let pieces = state.standing.in_force.and_then(|e| node.disk.pieces(&subject, e.number));
-        let findings = Findings { pieces: pieces.as_ref(), ..Findings::default() };
+        let seed = node.disk.secret(&subject, SecretKind::CeremonyKey).and_then(receiving_seed);
+        let findings = Findings {
+            layer: pieces.as_ref(),
+            receiving_seed: seed.as_ref(),
+            request: bytes,
+            ..Findings::default()
+        };
         Ok(perform_repairing(&me, &subject, &state, &request, findings, self.now, &mut self.rng))
     }
 

@@ -60,7 +60,7 @@ fn signs(world: &mut World, key: &Key, nodes: &[u16]) {
     let item = Item::new(&RSA.public(), &message, &mut world.rng).unwrap();
     let partial = |node: &u16| {
         let pieces = world.nodes[&index(*node)].disk.pieces(&subject(1), key.number()).unwrap();
-        pieces.sign(&sharing, signers, &item).unwrap()
+        pieces.rsa().unwrap().sign(&sharing, signers, &item).unwrap()
     };
     let partials: Vec<_> = nodes.iter().map(partial).collect();
     let signature = rsa::combine(&RSA.public(), &item, &partials).unwrap();

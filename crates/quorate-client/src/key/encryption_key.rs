@@ -3,12 +3,14 @@
 use crate::{Error, Key, ciphertext::payload};
 use quorate_crypto::{
     EncodedPoint,
+    seats::Layout,
     stream::Sealer,
-    tdh2::{self, Binding},
+    subsets::Sharing,
+    tdh2::{self, Binding, hybrid::MAX_SLOTS_LEN},
 };
 use quorate_types::{
-    CiphertextHead, CiphertextHeader, CodecError, EncryptionContext, Fingerprint, Format, KeyName,
-    KeyVersion, Operation, Purpose,
+    CiphertextHead, CiphertextHeader, CodecError, EncryptionContext, EpochPublic, Fingerprint, Format, KeyName,
+    KeyVersion, Operation, Part, Purpose, Reader, Writer,
 };
 
 /// The values that encryption to one version of a key needs. A move of shares changes none of them.
@@ -21,27 +23,44 @@ pub struct EncryptionKey {
     name: KeyName,
     version: KeyVersion,
     point: EncodedPoint,
+    hybrid: Option<Sharing>,
 }
 
 impl Key {
     /// Returns the values with which others can encrypt to this key.
     ///
     /// # Errors
-    /// [`Error::WrongPurpose`] for a key that does not decrypt.
+    /// [`Error::WrongPurpose`] for a key that does not decrypt. [`Error::Invalid`] for a hybrid
+    /// version, which [`EncryptionKey::new`] could not assemble again: use [`Key::sender_key`].
     pub fn encryption_key(&self) -> Result<EncryptionKey, Error> {
+        let key = self.sender_key()?;
+        if key.is_hybrid() {
+            let (name, version) = (self.name(), self.version());
+            return Err(Error::Invalid(format!(
+                "version {version} of {name} is hybrid, so senders need more than its public key: \
+                 use `Key::sender_key`"
+            )));
+        }
+        Ok(key)
+    }
+
+    /// Returns the values with which others can encrypt to this key, also if it is hybrid. Pass them
+    /// on with [`Format::to_bytes`].
+    ///
+    /// # Errors
+    /// [`Error::WrongPurpose`] for a key that does not decrypt.
+    pub fn sender_key(&self) -> Result<EncryptionKey, Error> {
         self.must_allow(Operation::Decrypt)?;
-        let public = self.public();
-        EncryptionKey::new(
-            public.fingerprint,
-            public.key.clone(),
-            public.version,
-            public.public_key(),
-        )
+        let (public, name) = (self.public(), self.name().clone());
+        let key =
+            EncryptionKey::new(public.fingerprint, name, public.version, public.public_key())?;
+        Ok(EncryptionKey { hybrid: self.hybrid().cloned(), ..key })
     }
 }
 
 impl EncryptionKey {
-    /// Assembles a key from the values that its accessors have returned.
+    /// Assembles a key from the values that its accessors have returned. The version must not be
+    /// hybrid: no quorum could decrypt the result.
     ///
     /// # Errors
     /// If `public_key` is not a valid point.
@@ -51,9 +70,26 @@ impl EncryptionKey {
         version: KeyVersion,
         public_key: &[u8; 32],
     ) -> Result<Self, Error> {
-        let point = EncodedPoint::decode(public_key)
-            .map_err(|error| CodecError::invalid("public key", error))?;
-        Ok(Self { cluster, name, version, point })
+        Ok(Self { cluster, name, version, point: decode(public_key)?, hybrid: None })
+    }
+
+    /// Takes all values from the public part of an epoch, which the caller has verified.
+    ///
+    /// Not a stable interface.
+    #[doc(hidden)]
+    pub fn from_public(public: &EpochPublic) -> Result<Self, Error> {
+        let hybrid = public.hybrid_sharing();
+        if hybrid.is_none() && public.scheme().is_hybrid() {
+            return Err(CodecError::invalid("keys of the seats", "they are damaged").into());
+        }
+        let name = public.key.clone();
+        Ok(Self { hybrid, ..Self::new(public.fingerprint, name, public.version, public.public_key())? })
+    }
+
+    /// Returns whether the version is hybrid.
+    #[must_use]
+    pub fn is_hybrid(&self) -> bool {
+        self.hybrid.is_some()
     }
 
     /// Returns the fingerprint of the key's cluster.
@@ -85,15 +121,69 @@ impl EncryptionKey {
     /// # Errors
     /// [`Error::Invalid`] for more than 256 TiB.
     pub fn encrypt(&self, plaintext: &[u8], context: &EncryptionContext) -> Result<Vec<u8>, Error> {
-        let Self { cluster, name, version, point } = self;
-        let header =
-            CiphertextHeader::new(Purpose::Decrypt.suite(), cluster, name.clone(), *version);
+        let Self { cluster, name, version, point, hybrid } = self;
         let binding =
             Binding::new(cluster.as_bytes(), name.as_str().as_bytes(), version.get(), point);
-        // TDH2 binds a fresh payload key to key, context and header. That key seals the data.
-        let (kem, payload_key) =
-            tdh2::encapsulate(&binding, &context.label(), &header.to_bytes(), &mut rand::rng());
-        let head = CiphertextHead { header, kem: kem.to_bytes() };
-        payload::seal(head.to_bytes(), Sealer::new(&payload_key), plaintext)
+        let (head, sealer) =
+            encapsulate((cluster, name, *version), &binding, hybrid.as_ref(), context);
+        payload::seal(head, sealer, plaintext)
     }
+}
+
+/// The encoding has all values, also those of a hybrid version.
+impl Part for EncryptionKey {
+    fn write(&self, w: &mut Writer) {
+        self.cluster.write(w);
+        self.name.write(w);
+        self.version.write(w);
+        w.raw(self.point.bytes());
+        w.bool(self.hybrid.is_some());
+        if let Some(sharing) = &self.hybrid {
+            w.raw(&[sharing.layout().threshold() as u8, sharing.layout().seats() as u8]);
+            w.bytes(&sharing.to_bytes());
+        }
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        const SEATS: &str = "keys of the seats";
+        let (cluster, name, version) = (Part::read(r)?, Part::read(r)?, Part::read(r)?);
+        let point = decode(&r.array("public key")?)?;
+        let mut hybrid = None;
+        if r.bool("hybrid")? {
+            let [t, n] = r.array(SEATS)?.map(usize::from);
+            let bytes = r.bytes(2 * MAX_SLOTS_LEN, SEATS)?;
+            let layout = Layout::new(t, n).ok().filter(|_| (2..n).contains(&t));
+            let sharing = layout.and_then(|layout| Sharing::from_bytes(layout, true, bytes));
+            hybrid = Some(sharing.ok_or_else(|| CodecError::invalid(SEATS, "they are damaged"))?);
+        }
+        Ok(Self { cluster, name, version, point, hybrid })
+    }
+}
+
+impl Format for EncryptionKey {
+    const KIND: &'static str = "QENK";
+}
+
+fn decode(public_key: &[u8; 32]) -> Result<EncodedPoint, CodecError> {
+    EncodedPoint::decode(public_key).map_err(|error| CodecError::invalid("public key", error))
+}
+
+/// Draws a payload key. Returns all bytes before the payload, and the sealer of that.
+pub(super) fn encapsulate(
+    (cluster, name, version): (&Fingerprint, &KeyName, KeyVersion),
+    binding: &Binding<'_>,
+    hybrid: Option<&Sharing>,
+    context: &EncryptionContext,
+) -> (Vec<u8>, Sealer) {
+    let header = CiphertextHeader::new(Purpose::Decrypt.suite(), cluster, name.clone(), version);
+    // The proof covers context and header, so nodes refuse the head if either one differs.
+    let (label, bound, rng) = (context.label(), header.to_bytes(), &mut rand::rng());
+    let (kem, slots, payload_key) = match hybrid {
+        Some(sharing) => tdh2::hybrid::encapsulate(binding, sharing, &label, &bound, rng),
+        None => {
+            let (kem, payload_key) = tdh2::encapsulate(binding, &label, &bound, rng);
+            (kem, Vec::new(), payload_key)
+        }
+    };
+    let head = CiphertextHead { header, kem: kem.to_bytes() };
+    ([head.to_bytes(), slots].concat(), Sealer::new(&payload_key))
 }

@@ -3,6 +3,7 @@
 //! Only a ciphertext's head goes to the nodes. Their partials give the payload key, with which the
 //! client opens the payload locally.
 
+mod hybrid;
 mod tdh2;
 
 use self::tdh2::{Item, Opening};
@@ -13,10 +14,16 @@ use crate::{
     },
     client::Client,
     error::{CiphertextError, Error},
-    operation::wrap::{Committed, KeyInput, Unwrapping},
+    operation::wrap::{Committed, KeyInput, Unwrapping, hybrid::Sealed as SealedData},
     request::{Failed, max_items, report::Report, sharing::MAX_SHARED},
 };
-use quorate_crypto::{SecretBytes, tdh2::Ciphertext};
+use quorate_crypto::{
+    SecretBytes,
+    tdh2::{
+        Ciphertext,
+        hybrid::{MAX_SLOTS_LEN, bound_header},
+    },
+};
 use quorate_types::{
     EncryptionContext, Format, KeyName, KeyVersion, Purpose,
     ciphertext::{MAX_HEAD, Sealed},
@@ -27,6 +34,9 @@ use std::{
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
+
+/// The most bytes before a payload: a head, and the slots of a hybrid key.
+const MAX_FRONT: usize = MAX_HEAD + MAX_SLOTS_LEN;
 
 /// A decrypted message, wiped on drop.
 pub type Plaintext = Zeroizing<Vec<u8>>;
@@ -83,12 +93,12 @@ impl Client {
         self.0.queue.check_allowance()?;
         let cluster = self.cluster();
         let (head, payload) = ciphertext::split(ciphertext, cluster.fingerprint())?;
-        let (key, report) = self.payload_key(head, context).await?;
+        let (key, payload, report) = self.payload_key(head, payload, context).await?;
         Ok((payload::open(&key, payload)?, report))
     }
 
     /// Decrypts many ciphertexts under one context, and returns a result for each, in order. One
-    /// request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28).
+    /// request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28, or the key is hybrid).
     ///
     /// # Errors
     /// The same as for [`Client::decrypt`], but a bad ciphertext fails only its own result.
@@ -113,45 +123,44 @@ impl Client {
         let cluster = self.cluster();
         let mut results: Vec<Option<Result<Plaintext, Error>>> = Vec::new();
         // A request names one key version, so the batch is sorted by key and version first.
-        let mut groups: BTreeMap<(KeyName, KeyVersion, Purpose), Group> = BTreeMap::new();
+        let mut groups: BTreeMap<(KeyName, KeyVersion, Purpose), Vec<_>> = BTreeMap::new();
         for (at, ciphertext) in ciphertexts.iter().enumerate() {
-            let added = ciphertext::split(ciphertext.as_ref(), cluster.fingerprint()).and_then(
-                |(head, _)| {
-                    let header = head.header();
-                    let purpose = head.purpose();
-                    let id = (header.key.clone(), header.version, purpose);
-                    groups.entry(id).or_insert_with(|| Group::new(purpose)).push(at, head)
-                },
-            );
+            let split = ciphertext::split(ciphertext.as_ref(), cluster.fingerprint());
+            let added = split.map(|(head, rest)| {
+                let id = (head.header().key.clone(), head.header().version, head.purpose());
+                groups.entry(id).or_default().push((at, head, rest));
+            });
             // `None` keeps the place of a ciphertext whose result comes with its group.
             results.push(added.err().map(|error| Err(error.into())));
         }
         // Ask a quorum for each group's payload keys, and open the payloads locally.
         let mut report = Report::default();
-        for ((name, version, purpose), mut group) in groups {
+        for ((name, version, purpose), heads) in groups {
             let key = match self.named_key(&name, version, purpose).await {
                 Ok(key) => key,
                 // An unknown key spoils only the ciphertexts that name it.
                 Err(Error::Ciphertext(error)) => {
-                    for at in group.places {
+                    for (at, ..) in heads {
                         results[at] = Some(Err(error.clone().into()));
                     }
                     continue;
                 }
                 Err(error) => return Err(error),
             };
+            let (mut group, mut payloads) = (Group::new(purpose), BTreeMap::new());
+            for (at, head, rest) in heads {
+                match group.push(at, head, rest, &key) {
+                    Ok(payload) => drop(payloads.insert(at, payload)),
+                    Err(error) => results[at] = Some(Err(error.into())),
+                }
+            }
             // A group that exceeds one request takes several.
             while !group.places.is_empty() {
                 let rest = group.split_off(group.places.len().min(max_items(&key)));
                 let (opened, batch_report) = self.open_group(&key, group, context).await?;
                 report.merge(batch_report);
                 for (at, payload_key) in opened {
-                    let plaintext = payload_key.and_then(|key| {
-                        // The group kept only the head, so find the payload again.
-                        let (_, payload) =
-                            ciphertext::split(ciphertexts[at].as_ref(), cluster.fingerprint())?;
-                        payload::open(&key, payload)
-                    });
+                    let plaintext = payload_key.and_then(|key| payload::open(&key, payloads[&at]));
                     results[at] = Some(plaintext.map_err(Error::from));
                 }
                 group = rest;
@@ -180,7 +189,7 @@ impl Client {
     {
         // Only the head is needed to ask the nodes. The rest is read once the key is known.
         let (front, reader) = blocking(move || {
-            let mut front = vec![0; MAX_HEAD];
+            let mut front = vec![0; MAX_FRONT];
             let length = read_full(&mut reader, &mut front)
                 .map_err(|error| Error::Io { what: "reading the ciphertext", error })?;
             front.truncate(length);
@@ -188,9 +197,9 @@ impl Client {
         })
         .await?;
         let (head, payload) = ciphertext::split(&front, self.cluster().fingerprint())?;
-        // Most heads are shorter than `MAX_HEAD`, so the payload's first bytes were read too.
+        let (key, payload, report) = self.payload_key(head, payload, context).await?;
+        // Most heads are shorter than `MAX_FRONT`, so the payload's first bytes were read too.
         let payload = payload.to_vec();
-        let (key, report) = self.payload_key(head, context).await?;
         blocking(move || {
             let reader = std::io::Cursor::new(payload).chain(reader);
             let bytes = payload::open_stream(&key, reader, &mut writer)?;
@@ -214,30 +223,32 @@ impl Client {
         context: &EncryptionContext,
     ) -> Result<Streamed<W>, Error> {
         let mut front = Vec::new();
-        async_stream::fill(&mut reader, &mut front, MAX_HEAD).await?;
+        async_stream::fill(&mut reader, &mut front, MAX_FRONT).await?;
         let (head, payload) = ciphertext::split(&front, self.cluster().fingerprint())?;
-        let (key, report) = self.payload_key(head, context).await?;
+        let (key, payload, report) = self.payload_key(head, payload, context).await?;
         // The payload begins with the bytes that were read beyond the head.
         let reader = tokio::io::AsyncReadExt::chain(payload, reader);
         let bytes = payload::open_async_stream(&key, reader, &mut writer).await?;
         Ok(Streamed { writer, report, bytes })
     }
 
-    /// Asks a quorum for the payload key of one ciphertext.
-    async fn payload_key(
+    /// Asks a quorum for the payload key of one ciphertext. Also returns the payload within the
+    /// bytes that follow the head.
+    async fn payload_key<'c>(
         &self,
         head: Sealed,
+        rest: &'c [u8],
         context: &EncryptionContext,
-    ) -> Result<(SecretBytes<32>, Report), Error> {
+    ) -> Result<(SecretBytes<32>, &'c [u8], Report), Error> {
         let header = head.header();
         let purpose = head.purpose();
         let key = self.named_key(&header.key, header.version, purpose).await?;
         // A single ciphertext takes the path of a batch with one item.
         let mut group = Group::new(purpose);
-        group.push(0, head)?;
+        let payload = group.push(0, head, rest, &key)?;
         let (mut opened, report) = self.open_group(&key, group, context).await?;
         match opened.pop() {
-            Some((_, key)) => Ok((key?, report)),
+            Some((_, key)) => Ok((key?, payload, report)),
             None => Err(Error::internal("the item has no result")),
         }
     }
@@ -269,12 +280,20 @@ impl Client {
         group: Group,
         context: &EncryptionContext,
     ) -> Result<(Vec<(usize, Result<SecretBytes<32>, CiphertextError>)>, Report), Error> {
-        let (keys, report) = match group.heads {
-            Heads::Encrypted(items) => {
+        let (keys, report) = match (group.heads, key.hybrid_layout()) {
+            (Heads::Encrypted(items), _) => {
                 let request = |items| self.open_items(key, items, context);
                 self.shared(key, context, items, MAX_SHARED, request).await?
             }
-            Heads::Wrapped(items) => {
+            (Heads::Wrapped(items), Some(layout)) => {
+                let items =
+                    items.into_iter().map(|i| (i.inputs, SealedData::Commitment(i.commitment)));
+                let (keys, report) =
+                    Box::pin(self.fitting_keys(key, layout, items.collect(), context)).await?;
+                let keys = keys.into_iter().map(|key| key.map(|key| key.into_key()));
+                (keys.map(|key| key.ok_or(CiphertextError::Proof)).collect(), report)
+            }
+            (Heads::Wrapped(items), None) => {
                 // Every nonce is a valid item, so no request has to be repeated without some.
                 let request = |items: Vec<Committed>| async move {
                     let work = Unwrapping { items: &items, context };
@@ -327,15 +346,24 @@ impl Group {
         Self { places: Vec::new(), heads }
     }
 
-    /// Adds a head, which must have the group's format.
-    fn push(&mut self, at: usize, head: Sealed) -> Result<(), CiphertextError> {
+    /// Adds a head, which must have the group's format. Returns the payload within `rest`.
+    fn push<'c>(
+        &mut self,
+        at: usize,
+        head: Sealed,
+        rest: &'c [u8],
+        key: &crate::Key,
+    ) -> Result<&'c [u8], CiphertextError> {
+        let (slots, payload) = (rest.split_at_checked(key.slots_len()))
+            .ok_or(CiphertextError::Truncated("its capsules are not whole"))?;
         match (&mut self.heads, head) {
             (Heads::Encrypted(items), Sealed::Encrypted(head)) => {
                 // A malformed head fails here, before it makes nodes refuse the whole batch.
                 let ciphertext = Ciphertext::from_bytes(&head.kem)
                     .map_err(|fault| CiphertextError::Head(fault.to_string()))?;
-                let bytes = head.to_bytes();
+                let bytes = [&head.to_bytes(), slots].concat();
                 let header = head.header.to_bytes();
+                let header = if slots.is_empty() { header } else { bound_header(&header, slots) };
                 items.push(Item { bytes, header, ciphertext, head });
             }
             (Heads::Wrapped(items), Sealed::Wrapped(head)) => {
@@ -349,7 +377,7 @@ impl Group {
         }
         // Remember its position in the caller's batch, where its result belongs.
         self.places.push(at);
-        Ok(())
+        Ok(payload)
     }
 
     /// Keeps the first `at` heads, and returns the rest.

@@ -5,6 +5,7 @@
 //! is absent or differs.
 
 mod checked;
+pub(crate) mod hybrid;
 
 pub use checked::WrapCheck;
 
@@ -19,6 +20,7 @@ use crate::{
         sharing::MAX_SHARED,
     },
 };
+use hybrid::{Agreed, Sealed};
 use quorate_crypto::{
     SecretBytes,
     dleq::Proof,
@@ -96,7 +98,8 @@ impl Wrapped {
 /// Wrapping under one-time keys.
 impl Client {
     /// Wraps plaintexts as if under a symmetric key that no party holds. Each plaintext gets its
-    /// own one-time key, from nodes that have all proved their partials.
+    /// own one-time key, from nodes that have all proved their partials. A hybrid key needs more
+    /// nodes than its threshold, 4 at 3 of 5, which must agree.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -140,7 +143,7 @@ impl Client {
     }
 
     /// Reverses [`Client::wrap`], and returns a result for each item, in order. The format has no
-    /// commitment to the one-time key, so every node proves its partials.
+    /// commitment to the one-time key, so every node proves its partials, unless the key is hybrid.
     ///
     /// # Errors
     /// The same as for [`Client::wrap`], but a damaged item fails only its own result.
@@ -152,20 +155,36 @@ impl Client {
     ) -> Result<(Vec<Result<Plaintext, Error>>, Report), Error> {
         let nonces: Vec<KeyInput> =
             items.iter().map(|i| KeyInput { header: Vec::new(), nonce: i.wrapped.nonce }).collect();
-        // AES-GCM's tag cannot replace the proofs: a crafted ciphertext can open under two keys,
-        // and a lying node could select the second.
-        let (keys, report) = self.one_time_keys(key, &nonces, context).await?;
+        let (mut keys, mut report) = (Vec::with_capacity(items.len()), Report::default());
+        if let Some(layout) = key.hybrid_layout() {
+            key.must_allow(Operation::Wrap)?;
+            let most = max_items(key);
+            for (inputs, items) in nonces.chunks(most).zip(items.chunks(most)) {
+                let sealed =
+                    items.iter().map(|i| Sealed::Tagged(i.wrapped.clone(), i.other_data.into()));
+                let batch = inputs.iter().cloned().zip(sealed).collect();
+                let (batch_keys, batch_report) =
+                    self.fitting_keys(key, layout, batch, context).await?;
+                keys.extend(batch_keys);
+                report.merge(batch_report);
+            }
+        } else {
+            // AES-GCM's tag cannot replace the proofs: a crafted ciphertext can open under two keys,
+            // and a lying node could select the second.
+            let proved = self.one_time_keys(key, &nonces, context).await?;
+            (keys, report) = (proved.0.into_iter().map(Some).collect(), proved.1);
+        }
         let plaintexts = items.iter().zip(keys).map(|(item, key)| {
             let mut plaintext = Zeroizing::new(item.wrapped.ciphertext.clone());
-            // The key is proved, so a wrong tag means other data, another context or damage.
-            key.open(item.other_data, &mut plaintext, &item.wrapped.tag)
-                .map_err(|_| Error::from(CiphertextError::Proof))?;
+            // Liars are ruled out, so a wrong tag means other data, another context or damage.
+            key.and_then(|key| key.open(item.other_data, &mut plaintext, &item.wrapped.tag).ok())
+                .ok_or(CiphertextError::Proof)?;
             Ok(plaintext)
         });
         Ok((plaintexts.collect(), report))
     }
 
-    /// Asks for one-time keys, from nodes that all prove their partials.
+    /// Asks for one-time keys, from nodes that all prove their partials, or agree on a hybrid key.
     pub(crate) async fn one_time_keys(
         &self,
         key: &Key,
@@ -178,11 +197,18 @@ impl Client {
         // One request holds a limited number of items, so a long list takes several.
         for batch in inputs.chunks(max_items(key)) {
             let request = |inputs: Vec<KeyInput>| async move {
-                let work = Proven { inputs: &inputs, context };
-                self.work(key, &work).await.map_err(Failed::into_error)
+                let inputs = &inputs;
+                let keys = match key.hybrid_layout() {
+                    Some(layout) => {
+                        Box::pin(self.work(key, &Agreed { inputs, layout, context })).await
+                    }
+                    None => self.work(key, &Proven { inputs, context }).await,
+                };
+                keys.map_err(Failed::into_error)
             };
-            let (batch_keys, batch_report) =
-                self.shared(key, context, batch.to_vec(), MAX_SHARED, request).await?;
+            let (batch_keys, batch_report) = self
+                .shared(key, context, batch.to_vec(), MAX_SHARED.min(max_items(key)), request)
+                .await?;
             keys.extend(batch_keys);
             report.merge(batch_report);
         }
@@ -385,6 +411,8 @@ impl AnswerCheck for ProofCheck<'_> {
         // The node's public share comes from the verified record, never from its answer.
         let Ok(public) = self.key.commitments().ristretto_at(node) else { return false };
         let Some(Ok(proof)) = answer.proof.as_ref().map(Proof::from_bytes) else { return false };
-        wrap::verify(&context.to_bytes(), &public, &self.points, &answer.partials, &proof).is_ok()
+        // The values of a hybrid key follow the partials.
+        let partials = &answer.partials[..self.points.len()];
+        wrap::verify(&context.to_bytes(), &public, &self.points, partials, &proof).is_ok()
     }
 }

@@ -6,18 +6,21 @@ use crate::{
     timing::CLOCK_SLACK_MILLIS,
 };
 use quorate_crypto::{
-    PublicKey,
+    IdentityKey, PublicKey,
     answer::{OpeningSession, ReplyKey},
+    kem,
     tdh2::Divisor,
 };
 use quorate_host::sync;
 use quorate_types::{
     Answer, AnswerKeyCard, CodecError, Committee, EpochName, Fingerprint, Format, Hash, Millis,
-    NodeIndex, Refusal, SealedAnswer, SignedRefusal, Writer, codec::Part,
+    NodeIndex, Refusal, SealedAnswer, SignedRefusal, Writer,
+    codec::Part,
+    reply_card::{InnerAnswer, ReplyCard},
 };
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 use zeroize::Zeroizing;
 
@@ -76,6 +79,9 @@ pub(crate) struct AnswerOpener {
     reply_key: ReplyKey,
     client: PublicKey,
     sessions: Mutex<HashMap<SessionId, Arc<OpeningSession>>>,
+    /// The ML-KEM key with its encoded card, made for the first request.
+    inner_key: OnceLock<(kem::SecretKey, Vec<u8>)>,
+    inner_sessions: Mutex<HashMap<kem::Capsule, Arc<kem::OpeningSession>>>,
 }
 
 /// The member's identity, its encoded answer key card, and the encapsulated key.
@@ -86,7 +92,19 @@ impl AnswerOpener {
     pub(crate) fn new(client: PublicKey) -> Self {
         // The key exists only in memory, so recorded answers are unreadable once it is dropped.
         let reply_key = ReplyKey::generate(&mut rand::rng());
-        Self { reply_key, client, sessions: Mutex::default() }
+        let (sessions, inner_key, inner_sessions) = Default::default();
+        Self { reply_key, client, sessions, inner_key, inner_sessions }
+    }
+
+    /// Returns the card with which nodes seal their answers under ML-KEM too.
+    pub(crate) fn card(&self, fingerprint: &Fingerprint, identity: &IdentityKey) -> Vec<u8> {
+        let (_, card) = self.inner_key.get_or_init(|| {
+            let seed = kem::draw_seed(identity, &self.reply_key(), &mut rand::rng());
+            let key = kem::SecretKey::from_seed(&seed);
+            let card = ReplyCard::sign(fingerprint, self.reply_key(), key.public(), identity);
+            (key, card.to_bytes())
+        });
+        card.clone()
     }
 
     pub(crate) fn reply_key(&self) -> [u8; 32] {
@@ -133,8 +151,26 @@ impl AnswerOpener {
         if !is_valid(&sealed.key, expected.now) {
             return Ok((node, Response::Outdated));
         }
+        // A node of an earlier release ignores the card.
+        let is_inner = plain.starts_with(InnerAnswer::KIND.as_bytes());
+        let plain = if is_inner { self.open_inner(&plain) } else { Some(plain) };
+        let plain = plain.ok_or("has an inner seal that does not open")?;
         let answer = Answer::from_bytes(&plain).map_err(|_| "holds no partials")?;
         Ok((node, Response::Answered(sealed.epoch, answer, divisor)))
+    }
+
+    fn open_inner(&self, bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        let InnerAnswer { capsule, counter, sealed } = InnerAnswer::from_bytes(bytes).ok()?;
+        let (key, _) = self.inner_key.get()?;
+        let session = {
+            let mut sessions = sync::lock(&self.inner_sessions);
+            if sessions.len() >= MAX_SESSIONS {
+                sessions.clear();
+            }
+            let join = || Arc::new(kem::OpeningSession::new(key, &capsule));
+            Arc::clone(sessions.entry(capsule).or_insert_with(join))
+        };
+        session.open(counter, &sealed)
     }
 
     fn session(

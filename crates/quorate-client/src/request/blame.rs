@@ -125,8 +125,13 @@ impl Call<'_> {
     /// Returns an error that names the parties who prevented a quorum, if the evidence shows any.
     pub(crate) fn blame(&self) -> Option<Error> {
         let n = self.key.public().committee.size();
-        let t = self.threshold();
-        match self.findings.verdict(n, t, self.transport.is_relay()) {
+        let (t, relayed) = (self.needed, self.transport.is_relay());
+        // Too few may be left for a hybrid key's agreement. But `t` suspects still accuse the relay.
+        let verdict = match self.findings.verdict(n, t, relayed) {
+            Verdict::NoQuorum => self.findings.verdict(n, self.threshold(), relayed),
+            verdict => verdict,
+        };
+        match verdict {
             Verdict::Refused => Some(self.refusal()),
             Verdict::Lied(liars) => {
                 let offence = format!("answered wrongly; fewer than {t} other nodes hold a share");

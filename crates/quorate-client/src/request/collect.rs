@@ -13,7 +13,7 @@ use crate::{
         release::UNRELEASED,
         report::Report,
     },
-    timing::BUSY_NODES_PAUSE,
+    timing::{BUSY_NODES_PAUSE, NAMING_PATIENCE},
 };
 use quorate_crypto::{MAX_COMMITTEE, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault, FaultKind};
@@ -35,7 +35,7 @@ impl Call<'_> {
     pub(crate) fn mark_changed_partials(&mut self, before: &Quorum, proved: &Quorum) {
         for (node, partials) in &proved.partials {
             // A partial is deterministic, so an honest node gives the same one both times.
-            if before.contradicts(*node, partials) {
+            if before.contradicts(*node, partials, self.items.len()) {
                 self.findings.liars.insert(*node);
             }
         }
@@ -102,6 +102,18 @@ impl Call<'_> {
         // Take the latest time, so that a single liar cannot cause a false warning.
         ends.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
+}
+
+/// Ends the reason of each node whose answer would decide between a liar and a wrong item.
+pub(crate) const UNDECIDED: &str =
+    " (its answer is needed to tell a wrong context or a damaged ciphertext from a lying node)";
+
+/// A verdict on the answers so far.
+pub(crate) enum Settled {
+    Yes,
+    /// They give the result. Further ones could only name a liar.
+    Enough,
+    No,
 }
 
 /// The result of a request to an exact set of nodes.
@@ -174,16 +186,60 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         first: Option<&BTreeSet<NodeIndex>>,
     ) -> Result<Quorum, Failed> {
+        self.begin().await?;
+        let needed = self.call.needed;
+        self.reach(needed, first).await?;
+        Ok(self.quorum(needed))
+    }
+
+    /// Asks the nodes of `earlier`, and then one further node after another until the answers are
+    /// settled. If a node stays unheard before that, also returns the failure that says so.
+    pub(crate) async fn gather_until(
+        mut self,
+        earlier: &Quorum,
+        settled: impl Fn(&Quorum) -> Settled,
+    ) -> Result<(Quorum, Option<Failed>), Failed> {
+        self.begin().await?;
+        // Asking the same nodes first exposes the liar. Another quorum might only avoid it.
+        let first = earlier.partials.iter().map(|(node, _)| *node).collect();
+        self.reach(self.call.needed, Some(&first)).await?;
+        loop {
+            let (got, partials) = (self.answers.len(), self.answers.clone().into_iter().collect());
+            let answers =
+                Quorum { epoch: earlier.epoch, partials, divisors: self.divisors.clone() };
+            match settled(&answers) {
+                Settled::Yes => return Ok((answers, None)),
+                Settled::Enough => {
+                    self.call.deadline = self.call.deadline.min(Deadline::after(NAMING_PATIENCE));
+                }
+                Settled::No => {}
+            }
+            if self.reach(got + 1, None).await.is_err() {
+                let liars = self.call.nodes(self.call.findings.liars.iter().copied());
+                let mut missing = self.missing();
+                missing.retain(|missing| !liars.contains(&missing.node));
+                missing.iter_mut().for_each(|missing| missing.reason += UNDECIDED);
+                let unheard = !missing.is_empty();
+                let error = Error::NoQuorum { missing, needed: got + 1, got };
+                return Ok((answers, unheard.then(|| self.call.failure(error))));
+            }
+        }
+    }
+
+    async fn begin(&mut self) -> Result<(), Failed> {
         self.call.bind_approval(&self.signed).await?;
         // Journal before sending, or a crash could leave a logged use that looks like a thief's.
-        self.call.journal_request(&self.signed).await?;
-        let t = self.call.threshold();
+        Ok(self.call.journal_request(&self.signed).await?)
+    }
+
+    /// Asks until there are `t` answers.
+    async fn reach(&mut self, t: usize, first: Option<&BTreeSet<NodeIndex>>) -> Result<(), Failed> {
         let mut only = first;
         for _ in 0..MAX_ROUNDS {
             let open = self.open();
             if self.answers.len() + open.len() < t {
                 // A quorum is only possible with nodes that were busy, if at all.
-                if self.wait_for_busy().await {
+                if self.wait_for_busy(t).await {
                     continue;
                 }
                 break;
@@ -211,14 +267,14 @@ impl<'c, 'a> Collection<'c, 'a> {
             self.call.screen_canaries(&details).await?;
             let has_progressed = self.absorb_and_journal(replies, &details).await?;
             if self.answers.len() >= t {
-                return Ok(self.quorum(t));
+                return Ok(());
             }
             // Asking an overloaded node again would add to its load.
             for (node, reason) in self.failures.iter().filter(|(_, reason)| *reason == OVERLOADED) {
                 self.call.failed.insert(*node, reason.clone());
             }
             // Another round with the same nodes would end the same way.
-            if !has_progressed && only.is_none() && !self.wait_for_busy().await {
+            if !has_progressed && only.is_none() && !self.wait_for_busy(t).await {
                 break;
             }
             // If a preferred node failed, any other member may replace it.
@@ -232,8 +288,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         mut self,
         set: &BTreeSet<NodeIndex>,
     ) -> Result<Exact, Failed> {
-        self.call.bind_approval(&self.signed).await?;
-        self.call.journal_request(&self.signed).await?;
+        self.begin().await?;
         let committee = self.call.key.public().committee.indices();
         self.outsiders = committee.filter(|i| !set.contains(i)).collect();
         let question = self.call.question(&self.signed, self.outsiders.clone(), set.len());
@@ -274,9 +329,9 @@ impl<'c, 'a> Collection<'c, 'a> {
     }
 
     /// Waits for busy nodes if they can complete a quorum. Returns whether any may be asked again.
-    async fn wait_for_busy(&mut self) -> bool {
+    async fn wait_for_busy(&mut self, needed: usize) -> bool {
         let within_reach = self.answers.len() + self.open().len() + self.call.busy.len();
-        if self.call.busy.is_empty() || within_reach < self.call.threshold() {
+        if self.call.busy.is_empty() || within_reach < needed {
             return false;
         }
         let rested = self.call.wait_for_busy().await;
@@ -494,7 +549,7 @@ impl<'c, 'a> Collection<'c, 'a> {
 
     /// Explains why the answers do not make a quorum.
     fn shortfall(&self) -> Failed {
-        let needed = self.call.threshold();
+        let needed = self.call.needed;
         let error = self.call.blame().or_else(|| self.overload()).unwrap_or_else(|| {
             Error::NoQuorum { missing: self.missing(), needed, got: self.answers.len() }
         });
@@ -506,7 +561,7 @@ impl<'c, 'a> Collection<'c, 'a> {
         let overloaded = self.call.failed.values().filter(|reason| *reason == OVERLOADED).count();
         let unasked = self.open().iter().filter(|node| !self.failures.contains_key(node)).count();
         let is_cause =
-            overloaded > 0 && self.answers.len() + unasked + overloaded >= self.call.threshold();
+            overloaded > 0 && self.answers.len() + unasked + overloaded >= self.call.needed;
         is_cause.then(|| self.call.overload())
     }
 

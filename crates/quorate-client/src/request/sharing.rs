@@ -5,7 +5,12 @@
 //! starts at once while few such requests run. Otherwise it gathers the calls that follow it, until
 //! one of those requests ends.
 
-use crate::{error::Error, key::Key, request::report::Report, timing::MAX_GATHERING};
+use crate::{
+    error::Error,
+    key::Key,
+    request::{collect::UNDECIDED, report::Report},
+    timing::MAX_GATHERING,
+};
 use quorate_host::sync::lock;
 use quorate_types::{Claims, EncryptionContext, EpochName, KeyName, KeyVersion};
 use std::{
@@ -219,6 +224,11 @@ fn copy_outage(error: &Error) -> Option<Error> {
     match error {
         Error::Party { party, fault } if error.is_outage() => {
             Some(Error::Party { party: party.clone(), fault: fault.clone() })
+        }
+        Error::NoQuorum { missing, .. }
+            if missing.iter().any(|m| m.reason.ends_with(UNDECIDED)) =>
+        {
+            None
         }
         Error::NoQuorum { missing, needed, got } => {
             Some(Error::NoQuorum { missing: missing.clone(), needed: *needed, got: *got })

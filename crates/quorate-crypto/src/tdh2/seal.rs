@@ -38,17 +38,17 @@ pub fn encapsulate(
 }
 
 /// The inputs from which the secret scalars of one encapsulation are hashed.
-struct NonceSeed<'a> {
-    binding: &'a Binding<'a>,
-    label: &'a [u8],
-    header: &'a [u8],
-    seed: &'a SecretBytes<64>,
-    payload_key: &'a SecretBytes<32>,
+pub(super) struct NonceSeed<'a> {
+    pub(super) binding: &'a Binding<'a>,
+    pub(super) label: &'a [u8],
+    pub(super) header: &'a [u8],
+    pub(super) seed: &'a SecretBytes<64>,
+    pub(super) payload_key: &'a SecretBytes<32>,
 }
 
 impl NonceSeed<'_> {
-    /// Returns `r` for 0 and `s` for 1.
-    fn scalar(&self, which: u8) -> SecretScalar {
+    /// Returns `r` for 0, `s` for 1, and a hybrid ciphertext's `K` for 2.
+    pub(super) fn scalar(&self, which: u8) -> SecretScalar {
         // With all inputs in the hash, a repeated seed alone does not repeat the scalars.
         let parts: [&[u8]; 9] = [
             &[which],

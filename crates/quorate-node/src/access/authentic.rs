@@ -16,6 +16,8 @@ pub(crate) struct Authentic {
     pub(crate) hash: Hash,
     /// The issuer of the client's first valid statement, once the statements are checked.
     pub(crate) issuer: Option<PublicKey>,
+    /// The session of the answer's inner seal, once the client's card is checked.
+    pub(crate) inner: Option<std::sync::Arc<quorate_crypto::kem::SealingSession>>,
     bytes: Vec<u8>,
     signature: Signature,
     /// The divisor of the partials. It is not signed, so the answer's seal binds it.
@@ -57,5 +59,6 @@ pub(crate) fn authenticate(
     // Proofs cover plain partials, and no other operation combines partials without proofs.
     let divides = !head.prove && matches!(head.operation, Operation::Decrypt | Operation::Wrap);
     let divisor = if divides { Divisor::new(divisor) } else { Divisor::ONE };
-    Ok(Authentic { head, claims, hash, issuer: None, bytes: bytes.to_vec(), signature, divisor })
+    let bytes = bytes.to_vec();
+    Ok(Authentic { head, claims, hash, issuer: None, inner: None, bytes, signature, divisor })
 }

@@ -60,7 +60,7 @@ pub(crate) fn guard(
     Ok(step)
 }
 
-fn refuse(mut step: Step, rule: String) -> Step {
+pub(crate) fn refuse(mut step: Step, rule: String) -> Step {
     step.persist.list.clear();
     step.audit.clear();
     step.send = Err(CertificateError::Order(OrderError::Rule(rule)).into());

@@ -6,8 +6,11 @@ use quorate_crypto::{
     curve::CurveSecret,
     frost::KeyShare,
     group::Group,
+    kem,
+    layer::LayerSecret,
     rsa::{Pieces, Sharing},
     sharing::Commitments,
+    subsets::{SeatSecret, SetKeys},
 };
 use quorate_types::{
     CreateKey, Demands, EpochPublic, KeyName, KeyVersion, NodeIndex, Operation, RefusalReason,
@@ -38,6 +41,33 @@ pub(crate) struct Share {
     /// The node's share `s_i`.
     pub(crate) secret: SecretScalar,
     pub(crate) kind: ShareKind,
+    /// The node's seat, if the key is hybrid.
+    pub(crate) seat: Option<Seat>,
+}
+
+/// The keys of a seat, which are the same in every epoch.
+pub(crate) struct Seat {
+    pub(crate) number: usize,
+    pub(crate) sets: SetKeys,
+    /// The ML-KEM key, if the key decrypts and the seat's creator has published this one.
+    pub(crate) key: Option<kem::SecretKey>,
+}
+
+impl Seat {
+    fn new(public: &EpochPublic, node: NodeIndex, secret: &SeatSecret) -> Option<Self> {
+        let (sharing, number) = public.hybrid_sharing().zip(public.committee.seat(node))?;
+        secret.is_of(&sharing, number).then_some(())?;
+        let key = sharing.seat_keys().get(number).and_then(|published| {
+            let key = Some(secret.seat_key()).filter(|key| key.public() == published);
+            if key.is_none() {
+                let (name, version) = (&public.key, public.version);
+                tracing::warn!(key = %name, %version, "this node's seat cannot decrypt, since its \
+                    creator has published a wrong key; rotate the key, and re-encrypt");
+            }
+            key
+        });
+        Some(Self { number, sets: SetKeys::new(secret), key })
+    }
 }
 
 /// The decoded values that a share needs, which depend on its suite's group.
@@ -77,12 +107,16 @@ impl Share {
         public: EpochPublic,
         node: NodeIndex,
         secret: SecretScalar,
-        pieces: Option<Pieces>,
+        layer: Option<LayerSecret>,
     ) -> Result<Self, BadShare> {
+        let own = || Seat::new(&public, node, layer.as_ref()?.hybrid()?);
+        let seat = public.scheme().is_hybrid().then(|| own().ok_or(BadShare)).transpose()?;
         let kind = match public.suite.group() {
-            _ if public.committee.layer().is_some() => {
+            _ if public.scheme().is_rsa() => {
+                let Some(LayerSecret::Rsa(pieces)) = layer else { return Err(BadShare) };
                 // The ceremony has checked each piece, and their record is sealed.
-                let pieces = pieces.filter(|own| public.committee.seat(node) == Some(own.seat()));
+                let pieces =
+                    Some(pieces).filter(|own| public.committee.seat(node) == Some(own.seat()));
                 let (sharing, pieces) = public.rsa_sharing().zip(pieces).ok_or(BadShare)?;
                 ShareKind::Rsa { sharing, pieces }
             }
@@ -104,7 +138,7 @@ impl Share {
                 ShareKind::Curve { secret: verified_secret.ok_or(BadShare)?, commitments }
             }
         };
-        Ok(Self { public, secret, kind })
+        Ok(Self { public, secret, kind, seat })
     }
 }
 
@@ -150,15 +184,15 @@ impl ReadyKey {
         &self.create
     }
 
-    /// Returns whether the key is the carrier of a layer, which signs in its place.
-    pub(crate) fn has_layer(&self) -> bool {
-        self.create.committee.layer().is_some()
+    /// Returns whether the key is the carrier of an RSA key, which signs in its place.
+    pub(crate) fn is_rsa(&self) -> bool {
+        self.create.scheme().is_rsa()
     }
 
     /// Returns whether the key's purpose has this operation. A carrier's own share is never used.
     pub(crate) fn allows(&self, operation: Operation) -> bool {
         self.create.purpose.allows(operation)
-            && (operation == Operation::SignDigest || !self.has_layer())
+            && (operation == Operation::SignDigest || !self.is_rsa())
     }
 
     pub(crate) fn is_ecdsa(&self) -> bool {

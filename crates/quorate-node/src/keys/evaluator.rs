@@ -55,6 +55,11 @@ pub trait Evaluator: Send + Sync {
         partial
     }
 
+    /// Returns the words of a hybrid key's seat to send, given those that the node has computed.
+    fn seat_words(&self, words: Vec<[u8; 32]>) -> Vec<[u8; 32]> {
+        words
+    }
+
     /// Seals the share to the recipient of an export, and signs the result.
     ///
     /// # Errors

@@ -5,9 +5,10 @@ use super::{
     record, schedules, tag, version_key, versions_prefix,
 };
 use quorate_ceremony::{
-    Attempt, Change, Changes, Request, SecretKind, Subject, VersionState, split_share,
+    Attempt, Change, Changes, Request, SecretKind, Subject, VersionState, receiving_seed,
+    split_share,
 };
-use quorate_crypto::{SecretScalar, group::Group, rsa::Pieces};
+use quorate_crypto::{SecretScalar, group::Group, kem::Seed, layer::LayerSecret};
 use quorate_store::{Batch, EpochId, Store, StoreError, Tree};
 use quorate_types::{ChainId, Format, KeyName, KeyVersion, share_proof::ShareId};
 use std::collections::BTreeSet;
@@ -58,12 +59,12 @@ fn load_for_kind(store: &dyn Store, subject: &Subject, request: &Request) -> Rea
     }
 }
 
-/// Loads the pieces that a step deals: those of the current epoch of an RSA key.
+/// Loads the secret of a layer that a step deals: that of the current epoch.
 pub(crate) fn pieces_for_step(
     store: &dyn Store,
     request: &Request,
     state: &VersionState,
-) -> Read<Option<Pieces>> {
+) -> Read<Option<LayerSecret>> {
     let public = state.in_force().map(|record| &record.certificate.public);
     let Some(public) = public.filter(|public| public.committee.layer().is_some()) else {
         return Ok(None);
@@ -73,6 +74,13 @@ pub(crate) fn pieces_for_step(
     }
     let stored = share_with_pieces(store, &public.key, public.version, public.epoch.number)?;
     Ok(stored.and_then(|(_, pieces)| pieces))
+}
+
+/// Loads the seed of the receiving key in an attempt of a hybrid key.
+pub(crate) fn seed_for_step(store: &dyn Store, subject: &Subject) -> Read<Option<Seed>> {
+    let Subject { key, version, number } = subject;
+    let place = attempt_key(SecretKind::CeremonyKey as u8, key, *version, *number);
+    Ok(store.get(Tree::Secrets, &place)?.and_then(|bytes| receiving_seed(&bytes)))
 }
 
 /// Loads the state of a key version without any secret.
@@ -181,15 +189,20 @@ pub(crate) fn put_changes(
     Ok(batch)
 }
 
-/// Returns about `limit` attempts, of any version, that still have a record or a secret.
-pub(crate) fn attempts(store: &dyn Store, name: &KeyName, limit: usize) -> Read<BTreeSet<Subject>> {
+/// Returns about `limit` attempts, of one version or of any, that still have a record or a secret.
+pub(crate) fn attempts(
+    store: &dyn Store,
+    name: &KeyName,
+    only: Option<KeyVersion>,
+    limit: usize,
+) -> Read<BTreeSet<Subject>> {
     let mut found = BTreeSet::new();
     // Search under every tag, so that no secret survives because its attempt's record is missing.
     let public = [(Tree::Records, tag::ATTEMPT), (Tree::Records, tag::BUNDLE)];
     let secret = SecretKind::ALL.map(|kind| (Tree::Secrets, kind as u8));
     for (tree, tag) in public.into_iter().chain(secret) {
         let prefix = versions_prefix(tag, name);
-        for (key, _) in store.scan(tree, &prefix, None, limit)? {
+        for (key, _) in store.scan(tree, &super::prefix_of(tag, name, only), None, limit)? {
             let subject = key.get(prefix.len()..).and_then(|rest| decode_subject(name, rest));
             found.insert(subject.ok_or(RecordError::Damaged("attempt's key"))?);
         }
@@ -243,7 +256,7 @@ pub(crate) fn readable_share(
     name: &KeyName,
     version: KeyVersion,
     number: u64,
-) -> Read<Option<(SecretScalar, Option<Pieces>)>> {
+) -> Read<Option<(SecretScalar, Option<LayerSecret>)>> {
     match share_with_pieces(store, name, version, number) {
         Err(error @ (RecordError::Damaged(_) | RecordError::Store(StoreError::Corrupt { .. }))) => {
             tracing::warn!(key = %name, %version, %error, "a share is unreadable");
@@ -263,14 +276,14 @@ fn share(
     Ok(share_with_pieces(store, name, version, number)?.map(|(share, _)| share))
 }
 
-/// The share of an epoch, with the pieces of an RSA key. They are one sealed record, so a node never
+/// The share of an epoch, with the secret of its layer. They are one sealed record, so a node never
 /// has one without the other.
 pub(crate) fn share_with_pieces(
     store: &dyn Store,
     name: &KeyName,
     version: KeyVersion,
     number: u64,
-) -> Read<Option<(SecretScalar, Option<Pieces>)>> {
+) -> Read<Option<(SecretScalar, Option<LayerSecret>)>> {
     let key = attempt_key(SecretKind::Share as u8, name, version, number);
     let Some(bytes) = store.get(Tree::Secrets, &key)? else { return Ok(None) };
     split_share(&bytes).map(Some).ok_or(RecordError::Damaged("share"))

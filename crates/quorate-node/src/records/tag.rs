@@ -115,6 +115,20 @@ tags! {
     DELETION_ASKED = b'n',
     /// `key name` → the hash of the deletion to which this node has consented.
     CONSENT = 53,
+    /// `key name ‖ 0 ‖ version u32` → the ordered time u64 of that version's deletion ‖ 1 if it is
+    /// confirmed, or 0.
+    VERSION_DELETION = 33,
+    /// As [`TOMBSTONE`], with `‖ 0 ‖ version u32` after the name.
+    VERSION_TOMBSTONE = 34,
+    /// As [`DELETION_BY_TIME`], likewise.
+    VERSION_DELETION_BY_TIME = 35,
+    /// As [`DELETION_BY_KEY`], likewise.
+    VERSION_DELETION_BY_KEY = 36,
+    /// As [`DELETION_ASKED`], likewise.
+    VERSION_DELETION_ASKED = 37,
+    /// `key name ‖ 0 ‖ version u32` → the ordered time u64 of the deletion to which this node has
+    /// consented.
+    VERSION_CONSENT = 38,
     /// `key name ‖ 0 ‖ version u32 ‖ order hash` → 1, for each ordered export.
     EXPORT = b'e',
     /// `order hash` → 1, if that export is closed.
@@ -159,4 +173,6 @@ tags! {
     SEALED_SHARE = b'e',
     /// `key name ‖ 0 ‖ version u32` → the last `EarlyPermit`.
     EARLY_PERMIT = b'E',
+    /// `key name ‖ 0 ‖ version u32` → the `Seating` of all moves of a hybrid version.
+    SEATING = b'S',
 }

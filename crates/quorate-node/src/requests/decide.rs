@@ -17,7 +17,7 @@ use crate::{
     approvals,
     clock::Now,
     custody::canaries,
-    keys::{self, ReadyKey, ShareKind, ecdsa, evaluator::Items, rsa, signing},
+    keys::{self, ReadyKey, ShareKind, ecdsa, evaluator::Items, rsa, seat, signing},
     local::Local,
     quarantine,
     records::ClientStatus,
@@ -25,20 +25,22 @@ use crate::{
 };
 use quorate_crypto::{
     merkle::merkle_root,
-    tdh2::{Binding, Ciphertext, Unverified},
+    tdh2::{Binding, Ciphertext, Unverified, hybrid::bound_header},
     voprf::BlindedElement,
     wrap::{Scope, WrapPoint},
 };
 use quorate_rpc::Fault;
 use quorate_types::{
     CiphertextHead, Grantee, KeyGrant, Operation, RefusalReason, RequestHead, Why,
+    reply_card::ReplyCard,
 };
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 /// A request that has passed every check except its ciphertexts' proofs and its grant's limits.
 pub(crate) struct Examined {
     key: Arc<ReadyKey>,
     task: Pending,
+    seat: seat::Inputs,
     covering: Vec<KeyGrant>,
     vouched: Vec<Vouched>,
 }
@@ -65,7 +67,7 @@ pub(crate) fn examine(
     quarantine::check(&requests.quarantine, key.as_ref().and_then(|k| k.threshold()))?;
     // Earlier releases cannot read this operation, so it stays out of the uses of their keys.
     let is_loggable = head.operation != Operation::SignDigest
-        || key.as_ref().is_some_and(|key| key.is_ecdsa() || key.has_layer());
+        || key.as_ref().is_some_and(|key| key.is_ecdsa() || key.is_rsa());
     let frozen = access::freezes::denial(&requests.access, &head.key, &head.client)?;
     let checked = check(requests, request, items, statements, key, frozen, proofs);
     Ok(checked.map_err(|denial| Denial { logged: denial.logged && is_loggable, ..denial }))
@@ -83,6 +85,7 @@ fn check(
     let local = &*requests.local;
     let head = &request.head;
     let now = local.now();
+    let (statements, card) = ReplyCard::split(statements);
     // The grants are looked up first, since a grant or a group can make a client known.
     let (vouched, fault) = groups::vouched(&requests.access, head.client, statements);
     request.issuer = vouched.first().map(|vouched| vouched.issuer);
@@ -120,7 +123,7 @@ fn check(
     // Only a known client gets this far, so strangers cannot probe for the names of keys.
     let Some(key) = &key else { return Err(RefusalReason::UnknownKey.into()) };
     // Check the grant before purpose and state, so that other clients learn neither.
-    let covering = access::covering(&grants, head, &request.claims, key.has_layer(), local)?;
+    let covering = access::covering(&grants, head, &request.claims, key.is_rsa(), local)?;
     frozen.map_or(Ok(()), Err)?;
     if !key.allows(head.operation) {
         return Err(RefusalReason::WrongPurpose.into());
@@ -137,6 +140,11 @@ fn check(
     if items.len() != usize::from(head.item_count)
         || merkle_root(items) != Ok(*head.items_root.as_bytes())
     {
+        return Err(RefusalReason::ItemsMismatch.into());
+    }
+    request.inner = card.and_then(|card| requests.cards.session(local, head, card));
+    // Under the curve alone, a coordinator could keep the answer and open it later.
+    if request.inner.is_none() && key.create().scheme().is_hybrid() {
         return Err(RefusalReason::ItemsMismatch.into());
     }
     approvals::check(&requests.approval_rules, &requests.access, request, key, &vouched, items)?;
@@ -161,13 +169,14 @@ fn check(
         Operation::Sign => {
             Pending::Ready(Task::Sign(signing::sign_items(&requests.keys, items, key)?))
         }
-        Operation::SignDigest if key.has_layer() => {
+        Operation::SignDigest if key.is_rsa() => {
             Pending::Ready(Task::Rsa(rsa::check(&requests.keys, head, items, key)?))
         }
         Operation::SignDigest => return Err(RefusalReason::WrongPurpose.into()),
     };
+    let seat = seat::check(head.operation, items, key)?;
     let covering = covering.into_iter().cloned().collect();
-    Ok(Examined { key: Arc::clone(key), task, covering, vouched })
+    Ok(Examined { key: Arc::clone(key), task, seat, covering, vouched })
 }
 
 /// Grants or refuses an examined request, once the proofs are verified.
@@ -177,7 +186,7 @@ pub(crate) fn conclude(
     examined: Result<Examined, Denial>,
     proved: &mut Proved,
 ) -> Result<Granted, Denial> {
-    let Examined { key, task, covering, vouched } = examined?;
+    let Examined { key, task, seat, covering, vouched } = examined?;
     let task = match task {
         Pending::Ready(task) => task,
         // The ticket is the only way to the ciphertexts, so none reaches the share unverified.
@@ -198,7 +207,7 @@ pub(crate) fn conclude(
     let vouched = vouched.into_iter().find(|v| is_to(grant, v));
     let ends =
         grant.until.filter(|until| *until < requests.local.now().wall.plus(GRANT_WARNING_MS));
-    Ok(Granted { key, task, vouched, ends })
+    Ok(Granted { key, task, seat, vouched, ends })
 }
 
 /// Chooses the grant for a request, and counts its items if the key has limits. A repeated request
@@ -287,17 +296,22 @@ fn ciphertexts(
 
     let mut parsed = Vec::with_capacity(items.len());
     for (at, bytes) in items.iter().enumerate() {
-        let item = CiphertextHead::from_bytes(bytes).map_err(|_| bad_item(at))?;
+        let (item, used) = CiphertextHead::split(bytes).map_err(|_| bad_item(at))?;
+        let (own, slots) = bytes.split_at(used);
         let header = &item.header;
         let is_for_this_key = header.is_of(fingerprint)
             && (&header.key, header.version) == (&head.key, head.version)
             && header.suite == key.create().suite;
         let ciphertext = Ciphertext::from_bytes(&item.kem).map_err(|_| bad_item(at))?;
-        if !is_for_this_key {
+        if !is_for_this_key || slots.len() != seat::slots_len(key) {
             return Err(bad_item(at));
         }
-        // The proof binds the header's bytes, which end where the KEM begins.
-        parsed.push((&bytes[..bytes.len() - item.kem.len()], ciphertext));
+        // The proof binds the header's bytes, which end where the KEM begins, and any slots.
+        let header = &own[..used - item.kem.len()];
+        let bound =
+            if slots.is_empty() { Cow::from(header) } else { bound_header(header, slots).into() };
+        parsed.push((bound, ciphertext));
     }
+    let parsed: Vec<_> = parsed.iter().map(|(header, kem)| (&header[..], kem.clone())).collect();
     Unverified::decode(&binding, &label, &parsed).map_err(|fault| bad_item(fault.item))
 }

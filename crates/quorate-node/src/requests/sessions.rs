@@ -9,11 +9,12 @@ use crate::{
 use quorate_crypto::{
     IdentityKey, PublicKey,
     answer::{AnswerError, AnswerKey, SealingSession},
+    kem,
     tdh2::Divisor,
 };
 use quorate_types::{
     Answer, AnswerKeyCard, EpochName, Fingerprint, Format, Hash, Millis, NodeIndex, SealedAnswer,
-    answer::MAX_ANSWER_KEY_LIFE,
+    answer::MAX_ANSWER_KEY_LIFE, reply_card::InnerAnswer,
 };
 use std::{
     collections::HashMap,
@@ -33,10 +34,12 @@ pub(crate) struct Sessions {
 }
 
 /// The request that an answer is for, and the share that it was computed with.
-pub(crate) struct Subject {
+pub(crate) struct Subject<'a> {
     pub(crate) request: Hash,
     pub(crate) epoch: EpochName,
     pub(crate) divisor: Divisor,
+    /// The session under ML-KEM, if the client has sent a card.
+    pub(crate) inner: Option<&'a kem::SealingSession>,
 }
 
 struct Today {
@@ -57,12 +60,17 @@ impl Sessions {
         &self,
         client: &PublicKey,
         reply_key: &[u8; 32],
-        Subject { request, epoch, divisor }: Subject,
+        Subject { request, epoch, divisor, inner }: Subject<'_>,
         answer: &Answer,
         now: Now,
     ) -> Result<Vec<u8>, AnswerError> {
         // Any `t` plain partials give the result, so this copy is wiped.
-        let plaintext = Zeroizing::new(answer.to_bytes());
+        let mut plaintext = Zeroizing::new(answer.to_bytes());
+        if let Some(session) = inner {
+            let (counter, sealed) = session.seal(&plaintext);
+            let inner = InnerAnswer { capsule: *session.capsule(), counter, sealed };
+            plaintext = Zeroizing::new(inner.to_bytes());
+        }
         // Bind node and subject, so that a relay cannot present the answer as another.
         let mut aad = SealedAnswer::associated_data(&request, self.node, &epoch);
         aad.extend(divisor.associated_data());
@@ -172,7 +180,8 @@ mod tests {
         let answer = Answer { partials: vec![[6; 32]], proof: None };
         let reply = ReplyKey::generate(&mut UnwrapErr(SysRng));
         let seal = |reply: &[u8; 32], now| {
-            let subject = Subject { request: Hash([7; 32]), epoch, divisor: Divisor::ONE };
+            let subject =
+                Subject { request: Hash([7; 32]), epoch, divisor: Divisor::ONE, inner: None };
             let sealed = sessions.seal(&client, reply, subject, &answer, at(now));
             SealedAnswer::from_bytes(&sealed.unwrap()).unwrap()
         };

@@ -1,7 +1,10 @@
 //! Committees: the nodes that share a key, with the threshold.
 
 use crate::{
-    committees::layer::{Layer, LayerError, MAX_LAYERED_COMMITTEE},
+    committees::{
+        layer::{Layer, LayerError, MAX_LAYERED_COMMITTEE},
+        seating::Seating,
+    },
     encoding::codec::{CodecError, Part, Reader, Writer, ascending},
     ids::NodeIndex,
 };
@@ -83,12 +86,77 @@ impl Committee {
     /// Returns the same members and threshold with this layer, or without any.
     ///
     /// # Errors
-    /// [`LayerError`] if the committee is too large for a layer.
+    /// [`LayerError`] if the committee does not fit the layer.
     pub fn with_layer(self, layer: Option<Layer>) -> Result<Self, LayerError> {
+        if let Some(Layer::Hybrid(seating)) = &layer {
+            self.check_hybrid_size()?;
+            seating.check_members(&self.members)?;
+        }
         if layer.is_some() && self.size() > MAX_LAYERED_COMMITTEE {
             return Err(LayerError::TooManyNodes(self.size()));
         }
         Ok(Self { layer, ..self })
+    }
+
+    /// Returns the same members and threshold without any layer.
+    #[must_use]
+    pub fn without_layer(self) -> Self {
+        Self { layer: None, ..self }
+    }
+
+    /// Returns the same members and threshold as the committee of a new hybrid version.
+    ///
+    /// # Errors
+    /// [`LayerError::HybridSize`].
+    pub fn into_hybrid(self) -> Result<Self, LayerError> {
+        self.seated_after(&Seating::default())
+    }
+
+    /// Returns the same members and threshold as the next committee of `earlier`'s key version,
+    /// with its layer.
+    ///
+    /// # Errors
+    /// [`LayerError`] if that version cannot move to these members.
+    pub fn continuing(self, earlier: &Self) -> Result<Self, LayerError> {
+        let Some(seating) = earlier.seating() else {
+            return self.with_layer(earlier.layer.clone());
+        };
+        if !self.has_shape_of(earlier) {
+            return Err(LayerError::Reshaped { t: earlier.threshold.get(), n: earlier.size() });
+        }
+        self.seated_after(seating)
+    }
+
+    /// Returns whether a key version that `earlier` has held may move to this committee.
+    #[must_use]
+    pub fn continues(&self, earlier: &Self) -> bool {
+        match self.seating().zip(earlier.seating()) {
+            Some((now, before)) => self.has_shape_of(earlier) && now.contains(before),
+            None => self.layer == earlier.layer,
+        }
+    }
+
+    /// Returns all holders of a hybrid version's seats; `None` for other keys.
+    #[must_use]
+    pub fn seating(&self) -> Option<&Seating> {
+        if let Some(Layer::Hybrid(seating)) = &self.layer { Some(seating) } else { None }
+    }
+
+    fn seated_after(self, earlier: &Seating) -> Result<Self, LayerError> {
+        self.check_hybrid_size()?;
+        let seating = earlier.extended(&self.members)?;
+        self.with_layer(Some(Layer::Hybrid(seating)))
+    }
+
+    fn has_shape_of(&self, other: &Self) -> bool {
+        (self.threshold, self.size()) == (other.threshold, other.size())
+    }
+
+    /// With `t = n` no two nodes share a set, so nothing would reveal a wrong value.
+    fn check_hybrid_size(&self) -> Result<(), LayerError> {
+        let (t, n) = (self.threshold.get(), self.size());
+        let fits = usize::from(t) < n && n <= MAX_LAYERED_COMMITTEE;
+        if fits { Ok(()) } else { Err(LayerError::HybridSize { t, n }) }
     }
 
     /// Returns the layer that the members share on top of the key, if they do.
@@ -103,9 +171,15 @@ impl Committee {
         self.layer.as_ref().and_then(|_| Layout::new(self.threshold.as_usize(), self.size()).ok())
     }
 
-    /// Returns a member's position in [`Self::members`], by which a layer's pieces are assigned.
+    /// Returns the seat by which a member gets its secrets of a layer. Unless the key is hybrid,
+    /// that is its position in [`Self::members`].
     #[must_use]
     pub fn seat(&self, index: NodeIndex) -> Option<usize> {
+        let at = self.position(index)?;
+        self.seating().map_or(Some(at), |seating| seating.seat(&self.members[at]))
+    }
+
+    fn position(&self, index: NodeIndex) -> Option<usize> {
         self.members.binary_search_by_key(&index, |m| m.index).ok()
     }
 
@@ -135,7 +209,7 @@ impl Committee {
     /// Returns the member with this index.
     #[must_use]
     pub fn member(&self, index: NodeIndex) -> Option<&Member> {
-        self.seat(index).map(|at| &self.members[at])
+        self.position(index).map(|at| &self.members[at])
     }
 
     /// Returns the smallest `q` that an order may state: `⌈(n + t) / 2⌉`. With it no epoch number

@@ -1,9 +1,11 @@
 //! Layers: secrets that a committee shares on top of an ordinary key, their *carrier*.
 //!
-//! The carrier gives a layer its epochs, receipts and pins, and is never used itself.
+//! The carrier gives a layer its epochs, receipts and pins. That of an RSA key is never used itself.
 
 use crate::{
+    committees::seating::{MAX_HOLDERS, Seating},
     encoding::codec::{CodecError, Part, Reader, Writer},
+    ids::NodeIndex,
     requests::{scheme::Scheme, suite::Suite},
 };
 use quorate_crypto::rsa;
@@ -16,6 +18,10 @@ pub const MAX_LAYERED_COMMITTEE: usize = rsa::MAX_SEATS;
 pub(crate) const MAX_SHARING: usize = 24 * 1024;
 
 const RSA_CODE: u8 = 1;
+const HYBRID_CODE: u8 = 2;
+/// The way out for a hybrid version that cannot move.
+const ROTATE: &str = "rotate the key onto the nodes that you want, re-encrypt the data, and destroy \
+                      the old version";
 const MAX_RSA_KEY: usize = rsa::MAX_BITS / 8 + 32;
 
 /// The reason for which a committee cannot have a layer.
@@ -27,22 +33,62 @@ pub enum LayerError {
         "an RSA key is shared among at most {MAX_LAYERED_COMMITTEE} nodes, got {0}; choose fewer nodes"
     )]
     TooManyNodes(usize),
+    /// A hybrid key would have too many members, or none to spare.
+    #[error(
+        "a hybrid key is shared among at most {MAX_LAYERED_COMMITTEE} nodes, and among more than \
+         its threshold; got {t} of {n}"
+    )]
+    HybridSize {
+        /// The threshold.
+        t: u16,
+        /// The number of members.
+        n: usize,
+    },
+    /// A move would change `t` or `n` of a hybrid version.
+    #[error("this version is hybrid, and stays {t} of {n} for life; {ROTATE}")]
+    Reshaped {
+        /// The version's threshold.
+        t: u16,
+        /// Its number of seats.
+        n: usize,
+    },
+    /// Two members have held the same seat.
+    #[error(
+        "nodes {0} and {1} have held the same seat of this hybrid version, and no node gets a \
+         second; leave one out, or {ROTATE}"
+    )]
+    SameSeat(NodeIndex, NodeIndex),
+    /// A node would hold two seats, one after the other.
+    #[error(
+        "node {0} was given another seat of this hybrid version before, and no node gets a second; \
+         choose another node, or {ROTATE}"
+    )]
+    SecondSeat(NodeIndex),
+    /// A member has none of the version's seats.
+    #[error("node {0} has no seat of this hybrid version")]
+    Unseated(NodeIndex),
+    /// The seating is full.
+    #[error("{MAX_HOLDERS} nodes have held a seat of this hybrid version; {ROTATE}")]
+    TooManyHolders,
 }
 
-/// The public key of a secret that a committee shares on top of its carrier.
+/// What an order states about a secret that a committee shares on top of its carrier.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Layer {
     /// The private exponent of this RSA key.
     Rsa(Box<rsa::PublicKey>),
+    /// The seats of a hybrid key, with all who have held one.
+    Hybrid(Seating),
 }
 
 impl Layer {
-    /// Returns the scheme of a key with this layer.
+    /// Returns the scheme of a key with this layer on a carrier of `suite`.
     #[must_use]
-    pub fn scheme(&self) -> Scheme {
+    pub fn scheme(&self, suite: Suite) -> Scheme {
         match self {
             Self::Rsa(key) => Scheme::Rsa { bits: u16::try_from(key.bits()).unwrap_or(u16::MAX) },
+            Self::Hybrid(_) => Scheme::Hybrid(suite),
         }
     }
 
@@ -51,6 +97,7 @@ impl Layer {
     pub fn rsa_public_key(&self) -> Option<rsa::PublicKey> {
         match self {
             Self::Rsa(key) => Some(**key),
+            Self::Hybrid(_) => None,
         }
     }
 }
@@ -68,10 +115,17 @@ impl Part for Layer {
                 w.u8(RSA_CODE);
                 w.bytes(&key.to_pkcs1_der());
             }
+            Self::Hybrid(seating) => {
+                w.u8(HYBRID_CODE);
+                seating.write(w);
+            }
         }
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
         let code = r.u8("layer")?;
+        if code == HYBRID_CODE {
+            return Seating::read(r).map(Self::Hybrid);
+        }
         if code != RSA_CODE {
             let rule = format!("{code} is not known here; update Quorate");
             return Err(CodecError::invalid("layer", rule));
@@ -113,7 +167,7 @@ pub(crate) fn from_words(words: &[[u8; 32]]) -> Result<&[u8], CodecError> {
 
 /// Returns the scheme of a key of `suite` with this layer.
 pub(crate) fn scheme(suite: Suite, layer: Option<&Layer>) -> Scheme {
-    layer.map_or(Scheme::Suite(suite), Layer::scheme)
+    layer.map_or(Scheme::Suite(suite), |layer| layer.scheme(suite))
 }
 
 #[cfg(test)]

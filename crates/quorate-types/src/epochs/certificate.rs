@@ -32,6 +32,7 @@ use quorate_crypto::{
     hash::{Label, hash32},
     rsa,
     sharing::{Commitments, CommitmentsError},
+    subsets,
 };
 use std::borrow::Cow;
 use thiserror::Error;
@@ -132,6 +133,18 @@ impl EpochPublic {
         rsa::Sharing::from_bytes(&key, layout, self.layer_sharing()?).ok()
     }
 
+    /// Returns the commitments and the seats' keys of a hybrid version; `None` for other keys, and
+    /// for invalid values, which no honest member signs.
+    #[must_use]
+    pub fn hybrid_sharing(&self) -> Option<subsets::Sharing> {
+        let layout = self.committee.seating().and(self.committee.layout())?;
+        subsets::Sharing::from_bytes(
+            layout,
+            self.purpose == Purpose::Decrypt,
+            self.layer_sharing()?,
+        )
+    }
+
     /// Returns the encoded public values of the layer in this epoch, if the key has a layer.
     #[must_use]
     pub fn layer_sharing(&self) -> Option<&[u8]> {
@@ -142,8 +155,7 @@ impl EpochPublic {
     /// Returns whether a reshare states this epoch's public key and its layer.
     #[must_use]
     pub fn is_moved_by(&self, reshare: &Reshare) -> bool {
-        *self.public_key() == reshare.public_key
-            && self.committee.layer() == reshare.committee.layer()
+        *self.public_key() == reshare.public_key && reshare.committee.continues(&self.committee)
     }
 
     /// Returns the words of [`Self::commitments`] without those of a layer.
@@ -544,7 +556,9 @@ impl VerifiedKey {
         (&first.key, first.version, first.suite, first.purpose)
             == (&later.key, later.version, later.suite, later.purpose)
             && first.public_key() == later.public_key()
-            && first.committee.layer() == later.committee.layer()
+            && later.committee.continues(&first.committee)
+            // Senders encrypt to the seats' keys, so these belong to the public key.
+            && (!first.scheme().is_hybrid() || first.layer_sharing() == later.layer_sharing())
     }
 
     /// The earlier name of [`Self::includes`].

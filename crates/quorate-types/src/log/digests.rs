@@ -12,6 +12,7 @@ use crate::{
     },
     orders::group::MAX_STATEMENT,
     requests::{
+        ciphertext::head_of_item,
         ecdsa::{EcdsaItem, EcdsaTask},
         rsa_signing::{RsaItem, short_digest},
         signing::SignItem,
@@ -65,7 +66,8 @@ impl ItemDigest {
     pub fn from_item(operation: Operation, item: &[u8]) -> Option<Self> {
         match operation {
             // A valid head has one encoding, and nobody but its maker can prove a changed one.
-            Operation::Decrypt | Operation::Wrap => Some(Self::new(item)),
+            Operation::Decrypt => Some(Self::new(head_of_item(item))),
+            Operation::Wrap => Some(Self::new(item)),
             Operation::SignDigest if item.starts_with(RsaItem::KIND.as_bytes()) => {
                 let rsa = RsaItem::from_bytes(item).ok()?;
                 Some(Self::from_sha256(&short_digest(rsa.item.message())))

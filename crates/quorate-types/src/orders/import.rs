@@ -28,7 +28,7 @@ pub struct ImportKey {
 impl ImportKey {
     pub(crate) fn check(&self, issued_at: Millis, roster: &Roster) -> Result<(), OrderError> {
         self.create.check(issued_at)?;
-        if self.create.committee.layer().is_some() && self.create.rights.exportable {
+        if self.create.scheme().is_rsa() && self.create.rights.exportable {
             return broken_rule("an RSA key cannot be exported; make it without that right");
         }
         // No dealing could match an invalid point, so refuse the order before a ceremony starts.

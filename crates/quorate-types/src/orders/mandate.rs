@@ -118,7 +118,11 @@ impl Mandate {
         first_number: u64,
         issued_at: Millis,
     ) -> CreateKey {
-        let Seat { committee, q } = self.seats[self.seat_of(name)].clone();
+        let Seat { mut committee, q } = self.seats[self.seat_of(name)].clone();
+        // Hybrid committees hold the holder's other keys without that layer.
+        if !purpose.can_be_hybrid() {
+            committee = committee.without_layer();
+        }
         // A grant to a group's member would outlast its membership. The group gets an access order.
         let grants = match &self.holder {
             Grantee::Client { client, name } => {
@@ -166,7 +170,11 @@ impl Mandate {
         if self.suites.is_empty() || !(1..=MAX_SEATS).contains(&self.seats.len()) {
             return Err(format!("a mandate has a suite, and 1 to {MAX_SEATS} committees"));
         }
-        if self.seats.iter().any(|seat| seat.committee.layer().is_some()) {
+        if self
+            .seats
+            .iter()
+            .any(|seat| seat.committee.layer().is_some() && seat.committee.seating().is_none())
+        {
             return Err("a mandate makes no RSA keys; operators import them".to_owned());
         }
         if self.quota > MAX_QUOTA || (self.quota as usize) < self.seats.len() {

@@ -87,7 +87,8 @@ impl RotateKey {
         if self.create.first_number == 0 || numbers.is_none() {
             return broken_rule("epoch numbers begin at 1");
         }
-        if self.create.committee.layer().is_some() {
+        self.create.check_hybrid()?;
+        if self.create.scheme().is_rsa() {
             return broken_rule(
                 "nodes cannot generate RSA keys on a schedule; rotate with `quorate key rotate`",
             );

@@ -201,7 +201,16 @@ impl<'a> Terms<'a> {
         if !self.suite.allows(self.purpose) {
             return broken_rule(format!("a {} key cannot {}", self.suite, self.purpose));
         }
-        if self.committee.layer().is_some() {
+        if self.scheme().is_hybrid() {
+            if !self.purpose.can_be_hybrid() {
+                return broken_rule("only a key that wraps or decrypts can be hybrid");
+            }
+            if self.dealer.is_some() {
+                return broken_rule(
+                    "a hybrid key cannot be imported; import the key, then rotate it",
+                );
+            }
+        } else if self.committee.layer().is_some() {
             let scheme = self.scheme();
             if self.suite != scheme.suite() {
                 return broken_rule(format!("a {} key carries no {scheme} key", self.suite));

@@ -4,7 +4,7 @@
 use crate::{
     encoding::codec::{CodecError, Format, Part, Reader, Writer},
     ids::{EpochName, Fingerprint, Hash, Millis, NodeIndex},
-    requests::request::MAX_ITEMS,
+    requests::{reply_card::InnerAnswer, request::MAX_ITEMS},
 };
 use quorate_crypto::{IdentityKey, PublicKey, Signature, SignatureError, hash::Label};
 use std::fmt;
@@ -114,8 +114,8 @@ pub struct SealedAnswer {
 }
 
 impl SealedAnswer {
-    /// The largest encrypted answer: a partial for each item, a proof and the seal's tag.
-    pub const MAX_SEALED: usize = 32 * MAX_ITEMS + 256;
+    /// The largest encrypted answer: a partial for each item, a proof and both seals.
+    pub const MAX_SEALED: usize = 32 * MAX_ITEMS + 256 + InnerAnswer::OVERHEAD;
 
     /// Returns the associated data of the seal: request, node and epoch.
     #[must_use]
@@ -262,10 +262,10 @@ reasons! {
     TooManyNonces = 14, "too many unused nonce pairs wait here; use them, or ask again in ten minutes";
     /// Operators have disabled the key or this version.
     Disabled = 15, "the key or this version of it is disabled; operators can enable it again";
-    /// Operators have scheduled the key's deletion.
-    PendingDeletion = 16, "the key waits for its deletion; operators can still cancel it";
-    /// The node has destroyed the key.
-    Destroyed = 17, "the key was deleted: this node has destroyed all that it held of it";
+    /// Operators have scheduled the deletion of the key or of this version.
+    PendingDeletion = 16, "the key or this version of it waits for its deletion; operators can still cancel it";
+    /// The node has destroyed the key or this version.
+    Destroyed = 17, "the key or this version of it was deleted: this node has destroyed all that it held of it";
     /// A newer version exists. Signatures of this one stay valid, and it makes no new ones.
     OlderVersion = 18, "the key has a newer version: sign with that one; signatures of this version \
         stay valid (a version that is published ahead leaves signing to the one before it)";

@@ -119,6 +119,13 @@ impl CiphertextHead {
     }
 }
 
+/// Returns the head within an item of a request to decrypt. The slots of a hybrid ciphertext follow
+/// it, and its proof covers them. So the head alone identifies the ciphertext in logs and approvals.
+#[must_use]
+pub fn head_of_item(item: &[u8]) -> &[u8] {
+    CiphertextHead::split(item).map_or(item, |(_, used)| &item[..used])
+}
+
 /// The head of a ciphertext under a key that wraps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrappedHead {

@@ -17,7 +17,7 @@ pub const MAX_TTL: u32 = 60_000;
 pub const MAX_ITEMS: usize = 1024;
 /// The largest head that nodes parse, in bytes.
 pub const MAX_HEAD: usize = 16 * 1024;
-/// The largest item in bytes, except in a request to sign ([`crate::requests::signing::MAX_SIGN_ITEM`]).
+/// The largest item in bytes, except in a request to sign or to decrypt ([`Operation::max_item`]).
 pub const MAX_ITEM: usize = 1024;
 /// The most pairs in an encryption context.
 pub const MAX_PAIRS: usize = 32;

@@ -15,6 +15,8 @@ pub enum Scheme {
         /// The length of the modulus.
         bits: u16,
     },
+    /// A suite that wraps or decrypts, with a second secret that outlasts a quantum computer.
+    Hybrid(Suite),
 }
 
 impl Scheme {
@@ -22,7 +24,7 @@ impl Scheme {
     #[must_use]
     pub const fn suite(self) -> Suite {
         match self {
-            Self::Suite(suite) => suite,
+            Self::Suite(suite) | Self::Hybrid(suite) => suite,
             Self::Rsa { .. } => Suite::FrostEd25519,
         }
     }
@@ -30,7 +32,16 @@ impl Scheme {
     /// Returns the default purpose of a key of this scheme.
     #[must_use]
     pub const fn purpose(self) -> Purpose {
-        self.suite().purpose()
+        match self {
+            Self::Hybrid(Suite::VoprfRistretto255) => Purpose::Wrap,
+            _ => self.suite().purpose(),
+        }
+    }
+
+    /// Returns whether stored data under this scheme outlasts a quantum computer.
+    #[must_use]
+    pub const fn is_hybrid(self) -> bool {
+        matches!(self, Self::Hybrid(_))
     }
 
     /// Returns whether this is RSA, of any size.
@@ -51,6 +62,7 @@ impl fmt::Display for Scheme {
         match self {
             Self::Suite(suite) => suite.fmt(f),
             Self::Rsa { bits } => write!(f, "rsa-{bits}"),
+            Self::Hybrid(suite) => write!(f, "hybrid-{suite}"),
         }
     }
 }
@@ -59,9 +71,15 @@ impl FromStr for Scheme {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let hybrid = [Suite::Tdh2Ristretto255, Suite::VoprfRistretto255].map(Self::Hybrid);
+        if let Some(scheme) = hybrid.into_iter().find(|scheme| scheme.to_string() == text) {
+            return Ok(scheme);
+        }
         let Some(bits) = text.strip_prefix("rsa-") else {
             let suite = text.parse().map(Self::Suite);
-            return suite.map_err(|names| format!("{names}, rsa-2048, rsa-3072, rsa-4096"));
+            return suite.map_err(|names| {
+                format!("{names}, rsa-2048, rsa-3072, rsa-4096, {}, {}", hybrid[0], hybrid[1])
+            });
         };
         let sizes = rsa::MIN_BITS..=rsa::MAX_BITS;
         let bits = bits.parse::<u16>().ok().filter(|bits| sizes.contains(&usize::from(*bits)));

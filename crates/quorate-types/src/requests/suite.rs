@@ -4,7 +4,7 @@ use crate::{
     encoding::codec::{CodecError, Part, Reader, Writer},
     requests::{request::MAX_ITEM, signing::MAX_SIGN_ITEM},
 };
-use quorate_crypto::{curve::Curve, group::Group};
+use quorate_crypto::{curve::Curve, group::Group, tdh2::hybrid::MAX_SLOTS_LEN};
 use std::{fmt, str::FromStr};
 
 /// Defines an enum whose values have a fixed byte and a fixed name.
@@ -178,6 +178,12 @@ impl Purpose {
         )
     }
 
+    /// Returns whether a key of this purpose can be hybrid.
+    #[must_use]
+    pub const fn can_be_hybrid(self) -> bool {
+        matches!(self, Self::Decrypt | Self::Wrap)
+    }
+
     /// Returns the default suite of a new key with this purpose.
     #[must_use]
     pub const fn suite(self) -> Suite {
@@ -194,9 +200,9 @@ impl Operation {
     #[must_use]
     pub const fn max_item(self) -> usize {
         match self {
-            Self::Decrypt | Self::Derive | Self::SignCommit | Self::Wrap | Self::SignDigest => {
-                MAX_ITEM
-            }
+            Self::Derive | Self::SignCommit | Self::Wrap | Self::SignDigest => MAX_ITEM,
+            // The head of a hybrid ciphertext has a capsule for each seat.
+            Self::Decrypt => MAX_ITEM + MAX_SLOTS_LEN,
             // Nodes receive and hash the whole message.
             Self::Sign => MAX_SIGN_ITEM,
         }

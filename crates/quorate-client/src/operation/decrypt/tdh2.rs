@@ -3,16 +3,18 @@
 //! The fast path combines partials without proofs, and compares each key with the ciphertext's
 //! commitment. After a mismatch every node must prove its partials, which identifies the liars.
 
+use super::hybrid::Search;
 use crate::{
     ciphertext::diagnose,
     error::CiphertextError,
     key::Key,
     network::transport::BoxFuture,
-    request::{AnswerCheck, Call, Collection, Failed, Quorum, Work, report::Report},
+    request::{AnswerCheck, Call, Collection, Failed, Quorum, Settled, Work, report::Report},
 };
 use quorate_crypto::{
     SecretBytes,
     dleq::Proof,
+    subsets::Sharing,
     tdh2::{self, BatchFault, Ciphertext, Combiner, OpenError, Verified},
 };
 use quorate_host::cores::spread;
@@ -24,9 +26,9 @@ use std::{collections::BTreeSet, sync::Arc};
 /// The head of one ciphertext, prepared for a request.
 #[derive(Clone)]
 pub(crate) struct Item {
-    /// The item that nodes receive: the header, then the encapsulation.
+    /// The item that nodes receive: the header, the encapsulation, and the slots of a hybrid key.
     pub(crate) bytes: Vec<u8>,
-    /// The encoded header, to which the encapsulation is bound.
+    /// The bytes to which the encapsulation is bound: the header, and the hash of any slots.
     pub(crate) header: Vec<u8>,
     /// The encapsulation, split into its fields.
     pub(crate) ciphertext: Ciphertext,
@@ -79,7 +81,16 @@ struct Unproved<'a> {
     context: &'a EncryptionContext,
 }
 
+/// Returns the words of an answer: a partial for each item, and a share too if the key is hybrid.
+fn answer_length(key: &Key, items: usize) -> usize {
+    if key.hybrid().is_some() { 2 * items } else { items }
+}
+
 impl AnswerCheck for Unproved<'_> {
+    fn length(&self, items: usize) -> usize {
+        answer_length(self.key, items)
+    }
+
     fn accepts(&self, _: NodeIndex, _: Hash, _: &Answer) -> bool {
         true
     }
@@ -98,7 +109,7 @@ fn bad_items(
     // Every key that decrypts has a binding.
     let Ok(binding) = key.binding() else { return Vec::new() };
     (items.iter().enumerate())
-        .filter_map(|(i, item)| Some((i, diagnose(&item.head, &binding, context)?)))
+        .filter_map(|(i, item)| Some((i, diagnose(&item.head, &item.header, &binding, context)?)))
         .collect()
 }
 
@@ -108,6 +119,9 @@ impl Attempt<'_> {
     async fn run(mut self) -> Result<Opened, Failed> {
         let check = Unproved { key: self.call.key, items: self.items, context: self.call.context };
         let quorum = Collection::new(&mut self.call, &check, false)?.divided().gather(None).await?;
+        if let Some(sharing) = self.call.key.hybrid() {
+            return Box::pin(self.open_hybrid(sharing, quorum)).await;
+        }
         let results = self.combine(&quorum);
         // `Wrapped` is not listed: the commitment matched there, so the partials were right.
         let any_wrong = (results.iter())
@@ -138,6 +152,39 @@ impl Attempt<'_> {
         self.call.mark_changed_partials(fast, &proved);
         let results = self.combine(&proved);
         Ok(self.opened(&proved, results))
+    }
+
+    /// Opens the items of a hybrid key. If one stays closed, asks with proofs until that is decided.
+    async fn open_hybrid(
+        mut self,
+        sharing: &Sharing,
+        mut answers: Quorum,
+    ) -> Result<Opened, Failed> {
+        let (key, items, context) = (self.call.key, self.items, self.call.context);
+        let search =
+            Search { key, sharing, binding: key.binding()?, label: context.label(), items };
+        let mut found = search.open(&answers);
+        if found.iter().any(Option::is_none) {
+            let check = ProofCheck { key, items, context, verified: &self.verify_items()? };
+            let settled = |answers: &Quorum| match search.is_decided(answers, &search.open(answers))
+            {
+                true => Settled::Yes,
+                false => Settled::No,
+            };
+            let collection = Collection::new(&mut self.call, &check, true)?;
+            let (proved, unheard) = collection.gather_until(&answers, settled).await?;
+            unheard.map_or(Ok(()), Err)?;
+            self.call.mark_changed_partials(&answers, &proved);
+            found = search.open(&proved);
+            let liars = search.liars(&proved, &found);
+            let honest =
+                (0..proved.partials.len()).filter(|at| !liars.contains(&proved.partials[*at].0));
+            answers = proved.only(&honest.collect::<Vec<_>>());
+            self.call.findings.liars.extend(liars);
+        }
+        let results =
+            found.into_iter().map(|found| found.ok_or(OpenError::Commitment)?.payload_key);
+        Ok(self.opened(&answers, results.collect()))
     }
 
     /// Verifies the proof of every item, and names the invalid items.
@@ -203,6 +250,10 @@ struct ProofCheck<'a> {
 }
 
 impl AnswerCheck for ProofCheck<'_> {
+    fn length(&self, items: usize) -> usize {
+        answer_length(self.key, items)
+    }
+
     /// Returns whether the node proved that it computed the partials with its share.
     fn accepts(&self, node: NodeIndex, request: Hash, answer: &Answer) -> bool {
         // The proof is bound to epoch, node and request, so it cannot be reused elsewhere.
@@ -211,7 +262,8 @@ impl AnswerCheck for ProofCheck<'_> {
         let Ok(public) = self.key.commitments().ristretto_at(node) else { return false };
         let Some(Ok(proof)) = answer.proof.as_ref().map(Proof::from_bytes) else { return false };
         let context = context.to_bytes();
-        tdh2::verify_partials(&context, &public, self.verified, &answer.partials, &proof).is_ok()
+        let partials = &answer.partials[..self.verified.len()];
+        tdh2::verify_partials(&context, &public, self.verified, partials, &proof).is_ok()
     }
 
     fn bad_items(&self) -> Vec<(usize, CiphertextError)> {

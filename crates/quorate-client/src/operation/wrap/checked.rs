@@ -1,6 +1,6 @@
 //! Wrapping with a trial decryption that needs no second request.
 
-use super::{KeyInput, ProofCheck, Proven, ToWrap, Wrapped, check_lengths, combine};
+use super::{Agreed, KeyInput, ProofCheck, Proven, ToWrap, Wrapped, check_lengths, combine};
 use crate::{
     client::Client,
     error::Error,
@@ -82,6 +82,11 @@ impl Work for CombinedTwice<'_> {
 
     fn attempt<'a>(&'a self, mut call: Call<'a>) -> BoxFuture<'a, Result<Self::Output, Failed>> {
         Box::pin(async move {
+            if let Some(layout) = call.key.hybrid_layout() {
+                let request = Agreed { inputs: self.0.inputs, layout, context: self.0.context };
+                let (keys, report) = request.run(&mut call).await?;
+                return Ok((keys.map(|mut keys| keys.remove(0)), report));
+            }
             let inputs: Vec<&KeyInput> = self.0.inputs.iter().collect();
             let proofs = ProofCheck::new(&call, &inputs)?;
             let quorum = Collection::new(&mut call, &proofs, true)?.gather(None).await?;

@@ -282,7 +282,7 @@ impl KeyFile {
     #[must_use]
     pub fn scheme(&self) -> Option<Scheme> {
         match &self.held {
-            Held::Rsa(key) => key.layer().map(|layer| layer.scheme()),
+            Held::Rsa(key) => key.layer().map(|layer| layer.scheme(Suite::FrostEd25519)),
             _ => self.suite().map(Scheme::Suite),
         }
     }

@@ -108,9 +108,18 @@ impl CreateKey {
         Ok(())
     }
 
+    /// Refuses to export a hybrid version: an export has only the curve's secret, which opens nothing.
+    pub(crate) fn check_hybrid(&self) -> Result<(), OrderError> {
+        if self.scheme().is_hybrid() && self.rights.exportable {
+            return broken_rule("a hybrid key cannot be exported; make it without that right");
+        }
+        Ok(())
+    }
+
     /// Checks the grants and the version number. `Terms::check` checks the committee.
     pub(crate) fn check(&self, issued_at: Millis) -> Result<(), OrderError> {
         self.check_grants(issued_at)?;
+        self.check_hybrid()?;
         if self.version.get() > MAX_VERSIONS {
             return broken_rule(format!(
                 "a key has at most {MAX_VERSIONS} versions; make another key"
