@@ -218,6 +218,11 @@ class Cluster:
         self.operator("key", "create", name, "--purpose", purpose, "--client", "client")
         return name
 
+    def create_hybrid_key(self, purpose: str, name: str | None = None) -> str:
+        name = name or f"hybrid-{purpose}-{next(self._numbers)}"
+        self.operator("key", "create", name, "--hybrid", "--purpose", purpose, "--client", "client")
+        return name
+
     def create_curve_key(self, curve: str, name: str | None = None) -> str:
         """Creates an ECDSA key with which the client may sign messages, but no digests."""
         name = name or f"{curve}-{next(self._numbers)}"

@@ -5,6 +5,7 @@
 //! the moment a request was meant to begin, so that waiting is counted (a closed loop
 //! hides every stall). With rate 0 requests go one after the other.
 
+mod against;
 mod compare;
 mod ecdsa;
 mod load;
@@ -15,7 +16,7 @@ mod rsa;
 use self::{
     compare::millis,
     load::{Measured, load, show},
-    operation::{Kind, Operation},
+    operation::{Kind, LEAST_STREAM, Operation},
 };
 use super::floor::{self, Floor, micros};
 use crate::{
@@ -42,6 +43,10 @@ pub(crate) struct Bench {
     /// The key's name; for compare, several with commas between them; for sign, also ECDSA,ED25519
     #[arg(long)]
     pub(crate) key: String,
+    /// For compare: a key for each one of --key. The two take turns, and the table has the ratio of
+    /// their rates
+    #[arg(long, value_name = "KEY")]
+    pub(crate) against: Option<String>,
     /// Requests per second, arriving at random (open loop); 0: one after the other
     #[arg(long, default_value_t = 0.0)]
     pub(crate) rate: f64,
@@ -96,6 +101,12 @@ pub(crate) async fn run(cx: &Context, args: &Bench) -> Result<Report, Failure> {
     // `Duration::from_secs_f64` would panic later on a negative or infinite number.
     if Duration::try_from_secs_f64(args.seconds).is_err() {
         return Err(Failure::usage("--seconds takes a number of seconds, such as 10 or 0.5"));
+    }
+    if let Some(against) = &args.against {
+        return match args.workload {
+            Workload::Compare => against::run(cx, args, against).await,
+            _ => Err(Failure::usage("--against goes with `bench compare`")),
+        };
     }
     let key = async || Ok::<_, Failure>(cx.client()?.key(&args.key).await?);
     let kind = match args.workload {
@@ -324,8 +335,7 @@ fn encrypt(key: &Key, args: &Bench) -> Result<Report, Failure> {
 
 /// Measures the encryption of a stream, and compares it with the raw cipher.
 async fn stream(key: Key, args: &Bench) -> Result<Report, Failure> {
-    // At least 64 MiB, so that setup costs do not dominate.
-    let size = u64::try_from(args.size).map_err(Failure::usage)?.max(64 << 20);
+    let size = u64::try_from(args.size.max(LEAST_STREAM)).map_err(Failure::usage)?;
     tokio::task::spawn_blocking(move || {
         let context = EncryptionContext::default();
         let begun = Instant::now();

@@ -83,9 +83,8 @@ async fn measure_rows(
         true => 1,
         false => (span.div_duration_f64(timing::BENCH_SLICE) as u32).max(1),
     };
-    let levels: &[usize] = if operation.items() == 1 { &[1, 16, 64] } else { &[1, 4] };
     let mut results = Vec::new();
-    for &at_once in levels {
+    for &at_once in operation.levels() {
         progress.show(&format!("{}, {at_once} at once", operation.name()));
         // Each level has its own warm-up, whose results are discarded.
         closed_loop(client, operation, at_once, timing::BENCH_WARM_UP.min(span / 4)).await?;

@@ -9,10 +9,12 @@ use crate::{
 };
 use quorate_client::{Client, EncryptionContext, Error, Key, ToWrap, transport::BoxFuture};
 use quorate_types::Purpose;
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 /// Ciphertexts that single requests are drawn from.
 const POOL: usize = 64;
+/// The bytes from which the start of a stream costs little.
+pub(super) const LEAST_STREAM: usize = 64 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -21,6 +23,8 @@ pub(super) enum Kind {
     Wrap,
     Derive,
     Sign,
+    /// Encrypts a stream, and decrypts one.
+    Stream,
 }
 
 impl Kind {
@@ -39,7 +43,7 @@ pub(super) struct Operation {
     pub(super) key: Key,
     pub(super) kind: Kind,
     message: Vec<u8>,
-    ciphertexts: Vec<Vec<u8>>,
+    ciphertexts: Vec<Arc<[u8]>>,
 }
 
 impl Operation {
@@ -49,13 +53,18 @@ impl Operation {
         kind: Kind,
         size: usize,
     ) -> Result<Arc<Self>, Failure> {
-        let message = vec![0x5a; size];
-        let mut ciphertexts = Vec::new();
+        let message = vec![0x5a; if kind == Kind::Stream { size.max(LEAST_STREAM) } else { size }];
         // Decryption needs ciphertexts, which are made before the clock starts.
-        if let Kind::Decrypt(items) = kind {
-            let plaintexts = vec![message.clone(); POOL.max(items)];
-            (ciphertexts, _) =
-                client.encrypt_batch(key, &plaintexts, &EncryptionContext::default()).await?;
+        let plaintexts = match kind {
+            Kind::Decrypt(items) => vec![&message; POOL.max(items)],
+            Kind::Stream => vec![&message],
+            Kind::Wrap | Kind::Derive | Kind::Sign => Vec::new(),
+        };
+        let mut ciphertexts = Vec::new();
+        if !plaintexts.is_empty() {
+            let context = EncryptionContext::default();
+            let (sealed, _) = client.encrypt_batch(key, &plaintexts, &context).await?;
+            ciphertexts.extend(sealed.into_iter().map(Arc::from));
         }
         Ok(Arc::new(Self { key: key.clone(), kind, message, ciphertexts }))
     }
@@ -92,6 +101,12 @@ impl Operation {
                 client.derive_with_report(key, &[&input[..]], context).await.map(drop)
             }
             Kind::Sign => signing::sign(client, key, message, context).await.map(drop),
+            Kind::Stream => {
+                let plaintext = io::Read::take(io::repeat(0x5a), message.len() as u64);
+                client.encrypt_stream(key, plaintext, io::sink(), context).await?;
+                let ciphertext = io::Cursor::new(Arc::clone(&ciphertexts[0]));
+                client.decrypt_stream(ciphertext, io::sink(), context).await.map(drop)
+            }
         }
     }
 
@@ -104,6 +119,7 @@ impl Operation {
             (Kind::Wrap, _) => "wrap",
             (Kind::Derive, _) => "derive",
             (Kind::Sign, _) => "sign",
+            (Kind::Stream, _) => "stream",
         }
     }
 
@@ -111,14 +127,27 @@ impl Operation {
         if let Kind::Decrypt(items) = self.kind { items } else { 1 }
     }
 
-    /// Measures the floor, which blocks for up to some seconds.
+    /// Returns the numbers of concurrent requests at which tables measure the operation.
+    pub(super) fn levels(&self) -> &'static [usize] {
+        match self.kind {
+            Kind::Stream => &[1],
+            Kind::Decrypt(2..) => &[1, 4],
+            _ => &[1, 16, 64],
+        }
+    }
+
+    /// Measures the floor, which blocks for up to some seconds. It leaves out a hybrid key's layer,
+    /// and all payloads.
     pub(super) fn floor(&self) -> Floor {
         let t = self.key.public().committee.threshold().get();
         match (self.kind, self.key.public().purpose) {
             // A wrap key decrypts with one-time keys, which need proofs only for wrapping.
-            (Kind::Decrypt(items), Purpose::Wrap) => operations::one_time_keys(t, items, false),
-            (Kind::Decrypt(items), _) => floor::decrypt(t, items),
-            (Kind::Wrap, _) => operations::one_time_keys(t, 1, true),
+            (Kind::Decrypt(_) | Kind::Stream, Purpose::Wrap) => {
+                operations::one_time_keys(t, self.items(), false)
+            }
+            (Kind::Decrypt(_) | Kind::Stream, _) => floor::decrypt(t, self.items()),
+            // The nodes of a hybrid key prove nothing while they agree.
+            (Kind::Wrap, _) => operations::one_time_keys(t, 1, !self.key.scheme().is_hybrid()),
             (Kind::Derive, _) => operations::derive(t),
             (Kind::Sign, _) => match (self.key.rsa_public_key(), self.key.public().suite.curve()) {
                 (Some(public), _) => floor::rsa::sign(&public, t),
