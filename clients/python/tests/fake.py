@@ -455,7 +455,7 @@ class Link:
             scope = fake.fingerprint, name.encode(), u32(current.version)
             points = [voprf.hash_to_group(H("wrap/input.", *scope, label, nonce)) for nonce in items]
         else:
-            points = [Point.decode(i[-240:-208] if operation == "decrypt" else i) for i in items]
+            points = [Point.decode(split_item(i)[1][:32] if operation == "decrypt" else i) for i in items]
         outputs = [share * p for p in points]
         proof = None
         if prove and operation != "derive":
@@ -473,11 +473,20 @@ class Link:
             proof = prove_dleq(context, share, points, outputs)
         elif prove:
             proof = prove_voprf(share, points, outputs)
-        said = Answering([p.encode() for p in outputs], proof, current.epoch, operation)
+        words = [p.encode() for p in outputs] + self.seat_words(node, current, label, items)
+        said = Answering(words, proof, current.epoch, operation)
         if node.lie is not None:
             node.lie(said)
         answer.sealed = self.seal(node, client, reply_key, request_hash, said)
         return answer
+
+    def seat_words(self, node: Node, public: EpochPublic, label: bytes, items: list[bytes]) -> list[bytes]:
+        """What follows the partials under a hybrid key."""
+        return []
+
+    def inner_seal(self, node: Node, plain: bytes) -> bytes:
+        """These nodes ignore the reply card, as those of an earlier release do."""
+        return plain
 
     def sign(
         self, node: Node, public: EpochPublic, share: int, operation: str, items: list[bytes]
@@ -516,8 +525,10 @@ class Link:
     def is_valid(self, name: str, public: EpochPublic, label: bytes, item: bytes) -> bool:
         """What every node checks before it touches its share."""
         binding = tdh2.Binding(self.fake.fingerprint, name, public.version, public.commitments[0])
+        header, kem, slots = split_item(item)
+        header += H32("tdh2/seats.", slots) if public.committee.seating else slots
         try:
-            return tdh2.verify(binding, label, item[:-240], tdh2.Encapsulation.parse(item[-240:]))
+            return tdh2.verify(binding, label, header, tdh2.Encapsulation.parse(kem))
         except CodecError:
             return False
 
@@ -535,7 +546,7 @@ class Link:
         info = PREFIX + b"answer/info." + f + u16(node.index) + client
         encapsulated, key = setup_auth_s(node.answer_key, reply, info)
         proof = u8(0) if said.proof is None else u8(1) + said.proof
-        plain = b"QPAR" + u16(1) + listed(said.partials) + proof
+        plain = self.inner_seal(node, b"QPAR" + u16(1) + listed(said.partials) + proof)
         aad = request + u16(node.index) + said.epoch.to_bytes()
         sealed = ChaCha20Poly1305(key).encrypt(bytes(4) + u64(node.counter), plain, aad)
         counter, node.counter = node.counter, node.counter + 1
@@ -561,6 +572,12 @@ def read_head(head: bytes) -> tuple[bytes, str, str, bytes, bytes, bool, int, by
     count, root = r.u16("items"), r.take(32, "root")
     r.finish()
     return client, name, operation, label, reply_key, prove, count, root
+
+
+def split_item(item: bytes) -> tuple[bytes, bytes, bytes]:
+    """Of an item to decrypt: header, encapsulation, and the slots of a hybrid key."""
+    end = 23 + int.from_bytes(item[15:19], "big")
+    return item[:end], item[end : end + 240], item[end + 240 :]
 
 
 def read_nonce_order(data: bytes) -> tuple[Epoch, int]:

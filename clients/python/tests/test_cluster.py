@@ -54,6 +54,7 @@ from quorate import (
     WrongPurposeError,
 )
 from quorate.answers import Answer, AnswerBook
+from quorate.asking import most_items
 from quorate.belief import certificate_hash, lineup
 from quorate.group import B, Point, encode_scalar, random_scalar
 from quorate.hashing import Identity
@@ -739,6 +740,43 @@ def test_after_a_refresh(cluster: RealCluster, client: Client) -> None:
     assert client.key("demo").epoch > before
     assert cluster.until(lambda: client.decrypt(under)) == b"hello"
     assert cluster.until(lambda: client.unwrap("vault", wrapped)) == b"hello"
+
+
+@pytest.mark.parametrize("purpose", ["decrypt", "wrap"])
+def test_both_clients_open_hybrid_data_after_a_refresh(
+    cluster: RealCluster, client: Client, purpose: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    key = f"hybrid-{purpose}"
+    cluster.operator("key", "create", key, "--hybrid", "--purpose", purpose)
+    encrypt = ["encrypt", "--key", key, *ARGUMENTS, *(["--symmetric"] if purpose == "wrap" else [])]
+    ours, theirs = client.encrypt(key, b"ours", CONTEXT), cluster.rust(*encrypt, stdin=b"them")
+    before = client.key(key)
+    assert before.is_hybrid and len(ours) == len(theirs)
+    assert client.decrypt(theirs, CONTEXT) == b"them"
+    assert cluster.rust("decrypt", *ARGUMENTS, stdin=ours) == b"ours"
+    with pytest.raises(CiphertextError):
+        client.decrypt(theirs)
+
+    cluster.operator("share", "refresh", key)
+    assert cluster.until(lambda: client.decrypt(theirs, CONTEXT)) == b"them"
+    assert client.key(key).epoch > before.epoch
+    assert cluster.rust("decrypt", *ARGUMENTS, stdin=client.encrypt(key, b"later", CONTEXT)) == b"later"
+    # One item more than a request carries.
+    many = [theirs] * (most_items(before) + 1)
+    assert client.decrypt_batch(many, CONTEXT)[0] == [b"them"] * len(many)
+
+    honest, liar = AnswerBook.read_sealed, []
+
+    def lying(self: AnswerBook, claimed: int, data: bytes, expected: Any) -> Answer:
+        answer = honest(self, claimed, data, expected)
+        liar[:] = liar or [answer.node]
+        wrong = dataclasses.replace(answer, partials=(*answer.partials[:-1], bytes(32)))
+        return wrong if answer.node in liar else answer
+
+    # To name it for a share, this client must fill a slot exactly as the other did.
+    monkeypatch.setattr(AnswerBook, "read_sealed", lying)
+    texts, report = client.decrypt_batch([theirs], CONTEXT)
+    assert texts == [b"them"] and report.liars == liar
 
 
 def test_with_nodes_gone(cluster: RealCluster, client: Client) -> None:

@@ -95,7 +95,7 @@ def test_requests_show_the_statements(tmp_path: Path) -> None:
     link, shown = Link(fake), []
 
     def question(_: str, request: Any) -> None:
-        shown.append(list(request.statements))
+        shown.append(list(request.statements)[:-1])  # the last is the reply card
 
     link.question = question
     now = NOW

@@ -105,7 +105,7 @@ def test_tdh2(case: dict) -> None:
         get("fingerprint"), bytes.fromhex(case["key"]).decode(), case["version"], get("public_key")
     )
     label, header = get("label"), get("header")
-    made = tdh2._encapsulate(
+    made = tdh2.seal(
         binding, label, header, get("payload_key"), decode_scalar(get("r")), decode_scalar(get("s"))
     )
     assert made == get("ciphertext")

@@ -17,10 +17,11 @@ from .conditions import Unmet, read_unmet
 from .errors import CodecError
 from .hashing import PREFIX, verify
 from .orders import DAY, Committee
+from .reply_card import INNER, INNER_BYTES, InnerKey
 from .wire import Epoch, Reader, u16, u64
 
 MAX_ITEMS = 1024
-MAX_SEALED = 32 * MAX_ITEMS + 256
+MAX_SEALED = 32 * MAX_ITEMS + 256 + INNER_BYTES
 CLOCK_SLACK = 5 * 60 * 1000
 MAX_SESSIONS = 1024
 
@@ -43,8 +44,8 @@ REASONS = {
     "epoch",
     14: "too many unused nonce pairs wait here; use them, or ask again in ten minutes",
     15: "the key or this version of it is disabled; operators can enable it again",
-    16: "the key waits for its deletion; operators can still cancel it",
-    17: "the key was deleted: this node has destroyed all that it held of it",
+    16: "the key or this version of it waits for its deletion; operators can still cancel it",
+    17: "the key or this version of it was deleted: this node has destroyed all that it held of it",
     18: "the key has a newer version: sign with that one; signatures of this version stay valid"
     " (a version that is published ahead leaves signing to the one before it)",
 }
@@ -144,6 +145,7 @@ class AnswerBook:
     def __init__(self, client: bytes):
         self._reply, self._client = X25519PrivateKey.generate(), client
         self._sessions: dict[bytes, bytes] = {}
+        self.inner = InnerKey.generate()
 
     @property
     def reply_key(self) -> bytes:
@@ -195,6 +197,12 @@ class AnswerBook:
             plain = open_sealed(key, counter, aad, sealed)
         except InvalidTag:
             raise Unverified("does not open: it was changed, or sealed for somebody else") from None
+        # A node of an earlier release ignores the reply card.
+        if self.inner is not None and plain.startswith(INNER):
+            try:
+                plain = self.inner.open(plain)
+            except (CodecError, InvalidTag):
+                raise Unverified("has an inner seal that does not open") from None
         try:
             partials, proof = parse_answer(plain)
         except CodecError:

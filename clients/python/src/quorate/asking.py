@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -21,12 +22,13 @@ from .answers import (
 )
 from .blame import Findings
 from .certificate import Key
-from .errors import CiphertextError, NoQuorumError, PartyError, QuorateError
+from .errors import CiphertextError, InvalidError, NoQuorumError, PartyError, QuorateError
 from .group import Point
 from .hashing import Identity
 from .memberships import Memberships
-from .request import SignedRequest, partial_context, sign_request
+from .request import MAX_HEAD, SignedRequest, partial_context, sign_request
 from .roster import Cluster
+from .slots import SLOT_BYTES
 from .transport import printable
 from .v1 import client_pb2, types_pb2
 
@@ -38,11 +40,22 @@ MAX_ITEMS = 1024
 MAX_PARTIALS = 28 * 1024
 #: Pauses of one call before busy nodes are asked again, in seconds.
 PAUSES = (0.05, 0.1, 0.2, 0.4)
+#: The seconds to wait for answers that could name a liar, once hybrid data has opened without them.
+NAMING_PATIENCE = 2.0
+UNDECIDED = "its answer is needed to tell a wrong context or a damaged ciphertext from a lying node"
 
 
 def most_items(key: Key) -> int:
     """Returns the largest number of items in one request under this key."""
-    return min(MAX_ITEMS, MAX_PARTIALS // key.threshold)
+    if key.seats is None:
+        return min(MAX_ITEMS, MAX_PARTIALS // key.threshold)
+    # An answer has `MAX_ITEMS` words, and a request about 1 MiB.
+    return min(MAX_ITEMS // key.seats.words, 2**20 // (len(key.seats.keys) * SLOT_BYTES + MAX_HEAD + 8))
+
+
+def answer_words(key: Key, items: int) -> int:
+    """Returns the length of an answer to a request that decrypts or wraps."""
+    return items if key.seats is None else items * key.seats.words
 
 
 class Link(Protocol):
@@ -84,6 +97,15 @@ class BadItems(Exception):
         self.items = dict(items)
 
 
+class Settled(enum.Enum):
+    """A verdict on the answers so far."""
+
+    YES = enum.auto()
+    #: They give the result. Further ones could only name a liar.
+    ENOUGH = enum.auto()
+    NO = enum.auto()
+
+
 class Judge(Protocol):
     """The checks that an operation applies to answers."""
 
@@ -113,6 +135,11 @@ class Asker:
 
     def now(self) -> int:
         return int(self.clock() * 1000)
+
+    def cards(self) -> list[bytes]:
+        """Returns the reply card, which follows a request's statements, if there is one."""
+        inner, reply_key = self.answers.inner, self.answers.reply_key
+        return [] if inner is None else [inner.card(self.identity, self.cluster.fingerprint, reply_key)]
 
     def node(self, index: int) -> str:
         node = self.cluster.roster.node(index)
@@ -186,8 +213,15 @@ class Collection:
         judge: Judge,
         *,
         prove: bool = False,
+        needed: int | None = None,
     ):
         asker, key = asking.asker, asking.key
+        if key.is_hybrid and asker.answers.inner is None:
+            raise InvalidError(
+                f"key {key.name} is hybrid, and this build of `cryptography` has no ML-KEM: install its wheel"
+            )
+        #: The number of answers to collect: `t`, unless a hybrid key needs more.
+        self.needed = needed or key.threshold
         self.asking, self.judge, self.items = asking, judge, list(items)
         # The request must stay valid for further nodes while many partials are verified.
         heavy = judge.length(len(items)) > 1
@@ -212,8 +246,11 @@ class Collection:
         self.outsiders: set[int] = set()  # members that the items do not name as signers
 
     def gather(self, first: set[int] | None = None) -> dict[int, Answer]:
-        """Collects answers of exactly `t` nodes of the known epoch. Begins with the given nodes, if any."""
-        t, only = self.asking.key.threshold, first
+        """Collects answers of exactly the needed number of nodes of the known epoch.
+
+        Begins with the given nodes, if any.
+        """
+        t, only = self.needed, first
         for _ in range(MAX_ROUNDS):
             left = self._open()
             if self.asking.left <= 0:
@@ -237,6 +274,30 @@ class Collection:
             only = None
         shortfall = self._shortfall()
         raise Moved(shortfall) if self.asking.findings.moved else shortfall
+
+    def gather_until(
+        self, first: set[int], settled: Callable[[Mapping[int, Answer]], Settled]
+    ) -> tuple[dict[int, Answer], Exception | None]:
+        """Gathers, and then asks one further node after another until the answers are settled.
+
+        If a node stays unheard before that, also returns the error that says so.
+        """
+        asking, answers = self.asking, self.answers
+        self.gather(first)
+        while (verdict := settled(answers)) is not Settled.YES:
+            if verdict is Settled.ENOUGH:
+                asking.left = min(asking.left, NAMING_PATIENCE)
+            self.needed = len(answers) + 1
+            try:
+                self.gather()
+            except (QuorateError, Moved):
+                unheard = sorted(set(asking.key.committee.indices) - set(answers) - asking.findings.liars)
+                if not unheard:
+                    break
+                missing = [f"{asking.asker.node(i)} {self._why(i)} ({UNDECIDED})" for i in unheard]
+                outage = NoQuorumError(len(answers), self.needed, missing)
+                return answers, Moved(outage) if asking.findings.moved else outage
+        return answers, None
 
     def gather_exactly(self, nodes: set[int]) -> tuple[dict[int, Answer], dict[int, tuple[str, int | None]]]:
         """Asks exactly these nodes, once. Returns each failure's description and refusal reason.
@@ -264,7 +325,7 @@ class Collection:
             items=self.items,
             avoid=[i for i in committee if i not in nodes],
             want=want,
-            statements=statements,
+            statements=[*statements, *asker.cards()],
         )
         if timeout <= 0:
             raise PartyError(self.asking.link.party, "timed out", late=True)
@@ -290,7 +351,7 @@ class Collection:
     def _outwait(self) -> bool:
         """Waits for busy nodes if the quorum needs them. Returns whether any may be asked again."""
         busy = self.asking.busy
-        if not busy or len(self.answers) + len(self._open()) + len(busy) < self.asking.key.threshold:
+        if not busy or len(self.answers) + len(self._open()) + len(busy) < self.needed:
             return False
         rested = self.asking.outwait()
         self.refusals = {i: refusal for i, refusal in self.refusals.items() if i not in rested}
@@ -369,10 +430,11 @@ class Collection:
     def _shortfall(self) -> QuorateError:
         """Returns the error that explains the missing quorum."""
         key, asker = self.asking.key, self.asking.asker
-        t, members = key.threshold, key.committee.indices
+        party, members, findings = self.asking.link.party, key.committee.indices, self.asking.findings
         missing = [f"{asker.node(i)} {self._why(i)}" for i in members if i not in self.answers]
-        blame = self.asking.findings.blame(self.asking.link.party, len(members), t, asker.node)
-        return blame or NoQuorumError(len(self.answers), t, missing)
+        # Too few may be left for a hybrid key's agreement. But `t` suspects still accuse the coordinator.
+        blames = (findings.blame(party, len(members), t, asker.node) for t in (self.needed, key.threshold))
+        return next(filter(None, blames), None) or NoQuorumError(len(self.answers), self.needed, missing)
 
     def _why(self, node: int) -> str:
         """Why a node has given no answer."""

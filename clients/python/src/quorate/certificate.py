@@ -29,6 +29,7 @@ from .orders import Committee, VerifiedOrder, verify_order
 from .roster import Cluster
 from .rsa import RsaLayer, RsaMessage, as_message
 from .rsa_sharing import RsaSharing
+from .seating import Seats
 from .sharing import verifying_key
 from .wire import (
     MAX_COMMITTEE,
@@ -86,7 +87,7 @@ class EpochPublic:
         )
         t, got = public.committee.threshold, len(public.commitments)
         words = commitment_words(public.suite, t)
-        if public.committee.layer is not None:
+        if public.committee.layer or public.committee.seating:
             public.layer_sharing()
         elif got != words:
             raise CodecError(f"commitments: expected exactly {words} for threshold {t}, got {got}")
@@ -105,7 +106,12 @@ class EpochPublic:
 
     def is_same_key(self, other: EpochPublic) -> bool:
         """Whether both epochs have one public key. An RSA key's dealer could use its carrier twice."""
-        return (self.commitments[0], self.committee.layer) == (other.commitments[0], other.committee.layer)
+        return self._whole_key() == other._whole_key()
+
+    def _whole_key(self) -> tuple[bytes, RsaLayer | None, bytes | None]:
+        # Senders encrypt to the seats' keys, so these belong to the public key.
+        seats = None if self.committee.seating is None else self.layer_sharing()
+        return self.commitments[0], self.committee.layer, seats
 
     def body(self) -> bytes:
         parent = u8(0) if self.parent is None else u8(1) + self.parent.to_bytes()
@@ -220,6 +226,8 @@ class Key:
             same = (b.fingerprint, b.key, b.version, b.suite, b.purpose)
             if same != (n.fingerprint, n.key, n.version, n.suite, n.purpose) or not b.is_same_key(n):
                 raise CertificateError("the newer epoch is of another key")
+            if not n.committee.continues(b.committee):
+                raise CertificateError("the newer epoch does not keep the seats of the hybrid key")
             # A schedule of versions states no public key, and refreshes only what it has created.
             if later.terms.refreshes and n.parent is not None and n.order != b.order:
                 raise CertificateError("the newer epoch is of a schedule that has not created this version")
@@ -233,6 +241,8 @@ class Key:
         self.ecdsa_public_key: EllipticCurvePublicKey | None = None
         """The public key, if the suite is one of ECDSA."""
         self._rsa_sharing: RsaSharing | None = None
+        self.seats: Seats | None = None
+        """The public values of the second secret, if the version is hybrid."""
         try:
             if layer := self.committee.layer:
                 seats = len(self.committee.members)
@@ -244,7 +254,11 @@ class Key:
             elif self.public.suite == "frost-ed25519":
                 self.edwards = [EdwardsPoint.decode(c, "commitment") for c in self.public.commitments]
             else:
-                self.commitments = [Point.decode(c, "commitment") for c in self.public.commitments]
+                words = self.public.commitments[: self.threshold]
+                self.commitments = [Point.decode(c, "commitment") for c in words]
+            if self.committee.seating is not None:
+                seats = len(self.committee.members)
+                self.seats = Seats.parse(self.public.layer_sharing(), self.threshold, seats, self.purpose)
         except CodecError as error:
             raise CertificateError(str(error)) from None
 
@@ -263,8 +277,15 @@ class Key:
     @property
     def suite(self) -> str:
         """The name that `quorate key show` prints, such as "frost-ed25519" or "rsa-2048"."""
+        if self.is_hybrid:
+            return f"hybrid-{self.public.suite}"
         layer = self.committee.layer
         return self.public.suite if layer is None else f"rsa-{layer.bits}"
+
+    @property
+    def is_hybrid(self) -> bool:
+        """Whether data under this version also needs a secret that outlasts a quantum computer."""
+        return self.seats is not None
 
     @property
     def public_key(self) -> bytes:

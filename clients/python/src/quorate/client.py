@@ -14,14 +14,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import BinaryIO, TypeVar
 
-from . import jws, stream, tdh2
+from . import jws, sealing, stream
 from .answers import OLDER_VERSION, AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
 from .board import Board
 from .certificate import Key, KeyRecord
 from .chain import fetch_chain
 from .datakey import DATA_KEY_BYTES, DataKey, data_key
-from .decrypting import Item, Opened, Opening, binding_of, decrypt
+from .decrypting import Item, Opened, Opening
 from .deriving import derive
 from .ecdsa import EcdsaSignature, check_digest
 from .ecdsa_signing import MAX_PRESIGNED, presign, sign_leading
@@ -49,10 +49,11 @@ from .home import Home, Pin
 from .key_state import KeyState
 from .nonces import NoncePool
 from .presignatures import MAX_PRESIGNATURES, Stocks
-from .request import MAX_HEAD, EncryptedHead, Head, encode_context, encode_header
+from .request import MAX_HEAD, Head, encode_context, encode_header
 from .roster import Cluster, parse_signed_roster
 from .rsa import RsaMessage, Salted, as_message
 from .rsa_signing import Absences, most_rsa_items, sign_rsa
+from .sealing import Sealed
 from .signing import check_lengths, draw_ahead, in_requests, sign
 from .states import Shown, States
 from .strangers import ADVICE, Strangers
@@ -61,13 +62,12 @@ from .v1 import client_pb2
 from .verdicts import Verdict, Verdicts
 from .voprf import Batch, private_input
 from .wire import Signed, check_key_name
-from .wrap import MAX_WRAP, OneTimeKey, draw_nonce, split_wrapped
-from .wrapping import Asked, Committed, one_time_keys, unwrap
+from .wrap import MAX_WRAP, draw_nonce, split_wrapped
+from .wrapping import Asked, Committed
 
 T = TypeVar("T")
+U = TypeVar("U")
 Context = Mapping[str, str] | None
-#: A ciphertext's head, parsed: to a public key, or under a one-time key.
-Sealed = Item | Committed
 
 #: The time limit for one operation at one coordinator, in seconds.
 TIMEOUT = 10.0
@@ -472,7 +472,8 @@ class Client:
     ) -> tuple[list[bytes], Report]:
         """Encrypts many messages under one context, all or none. Returns them in order, with a report.
 
-        For a key that wraps, one request carries up to 1,024 messages (fewer if `t` is above 28).
+        For a key that wraps, one request carries up to 1,024 messages (fewer if `t` is above 28, or
+        the key is hybrid).
         """
         given = list(plaintexts)
         begun, report = self._begin(key, given, context)
@@ -502,26 +503,24 @@ class Client:
         public.must_seal()
         header = encode_header(self._cluster.fingerprint, public.name, public.version, public.purpose)
         if public.purpose != "wrap":
-            binding = binding_of(public)
-            made = [tdh2.encapsulate(binding, label, header) for _ in plaintexts]
+            made = [sealing.encapsulate(public, label, header) for _ in plaintexts]
             return [(header + kem, payload_key) for kem, payload_key in made], Report()
         asked = [Asked(header, draw_nonce(plaintext, b"")) for plaintext in plaintexts]
-        keys, report = self._one_time_keys(public, asked, label)
+        keys, report = self._in_requests(public, sealing.one_time_keys, asked, label)
         pairs = zip(asked, keys, strict=True)
         return [(header + one.nonce + made.commitment, made.key) for one, made in pairs], report
 
-    def _one_time_keys(
-        self, key: Key, asked: Sequence[Asked], label: bytes
-    ) -> tuple[list[OneTimeKey], Report]:
-        """Fetches one-time keys, and verifies every node's proof."""
-        keys: list[OneTimeKey] = []
-        report = Report()
-        most = most_items(key)
-        for i in range(0, len(asked), most):
-            more, took = self._work(key, partial(one_time_keys, asked=asked[i : i + most], label=label))
-            keys += more
+    def _in_requests(
+        self, key: Key, ask: sealing.Ask[T, U], items: Sequence[T], label: bytes
+    ) -> tuple[list[U], Report]:
+        """Fetches a result for each item, in as many requests as the key needs."""
+        results: list[U] = []
+        report, most = Report(), most_items(key)
+        for i in range(0, len(items), most):
+            more, took = self._work(key, partial(ask, items=items[i : i + most], label=label))
+            results += more
             report.add(took)
-        return keys, report
+        return results, report
 
     def reencrypt(self, ciphertext: bytes, context: Context, key: str, to_context: Context) -> bytes:
         """Decrypts a ciphertext, and encrypts it under another key or a newer version."""
@@ -577,7 +576,7 @@ class Client:
         public = self.key(key, version)
         public.must_allow("wrap")
         asked = [Asked(b"", draw_nonce(*item)) for item in given]
-        keys, report = self._one_time_keys(public, asked, label)
+        keys, report = self._in_requests(public, sealing.one_time_keys, asked, label)
         made = [a.nonce + k.seal(*item) for a, k, item in zip(asked, keys, given, strict=True)]
         return made, report
 
@@ -606,23 +605,17 @@ class Client:
     ) -> tuple[Opened, Report]:
         """Unwraps pairs of wrapped data and other data. Returns one result for each, in order.
 
-        The format has no key commitment, so every node must send a proof. An error about one item is returned
-        in its place, and an error about all is raised.
+        Unless the key is hybrid, the format has no key commitment, so every node must send a proof. An error
+        about one item is returned in its place, and an error about all is raised.
         """
         label, given = encode_context(context), list(items)
         public = self.key(key, version)
         public.must_allow("wrap")
         split = [_or_error(partial(split_wrapped, wrapped)) for wrapped, _ in given]
-        asked = [Asked(b"", one[0]) for one in split if not isinstance(one, CiphertextError)]
-        keys, report = self._one_time_keys(public, asked, label)
-        left = iter(keys)
-        results: Opened = []
-        for one, (_, other_data) in zip(split, given, strict=True):
-            if isinstance(one, CiphertextError):
-                results.append(one)
-            else:
-                results.append(_or_error(partial(next(left).open, one[1], other_data)))
-        return results, report
+        bare = [(*one, other) for one, (_, other) in zip(split, given, strict=True) if isinstance(one, tuple)]
+        opened, report = self._in_requests(public, sealing.unwrap_bare, bare, label)
+        left = iter(opened)
+        return [one if isinstance(one, CiphertextError) else next(left) for one in split], report
 
     # --- data keys -----------------------------------------------------------------------------
 
@@ -674,46 +667,47 @@ class Client:
 
     def _opener(self, reader: stream.Source, context: Context) -> tuple[stream.Opener, Report]:
         """Fetches a ciphertext's payload key, and opens its plaintext for reading."""
-        label = encode_context(context)
-        front = b""
-        while len(front) < MAX_HEAD and (more := reader.read(MAX_HEAD - len(front))):
-            front += more
-        item = _split(front, self._cluster.fingerprint)
-        (payload_key,), report = self._open(self._named_key(item.head), [item], label)
+        label, front = encode_context(context), sealing.read_front(reader, MAX_HEAD)
+        item = sealing.split(front, self._cluster.fingerprint)
+        key, rest = self._named_key(item.head), _Joined(front[len(item.head.raw) :], reader)
+        (payload_key,), report = self._open(key, [sealing.with_slots(item, key, rest)], label)
         if isinstance(payload_key, CiphertextError):
             raise payload_key
-        return stream.Opener(payload_key, _Joined(front[len(item.head.raw) :], reader)), report
+        return stream.Opener(payload_key, rest), report
 
     def decrypt_batch(self, ciphertexts: Iterable[bytes], context: Context = None) -> tuple[Opened, Report]:
         """Decrypts many ciphertexts under one context. Returns one result for each, in order.
 
-        One request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28). An error about one
-        ciphertext is returned in its place, and an error about all is raised.
+        One request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28, or the key is
+        hybrid). An error about one ciphertext is returned in its place, and an error about all is raised.
         """
         label, given = encode_context(context), list(ciphertexts)
         results: dict[int, bytes | CiphertextError] = {}
         groups: dict[tuple[str, int, str], dict[int, Sealed]] = {}
         for at, ciphertext in enumerate(given):
             try:
-                item = _split(ciphertext[:MAX_HEAD], self._cluster.fingerprint)
+                item = sealing.split(ciphertext[:MAX_HEAD], self._cluster.fingerprint)
                 named = item.head.key, item.head.version, item.head.purpose
                 groups.setdefault(named, {})[at] = item
             except CiphertextError as error:
                 results[at] = error
         report = Report()
         for group in groups.values():
-            places, items = list(group), list(group.values())
             try:
-                key = self._named_key(items[0].head)
+                key = self._named_key(next(iter(group.values())).head)
             except CiphertextError as error:
-                results.update(dict.fromkeys(places, error))
+                results.update(dict.fromkeys(group, error))
                 continue
+            rests = {at: io.BytesIO(given[at][len(item.head.raw) :]) for at, item in group.items()}
+            whole = {at: _or_error(partial(sealing.with_slots, group[at], key, rests[at])) for at in group}
+            results.update({at: one for at, one in whole.items() if isinstance(one, CiphertextError)})
+            items = [(at, one) for at, one in whole.items() if not isinstance(one, CiphertextError)]
             for i in range(0, len(items), most_items(key)):
-                some = items[i : i + most_items(key)]
-                opened, took = self._open(key, some, label)
+                some = dict(items[i : i + most_items(key)])
+                opened, took = self._open(key, list(some.values()), label)
                 report.add(took)
-                for at, item, payload_key in zip(places[i:], some, opened, strict=False):
-                    results[at] = _open_payload(payload_key, given[at][len(item.head.raw) :])
+                for at, payload_key in zip(some, opened, strict=True):
+                    results[at] = _open_payload(payload_key, rests.pop(at))
         return [results[at] for at in range(len(given))], report
 
     def _named_key(self, head: Head) -> Key:
@@ -737,7 +731,7 @@ class Client:
         """Fetches the payload keys of one request's items, which all have their key's format."""
         wrapped = [item for item in items if isinstance(item, Committed)]
         if wrapped:
-            return self._work(key, partial(unwrap, items=wrapped, label=label))
+            return self._work(key, partial(sealing.unwrap, items=wrapped, label=label))
         return self._open_encrypted(key, [item for item in items if isinstance(item, Item)], label)
 
     def _open_encrypted(self, key: Key, items: Sequence[Item], label: bytes) -> tuple[Opened, Report]:
@@ -747,7 +741,7 @@ class Client:
         while left:
             opening = Opening([items[at] for at in left], label)
             try:
-                opened, report = self._work(key, partial(decrypt, opening=opening))
+                opened, report = self._work(key, partial(sealing.decrypt, opening=opening))
             except BadItems as bad:
                 results.update({left[i]: error for i, error in bad.items.items()})
                 left = [at for i, at in enumerate(left) if i not in bad.items]
@@ -1036,12 +1030,6 @@ def _has_other_parties(before: Cluster, now: Cluster) -> bool:
     return (before.roster.nodes, before.roster.coordinators) != (now.roster.nodes, now.roster.coordinators)
 
 
-def _split(front: bytes, fingerprint: bytes) -> Sealed:
-    """Parses the head at the beginning of a ciphertext."""
-    head = Head.split(front, fingerprint)
-    return Item.of(head) if isinstance(head, EncryptedHead) else Committed(head)
-
-
 def _or_error(work: Callable[[], T]) -> T | CiphertextError:
     try:
         return work()
@@ -1049,12 +1037,12 @@ def _or_error(work: Callable[[], T]) -> T | CiphertextError:
         return error
 
 
-def _open_payload(payload_key: bytes | CiphertextError, payload: bytes) -> bytes | CiphertextError:
+def _open_payload(payload_key: bytes | CiphertextError, payload: stream.Source) -> bytes | CiphertextError:
     if isinstance(payload_key, CiphertextError):
         return payload_key
     out = io.BytesIO()
     try:
-        stream.open_stream(payload_key, io.BytesIO(payload), out)
+        stream.open_stream(payload_key, payload, out)
     except CiphertextError as error:
         return error
     return out.getvalue()

@@ -7,10 +7,13 @@ from dataclasses import dataclass
 
 from . import tdh2
 from .answers import Answer
-from .asking import Asking, BadItems, Collection, Report
+from .asking import Asking, BadItems, Collection, Report, answer_words
 from .certificate import Key
 from .errors import CiphertextError, CodecError
 from .request import EncryptedHead, encode_context
+from .slots import bound_header
+
+BADLY_MADE = "the ciphertext was badly made: its proof holds, but no key opens it"
 
 
 @dataclass(frozen=True)
@@ -19,6 +22,13 @@ class Item:
 
     head: EncryptedHead
     kem: tdh2.Encapsulation
+    #: What a hybrid ciphertext has between its head and its payload.
+    slots: bytes = b""
+
+    @property
+    def header(self) -> bytes:
+        """The bytes that the proof binds as its header."""
+        return bound_header(self.head.header, self.slots)
 
     @classmethod
     def of(cls, head: EncryptedHead) -> Item:
@@ -29,10 +39,10 @@ class Item:
 
     def diagnose(self, binding: tdh2.Binding, label: bytes) -> CiphertextError | None:
         """Why the head does not verify under this key and context; `None` if it does."""
-        if tdh2.verify(binding, label, self.head.header, self.kem):
+        if tdh2.verify(binding, label, self.header, self.kem):
             return None
         none = encode_context(None)
-        if label != none and tdh2.verify(binding, none, self.head.header, self.kem):
+        if label != none and tdh2.verify(binding, none, self.header, self.kem):
             return CiphertextError(
                 "the ciphertext was sealed without an encryption context, but one is given: omit it"
             )
@@ -54,7 +64,7 @@ class Opening:
 
     @property
     def wire(self) -> list[bytes]:
-        return [item.head.raw for item in self.items]
+        return [item.head.raw + item.slots for item in self.items]
 
     def bad_items(self, key: Key) -> dict[int, CiphertextError]:
         binding = binding_of(key)
@@ -62,14 +72,14 @@ class Opening:
         return {at: error for at, error in found.items() if error is not None}
 
 
-class _Unproved:
+class Unproved:
     """Accepts any answer. The ciphertext's commitment later reveals a wrong one."""
 
     def __init__(self, asking: Asking, opening: Opening):
         self.asking, self.opening = asking, opening
 
     def length(self, items: int) -> int:
-        return items
+        return answer_words(self.asking.key, items)
 
     def takes(self, node: int, request: bytes, answer: Answer) -> bool:
         return True
@@ -81,7 +91,7 @@ class _Unproved:
         return False
 
 
-class _Proved(_Unproved):
+class Proved(Unproved):
     """Takes an answer only if its node proves it."""
 
     def takes(self, node: int, request: bytes, answer: Answer) -> bool:
@@ -89,7 +99,7 @@ class _Proved(_Unproved):
         if answer.proof is None or statement is None:
             return False
         kems = [item.kem for item in self.opening.items]
-        return tdh2.verify_partials(*statement, kems, answer.partials, answer.proof)
+        return tdh2.verify_partials(*statement, kems, answer.partials[: len(kems)], answer.proof)
 
 
 Opened = list[bytes | CiphertextError]
@@ -98,7 +108,7 @@ Opened = list[bytes | CiphertextError]
 def decrypt(asking: Asking, opening: Opening) -> tuple[Opened, Report]:
     """Fetches payload keys without proofs, and again with proofs if a commitment does not match."""
     label, wire = opening.label, opening.wire
-    fast = Collection(asking, "decrypt", label, wire, _Unproved(asking, opening)).gather()
+    fast = Collection(asking, "decrypt", label, wire, Unproved(asking, opening)).gather()
     try:
         return _combine(asking.key, opening, fast), asking.report(fast)
     except tdh2.CommitmentError:
@@ -107,9 +117,7 @@ def decrypt(asking: Asking, opening: Opening) -> tuple[Opened, Report]:
     bad = opening.bad_items(asking.key)
     if bad:
         raise BadItems(bad)
-    proved = Collection(asking, "decrypt", label, wire, _Proved(asking, opening), prove=True).gather(
-        set(fast)
-    )
+    proved = Collection(asking, "decrypt", label, wire, Proved(asking, opening), prove=True).gather(set(fast))
     asking.name_turncoats(fast, proved)
     return _combine(asking.key, opening, proved, proved=True), asking.report(proved)
 
@@ -121,14 +129,12 @@ def _combine(key: Key, opening: Opening, answers: Mapping[int, Answer], *, prove
         partials = {i: a.partials[at] for i, a in answers.items()}
         try:
             opened.append(
-                tdh2.open_kem(binding, opening.label, item.head.header, item.kem, partials, key.threshold)
+                tdh2.open_kem(binding, opening.label, item.header, item.kem, partials, key.threshold)
             )
         except tdh2.CommitmentError:
             if not proved:
                 raise
-            opened.append(
-                CiphertextError("the ciphertext was badly made: its proof holds, but no key opens it")
-            )
+            opened.append(CiphertextError(BADLY_MADE))
         except CiphertextError as error:
             opened.append(error)
     return opened

@@ -6,7 +6,7 @@ whether the mandate is in force, so a holder's state counts only with their word
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from .access import Access, Grantee
 from .errors import CodecError, OrderError
@@ -14,6 +14,7 @@ from .hashing import H32, Identity, verify
 from .key_state import KeyState
 from .orders import MAX_GRANT_LIFE, Committee, Front, Terms, VerifiedOrder, read_create
 from .roster import Cluster, Roster
+from .seating import HYBRID_PURPOSES
 from .wire import (
     SUITES,
     Reader,
@@ -98,6 +99,8 @@ class Mandate:
     def creation(self, name: str, version: int, kind: tuple[str, str], number: int, issued_at: int) -> bytes:
         """Encodes the only action by which the holder creates a version of this suite and purpose."""
         (committee, q), (suite, purpose), holder = self.seat(name), kind, self.holder
+        if purpose not in HYBRID_PURPOSES:
+            committee = replace(committee, seating=None)
         # A grant to a group's member would outlast its membership. The group gets an order of its own.
         own = string(holder.name) + u64(min(issued_at + MAX_GRANT_LIFE, (1 << 64) - 1))
         return (

@@ -9,7 +9,8 @@ from .errors import CodecError, OrderError, UnknownRosterError
 from .hashing import H32
 from .roster import Cluster, Roster
 from .rsa import RsaLayer
-from .wire import MAX_COMMITTEE, PURPOSES, SUITE_OF, SUITES, Reader, Signed, ascending, listed, u16
+from .seating import HYBRID, HYBRID_PURPOSES, Seating
+from .wire import MAX_COMMITTEE, PURPOSES, SUITE_OF, SUITES, Reader, Signed, ascending, listed, u8, u16
 
 DAY = 24 * 60 * 60 * 1000
 MAX_ORDER_LIFE = 30 * DAY
@@ -32,27 +33,49 @@ class Committee:
 
     members: tuple[tuple[int, bytes], ...]
     threshold: int
+    #: A committee has at most one layer: an RSA key, or the seating of a hybrid key.
     layer: RsaLayer | None = None
+    seating: Seating | None = None
 
     @classmethod
     def read(cls, r: Reader) -> Committee:
         members = r.many(MAX_COMMITTEE, "committee", lambda r: (r.index(), r.public_key("identity")))
         ascending(members, "committee", lambda m: m[0])
         stated = r.u16("threshold")
-        t, layer = stated & ~HAS_LAYER, RsaLayer.read(r) if stated & HAS_LAYER else None
-        if layer is not None and len(members) > MAX_LAYERED_COMMITTEE:
-            raise CodecError(f"committee: an RSA key is shared among at most {MAX_LAYERED_COMMITTEE} nodes")
+        t, has_layer = stated & ~HAS_LAYER, stated & HAS_LAYER
+        seating = Seating.read(r) if has_layer and r.is_next(u8(HYBRID)) else None
+        layer = RsaLayer.read(r) if has_layer and seating is None else None
+        if has_layer and len(members) > MAX_LAYERED_COMMITTEE:
+            kind = "an RSA" if seating is None else "a hybrid"
+            raise CodecError(f"committee: {kind} key is shared among at most {MAX_LAYERED_COMMITTEE} nodes")
         if not 2 <= t <= len(members):
             raise CodecError(f"committee: the threshold must be 2 to {len(members)}, got {t}")
         if len({identity for _, identity in members}) != len(members):
             raise CodecError("committee: an identity stands twice")
-        return cls(tuple(members), t, layer)
+        if seating is not None:
+            seating.check_members(members, t)
+        return cls(tuple(members), t, layer, seating)
 
     def to_bytes(self) -> bytes:
         members = listed([u16(i) + key for i, key in self.members])
-        if self.layer is None:
+        layer = self.layer or self.seating
+        if layer is None:
             return members + u16(self.threshold)
-        return members + u16(self.threshold | HAS_LAYER) + self.layer.to_bytes()
+        return members + u16(self.threshold | HAS_LAYER) + layer.to_bytes()
+
+    def continues(self, earlier: Committee) -> bool:
+        """Returns whether a key version that `earlier` has held may move to this committee."""
+        if self.seating is None or earlier.seating is None:
+            return (self.layer, self.seating) == (earlier.layer, earlier.seating)
+        has_shape = (self.threshold, len(self.members)) == (earlier.threshold, len(earlier.members))
+        return has_shape and self.seating.contains(earlier.seating)
+
+    def seat(self, index: int) -> int:
+        """Returns a member's seat of a hybrid key."""
+        seat = None if self.seating is None else self.seating.seat((index, self.identity(index) or b""))
+        if seat is None:
+            raise ValueError(f"node {index} has no seat")
+        return seat
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -117,6 +140,10 @@ class Terms:
             raise OrderError(f"the order breaks a rule: a {self.suite} key carries no RSA key")
         if c.layer is not None and self.public_key is None:
             raise OrderError("the order breaks a rule: nodes cannot generate an RSA key")
+        if c.seating is not None and self.purpose not in HYBRID_PURPOSES:
+            raise OrderError("the order breaks a rule: only a key that wraps or decrypts can be hybrid")
+        if c.seating is not None and self.dealer is not None:
+            raise OrderError("the order breaks a rule: a hybrid key cannot be imported")
         if not c.least_q <= self.q <= len(c.members):
             raise OrderError(
                 f"the order breaks a rule: q must be {c.least_q} to {len(c.members)}, got {self.q}"
@@ -232,6 +259,7 @@ def verify_order(cluster: Cluster, signed: Signed) -> VerifiedOrder:
         if not 1 <= rights <= 3:
             raise CodecError(f"rights: {rights} is not known here")
         terms, latest_grant = read_create(r)
+        _check_export(terms, rights)
         rule = latest_grant <= issued_at + MAX_GRANT_LIFE or "a grant lasts at most ten years"
     elif action == 4:
         terms, rule = _read_reshare(r, issued_at)
@@ -274,8 +302,7 @@ def _read_import(r: Reader) -> tuple[Terms, int]:
     if rights is not None and not 1 <= rights <= 3:
         raise CodecError(f"rights: {rights} is not known here")
     terms, latest_grant = read_create(r)
-    if terms.committee.layer is not None and (rights or 0) & EXPORTABLE:
-        raise OrderError("the order breaks a rule: an RSA key cannot be exported")
+    _check_export(terms, rights)
     public_key, dealer = r.take(32, "public key"), r.public_key("dealer")
     return replace(terms, public_key=public_key, dealer=dealer), latest_grant
 
@@ -286,6 +313,7 @@ def _read_rotation(r: Reader, issued_at: int) -> tuple[Terms, bool | str]:
     if rights is not None and not 1 <= rights <= 3:
         raise CodecError(f"rights: {rights} is not known here")
     terms, latest_grant = read_create(r)
+    _check_export(terms, rights)
     begin, every, times, until = r.u64("from"), r.u32("interval"), r.u16("times"), r.u64("until")
     if times == 0:
         raise OrderError("expected an order that makes an epoch, got one that ends a schedule of versions")
@@ -301,6 +329,12 @@ def _read_rotation(r: Reader, issued_at: int) -> tuple[Terms, bool | str]:
     elif max(begin, until) > issued_at + MAX_SCHEDULE:
         rule = "a schedule goes on for ten years at most"
     return terms, rule
+
+
+def _check_export(terms: Terms, rights: int | None) -> None:
+    if (terms.committee.layer or terms.committee.seating) and (rights or 0) & EXPORTABLE:
+        kind = "an RSA" if terms.committee.layer else "a hybrid"
+        raise OrderError(f"the order breaks a rule: {kind} key cannot be exported")
 
 
 def _check_versions(terms: Terms) -> None:

@@ -60,8 +60,11 @@ class Encapsulation:
         return self.raw[192:]
 
 
-def _dem(binding: Binding, u: bytes, shared: Point, label: bytes) -> tuple[bytes, bytes]:
-    out = H("tdh2/dem.", *binding.parts(), u, shared.encode(), label)
+def _dem(
+    binding: Binding, u: bytes, shared: Point, label: bytes, second: bytes | None = None
+) -> tuple[bytes, bytes]:
+    parts = *binding.parts(), u, shared.encode(), label
+    out = H("tdh2/dem.", *parts) if second is None else H("tdh2/hybrid.", *parts, second)
     return out[:32], out[32:]
 
 
@@ -73,13 +76,22 @@ def _challenge(binding: Binding, label: bytes, header: bytes, points: bytes, res
 def encapsulate(binding: Binding, label: bytes, header: bytes) -> tuple[bytes, bytes]:
     """The encapsulation, and the fresh payload key inside."""
     payload_key = secrets.token_bytes(32)
-    return _encapsulate(binding, label, header, payload_key, random_scalar(), random_scalar()), payload_key
+    return seal(binding, label, header, payload_key, random_scalar(), random_scalar()), payload_key
 
 
-def _encapsulate(binding: Binding, label: bytes, header: bytes, payload_key: bytes, r: int, s: int) -> bytes:
-    """Encapsulates with given randomness, for test vectors. Never reuse `r` or `s`."""
+def seal(
+    binding: Binding,
+    label: bytes,
+    header: bytes,
+    payload_key: bytes,
+    r: int,
+    s: int,
+    second: bytes | None = None,
+) -> bytes:
+    """Encapsulates with given randomness, and with a hybrid ciphertext's `K`. Never reuse `r` or `s`."""
     points = b"".join(p.encode() for p in (r * B, r * B2, s * B, s * B2))
-    wrap, commitment = _dem(binding, points[:32], r * Point.decode(binding.public, "public key"), label)
+    shared = r * Point.decode(binding.public, "public key")
+    wrap, commitment = _dem(binding, points[:32], shared, label, second)
     # The zero nonce is safe: `wrap` serves one ciphertext.
     wrapped = AESGCM(wrap).encrypt(bytes(12), payload_key, header)
     e = _challenge(binding, label, header, points, commitment + wrapped)
@@ -111,15 +123,27 @@ def open_kem(
     partials: Mapping[int, bytes],
     threshold: int,
 ) -> bytes:
-    """The payload key, from the partials of exactly `t` nodes of one epoch.
-
-    The commitment is compared first: AES-GCM does not commit to its key.
-    """
+    """The payload key, from the partials of exactly `t` nodes of one epoch."""
     try:
         shared = combine(partials, threshold)
     except CodecError:
         raise CommitmentError from None
-    wrap, commitment = _dem(binding, kem.raw[:32], shared, label)
+    return open_shared(binding, label, header, kem, shared)
+
+
+def open_shared(
+    binding: Binding,
+    label: bytes,
+    header: bytes,
+    kem: Encapsulation,
+    shared: Point,
+    second: bytes | None = None,
+) -> bytes:
+    """The payload key, from `r·Y` and a hybrid ciphertext's `K`.
+
+    The commitment is compared first: AES-GCM does not commit to its key.
+    """
+    wrap, commitment = _dem(binding, kem.raw[:32], shared, label, second)
     if not hmac.compare_digest(commitment, kem.commitment):
         raise CommitmentError
     try:

@@ -42,6 +42,10 @@ class Reader:
         self._at += n
         return self._data[self._at - n : self._at]
 
+    def is_next(self, data: bytes) -> bool:
+        """Returns whether these bytes follow, without reading them."""
+        return self._data.startswith(data, self._at)
+
     def uint(self, n: int, what: str) -> int:
         return int.from_bytes(self.take(n, what), "big")
 

@@ -19,6 +19,9 @@ from .wire import u32
 TAG_BYTES = 16
 #: The longest plaintext that is wrapped as it is.
 MAX_WRAP = 64 * 1024
+WRONG_WRAPPING = (
+    "the ciphertext was changed, or wrapped under another encryption context, another key or other data"
+)
 
 
 def draw_nonce(plaintext: bytes, other_data: bytes) -> bytes:
@@ -52,10 +55,31 @@ class OneTimeKey:
         try:
             return AESGCM(self.key).decrypt(bytes(12), sealed, other_data)
         except InvalidTag:
-            raise CiphertextError(
-                "the ciphertext was changed, or wrapped under another encryption context, another key or "
-                "other data"
-            ) from None
+            raise CiphertextError(WRONG_WRAPPING) from None
+
+
+@dataclass(frozen=True)
+class HybridKey(OneTimeKey):
+    """A one-time key whose tag commits to it. Without a header, the commitment is that tag's secret key."""
+
+    commitment: bytes = field(repr=False)
+
+    def seal(self, plaintext: bytes, other_data: bytes) -> bytes:
+        ciphertext = self._counter_mode(plaintext)
+        return ciphertext + self._tag(ciphertext, other_data)
+
+    def open(self, sealed: bytes, other_data: bytes) -> bytes:
+        ciphertext, tag = sealed[:-TAG_BYTES], sealed[-TAG_BYTES:]
+        if not hmac.compare_digest(tag, self._tag(ciphertext, other_data)):
+            raise CiphertextError(WRONG_WRAPPING)
+        return self._counter_mode(ciphertext)
+
+    def _counter_mode(self, data: bytes) -> bytes:
+        """AES-GCM without its tag, which is its own inverse."""
+        return AESGCM(self.key).encrypt(bytes(12), data, None)[:-TAG_BYTES]
+
+    def _tag(self, ciphertext: bytes, other_data: bytes) -> bytes:
+        return H("wrap/tag.", self.commitment, other_data, ciphertext)[:TAG_BYTES]
 
 
 @dataclass(frozen=True)
@@ -77,6 +101,11 @@ class Scope:
     def one_time_key(self, header: bytes, nonce: bytes, shared: Point) -> OneTimeKey:
         wide = H("wrap/dem.", *self._parts(), header, self.label, nonce, shared.encode())
         return OneTimeKey(wide[:32], wide[32:])
+
+    def hybrid_key(self, header: bytes, nonce: bytes, shared: Point, values: bytes) -> HybridKey:
+        """`values` are those of all sets, joined."""
+        wide = H("wrap/hybrid.", *self._parts(), header, self.label, nonce, shared.encode(), values)
+        return HybridKey(wide[:32], wide[32:])
 
 
 def split_wrapped(wrapped: bytes) -> tuple[bytes, bytes]:

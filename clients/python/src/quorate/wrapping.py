@@ -10,13 +10,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from .answers import Answer
-from .asking import Asking, Collection, Report
+from .asking import Asking, Collection, Report, answer_words
 from .decrypting import Opened
 from .dleq import verify_partials
 from .errors import CiphertextError, CodecError
 from .request import WrappedHead
 from .sharing import combine
 from .wrap import CommitmentError, OneTimeKey, Scope
+
+WRONG_COMMITMENT = "the ciphertext was changed, or sealed under another encryption context or another key"
 
 
 @dataclass(frozen=True)
@@ -41,8 +43,11 @@ class Committed:
 class _Unproved:
     """Accepts any answer. The ciphertext's commitment later reveals a wrong one."""
 
+    def __init__(self, asking: Asking):
+        self.asking = asking
+
     def length(self, items: int) -> int:
-        return items
+        return answer_words(self.asking.key, items)
 
     def takes(self, node: int, request: bytes, answer: Answer) -> bool:
         return True
@@ -58,47 +63,48 @@ class _Proved(_Unproved):
     """Takes proven answers only."""
 
     def __init__(self, asking: Asking, scope: Scope, asked: Sequence[Asked]):
-        self.asking = asking
+        super().__init__(asking)
         self.points = [scope.point(one.nonce) for one in asked]
 
     def takes(self, node: int, request: bytes, answer: Answer) -> bool:
         statement = self.asking.statement(node, request)
         if answer.proof is None or statement is None:
             return False
-        return verify_partials(*statement, self.points, answer.partials, answer.proof)
+        return verify_partials(*statement, self.points, answer.partials[: len(self.points)], answer.proof)
+
+
+class Request:
+    """The nonces that one attempt asks for, under one context."""
+
+    def __init__(self, asking: Asking, asked: Sequence[Asked], label: bytes):
+        self.asking, self.asked = asking, asked
+        self.scope = Scope(asking.fingerprint, asking.key.name, asking.key.version, label)
+
+    def collection(self, *, prove: bool, needed: int | None = None) -> Collection:
+        asking, nonces = self.asking, [one.nonce for one in self.asked]
+        judge = _Proved(asking, self.scope, self.asked) if prove else _Unproved(asking)
+        return Collection(asking, "wrap", self.scope.label, nonces, judge, prove=prove, needed=needed)
 
 
 def one_time_keys(asking: Asking, asked: Sequence[Asked], label: bytes) -> tuple[list[OneTimeKey], Report]:
     """Fetches keys with every node's proof, which makes them safe to encrypt under."""
-    scope = _scope(asking, label)
-    judge = _Proved(asking, scope, asked)
-    answers = _collection(asking, asked, label, judge, prove=True).gather()
-    keys = [_combine(asking, scope, one, at, answers) for at, one in enumerate(asked)]
+    request = Request(asking, asked, label)
+    answers = request.collection(prove=True).gather()
+    keys = [_combine(asking, request.scope, one, at, answers) for at, one in enumerate(asked)]
     return keys, asking.report(answers)
 
 
 def unwrap(asking: Asking, items: Sequence[Committed], label: bytes) -> tuple[Opened, Report]:
     """Fetches payload keys without proofs, and again with proofs if a commitment does not match."""
-    scope, asked = _scope(asking, label), [item.asked for item in items]
-    fast = _collection(asking, asked, label, _Unproved()).gather()
-    opened = _open(asking, scope, items, fast)
+    request = Request(asking, [item.asked for item in items], label)
+    fast = request.collection(prove=False).gather()
+    opened = _open(asking, request.scope, items, fast)
     if not any(isinstance(one, CiphertextError) for one in opened):
         return opened, asking.report(fast)
     # Either a ciphertext is bad, or a node lied.
-    judge = _Proved(asking, scope, asked)
-    proved = _collection(asking, asked, label, judge, prove=True).gather(set(fast))
+    proved = request.collection(prove=True).gather(set(fast))
     asking.name_turncoats(fast, proved)
-    return _open(asking, scope, items, proved), asking.report(proved)
-
-
-def _scope(asking: Asking, label: bytes) -> Scope:
-    return Scope(asking.fingerprint, asking.key.name, asking.key.version, label)
-
-
-def _collection(
-    asking: Asking, asked: Sequence[Asked], label: bytes, judge: _Unproved, *, prove: bool = False
-) -> Collection:
-    return Collection(asking, "wrap", label, [one.nonce for one in asked], judge, prove=prove)
+    return _open(asking, request.scope, items, proved), asking.report(proved)
 
 
 def _combine(
@@ -115,9 +121,5 @@ def _open(asking: Asking, scope: Scope, items: Sequence[Committed], answers: Map
             key = _combine(asking, scope, item.asked, at, answers)
             opened.append(key.committed(item.head.commitment))
         except (CodecError, CommitmentError):
-            opened.append(
-                CiphertextError(
-                    "the ciphertext was changed, or sealed under another encryption context or another key"
-                )
-            )
+            opened.append(CiphertextError(WRONG_COMMITMENT))
     return opened
