@@ -216,7 +216,7 @@ fn stored_things_open_after_400_days() {
     let cluster = Cluster::of(4).open_pack(RELEASE, 400 * DAY);
     all_is_there(&cluster);
     is_refused(&cluster, "brief", "the grant has expired");
-    is_refused(&cluster, "leaving", "the key was deleted");
+    is_refused(&cluster, "leaving", "was deleted");
     let late = cluster.operator(&["order", "submit", &path(&cluster, "later.order")]);
     assert!(
         !late.status.success() && stderr(&late).contains("it has expired"),

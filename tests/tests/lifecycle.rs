@@ -234,3 +234,59 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
     // The other key is as it was.
     decrypts(&cluster, &cluster.encrypt("slow", PLAINTEXT));
 }
+
+#[test]
+fn one_version_is_destroyed_and_the_key_lives_on() {
+    let cluster = Cluster::of(3).threshold(2).clocks().start();
+    ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
+    let delete = |version: &str| {
+        let options = ["--version", version, "--after", "1h", "--yes"];
+        cluster.operator(&[&["key", "schedule-deletion", "demo"][..], &options].concat())
+    };
+    let only = refused(&delete("1"), 2);
+    assert!(only.contains("only version") && only.contains("quorate key rotate demo"), "{only}");
+    let first = cluster.encrypt("demo", PLAINTEXT);
+    ok(&cluster.operator(&["key", "rotate", "demo"]));
+    let second = cluster.encrypt("demo", PLAINTEXT);
+    assert!(refused(&delete("1,2"), 2).contains("the newest version"));
+    assert!(refused(&delete("7"), 2).contains("has no version 7"));
+    let tag = ["key", "describe", "demo", "--tag", "quorate:delete-versions=1@1"];
+    assert!(refused(&cluster.operator(&tag), 2).contains("key schedule-deletion"));
+
+    // It is taken back in time.
+    ok(&delete("1"));
+    assert_eq!(show(&cluster, "demo")["versions"][0]["state"], "pending-deletion");
+    assert!(refused(&cluster.decrypt(&first), 3).contains("waits for its deletion"));
+    decrypts(&cluster, &second);
+    ok(&cluster.operator(&["key", "cancel-deletion", "demo", "--version", "1"]));
+    ok(&cluster.operator(&["key", "enable", "demo", "--version", "1"]));
+    decrypts(&cluster, &first);
+
+    ok(&delete("1"));
+    cluster.pass(Duration::from_secs(3600));
+    let receipts = || show(&cluster, "demo")["state"]["version_receipts"].as_array().unwrap().len();
+    wait_for("all nodes destroy it", || receipts() == 3);
+    let text = ok(&cluster.operator(&["key", "show", "demo"]));
+    assert_eq!(text.matches("has destroyed its shares of version 1").count(), 3, "{text}");
+    let tail = ok(&cluster.operator(&["audit", "tail", "3"]));
+    assert!(tail.contains("DESTROYED version 1 of key demo"), "{tail}");
+    for (command, code, rule) in [
+        (["key", "cancel-deletion"], 2, "nothing brings it back"),
+        (["key", "enable"], 1, "is deleted"),
+        (["share", "refresh"], 2, "nothing brings it back"),
+    ] {
+        let out = cluster.operator(&[&command[..], &["demo", "--version", "1"]].concat());
+        assert!(refused(&out, code).contains(rule), "{command:?}");
+    }
+
+    // Everything else passes over it.
+    ok(&cluster.operator(&["key", "disable", "demo"]));
+    ok(&cluster.operator(&["key", "enable", "demo"]));
+    let text = refused(&cluster.decrypt(&first), 3);
+    assert!(text.contains("this version of it was deleted"), "{text}");
+    let text = ok(&cluster.operator(&["share", "refresh", "demo", "--yes"]));
+    assert!(text.contains("version 2 is in epoch") && !text.contains("version 1"), "{text}");
+    ok(&cluster.operator(&["share", "status", "demo", "--prove"]));
+    ok(&cluster.operator(&["share", "status", "--check"]));
+    decrypts(&cluster, &second);
+}

@@ -194,7 +194,7 @@ fn help(error: &Error) -> Option<&'static str> {
         RefusalReason::Disabled => {
             Some("quorate key enable KEY (after a recovery: quorate recovery confirm DIR)")
         }
-        RefusalReason::PendingDeletion => Some("quorate key cancel-deletion KEY"),
+        RefusalReason::PendingDeletion => Some("quorate key cancel-deletion KEY [--version N]"),
         _ => None,
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod changes;
 pub(crate) mod cooling;
 mod freezes;
 pub(crate) mod history;
+pub(crate) mod hybrid;
 pub(crate) mod inbox;
 pub(crate) mod key_state;
 mod mandates;
@@ -23,6 +24,7 @@ pub(crate) mod roster;
 pub(crate) mod roster_history;
 mod times;
 pub mod uses;
+pub(crate) mod version_deletions;
 
 pub use moves::{Before, Moves, member};
 pub(crate) use orders::{action_name, ends_signing};

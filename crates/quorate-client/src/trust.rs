@@ -58,11 +58,18 @@ impl Inner {
         self.fetch_key_from(transport, key.name(), Some(key.version()), true).await
     }
 
-    /// Fetches all versions of a key with their current epochs, in ascending order.
+    /// Fetches all versions of a key with their current epochs, in ascending order. Versions that were
+    /// destroyed one by one have no epoch, and are left out.
     pub(crate) async fn versions_in_force(&self, name: &KeyName) -> Result<Vec<Key>, Error> {
         let newest = self.newest_key(name, true).await?;
         let mut versions = Vec::new();
-        for version in (1..newest.version().get()).filter_map(KeyVersion::new) {
+        // A repair must work without the state. Nodes refuse a destroyed version in any case.
+        let destroyed = match newest.version() > KeyVersion::FIRST {
+            true => self.destroyed_versions(name).await.unwrap_or_default(),
+            false => std::collections::BTreeSet::new(),
+        };
+        let older = (1..newest.version().get()).filter_map(KeyVersion::new);
+        for version in older.filter(|version| !destroyed.contains(version)) {
             match self.fresh_version(name, version).await {
                 Ok(key) => versions.push(key),
                 // This version's ceremony never finished, and the next version replaced it.

@@ -5,3 +5,5 @@
 pub(crate) mod due;
 pub(crate) mod exports;
 pub(crate) mod states;
+pub(crate) mod target;
+pub(crate) mod versions;

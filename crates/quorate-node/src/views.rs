@@ -15,7 +15,7 @@ use crate::{
     clock,
     core::Core,
     keys::outlook,
-    lifecycle::{exports, states},
+    lifecycle::{exports, states, versions},
     local::Local,
     orders,
     quarantine::{self, QuarantineStatus, life},
@@ -141,13 +141,20 @@ fn summary(local: &Local, name: &KeyName) -> Result<Option<KeySummary>, RecordEr
     let mut imported = newest.as_ref().is_some_and(is_imported);
     let mut exported = !exports::history(store, name, version)?.is_empty();
     let mut older = Vec::new();
+    let destroyed = versions::tombstones(store, name)?;
     for birth in births {
         let version = birth.certificate.public.version;
         imported |= is_imported(&birth);
         exported |= !exports::history(store, name, version)?.is_empty();
         let record = records::newest(store, name, version)?.unwrap_or(birth);
-        older.push(older_version(local, &record.certificate.public)?);
+        if !destroyed.contains_key(&version) {
+            older.push(older_version(local, &record.certificate.public)?);
+        }
     }
+    // A destroyed version has no epoch. Silence could also mean that it has another committee.
+    let erased = |v: KeyVersion| VersionSummary { version: v.get(), ..VersionSummary::default() };
+    older.extend(destroyed.into_keys().map(erased));
+    older.sort_by_key(|older| older.version);
     // For the newest version, the latest reshare takes precedence over the creation.
     let moved = records::newest(store, name, version)?;
     let epochs = records::epochs(store, name, version)?;
@@ -341,10 +348,18 @@ pub(crate) fn key_state(local: &Local, name: &str) -> Result<KeyStateResponse, F
     let receipt = finished.map(|t| {
         DestroyedReceipt::sign(t.destroyed, local.index(), local.fingerprint(), &local.identity)
     });
+    let receipt = match receipt {
+        Some(receipt) => Some(receipt.to_bytes()),
+        None => {
+            let tombstones = versions::tombstones(store, &name).map_err(failed)?;
+            let finished = tombstones.into_iter().filter(|(_, tombstone)| tombstone.done);
+            versions::receipt(local, &name, finished).map(|receipt| receipt.to_bytes())
+        }
+    };
     let node_state = NodeKeyState {
         node: u32::from(local.index().get()),
         revision: held.as_ref().map_or(0, |h| h.state.revision),
-        receipt: receipt.map(|r| r.to_bytes()).unwrap_or_default(),
+        receipt: receipt.unwrap_or_default(),
         reason: String::new(),
     };
     let orders = held.into_iter().map(|h| h.signed.to_bytes()).collect();

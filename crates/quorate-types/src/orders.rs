@@ -17,3 +17,4 @@ pub mod reshare;
 pub mod rights;
 pub mod rotate;
 pub mod terms;
+pub mod version_deletion;

@@ -76,9 +76,9 @@ pub(crate) enum Key {
     /// The rule acts at once, under every grant. It replaces the rule about the same client, group
     /// or everybody; that one stays in force beside it until the key's cooling-off is over.
     RequireApproval(RequireApproval),
-    /// Block a key now, and destroy its shares after a waiting period (order)
+    /// Block a key or older versions now, and destroy the shares after a waiting period (order)
     ///
-    /// This destroys all versions permanently. Nobody can decrypt their ciphertexts afterwards.
+    /// Without --version this destroys all versions, permanently. Nobody can decrypt their ciphertexts afterwards.
     ScheduleDeletion(KeyDelete),
     /// Undo `key schedule-deletion` during the waiting period (order)
     CancelDeletion(KeyNamed),

@@ -64,6 +64,7 @@ fn key_state(old: &SetKeyState, new: &SetKeyState) -> Vec<String> {
         let schedules = |at| format!("schedules its deletion for {}", time(at));
         phrases.push(new.deletion.map_or("cancels its deletion".into(), schedules));
     }
+    phrases.extend(super::version_deletions::changes(old, new));
     if old.demands() != new.demands() {
         phrases.push(format!("demands {} (before: {})", new.demands(), old.demands()));
     }

@@ -1,6 +1,6 @@
 //! Formats a key's state: tags, aliases, disabled versions and deletion.
 
-use super::{parties, times::time};
+use super::{parties, times::time, version_deletions};
 use crate::{io::output::joined, time::now};
 use quorate_client::KeyState;
 use quorate_types::{Disabled, KeyName, NodeIndex, Roster, SetKeyState};
@@ -12,6 +12,7 @@ pub(crate) fn state_lines(state: &SetKeyState) -> Vec<String> {
     if let Some(at) = state.deletion {
         lines.push(format!("deletion    {}: until then it refuses every use", time(at)));
     }
+    lines.extend(version_deletions::lines(state));
     match &state.disabled {
         Disabled::All => lines.push("disabled    every version".into()),
         Disabled::Versions(versions) if !versions.is_empty() => {
@@ -54,6 +55,7 @@ pub(crate) fn state_json(state: &SetKeyState) -> Value {
         "aliases": state.aliases.iter().map(KeyName::as_str).collect::<Vec<_>>(),
         "disabled": disabled,
         "deletion": state.deletion.map(|at| at.0),
+        "version_deletions": version_deletions::json(state),
     })
 }
 

@@ -61,6 +61,14 @@ fn describe_order(
         Action::SetAccess(set) => access::order(set, now()),
         Action::SetGroup(group) => access::group_order(group),
     };
+    let is_new_version = !matches!(order.action, Action::Reshare(_));
+    if let Some(Before::InForce { committee, .. }) = before.filter(|_| is_new_version)
+        && committee.seating().is_some()
+    {
+        lines.push(
+            "  NOT HYBRID    the key is now; its new data would fall to a quantum computer".into(),
+        );
+    }
     // The lines below the headline stay, because whoever drafts an order can give it this form.
     let is_recovery = is_move(order) || is_hold(order);
     if let Some(headline) = lines.first_mut().filter(|_| is_recovery) {
@@ -116,13 +124,14 @@ fn key_state(state: &SetKeyState) -> (Vec<String>, Value) {
     };
     let deletion = match state.deletion {
         Some(at) => format!("{}: ALL SHARES OF ALL VERSIONS ARE DESTROYED THEN", time(at)),
-        None => "none".into(),
+        None if state.version_deletions().is_empty() => "none".into(),
+        None => "not of the whole key".into(),
     };
     let tags: Vec<String> =
         state.ordinary_tags().map(|t| format!("{}={}", t.name, t.value)).collect();
     let aliases: Vec<String> = state.aliases.iter().map(ToString::to_string).collect();
     // The order replaces the whole state, so empty fields are shown too: they clear old values.
-    let lines = vec![
+    let mut lines = vec![
         format!("SET STATE OF KEY {}, all of it, to revision {}", state.name, state.revision),
         format!("  disabled      {disabled}"),
         format!("  deletion      {deletion}"),
@@ -131,6 +140,7 @@ fn key_state(state: &SetKeyState) -> (Vec<String>, Value) {
         format!("  tags          {}", list_or_none(tags)),
         format!("  description   {}", state.description),
     ];
+    lines.splice(3..3, super::version_deletions::order_lines(state));
     (lines, joined([state_json(state), json!({ "key": state.name.as_str() })]))
 }
 
@@ -182,6 +192,8 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         format!("  threshold     {} of {}", create.committee.threshold(), create.committee.size()),
         format!("  created when  {} nodes have signed it active", create.q),
     ];
+    let hybrid = super::hybrid::terms(&create.committee, create.purpose);
+    lines.extend(hybrid.map(|terms| format!("  hybrid        {terms}")));
     lines.extend(bounds(action));
     // Each party's full key is printed below its name, for operators to compare.
     for m in create.committee.members() {

@@ -4,6 +4,7 @@ use super::{
     Admin, AdminError, Renewals, Tolerance,
     chain::Chain,
     committee::{committee, indices, receipts},
+    hybrid::continued,
 };
 use crate::key::Key;
 use quorate_quorum::holders::{Evidence, Holders, Obstacles};
@@ -86,13 +87,17 @@ impl Admin<'_> {
     /// them in this sequence, and stop at a failure.
     ///
     /// # Errors
-    /// [`AdminError::KeyLost`]; the errors about committees.
+    /// [`AdminError::KeyLost`], [`AdminError::CannotMove`]; the errors about committees.
     pub async fn reshare(&self, name: &KeyName, new: &NewShares) -> Result<Vec<Order>, AdminError> {
         self.catch_up().await?;
         new.change.check(self.operator.cluster().roster())?;
         let versions = self.versions_to_move(name, new.version).await?;
         let mut chain = Chain::from_heads(name, &self.operator.heads(Some(name)).await?)?;
-        versions.iter().filter_map(|key| self.next_move(&mut chain, key, new).transpose()).collect()
+        let mut orders = Vec::new();
+        for key in &versions {
+            orders.extend(self.next_move(&mut chain, key, new).await?);
+        }
+        Ok(orders)
     }
 
     /// Fetches the versions to move, in ascending order. The newest comes last, because nodes of an
@@ -129,19 +134,25 @@ impl Admin<'_> {
     /// # Errors
     /// As [`Admin::reshare`].
     #[doc(hidden)]
-    pub fn next_move(
+    pub async fn next_move(
         &self,
         chain: &mut Chain,
         key: &Key,
         new: &NewShares,
     ) -> Result<Option<Order>, AdminError> {
-        let reshare = reshare(self.operator.cluster().roster(), key, chain, new)?;
-        let order = reshare.map(|reshare| self.order(Action::Reshare(reshare), chain.head));
+        let Some(mut to) = reshare(self.operator.cluster().roster(), key, chain, new)? else {
+            return Ok(None);
+        };
+        let so_far = self.committee_so_far(key, chain).await?;
+        to.committee = continued(key, to.committee, &so_far)?;
+        let order = self.order(Action::Reshare(to), chain.head);
         // All versions share one chain. A second order after the old head would fork it.
-        Ok(order.inspect(|order| chain.advance(order)))
+        chain.advance(&order);
+        Ok(Some(order))
     }
 }
 
+/// Returns a move, whose committee still lacks its layer.
 fn reshare(
     roster: &Roster,
     key: &Key,
@@ -167,8 +178,6 @@ fn reshare(
     };
     // Identities come from the current roster, which is how a replacement gets its share.
     let committee = committee(roster, &nodes, threshold)?;
-    // The layer is part of the key: nodes refuse a reshare that drops or changes it.
-    let committee = committee.continuing(&public.committee).map_err(AdminError::invalid)?;
     // Risks that operators accepted for these nodes need no second consent.
     let is_unchanged = indices(&public.committee) == nodes;
     Ok(Some(Reshare {

@@ -1,6 +1,7 @@
 //! The state of a key and the members of a group. An order states the whole value.
 
 use super::{Admin, AdminError};
+use crate::operator::Current;
 use quorate_types::{Action, GroupName, KeyName, Order, Revised, SetGroup, SetKeyState};
 
 impl Admin<'_> {
@@ -14,18 +15,36 @@ impl Admin<'_> {
         key: &KeyName,
         edit: impl FnOnce(&mut SetKeyState),
     ) -> Result<Order, AdminError> {
+        let (current, mut state) = self.read_state(key).await?;
+        edit(&mut state);
+        state.name = key.clone();
+        self.draft_state(&current, state)
+    }
+
+    pub(super) async fn read_state(
+        &self,
+        key: &KeyName,
+    ) -> Result<(Current, SetKeyState), AdminError> {
         let heads = self.operator.heads(Some(key)).await?;
         heads.key_order.ok_or_else(|| AdminError::NoKey(key.clone()))?;
         let current = self.operator.current(&Revised::KeyState(key.clone())).await?;
-        let Action::SetKeyState(before) = &current.value else {
+        let Action::SetKeyState(state) = current.value.clone() else {
             return Err(AdminError::invalid("the state of a key is another kind of value"));
         };
-        let mut state = before.clone();
-        edit(&mut state);
-        (state.name, state.revision) = (key.clone(), current.next_revision());
+        Ok((current, state))
+    }
+
+    pub(super) fn draft_state(
+        &self,
+        current: &Current,
+        mut state: SetKeyState,
+    ) -> Result<Order, AdminError> {
+        state.revision = current.next_revision();
         sort_state(&mut state);
-        refuse_pending_deletion(before, &state)?;
-        Ok(self.operator.draft_change(&current, Action::SetKeyState(state), self.life))
+        if let Action::SetKeyState(before) = &current.value {
+            refuse_pending_deletion(before, &state)?;
+        }
+        Ok(self.operator.draft_change(current, Action::SetKeyState(state), self.life))
     }
 
     /// Drafts the order that changes a group's members and issuers, or creates the group. `edit` gets
@@ -49,8 +68,9 @@ impl Admin<'_> {
     }
 }
 
-/// Sorts the lists of a state, as the canonical encoding requires.
+/// Sorts the lists of a state, as the canonical encoding requires. Deleted versions stay disabled.
 pub fn sort_state(state: &mut SetKeyState) {
+    state.disable_deleted_versions();
     state.tags.sort_by(|a, b| a.name.cmp(&b.name));
     state.aliases.sort();
     if let quorate_types::Disabled::Versions(versions) = &mut state.disabled {

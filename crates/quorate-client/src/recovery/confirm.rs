@@ -386,7 +386,8 @@ fn least_reports(current: &Current) -> usize {
 
 /// Lifts a hold as far as all the earlier states allow.
 fn restored(held: &SetKeyState, before: &[SetKeyState]) -> SetKeyState {
-    let lifted = SetKeyState { disabled: Disabled::Versions(Vec::new()), ..held.clone() };
+    let mut lifted = SetKeyState { disabled: Disabled::Versions(Vec::new()), ..held.clone() };
+    lifted.disable_deleted_versions();
     let narrow =
         |state: Action, other: &SetKeyState| meet(&state, &Action::SetKeyState(other.clone()));
     match before.iter().fold(Action::SetKeyState(lifted), narrow) {

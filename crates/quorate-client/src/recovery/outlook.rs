@@ -19,6 +19,10 @@ pub struct Outlook {
     pub deleted: BTreeMap<KeyName, Millis>,
     /// The keys that come back without the deletion that was ordered for these times.
     pub undeleted: BTreeMap<KeyName, Millis>,
+    /// The versions of other keys that stay out, because their own deletion was due at these times.
+    pub deleted_versions: BTreeMap<VersionId, Millis>,
+    /// The versions that come back, and still await the deletion that was ordered for these times.
+    pub doomed_versions: BTreeMap<VersionId, Millis>,
     /// The keys that orders name, and of which no source has a version.
     pub only_ordered: BTreeSet<KeyName>,
     /// What was left out, or could not be judged.
@@ -62,6 +66,8 @@ impl Outlook {
             lost: Vec::new(),
             deleted: BTreeMap::new(),
             undeleted: BTreeMap::new(),
+            deleted_versions: BTreeMap::new(),
+            doomed_versions: BTreeMap::new(),
             only_ordered: BTreeSet::new(),
             doubts: survey.doubts().clone(),
             state_at: survey.state_at(),
@@ -72,7 +78,14 @@ impl Outlook {
         for (id, fate) in fates {
             let shares = || VersionShares::new(id, &survey.versions()[id]);
             match fate {
-                Fate::Saved => outlook.saved.push(shares()),
+                Fate::Saved => {
+                    outlook.saved.push(shares());
+                    let deletion = survey.state(&id.0).version_deletions().remove(&id.1);
+                    outlook.doomed_versions.extend(deletion.map(|at| (id.clone(), at)));
+                }
+                Fate::Deleted(at) if survey.state(&id.0).deletion != Some(*at) => {
+                    outlook.deleted_versions.insert(id.clone(), *at);
+                }
                 Fate::Deleted(at) => drop(outlook.deleted.insert(id.0.clone(), *at)),
                 _ => outlook.lost.push(shares()),
             }

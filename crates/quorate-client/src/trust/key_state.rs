@@ -16,8 +16,8 @@ use crate::{
 };
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{
-    Destroyed, DestroyedReceipt, Format, Hash, KeyName, NodeIndex, OrderError, SetKeyState,
-    SignedOrder, VerifiedOrder,
+    Destroyed, DestroyedReceipt, Format, Hash, KeyName, KeyVersion, NodeIndex, OrderError,
+    SetKeyState, SignedOrder, VerifiedOrder, version_deletion::VersionReceipt,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,17 +63,52 @@ impl Client {
     pub async fn key_state(&self, name: &str) -> Result<KeyState, Error> {
         self.0.key_state(&key_name(name)?).await
     }
+
+    /// Fetches the verified receipts of the nodes that have destroyed single versions of a key, at
+    /// most one for each node. A node that has destroyed the whole key reports only that.
+    ///
+    /// # Errors
+    /// As [`Client::key_state`].
+    pub async fn version_receipts(&self, name: &str) -> Result<Vec<VersionReceipt>, Error> {
+        Ok(self.0.fetch_states(&key_name(name)?).await?.receipts)
+    }
+
+    /// Returns the versions of a key that operators have deleted one by one, and whose destruction
+    /// has begun at the nodes.
+    ///
+    /// # Errors
+    /// As [`Client::key_state`].
+    pub async fn destroyed_versions(&self, name: &str) -> Result<BTreeSet<KeyVersion>, Error> {
+        self.0.destroyed_versions(&key_name(name)?).await
+    }
 }
 
 /// The newest verified order for each key of a response, with the nodes' reports.
 struct VerifiedStates {
     orders: BTreeMap<KeyName, VerifiedOrder>,
     nodes: Vec<NodeKeyState>,
+    receipts: Vec<VersionReceipt>,
 }
 
 impl Inner {
+    pub(crate) async fn destroyed_versions(
+        &self,
+        name: &KeyName,
+    ) -> Result<BTreeSet<KeyVersion>, Error> {
+        let VerifiedStates { orders, receipts, .. } = self.fetch_states(name).await?;
+        let state = orders.get(name).and_then(VerifiedOrder::key_state);
+        let mut deletions = state.map(SetKeyState::version_deletions).unwrap_or_default();
+        let (now, half) = ((self.clock)(), self.cluster().roster().nodes.len() / 2);
+        // Before its time, a few nodes must not be able to keep a version out of moves and repairs.
+        deletions.retain(|version, at| {
+            let signed = receipts.iter().filter_map(|receipt| receipt.of(*version)).count();
+            signed > if *at <= now { 0 } else { half }
+        });
+        Ok(deletions.into_keys().collect())
+    }
+
     pub(crate) async fn key_state(&self, name: &KeyName) -> Result<KeyState, Error> {
-        let VerifiedStates { mut orders, nodes } = self.fetch_states(name).await?;
+        let VerifiedStates { mut orders, nodes, .. } = self.fetch_states(name).await?;
         let order = orders.remove(name);
         let state = order.as_ref().and_then(|o| o.key_state()).cloned();
         Ok(KeyState {
@@ -99,7 +134,7 @@ impl Inner {
                 // redirect the alias by showing only an old order about another key.
                 let known = orders.get(before).and_then(|o| o.key_state());
                 if !known.is_some_and(is_not_due) {
-                    let VerifiedStates { orders: previous_orders, nodes } =
+                    let VerifiedStates { orders: previous_orders, nodes, .. } =
                         self.fetch_states(before).await?;
                     orders.extend(previous_orders);
                     destroyed = nodes.iter().filter(|node| node.destroyed.is_some()).count();
@@ -226,8 +261,10 @@ impl Inner {
         // Callers count receipts, so a repeated report must not pass for several nodes.
         let mut reported = BTreeSet::new();
         let reports = nodes.into_iter().filter(|report| reported.insert(report.node));
-        let nodes = reports.map(|report| self.node_state(name, report)).collect();
-        Ok(VerifiedStates { orders, nodes })
+        let reports: Vec<_> = reports.collect();
+        let receipts = reports.iter().filter_map(|r| self.version_receipt(name, r)).collect();
+        let nodes = reports.into_iter().map(|report| self.node_state(name, report)).collect();
+        Ok(VerifiedStates { orders, nodes, receipts })
     }
 
     /// Explains why a party shows no state of a key, although `seen` is pinned.
@@ -334,6 +371,20 @@ impl Inner {
         let order = self.pinned_order(&pin)?;
         // A pin file could contain a valid order about another key.
         Ok(order.filter(|o| o.key_state().is_some_and(|s| s.name == *name)))
+    }
+
+    /// Returns a report's receipt for single versions, if its node has signed it for this key.
+    fn version_receipt(
+        &self,
+        name: &KeyName,
+        report: &crate::network::transport::NodeSaid,
+    ) -> Option<VersionReceipt> {
+        let receipt = VersionReceipt::from_bytes(&report.receipt).ok()?;
+        let cluster = self.cluster();
+        receipt
+            .verify(cluster.fingerprint(), &cluster.roster().node(report.node)?.identity)
+            .ok()?;
+        (receipt.node == report.node && receipt.key == *name).then_some(receipt)
     }
 
     /// Converts a node's report. Drops a receipt that this node has not signed for this key.

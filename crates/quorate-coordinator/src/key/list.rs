@@ -4,7 +4,7 @@ use crate::paging::MAX_PAGE_BYTES;
 use prost::Message;
 use quorate_rpc::v1::{KeySummary, ListKeysResponse, VersionSummary};
 use quorate_types::{NodeIndex, order::MAX_VERSIONS};
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 /// Merges the nodes' pages into one of at most `size` keys.
 pub(super) fn merge_pages(pages: &[(NodeIndex, ListKeysResponse)], size: u32) -> ListKeysResponse {
@@ -12,20 +12,48 @@ pub(super) fn merge_pages(pages: &[(NodeIndex, ListKeysResponse)], size: u32) ->
     // next page would skip some of that node's keys.
     let horizon = pages.iter().map(|(_, page)| &page.next).filter(|next| !next.is_empty()).min();
     let mut keys: BTreeMap<String, KeySummary> = BTreeMap::new();
+    let mut destructions: BTreeMap<&str, Destructions> = BTreeMap::new();
     for (node, page) in pages {
         for key in page.keys.iter().filter(|key| horizon.is_none_or(|end| key.name <= *end)) {
+            let destroyed = destructions.entry(&key.name).or_default();
             let mut key = own_claims(*node, key.clone());
             key.older.truncate(MAX_VERSIONS as usize);
+            destroyed.take(*node, &mut key);
             match keys.entry(key.name.clone()) {
                 Entry::Vacant(place) => drop(place.insert(key)),
                 Entry::Occupied(mut place) => merge(place.get_mut(), key),
             }
         }
     }
+    for (key, destroyed) in keys.values_mut().zip(destructions.values()) {
+        key.older.retain(|older| !destroyed.is_by_most(older.version));
+    }
     let mut keys = keys.into_values().collect();
     // If the merged page is cut, it ends before the horizon, and that cursor counts.
     let next = cut(&mut keys, size).or(horizon.cloned()).unwrap_or_default();
     ListKeysResponse { keys, next }
+}
+
+/// The nodes that list a key, and those that report each of its versions as destroyed.
+#[derive(Default)]
+struct Destructions {
+    nodes: BTreeSet<NodeIndex>,
+    by_version: BTreeMap<u32, BTreeSet<NodeIndex>>,
+}
+
+impl Destructions {
+    /// Takes the destroyed versions, which have no epoch, out of a node's summary.
+    fn take(&mut self, node: NodeIndex, key: &mut KeySummary) {
+        self.nodes.insert(node);
+        for destroyed in key.older.extract_if(.., |older| older.epoch == 0) {
+            self.by_version.entry(destroyed.version).or_default().insert(node);
+        }
+    }
+
+    /// One node must not be able to hide a version from backups and repairs.
+    fn is_by_most(&self, version: u32) -> bool {
+        self.by_version.get(&version).is_some_and(|by| by.len() > self.nodes.len() / 2)
+    }
 }
 
 /// Removes the keys that do not fit on a page. If there were any, returns the page's cursor.
@@ -200,6 +228,22 @@ mod tests {
             merge(&mut joined, other.clone());
             assert_eq!((joined.version, joined.epoch, joined.older.len()), (3, 9, 2));
         }
+    }
+
+    #[test]
+    fn version_leaves_the_list_once_most_nodes_have_destroyed_it() {
+        let listed = |epochs: [u64; 3]| {
+            let pages = (1..).zip(epochs).map(|(node, epoch)| {
+                let first = VersionSummary { version: 1, epoch, ..VersionSummary::default() };
+                // Repeating a claim must not make it count twice.
+                let older = vec![first.clone(), first];
+                let key = KeySummary { version: 2, older, ..summary(node, 9, &[], &[]) };
+                let page = ListKeysResponse { keys: vec![key], next: String::new() };
+                (NodeIndex::new(node).expect("not 0"), page)
+            });
+            merge_pages(&Vec::from_iter(pages), 10).keys[0].older.len()
+        };
+        assert_eq!([listed([0, 5, 5]), listed([0, 5, 0]), listed([0; 3])], [1, 0, 0]);
     }
 
     #[test]

@@ -124,8 +124,9 @@ fn receipt_of(node: NodeIndex, answer: KeyStateResponse) -> Option<Vec<u8>> {
     (entry.receipt.len() <= MAX_RECEIPT).then_some(entry.receipt)
 }
 
-/// The largest receipt in bytes: a key's name, a hash, a signature and their framing.
-const MAX_RECEIPT: usize = 512;
+/// The largest receipt in bytes: a key's name, a signature and their framing, with a number, a hash
+/// and a time for each version.
+const MAX_RECEIPT: usize = 512 + 44 * quorate_types::order::MAX_VERSIONS as usize;
 
 /// Removes the orders that a higher revision has superseded, since a returning node would refuse
 /// them. Orders without a revision stay.

@@ -118,7 +118,7 @@ fn list(store: &dyn Store, only: Option<&KeyName>, after: Option<&ShareId>) -> R
             KeyRecord::from_bytes(&bytes).map_err(|_| RecordError::Damaged("key record"))?;
         let public = &birth.certificate.public;
         // A destroyed key keeps its certificates, but has no shares to prove.
-        if states::tombstone(store, &public.key)?.is_none() {
+        if !states::is_destroyed(store, &public.key, public.version)? {
             // A version whose shares never moved is still in its first epoch.
             let record = records::newest(store, &public.key, public.version)?.unwrap_or(birth);
             size += record.to_bytes().len();
@@ -133,7 +133,7 @@ fn prove(local: &Local, query: &ShareQuery, asked: &[ShareId]) -> Read<ShareRepo
     // The full capacity keeps a growing vector from leaving copies of shares behind.
     let mut secrets: Vec<(Group, SecretScalar)> = Vec::with_capacity(asked.len());
     for id in asked {
-        if is_deleted(local, &id.key)? {
+        if is_deleted(local, id)? {
             shares.push(Presence::Deleted);
             continue;
         }
@@ -154,10 +154,11 @@ fn prove(local: &Local, query: &ShareQuery, asked: &[ShareId]) -> Read<ShareRepo
 
 /// Nodes destroy a key one after another. It counts as deleted from the ordered time on, so that
 /// the first of them raises no alarm.
-fn is_deleted(local: &Local, name: &KeyName) -> Read<bool> {
-    let due = states::held(&*local.store, name)?.and_then(|order| order.state.deletion);
-    Ok(due.is_some_and(|at| at <= local.now().wall)
-        || states::tombstone(&*local.store, name)?.is_some())
+fn is_deleted(local: &Local, id: &ShareId) -> Read<bool> {
+    let state = states::held(&*local.store, &id.key)?.map(|order| order.state);
+    let times = state.map(|s| [s.deletion, s.version_deletions().get(&id.version).copied()]);
+    Ok(times.into_iter().flatten().flatten().any(|at| at <= local.now().wall)
+        || states::is_destroyed(&*local.store, &id.key, id.version)?)
 }
 
 /// The audits that can run at once: one for each coordinator, and as many of operators.

@@ -1,7 +1,7 @@
-//! Destroys keys whose deletion is due.
+//! Destroys keys and single versions whose deletion is due.
 //!
 //! 1. The tombstone is committed. From then on the key is unusable, even after a crash.
-//! 2. All attempts of all versions are erased: shares, ceremony secrets, and their sealing keys.
+//! 2. All attempts of its versions are erased: shares, ceremony secrets, and their sealing keys.
 //! 3. The audit entry is written.
 //! 4. The tombstone is marked as done, which allows the node to sign a receipt.
 //!
@@ -14,8 +14,11 @@
 use super::{Deletion, inquiry};
 use crate::{
     lifecycle::{
-        due, exports,
+        due::{self, Due},
+        exports,
         states::{self, Tombstone},
+        target::Target,
+        versions,
     },
     local::{Local, locks::Subject as Lock},
     papers,
@@ -25,7 +28,7 @@ use crate::{
 };
 use quorate_rpc::Fault;
 use quorate_store::Batch;
-use quorate_types::{Destroyed, Event, KeyName, Millis};
+use quorate_types::{Destroyed, Event, Format};
 use std::sync::Weak;
 use tokio_util::sync::CancellationToken;
 
@@ -63,22 +66,24 @@ pub(crate) fn sweep(deletion: &Deletion) -> Result<(), Fault> {
     if !local.removed() && quarantine::status(&deletion.quarantine) != QuarantineStatus::Free {
         return Ok(());
     }
-    for (at, name) in agreed {
-        destroy(deletion, &name, at)?;
+    for due in &agreed {
+        destroy(deletion, due)?;
     }
     exports::sweep(local)
 }
 
-fn destroy(deletion: &Deletion, name: &KeyName, due: Millis) -> Result<(), Fault> {
+fn destroy(deletion: &Deletion, due: &Due) -> Result<(), Fault> {
+    let (due_at, target) = due;
+    let (name, only) = (&target.key, target.version);
     let local = &*deletion.local;
     let failed = |e: RecordError| e.fault(local);
     let store_failed = |e| local.store_fault(&e);
     let _held = local.locks.hold([Lock::Key(name.clone())].into());
     let store = &*local.store;
-    let tombstone = match states::tombstone(store, name).map_err(failed)? {
+    let tombstone = match states::tombstone_of(store, target).map_err(failed)? {
         // The key is gone already, and only its entry in the schedule is left.
         Some(tombstone) if tombstone.done => {
-            return store.commit(due::delete(Batch::new(), due, name)).map_err(store_failed);
+            return store.commit(due::delete(Batch::new(), *due_at, target)).map_err(store_failed);
         }
         // An earlier attempt was interrupted after the tombstone. Continue with the erasure.
         Some(tombstone) => tombstone,
@@ -89,8 +94,14 @@ fn destroy(deletion: &Deletion, name: &KeyName, due: Millis) -> Result<(), Fault
                 Some(held) => due::is_due(store, &held.state, due).map_err(failed)?,
                 None => false,
             };
+            // A version's deletion is obsolete once its whole key is gone.
+            let is_due = is_due && states::tombstone(store, name).map_err(failed)?.is_none();
             let Some(order) = held.filter(|_| is_due) else {
-                return store.commit(due::delete(Batch::new(), due, name)).map_err(store_failed);
+                let batch = match due::time(store, target).map_err(failed)? == Some(*due_at) {
+                    true => versions::forget(Batch::new(), *due_at, target),
+                    false => due::delete(Batch::new(), *due_at, target),
+                };
+                return store.commit(batch).map_err(store_failed);
             };
             // A cancellation that this node could not apply may have arrived since the peers
             // agreed.
@@ -107,8 +118,9 @@ fn destroy(deletion: &Deletion, name: &KeyName, due: Millis) -> Result<(), Fault
             let destroyed = Destroyed { key: name.clone(), order: order.hash, at };
             let tombstone = Tombstone { destroyed, done: false };
             // Aliases become free for other keys. The name does not, since the tombstone keeps it.
-            let batch = order.state.aliases.iter().fold(Batch::new(), states::delete_alias);
-            let batch = records::delete_serving(store, batch, name).map_err(failed)?;
+            let aliases = order.state.aliases.iter().filter(|_| only.is_none());
+            let batch = aliases.fold(Batch::new(), states::delete_alias);
+            let batch = records::delete_serving(store, batch, name, only).map_err(failed)?;
             // After a crash from here on the key is unusable, and the next start erases the rest.
             let result = store.commit(states::put_tombstone(batch, &tombstone, due));
             // Drop the cached shares even if the commit failed, since it may have reached the disk.
@@ -117,28 +129,34 @@ fn destroy(deletion: &Deletion, name: &KeyName, due: Millis) -> Result<(), Fault
             tombstone
         }
     };
-    erase(local, name)?;
+    erase(local, target)?;
     let Destroyed { order, .. } = tombstone.destroyed;
+    // Earlier releases would read `Event::Destroyed` as the end of the whole key.
+    let event = match versions::receipt(local, name, only.map(|v| (v, tombstone.clone()))) {
+        Some(receipt) => Event::Vouched { statement: receipt.to_bytes() },
+        None => Event::Destroyed { key: name.clone(), order },
+    };
     // A crash after this line only duplicates the entry.
-    local.log(Event::Destroyed { key: name.clone(), order })?;
+    local.log(event)?;
     // `done` permits a receipt, so it is set only after the erasure and its audit entry.
     let finished = Tombstone { done: true, ..tombstone };
-    let batch = records::delete_epochs(store, Batch::new(), name).map_err(failed)?;
+    let batch = records::delete_epochs(store, Batch::new(), name, only).map_err(failed)?;
     store.commit(states::put_tombstone(batch, &finished, due)).map_err(store_failed)?;
     deletion.keys.forget(name);
-    tracing::warn!(key = %name, order = %order.short(), "destroyed a key as ordered");
+    tracing::warn!(key = %target, order = %order.short(), "destroyed a key as ordered");
     Ok(())
 }
 
-/// Erases all attempts of all versions, and the shares sealed for exports.
-fn erase(local: &Local, name: &KeyName) -> Result<(), Fault> {
+/// Erases all attempts of a target, and the shares sealed for exports.
+fn erase(local: &Local, target: &Target) -> Result<(), Fault> {
     let store = &*local.store;
-    while let Some(batch) = exports::forget(store, name).map_err(|e| e.fault(local))? {
+    while let Some(batch) = exports::forget(store, target).map_err(|e| e.fault(local))? {
         store.commit(batch).map_err(|e| local.store_fault(&e))?;
     }
     loop {
         // Each commit removes the attempts that it erases, so the next scan needs no cursor.
-        let attempts = records::attempts(store, name, ATTEMPTS).map_err(|e| e.fault(local))?;
+        let attempts = records::attempts(store, &target.key, target.version, ATTEMPTS);
+        let attempts = attempts.map_err(|e| e.fault(local))?;
         if attempts.is_empty() {
             return Ok(());
         }

@@ -30,8 +30,9 @@ use crate::{
 use quorate_rpc::Fault;
 use quorate_store::{Batch, Store};
 use quorate_types::{
-    DueKey, Format, Inquiry, KeyName, KeyReport, NodeIndex, PeerReport, SignedPeerReport,
+    DueKey, Format, Hash, Inquiry, KeyName, KeyReport, NodeIndex, PeerReport, SignedPeerReport,
     StateRank, VerifiedOrder, inquiry::MAX_DUE, order::ORDER_CLOCK_SLACK, roster,
+    version_deletion::question,
 };
 use rand::Rng;
 use std::{
@@ -77,6 +78,8 @@ struct OpenInquiry {
 struct Waiting {
     due: Due,
     rank: StateRank,
+    /// For a version, the hash that peers repeat if they consent.
+    question: Option<Hash>,
 }
 
 impl Inquiries {
@@ -182,7 +185,7 @@ pub(crate) fn agreed(deletion: &Deletion) -> Result<Vec<Due>, Fault> {
     if let Some(mut open) = agenda.open.take() {
         let is_over = open.reports.len() >= others(local) || now >= open.begun + INQUIRY_TIMEOUT;
         for waiting in std::mem::take(&mut open.waiting) {
-            let is_agreed = !agenda.objects(&waiting.due.1, waiting.rank)
+            let is_agreed = !agenda.objects(&waiting.due.1.key, waiting.rank)
                 && consent::suffices(local, &waiting.due.1, &open.consents(&waiting))
                     .map_err(failed)?
                 && enough(&deletion.keys, &waiting.due, open.agreeing(&waiting), is_over)
@@ -239,21 +242,28 @@ impl OpenInquiry {
     /// that has destroyed the key stays at the revision that made it do so.
     fn consents(&self, waiting: &Waiting) -> BTreeSet<NodeIndex> {
         let deletes = |entry: &KeyReport| {
-            entry.key == waiting.due.1 && entry.deletes && entry.rank() <= waiting.rank
+            entry.key == waiting.due.1.key && entry.deletes && entry.rank() <= waiting.rank
         };
-        let consenting = self.reports.iter().filter(|(_, report)| report.keys.iter().any(deletes));
+        let consenting = self.reports.iter().filter(|(_, report)| match &waiting.question {
+            Some(question) => report.holds.contains(question),
+            None => report.keys.iter().any(deletes),
+        });
         consenting.map(|(peer, _)| *peer).collect()
     }
 
-    /// Counts the peers by whose clocks the deletion is due, and that hold no newer state.
+    /// Counts the peers by whose clocks the deletion is due, and that hold no newer state. For a
+    /// version they must consent, since newer states repeat its deletion.
     fn agreeing(&self, waiting: &Waiting) -> usize {
-        let (at, key) = &waiting.due;
+        let (at, target) = &waiting.due;
         let agrees = |report: &&PeerReport| {
-            let found = report.keys.binary_search_by(|entry| entry.key.cmp(key));
+            let found = report.keys.binary_search_by(|entry| entry.key.cmp(&target.key));
             // The peer's clock guards against this one running ahead. A key missing from the report
             // is no agreement.
             report.at.plus(ORDER_CLOCK_SLACK) >= *at
-                && found.is_ok_and(|at| report.keys[at].rank() <= waiting.rank)
+                && match &waiting.question {
+                    Some(question) => report.holds.contains(question),
+                    None => found.is_ok_and(|at| report.keys[at].rank() <= waiting.rank),
+                }
         };
         self.reports.values().filter(agrees).count()
     }
@@ -264,7 +274,7 @@ impl OpenInquiry {
 fn enough(keys: &Keys, due: &Due, agreeing: usize, is_over: bool) -> Result<bool, RecordError> {
     let local = &*keys.local;
     let store = &*local.store;
-    let key = &due.1;
+    let key = &due.1.key;
     if agreeing >= others(local) {
         return Ok(true);
     }
@@ -272,7 +282,7 @@ fn enough(keys: &Keys, due: &Due, agreeing: usize, is_over: bool) -> Result<bool
     if !is_over {
         return Ok(false);
     }
-    let days = due::asked(store, key)?.map_or(0, |asked| asked.days);
+    let days = due::asked(store, &due.1)?.map_or(0, |asked| asked.days);
     // A key with quick deletion has waived the week, but still needs its `t − 1` peers.
     let unanimous_days =
         if states::allows_quick_deletion(store, key)? { 0 } else { UNANIMOUS_DAYS };
@@ -317,7 +327,11 @@ fn ask(quarantine: &Quarantine, agenda: &mut Agenda) -> Result<Vec<Due>, RecordE
         agenda.after = page.last().filter(|_| page.len() == MAX_DUE).cloned();
         for due in page {
             match needs_agreement(&*local.store, &due)? {
-                Some(rank) => waiting.push(Waiting { due, rank }),
+                Some(rank) => {
+                    let question =
+                        due.1.version.map(|v| question(local.fingerprint(), &due.1.key, v));
+                    waiting.push(Waiting { due, rank, question });
+                }
                 None => settled.push(due),
             }
         }
@@ -331,12 +345,16 @@ fn ask(quarantine: &Quarantine, agenda: &mut Agenda) -> Result<Vec<Due>, RecordE
     // A fresh nonce makes every report younger than this question.
     let mut nonce = [0; 32];
     entropy::rng().fill_bytes(&mut nonce);
-    let key =
-        |waiting: &Waiting| DueKey { key: waiting.due.1.clone(), revision: waiting.rank.revision };
+    let key = |waiting: &Waiting| DueKey {
+        key: waiting.due.1.key.clone(),
+        revision: waiting.rank.revision,
+    };
     let mut due: Vec<DueKey> = waiting.iter().map(key).collect();
     // The canonical encoding requires the keys in order.
     due.sort_by(|a, b| a.key.cmp(&b.key));
-    let inquiry = Inquiry { node: local.index(), nonce, due, missed: Vec::new() };
+    due.dedup_by(|a, b| a.key == b.key);
+    let questions: BTreeSet<Hash> = waiting.iter().filter_map(|waiting| waiting.question).collect();
+    let inquiry = Inquiry { node: local.index(), nonce, due, missed: Vec::from_iter(questions) };
     let begun = now.steady;
     let reports = BTreeMap::new();
     agenda.open = Some(OpenInquiry { inquiry, begun, compares_clocks, waiting, reports });
@@ -345,10 +363,14 @@ fn ask(quarantine: &Quarantine, agenda: &mut Agenda) -> Result<Vec<Due>, RecordE
 
 /// Returns the rank of the state that ordered a deletion, unless the destruction has begun or the
 /// entry is obsolete.
-fn needs_agreement(store: &dyn Store, (at, key): &Due) -> Result<Option<StateRank>, RecordError> {
+fn needs_agreement(store: &dyn Store, due: &Due) -> Result<Option<StateRank>, RecordError> {
+    let key = &due.1.key;
+    if due.1.version.is_some() && states::tombstone_of(store, &due.1)?.is_some() {
+        return Ok(None);
+    }
     if states::tombstone(store, key)?.is_some() {
         return Ok(None);
     }
     let Some(state) = states::held(store, key)?.map(|held| held.state) else { return Ok(None) };
-    Ok(due::is_due(store, &state, *at)?.then(|| state.rank()))
+    Ok(due::is_due(store, &state, due)?.then(|| state.rank()))
 }

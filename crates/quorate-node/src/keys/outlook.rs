@@ -4,7 +4,7 @@
 use super::{Keys, share_age};
 use crate::{
     access,
-    lifecycle::states,
+    lifecycle::{states, versions},
     local::Local,
     records::{self, Read},
     sync::lock,
@@ -52,7 +52,11 @@ pub(crate) fn for_key(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Ou
         return Ok(Outlook::new(&[access], now));
     }
     // Without an access order each version has separate grants, with separate expiry.
-    let births = records::births(store, name)?;
+    let mut births = records::births(store, name)?;
+    if births.len() > 1 {
+        let destroyed = versions::tombstones(store, name)?;
+        births.retain(|birth| !destroyed.contains_key(&birth.certificate.public.version));
+    }
     Ok(Outlook::new(&births.iter().filter_map(initial_access).collect::<Vec<_>>(), now))
 }
 

@@ -1,9 +1,13 @@
 //! The schedule of deletions at this node, and the days on which peers were asked about each.
 
-use super::states::{allows_quick_deletion, held};
+use super::{
+    states::{allows_quick_deletion, held},
+    target::Target,
+    versions,
+};
 use crate::{
     local::{Local, locks::Subject},
-    records::{self, Read, RecordError, Scan, named, tag, tagged},
+    records::{self, Read, RecordError, Scan, tag, tagged},
 };
 use quorate_rpc::Fault;
 use quorate_store::{Batch, Store, Tree};
@@ -11,22 +15,30 @@ use quorate_types::{
     KeyName, Millis, SetKeyState, key_state::DELETION_WAIT, order::ORDER_CLOCK_SLACK,
 };
 
-/// The time at which a deletion is due, and the key.
-pub(crate) type Due = (Millis, KeyName);
+/// The time at which a deletion is due, and what it destroys.
+pub(crate) type Due = (Millis, Target);
+
+const BY_TIME: [u8; 2] = [tag::DELETION_BY_TIME, tag::VERSION_DELETION_BY_TIME];
+const BY_KEY: [u8; 2] = [tag::DELETION_BY_KEY, tag::VERSION_DELETION_BY_KEY];
+const ASKED: [u8; 2] = [tag::DELETION_ASKED, tag::VERSION_DELETION_ASKED];
 
 /// Returns the time at which this node destroys its shares. The shortest waiting period counts from
 /// the order's arrival: otherwise someone could withhold an order until it is due, and leave no
 /// time to cancel it.
-fn due_at(store: &dyn Store, state: &SetKeyState, arrival: Arrival) -> Read<Option<Millis>> {
-    let Some(stated) = state.deletion else { return Ok(None) };
-    Ok(Some(match arrival {
+pub(super) fn due_at(
+    store: &dyn Store,
+    name: &KeyName,
+    stated: Millis,
+    arrival: Arrival,
+) -> Read<Millis> {
+    Ok(match arrival {
         Arrival::Again(Some(now)) => stated.max(a_week_after(now)),
         // Postpone indefinitely. `correct` sets the time once peers have confirmed the clock.
         Arrival::Again(None) => Millis(u64::MAX),
-        _ if allows_quick_deletion(store, &state.name)? => stated,
+        _ if allows_quick_deletion(store, name)? => stated,
         Arrival::At(now) => stated.max(a_week_after(now)),
         Arrival::ClockBehind => Millis(u64::MAX),
-    }))
+    })
 }
 
 /// The time at which a key state took effect at this node.
@@ -63,17 +75,35 @@ fn a_week_after(now: Millis) -> Millis {
 
 /// Returns the time at which this node will destroy a key, if a deletion is scheduled.
 pub(crate) fn waiting(store: &dyn Store, name: &KeyName) -> Read<Option<Millis>> {
-    let Some(bytes) = store.get(Tree::Orders, &named(tag::DELETION_BY_KEY, name))? else {
+    time(store, &Target::key(name))
+}
+
+/// Does [`waiting`] for a key or a version.
+pub(crate) fn time(store: &dyn Store, target: &Target) -> Read<Option<Millis>> {
+    let Some(bytes) = store.get(Tree::Orders, &target.place(BY_KEY))? else {
         return Ok(None);
     };
     let bytes = <[u8; 8]>::try_from(&bytes[..]).map_err(|_| DAMAGED)?;
     Ok(Some(Millis(u64::from_be_bytes(bytes))))
 }
 
-/// Returns whether the deletion of a key in this state is scheduled for exactly that time.
-pub(crate) fn is_due(store: &dyn Store, state: &SetKeyState, at: Millis) -> Read<bool> {
-    let Some(stated) = state.deletion else { return Ok(false) };
-    Ok(waiting(store, &state.name)?.unwrap_or(stated) == at)
+/// Returns the time for which the deletion that a state orders is scheduled.
+pub(crate) fn scheduled(
+    store: &dyn Store,
+    state: &SetKeyState,
+    target: &Target,
+) -> Read<Option<Millis>> {
+    let Some(stated) = target.stated(state) else { return Ok(None) };
+    let at = time(store, target)?;
+    let Some(version) = target.version else { return Ok(at.or(Some(stated))) };
+    // An earlier release may have applied orders meanwhile, and has not kept these records.
+    let ordered = versions::ordered(store, &target.key, version)?;
+    Ok(at.filter(|_| ordered.is_some_and(|ordered| ordered.at == stated)))
+}
+
+/// Returns whether a deletion that this state orders is scheduled for exactly that time.
+pub(crate) fn is_due(store: &dyn Store, state: &SetKeyState, (at, target): &Due) -> Read<bool> {
+    Ok(scheduled(store, state, target)? == Some(*at))
 }
 
 /// Replaces the scheduled deletion of a key according to its new state.
@@ -84,21 +114,21 @@ pub(crate) fn put(
     state: &SetKeyState,
     arrival: Arrival,
 ) -> Read<Batch> {
-    let name = &state.name;
+    let (name, target) = (&state.name, &Target::key(&state.name));
     // Without a time of its own in the store, a deletion is listed under the stated one.
     if let Some(at) = waiting(store, name)?.or(old.and_then(|old| old.deletion)) {
         // This also resets the days of asking, so a new deletion needs full agreement again.
-        batch = forget(batch, at, name);
+        batch = forget(batch, at, target);
     }
-    match due_at(store, state, arrival)? {
-        Some(at) => Ok(put_time(batch, at, name)),
+    match state.deletion {
+        Some(stated) => Ok(put_time(batch, due_at(store, name, stated, arrival)?, target)),
         None => Ok(batch),
     }
 }
 
-fn put_time(batch: Batch, at: Millis, name: &KeyName) -> Batch {
-    let batch = batch.put(Tree::Orders, due_key(at, name), Vec::new());
-    batch.put(Tree::Orders, named(tag::DELETION_BY_KEY, name), at.0.to_be_bytes().to_vec())
+pub(super) fn put_time(batch: Batch, at: Millis, target: &Target) -> Batch {
+    let batch = batch.put(Tree::Orders, due_key(at, target), Vec::new());
+    batch.put(Tree::Orders, target.place(BY_KEY), at.0.to_be_bytes().to_vec())
 }
 
 /// Returns at most `limit` due deletions that follow `after`.
@@ -108,49 +138,54 @@ pub(crate) fn page(
     after: Option<&Due>,
     limit: usize,
 ) -> Read<Vec<Due>> {
-    let after = after.map(|(at, name)| due_key(*at, name));
-    let page = store.scan(Tree::Orders, &[tag::DELETION_BY_TIME], after.as_deref(), limit)?;
-    let mut deletions = Vec::with_capacity(page.len());
-    for (key, _) in page {
-        let due = read(&key).ok_or(DAMAGED)?;
-        // The records are sorted by time, so no later one is due either.
-        if due.0 > now {
-            break;
+    let after = after.map(|(at, target)| due_key(*at, target));
+    let mut deletions = Vec::new();
+    for tag in BY_TIME {
+        let after = after.as_ref().map(|after| tagged(tag, &after[1..]));
+        for (key, _) in store.scan(Tree::Orders, &[tag], after.as_deref(), limit)? {
+            let due = read(&key).ok_or(DAMAGED)?;
+            // The records are sorted by time, so no later one is due either.
+            if due.0 > now {
+                break;
+            }
+            deletions.push(due);
         }
-        deletions.push(due);
     }
+    deletions.sort();
+    deletions.truncate(limit);
     Ok(deletions)
 }
 
 fn read(key: &[u8]) -> Option<Due> {
-    // tag ‖ time (8 bytes) ‖ name. The time is big-endian, so a scan finds the earliest first.
-    let (at, name) = key.get(1..)?.split_first_chunk::<8>()?;
-    let name = KeyName::new(std::str::from_utf8(name).ok()?).ok()?;
-    Some((Millis(u64::from_be_bytes(*at)), name))
+    // tag ‖ time (8 bytes) ‖ target. The time is big-endian, so a scan finds the earliest first.
+    let (at, target) = key.get(1..)?.split_first_chunk::<8>()?;
+    Some((Millis(u64::from_be_bytes(*at)), Target::read(target)?))
 }
 
 /// Removes one entry from the schedule.
-pub(crate) fn delete(batch: Batch, at: Millis, name: &KeyName) -> Batch {
-    batch.delete(Tree::Orders, due_key(at, name))
+pub(crate) fn delete(batch: Batch, at: Millis, target: &Target) -> Batch {
+    batch.delete(Tree::Orders, due_key(at, target))
 }
 
-/// Removes all records of a key's scheduled deletion.
-pub(crate) fn forget(batch: Batch, at: Millis, name: &KeyName) -> Batch {
-    let batch = delete(batch, at, name).delete(Tree::Orders, named(tag::DELETION_BY_KEY, name));
-    batch.delete(Tree::Orders, named(tag::DELETION_ASKED, name))
+/// Removes the time of a scheduled deletion, and the days of asking.
+pub(crate) fn forget(batch: Batch, at: Millis, target: &Target) -> Batch {
+    let batch = delete(batch, at, target).delete(Tree::Orders, target.place(BY_KEY));
+    batch.delete(Tree::Orders, target.place(ASKED))
 }
 
 /// Returns at most [`MAX_PUT_OFF`] deletions that are postponed too far. With a correct clock, a
 /// deletion is due at its stated time or within a week.
 pub(crate) fn put_off(store: &dyn Store, now: Millis) -> Read<Vec<Due>> {
     let latest = a_week_after(now);
-    let after = tagged(tag::DELETION_BY_TIME, &latest.plus(1).0.to_be_bytes());
+    let scan = |tag: u8| {
+        Scan::new(store, Tree::Orders, tag).after(tagged(tag, &latest.plus(1).0.to_be_bytes()))
+    };
     let mut found = Vec::new();
-    for record in Scan::new(store, Tree::Orders, tag::DELETION_BY_TIME).after(after) {
-        let (at, name) = read(&record?.0).ok_or(DAMAGED)?;
+    for record in BY_TIME.into_iter().flat_map(scan) {
+        let due = read(&record?.0).ok_or(DAMAGED)?;
         // A time beyond the week is correct if the order itself states it.
-        if brought_forward(store, at, &name, latest)?.is_some() {
-            found.push((at, name));
+        if brought_forward(store, &due, latest)?.is_some() {
+            found.push(due);
         }
         if found.len() >= MAX_PUT_OFF {
             break;
@@ -163,16 +198,12 @@ pub(crate) fn put_off(store: &dyn Store, now: Millis) -> Read<Vec<Due>> {
 const MAX_PUT_OFF: usize = 16 * 1024;
 
 /// The earlier time at which a key is to be destroyed, if there is one.
-fn brought_forward(
-    store: &dyn Store,
-    at: Millis,
-    name: &KeyName,
-    latest: Millis,
-) -> Read<Option<Millis>> {
-    let Some(state) = held(store, name)?.map(|held| held.state) else { return Ok(None) };
+fn brought_forward(store: &dyn Store, due: &Due, latest: Millis) -> Read<Option<Millis>> {
+    let (at, target) = due;
+    let Some(state) = held(store, &target.key)?.map(|held| held.state) else { return Ok(None) };
     // A correction never moves a deletion before the time that operators have signed.
-    let corrected = state.deletion.map_or(at, |stated| stated.max(latest));
-    Ok((corrected < at && is_due(store, &state, at)?).then_some(corrected))
+    let corrected = target.stated(&state).map_or(*at, |stated| stated.max(latest));
+    Ok((corrected < *at && is_due(store, &state, due)?).then_some(corrected))
 }
 
 /// Brings forward deletions that were postponed too far because the clock was wrong when their
@@ -195,12 +226,13 @@ pub(crate) fn correct(local: &Local) -> Result<(), Fault> {
         tracing::warn!("this machine's clock is behind the newest order or roster: set it right");
         return Ok(());
     }
-    for (at, name) in put_off {
-        let _held = local.locks.hold([Subject::Key(name.clone())].into());
+    for due in &put_off {
+        let (at, target) = due;
+        let _held = local.locks.hold([Subject::Key(target.key.clone())].into());
         // Check again under the lock: an order may have changed the key's state.
-        let corrected = brought_forward(store, at, &name, a_week_after(now)).map_err(failed)?;
+        let corrected = brought_forward(store, due, a_week_after(now)).map_err(failed)?;
         if let Some(corrected) = corrected {
-            let batch = put_time(forget(Batch::new(), at, &name), corrected, &name);
+            let batch = put_time(forget(Batch::new(), *at, target), corrected, target);
             store.commit(batch).map_err(|e| local.store_fault(&e))?;
         }
     }
@@ -217,8 +249,8 @@ pub(crate) struct Asked {
 }
 
 /// Returns the period for which peers have been asked; `None` before the first failed inquiry.
-pub(crate) fn asked(store: &dyn Store, name: &KeyName) -> Read<Option<Asked>> {
-    let Some(bytes) = store.get(Tree::Orders, &named(tag::DELETION_ASKED, name))? else {
+pub(crate) fn asked(store: &dyn Store, target: &Target) -> Read<Option<Asked>> {
+    let Some(bytes) = store.get(Tree::Orders, &target.place(ASKED))? else {
         return Ok(None);
     };
     decode_asked(&bytes).map(Some).ok_or(DAMAGED)
@@ -235,10 +267,10 @@ fn decode_asked(bytes: &[u8]) -> Option<Asked> {
 pub(crate) fn ask_again(
     store: &dyn Store,
     batch: Batch,
-    name: &KeyName,
+    target: &Target,
     now: Millis,
 ) -> Read<(Batch, Asked)> {
-    let next = match asked(store, name)? {
+    let next = match asked(store, target)? {
         // One day at most is counted, however far the clock has moved.
         Some(asked) if now >= asked.last.plus(Millis::DAY) => {
             Asked { days: asked.days.saturating_add(1), last: now }
@@ -249,14 +281,15 @@ pub(crate) fn ask_again(
         None => Asked { days: 0, last: now },
     };
     let value = [&next.days.to_be_bytes()[..], &next.last.0.to_be_bytes()].concat();
-    Ok((batch.put(Tree::Orders, named(tag::DELETION_ASKED, name), value), next))
+    Ok((batch.put(Tree::Orders, target.place(ASKED), value), next))
 }
 
 const DAMAGED: RecordError = RecordError::Damaged("time of a deletion");
 
-fn due_key(at: Millis, name: &KeyName) -> Vec<u8> {
+fn due_key(at: Millis, target: &Target) -> Vec<u8> {
     // Big-endian time comes first, so a scan returns deletions in the order they fall due.
-    tagged(tag::DELETION_BY_TIME, &[&at.0.to_be_bytes()[..], name.as_str().as_bytes()].concat())
+    let place = target.place(BY_TIME);
+    [&place[..1], &at.0.to_be_bytes(), &place[1..]].concat()
 }
 
 #[cfg(test)]
@@ -267,7 +300,7 @@ mod tests {
     /// Nodes keep this record across upgrades.
     #[test]
     fn asked_record_keeps_its_bytes() {
-        let (store, name) = (MemStore::default(), "payroll".parse().unwrap());
+        let (store, name) = (MemStore::default(), Target::key(&"payroll".parse().unwrap()));
         let days = [0, 1, 2].map(|day| Millis(1_760_000_000_000 + day * Millis::DAY));
         for now in days {
             let (batch, _) = ask_again(&store, Batch::new(), &name, now).unwrap();

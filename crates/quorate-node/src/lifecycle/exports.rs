@@ -7,7 +7,7 @@
 //! The sealed share is stored while the export is open, so a repeated call returns the same bytes.
 //! The fact that the key was exported is stored permanently.
 
-use super::states;
+use super::{states, target::Target};
 use crate::{
     local::{Local, locks},
     records::{self, Read, RecordError, Scan, tag, tagged},
@@ -29,6 +29,7 @@ pub(crate) fn may_apply(local: &Local, order: &VerifiedOrder) -> Result<(), Faul
         // Closing only removes a right, so other orders must never block it.
         return closes(local, export, order);
     }
+    states::refuse_destroyed(local, &export.name, export.version)?;
     // The signers must have seen the key's newest order. Otherwise a withheld export order could be
     // submitted after later decisions.
     let chain = quorate_types::ChainId::Key(export.name.clone());
@@ -147,11 +148,11 @@ pub(crate) fn exists(local: &Local, name: &KeyName) -> Result<(), Fault> {
     }
 }
 
-/// Returns a batch that removes some sealed shares of a key; `None` once none is left.
-pub(crate) fn forget(store: &dyn Store, name: &KeyName) -> Read<Option<Batch>> {
+/// Returns a batch that removes some sealed shares of a target; `None` once none is left.
+pub(crate) fn forget(store: &dyn Store, target: &Target) -> Read<Option<Batch>> {
     let sealed = store.scan(
         Tree::Records,
-        &records::versions_prefix(tag::SEALED_SHARE, name),
+        &records::prefix_of(tag::SEALED_SHARE, &target.key, target.version),
         None,
         MAX_EXPORTS,
     )?;

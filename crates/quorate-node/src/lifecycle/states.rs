@@ -1,16 +1,20 @@
 //! The state of keys as orders set it: disabled, tagged, aliased, pending deletion, destroyed.
 
-use super::due::{self, Arrival};
+use super::{
+    due::{self, Arrival, Due},
+    target::Target,
+    versions,
+};
 use crate::{
     local::Local,
     records::{self, Read, RecordError, get, named, tag, values},
 };
-use quorate_ceremony::{Request, VersionState, fault};
+use quorate_ceremony::{Request, Subject, VersionState, fault};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    Action, ChainId, CodecError, Demands, Destroyed, Format, Hash, KeyName, KeyVersion, Millis,
-    Order, Part, Reader, RefusalReason, Revised, SetKeyState, SignedOrder, VerifiedOrder, Writer,
+    Action, ChainId, CodecError, Demands, Destroyed, Format, Hash, KeyName, KeyVersion, Order,
+    Part, Reader, RefusalReason, Revised, SetKeyState, SignedOrder, VerifiedOrder, Writer,
 };
 
 /// The current state of a key, with the order that set it.
@@ -20,8 +24,10 @@ pub(crate) struct StateOrder {
     pub(crate) signed: SignedOrder,
 }
 
-/// The permanent record of a destroyed key. The key is unusable from the first commit of this
-/// record; `done` is set once all secrets are erased.
+const TOMBSTONES: [u8; 2] = [tag::TOMBSTONE, tag::VERSION_TOMBSTONE];
+
+/// The permanent record of a destroyed key or version. That is unusable from the first commit of
+/// this record; `done` is set once all secrets are erased.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Tombstone {
     pub(crate) destroyed: Destroyed,
@@ -62,19 +68,46 @@ pub(crate) fn tombstone(store: &dyn Store, name: &KeyName) -> Read<Option<Tombst
     get(store, Tree::Orders, &named(tag::TOMBSTONE, name), "tombstone")
 }
 
+/// Returns the tombstone of exactly this target.
+pub(crate) fn tombstone_of(store: &dyn Store, target: &Target) -> Read<Option<Tombstone>> {
+    get(store, Tree::Orders, &target.place(TOMBSTONES), "tombstone")
+}
+
+/// Returns whether a version was destroyed here, alone or with its key.
+pub(crate) fn is_destroyed(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<bool> {
+    Ok(destruction(store, name, version)?.is_some())
+}
+
+/// Refuses a version that was destroyed here, alone or with its key.
+pub(crate) fn refuse_destroyed(
+    local: &Local,
+    name: &KeyName,
+    version: KeyVersion,
+) -> Result<(), Fault> {
+    destruction(&*local.store, name, version).map_err(|e| e.fault(local))?.map_or(Ok(()), Err)
+}
+
+fn destruction(store: &dyn Store, name: &KeyName, version: KeyVersion) -> Read<Option<Fault>> {
+    if tombstone(store, name)?.is_some() {
+        return Ok(Some(gone(name)));
+    }
+    Ok(tombstone_of(store, &Target::version(name, version))?.map(|_| versions::gone(name, version)))
+}
+
 /// Returns the reason for which a key version refuses every use, if there is one.
 pub(crate) fn refuses(
     store: &dyn Store,
     name: &KeyName,
     version: KeyVersion,
 ) -> Read<Option<RefusalReason>> {
-    if tombstone(store, name)?.is_some() {
+    if is_destroyed(store, name, version)? {
         return Ok(Some(RefusalReason::Destroyed));
     }
     let state = allowed(store, name)?;
     let disabled = state.disabled.has(version).then_some(RefusalReason::Disabled);
-    // A pending deletion covers all versions, and is the more urgent reason to report.
-    Ok(state.deletion.map(|_| RefusalReason::PendingDeletion).or(disabled))
+    // A pending deletion is the more urgent reason to report.
+    let deletion = state.deletion.or_else(|| Target::version(name, version).stated(&state));
+    Ok(deletion.map(|_| RefusalReason::PendingDeletion).or(disabled))
 }
 
 /// Returns the conditions under which nodes answer for a key.
@@ -117,7 +150,8 @@ pub(crate) fn is_applied(local: &Local, order: &VerifiedOrder) -> Result<bool, F
         };
     }
 
-    if let Some(held) = held(store, name).map_err(failed)? {
+    let held = held(store, name).map_err(failed)?;
+    if let Some(held) = &held {
         // Compare the content instead of the hash: operators may have signed the same state twice.
         if held.state == *state {
             return Ok(true);
@@ -144,6 +178,7 @@ pub(crate) fn is_applied(local: &Local, order: &VerifiedOrder) -> Result<bool, F
     }
     aliases_are_free(local, state)?;
     may_wait(local, order, state)?;
+    versions::check(local, order, state, held.as_ref())?;
     Ok(false)
 }
 
@@ -172,11 +207,13 @@ fn may_wait(local: &Local, order: &VerifiedOrder, state: &SetKeyState) -> Result
     if !quick || allows_quick_deletion(&*local.store, &state.name).map_err(|e| e.fault(local))? {
         return Ok(());
     }
-    let text = format!(
-        "key {} was not made with the right to a quick deletion: it waits for 7 days at least",
-        state.name
-    );
-    Err(Fault::invalid(text))
+    Err(too_quick(&state.name))
+}
+
+pub(super) fn too_quick(name: &KeyName) -> Fault {
+    Fault::invalid(format!(
+        "key {name} was not made with the right to a quick deletion: it waits for 7 days at least"
+    ))
 }
 
 /// Returns whether a key may be deleted without the shortest waiting time.
@@ -203,13 +240,16 @@ fn named_freely(local: &Local, order: &VerifiedOrder) -> Result<(), Fault> {
 /// Returns a fault code and message if a tombstone or an alias blocks a ceremony step.
 pub(crate) fn holds_back(
     store: &dyn Store,
-    name: &KeyName,
+    subject: &Subject,
     request: &Request,
     state: &VersionState,
 ) -> Read<Option<(u16, String)>> {
+    let name = &subject.key;
     // A survey only reads. Other steps could store secrets of a destroyed key again.
-    if !matches!(request, Request::Survey(_)) && tombstone(store, name)?.is_some() {
-        return Ok(Some((fault::DESTROYED, gone(name).message)));
+    if !matches!(request, Request::Survey(_))
+        && let Some(gone) = destruction(store, name, subject.version)?
+    {
+        return Ok(Some((fault::DESTROYED, gone.message)));
     }
     // The first step of a new key carries its order, which `named_freely` has not checked.
     if matches!(request, Request::Prepare(_))
@@ -249,6 +289,7 @@ pub(crate) fn put(
         batch = batch.put(Tree::Orders, named(tag::ALIAS, alias), name.as_str().as_bytes());
     }
     batch = due::put(store, batch, old.as_ref(), state, arrival)?;
+    batch = versions::put(store, batch, name, Some((order, arrival)))?;
     let hash = order.hash().as_bytes().to_vec();
     Ok(batch.put(Tree::Orders, named(tag::KEY_STATE, name), hash))
 }
@@ -258,16 +299,16 @@ pub(crate) fn take_back(store: &dyn Store, mut batch: Batch, name: &KeyName) -> 
     let Some(StateOrder { state, .. }) = held(store, name)? else { return Ok(batch) };
     batch = free_aliases(store, batch, name)?;
     if let Some(at) = due::waiting(store, name)?.or(state.deletion) {
-        batch = due::forget(batch, at, name);
+        batch = due::forget(batch, at, &Target::key(name));
     }
+    batch = versions::put(store, batch, name, None)?;
     Ok(batch.delete(Tree::Orders, named(tag::KEY_STATE, name)))
 }
 
 /// Stores a tombstone, and removes the deletion from the schedule once it is done.
-pub(crate) fn put_tombstone(batch: Batch, tombstone: &Tombstone, due: Millis) -> Batch {
-    let name = &tombstone.destroyed.key;
-    let batch = batch.put(Tree::Orders, named(tag::TOMBSTONE, name), tombstone.to_bytes());
-    if tombstone.done { due::forget(batch, due, name) } else { batch }
+pub(crate) fn put_tombstone(batch: Batch, tombstone: &Tombstone, (at, target): &Due) -> Batch {
+    let batch = batch.put(Tree::Orders, target.place(TOMBSTONES), tombstone.to_bytes());
+    if tombstone.done { versions::forget(batch, *at, target) } else { batch }
 }
 
 /// Frees the aliases that still refer to a key.

@@ -104,7 +104,11 @@ fn time_and_key(leaf: &[u8]) -> (u64, Option<String>) {
         Event::Ceremony { key, .. }
         | Event::Destroyed { key, .. }
         | Event::Exported { key, .. } => Some(key),
-        Event::Started | Event::Order { .. } | Event::Vouched { .. } | Event::Split { .. } => None,
+        Event::Vouched { statement } => {
+            let receipt = quorate_types::version_deletion::VersionReceipt::from_bytes(&statement);
+            receipt.ok().map(|receipt| receipt.key)
+        }
+        Event::Started | Event::Order { .. } | Event::Split { .. } => None,
     };
     (entry.at.0, key.map(|key| key.to_string()))
 }

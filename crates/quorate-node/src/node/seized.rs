@@ -85,7 +85,7 @@ impl SeizedNode {
     fn shares_of(&self, name: &KeyName) -> records::Read<Vec<SeizedShare>> {
         let store = &*self.0.core.local.store;
         let mut shares = Vec::new();
-        for subject in records::attempts(store, name, usize::MAX)? {
+        for subject in records::attempts(store, name, None, usize::MAX)? {
             let state = records::load_state(store, &subject)?;
             let receipt = state.attempt.as_ref().and_then(Attempt::receipt);
             // An erased epoch keeps its receipt, but no share.

@@ -1,7 +1,7 @@
 //! Public records of key versions: their certificates and epochs.
 
 use super::{
-    Read, RecordError, Scan, get, head, order, parse_order, tag, tagged, version_key,
+    Read, RecordError, Scan, get, head, order, parse_order, prefix_of, tag, tagged, version_key,
     versions_prefix,
 };
 use quorate_ceremony::Standing;
@@ -177,15 +177,25 @@ fn current_epoch(store: &dyn Store, key: &[u8]) -> Read<Option<EpochPublic>> {
     Ok(None)
 }
 
-/// Removes the marks that versions of a key are served.
-pub(crate) fn delete_serving(store: &dyn Store, batch: Batch, name: &KeyName) -> Read<Batch> {
-    delete_records(store, batch, &versions_prefix(tag::SERVING, name))
+/// Removes the marks that the versions of a key are served, or that of one.
+pub(crate) fn delete_serving(
+    store: &dyn Store,
+    batch: Batch,
+    name: &KeyName,
+    only: Option<KeyVersion>,
+) -> Read<Batch> {
+    delete_records(store, batch, &prefix_of(tag::SERVING, name, only))
 }
 
-/// Removes the epoch lists of all versions of a key, after its secrets are erased.
-pub(crate) fn delete_epochs(store: &dyn Store, batch: Batch, name: &KeyName) -> Read<Batch> {
-    let batch = delete_records(store, batch, &versions_prefix(tag::EARLY_PERMIT, name))?;
-    delete_records(store, batch, &versions_prefix(tag::EPOCHS, name))
+/// Removes the epoch lists of all versions of a key, or of one, after the secrets are erased.
+pub(crate) fn delete_epochs(
+    store: &dyn Store,
+    batch: Batch,
+    name: &KeyName,
+    only: Option<KeyVersion>,
+) -> Read<Batch> {
+    let batch = delete_records(store, batch, &prefix_of(tag::EARLY_PERMIT, name, only))?;
+    delete_records(store, batch, &prefix_of(tag::EPOCHS, name, only))
 }
 
 /// Removes the records with this prefix: as many as a key has versions.

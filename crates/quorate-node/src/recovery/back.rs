@@ -36,9 +36,9 @@ pub(super) fn deal(core: &Core, asked: &Hash, wanted: &[ShareId]) -> Result<Repl
     // No share is destroyed or superseded between its checks and its audit entry.
     let _held = local.locks.hold(wanted.iter().map(|id| Lock::Key(id.key.clone())).collect());
     let shares = select(core, &order.coverage, wanted)?;
-    // Splitting one takes up to some seconds, and a third of a reply.
+    // Splitting an RSA key takes up to some seconds, and a third of a reply.
     if shares.iter().filter(|share| share.pieces.is_some()).count() > 1 {
-        return Err(unmet("it deals one RSA key in a call; ask for each by itself"));
+        return Err(unmet("it deals one RSA or hybrid key in a call; ask for each by itself"));
     }
     let parcel = {
         let _permit = local.permits.take();
@@ -92,7 +92,7 @@ fn active_share(local: &Local, id: &ShareId) -> Read<Option<Share>> {
     // A seal has put this version aside.
     let is_void =
         history.in_force.is_some() && records::record(store, &id.key, id.version)?.is_none();
-    if is_void || id.member != local.index() {
+    if is_void || id.member != local.index() || states::is_destroyed(store, &id.key, id.version)? {
         return Ok(None);
     }
     for epoch in history.serves() {

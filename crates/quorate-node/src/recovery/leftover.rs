@@ -69,7 +69,7 @@ fn is_over(local: &Local) -> Read<bool> {
 /// is back and the order has expired.
 fn is_move_over(local: &Local, order: &Order, reshare: &Reshare) -> Read<bool> {
     let store = &*local.store;
-    if states::tombstone(store, &reshare.name)?.is_some() {
+    if states::is_destroyed(store, &reshare.name, reshare.version)? {
         return Ok(true);
     }
     let has_expired = local.now().wall > order.expires_at;

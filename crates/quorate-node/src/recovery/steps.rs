@@ -125,9 +125,7 @@ fn admit(
 ) -> Result<(), Fault> {
     let local = &*core.local;
     quarantine::check(&core.quarantine, order.terms().map(|terms| terms.committee.threshold()))?;
-    if states::tombstone(&*local.store, &subject.key).map_err(|e| e.fault(local))?.is_some() {
-        return Err(states::gone(&subject.key));
-    }
+    states::refuse_destroyed(local, &subject.key, subject.version)?;
     exports::admits(local, subject)?;
     // Without the hold, the node would serve clients whose access was withdrawn since the disks' time.
     let is_named = hold_of(order.order()).is_some_and(|start| item.hold.0.starts_with(start));

@@ -307,6 +307,14 @@ fn holder_gives_no_client_another_name() {
 }
 
 #[test]
+fn holder_deletes_no_single_version() {
+    let (world, holder) = shop_with_key();
+    let deletions = [(KeyVersion::FIRST, world.now().plus(8 * Millis::DAY))].into();
+    let order = holder.state(&world, |s| s.set_version_deletions(&deletions, Millis(0)).unwrap());
+    assert_eq!(submit(&world, &order), Ruling::Outside);
+}
+
+#[test]
 fn holder_undoes_nothing_that_operators_ordered() {
     let (world, holder) = shop_with_key();
     let enabled = Disabled::Versions(Vec::new());

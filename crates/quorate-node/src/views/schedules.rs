@@ -160,6 +160,9 @@ fn stated(store: &dyn Store, name: &KeyName, now: Millis) -> Read<Vec<Stated>> {
     let ordered = orders.keys().next_back().map_or(0, |version| version.get());
     let mut entries = Vec::new();
     for version in (1..=created.max(ordered)).filter_map(KeyVersion::new) {
+        if states::is_destroyed(store, name, version)? {
+            continue;
+        }
         let epoch = records::epochs(store, name, version)?.in_force.map(|epoch| epoch.number);
         let deciding = match orders.remove(&version) {
             Some(stored) if matches!(stored.1.action, Action::Reshare(_)) => Some(stored),

@@ -22,7 +22,7 @@ pub struct Effect {
     pub gives: bool,
     /// It takes something away. That part never expires.
     pub withdraws: bool,
-    /// It cancels the deletion of a key, or postpones it.
+    /// It cancels the deletion of a key or a version, or postpones it.
     pub cancels: bool,
 }
 

@@ -61,10 +61,13 @@ pub fn effect(before: &Action, after: &Action) -> Effect {
     };
     if let (Action::SetKeyState(before), Action::SetKeyState(after)) = (before, after) {
         // A deletion stops all uses at once. But it must expire like a grant, since it destroys.
-        let deletes = after.deletion.is_some() && after.deletion != before.deletion;
+        let (old, new) = (before.version_deletions(), after.version_deletions());
+        let deletes = after.deletion.is_some() && after.deletion != before.deletion
+            || new.iter().any(|(version, at)| old.get(version) != Some(at));
         effect.withdraws |= deletes;
         effect.gives |= deletes || after.aliases.iter().any(|a| !before.aliases.contains(a));
-        effect.cancels = before.deletion.is_some() && after.deletion.is_none();
+        effect.cancels = before.deletion.is_some() && after.deletion.is_none()
+            || old.keys().any(|version| !new.contains_key(version));
     }
     effect
 }

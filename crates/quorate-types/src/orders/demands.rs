@@ -5,7 +5,10 @@
 
 use crate::{
     ids::{KeyVersion, TagName, TagValue},
-    orders::key_state::{SetKeyState, Tag},
+    orders::{
+        key_state::{SetKeyState, Tag},
+        version_deletion,
+    },
 };
 use std::fmt;
 
@@ -111,8 +114,8 @@ impl SetKeyState {
         self.tags.sort_by(|a, b| a.name.cmp(&b.name));
     }
 
-    /// Returns the tags that state no demand. That includes a reserved name with a meaningless
-    /// value, so that operators see every tag that they sign.
+    /// Returns the tags that state no demand and no deletion. That includes a reserved name with a
+    /// meaningless value, so that operators see every tag that they sign.
     pub fn ordinary_tags(&self) -> impl Iterator<Item = &Tag> {
         self.tags.iter().filter(|tag| {
             cosignatures(tag).is_none()
@@ -120,6 +123,7 @@ impl SetKeyState {
                 && publish_ahead(tag).is_none()
                 && !refuses(tag, PRESIGNATURES)
                 && !refuses(tag, FIRST_ENGINE)
+                && version_deletion::from_tag(tag.name.as_str(), tag.value.as_str()).is_none()
         })
     }
 }

@@ -83,3 +83,24 @@ fn a_key_has_at_most_1024_versions() {
     assert!(of(1024).is_ok());
     assert!(of(1025).unwrap_err().to_string().contains("at most 1024 versions"));
 }
+
+#[test]
+fn deleted_versions_have_one_spelling_and_make_room() {
+    use version_deletion::{TAG, VersionDeletions, from_tag};
+    let version = |number: u32| KeyVersion::new(number).unwrap();
+    let mut state = SetKeyState::initial("k".parse().unwrap());
+    let few = [(1, 70), (2, 70), (3, 70), (4, 9), (5, 70)].map(|(v, at)| (version(v), Millis(at)));
+    state.set_version_deletions(&few.into(), Millis(0)).unwrap();
+    assert_eq!(state.tags[0].value.as_str(), "4@9 1-3,5@70");
+    assert_eq!((state.version_deletions(), state.ordinary_tags().count()), (few.into(), 0));
+    assert!(state.disabled.includes(version(5)) && !state.disabled.includes(version(6)));
+    for other in ["1,2@7", "2-1@7", "0@7", "1@7 1@8", "1-4294967295@7", "01@7", "1", "@7"] {
+        assert_eq!(from_tag(TAG, other), None, "{other}");
+    }
+
+    let day = |number: u32| Millis(1_760_000_000_000 + u64::from(number) * Millis::DAY);
+    let many: VersionDeletions = (1..=40).map(|number| (version(number), day(number))).collect();
+    assert!(state.set_version_deletions(&many, day(0)).is_err());
+    state.set_version_deletions(&many, day(39)).unwrap();
+    assert_eq!(state.tags[0].value.as_str(), format!("1-39@{} 40@{}", day(39).0, day(40).0));
+}

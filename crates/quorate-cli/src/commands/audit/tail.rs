@@ -168,6 +168,18 @@ fn vouched(statement: &[u8]) -> (String, Value) {
             json!({ "event": "digests", "digests": render::uses::digests_json(digests) }),
         );
     }
+    if let Ok(receipt) = quorate_types::version_deletion::VersionReceipt::from_bytes(statement)
+        && let [destroyed] = &receipt.versions[..]
+    {
+        let (key, version, order) = (receipt.key, destroyed.version, destroyed.order);
+        return (
+            format!("DESTROYED version {version} of key {key}, by order {}", order.short()),
+            json!({
+                "event": "version-destroyed", "key": key.as_str(), "version": version.get(),
+                "order": order.to_string(),
+            }),
+        );
+    }
     let Ok(signed) = SignedMembership::from_bytes(statement) else {
         return ("a statement that does not parse".into(), json!({ "event": "vouched" }));
     };

@@ -24,7 +24,10 @@ pub(crate) fn least_threshold(versions: &[Key]) -> usize {
 /// Returns the keys whose deletion these orders schedule.
 pub(crate) fn deleted<'a>(orders: impl IntoIterator<Item = &'a Order>) -> Vec<KeyName> {
     let name = |order: &Order| match &order.action {
-        Action::SetKeyState(state) => state.deletion.map(|_| state.name.clone()),
+        Action::SetKeyState(state) => {
+            let is_coming = state.version_deletions().values().any(|at| *at >= order.issued_at);
+            (state.deletion.is_some() || is_coming).then(|| state.name.clone())
+        }
         _ => None,
     };
     orders.into_iter().filter_map(name).collect()

@@ -17,10 +17,11 @@ use crate::{
 use quorate_client::{
     Client, MandateError, Mandated, Role,
     admin::internal::{sort_state, withdraw},
+    board::{MandateStage, MandateStatus},
 };
 use quorate_types::{
-    Disabled, Grantee, GroupName, KeyGrant, KeyVersion, Millis, PartyName, SetAccess, SetKeyState,
-    authority::proof::Claim, ids::parse_public_key,
+    Disabled, Grantee, GroupName, KeyGrant, KeyVersion, Millis, PartyName, Purpose, SetAccess,
+    SetKeyState, authority::proof::Claim, ids::parse_public_key,
 };
 
 impl Key {
@@ -58,8 +59,8 @@ pub(super) async fn run(cx: &Context, command: &Key) -> Result<Option<Report>, F
     }
     let holder = client.mandated();
     Ok(Some(match command {
-        Key::Create(args) => create(&holder, args).await?,
-        Key::Rotate(args) => rotate(&holder, args).await?,
+        Key::Create(args) => create(&client, args).await?,
+        Key::Rotate(args) => rotate(&client, args).await?,
         Key::Grant(args) => grant(&client, args).await?,
         Key::Ungrant(args) => ungrant(&holder, args).await?,
         Key::Disable(args) => set_disabled(&client, args, true).await?,
@@ -67,6 +68,7 @@ pub(super) async fn run(cx: &Context, command: &Key) -> Result<Option<Report>, F
         Key::Describe(args) => describe(&holder, args).await?,
         Key::ScheduleDeletion(args) => delete(&holder, args).await?,
         Key::CancelDeletion(args) => {
+            refuse_fixed(&[(!args.version.is_empty(), "--version")])?;
             let edit = |state: &mut SetKeyState, _: Millis| state.deletion = None;
             StateReport::Cancelled(holder.revise_state(&args.name, Claim::Cancels, &edit).await?)
                 .report()
@@ -98,7 +100,7 @@ fn refuse_fixed(options: &[(bool, &str)]) -> Result<(), Failure> {
     }
 }
 
-async fn create(holder: &Mandated, args: &Create) -> Result<Report, Failure> {
+async fn create(client: &Client, args: &Create) -> Result<Report, Failure> {
     let key = &args.key;
     refuse_fixed(&[
         (key.threshold.is_some(), "--threshold"),
@@ -121,13 +123,17 @@ async fn create(holder: &Mandated, args: &Create) -> Result<Report, Failure> {
         )));
     }
     let new = new_key(key, None)?;
-    Ok(born(&holder.create_with_suite(&key.name, new.purpose, new.suite).await?))
+    if new.hybrid {
+        check_hybrid(client, &key.name, new.purpose).await?;
+    }
+    Ok(born(&client.mandated().create_with_suite(&key.name, new.purpose, new.suite).await?))
 }
 
-async fn rotate(holder: &Mandated, args: &KeyRotate) -> Result<Report, Failure> {
+async fn rotate(client: &Client, args: &KeyRotate) -> Result<Report, Failure> {
     let new = &args.new;
     refuse_fixed(&[
         (args.past_failed, "--past-failed"),
+        (new.no_hybrid, "--no-hybrid"),
         (new.threshold.is_some(), "--threshold"),
         (!new.committee.is_empty(), "--committee"),
         (new.allow_absent > 0, "--allow-absent"),
@@ -136,14 +142,36 @@ async fn rotate(holder: &Mandated, args: &KeyRotate) -> Result<Report, Failure> 
         (new.danger_concentrated, "--danger-concentrated"),
         (new.acknowledge_fragile, "--acknowledge-fragile"),
     ])?;
-    Ok(born(&holder.rotate(&args.name).await?))
+    if new.hybrid {
+        check_hybrid(client, &args.name, client.key(&args.name).await?.public().purpose).await?;
+    }
+    Ok(born(&client.mandated().rotate(&args.name).await?))
+}
+
+/// Refuses `--hybrid` unless the mandate makes such a key.
+async fn check_hybrid(client: &Client, name: &str, purpose: Purpose) -> Result<(), Failure> {
+    if !purpose.can_be_hybrid() {
+        return Err(Failure::usage("only a key that wraps or decrypts can be hybrid"));
+    }
+    let is_plain = |mandate: &MandateStatus| {
+        mandate.stage == MandateStage::InForce
+            && name.starts_with(mandate.prefix.as_str())
+            && mandate.committees.iter().any(|committee| committee.seating().is_none())
+    };
+    if client.mandates().await?.iter().any(is_plain) {
+        let text =
+            "this mandate makes no hybrid keys; operators give one with `mandate give --hybrid`";
+        return Err(Failure::usage(text));
+    }
+    Ok(())
 }
 
 fn born(key: &quorate_client::Key) -> Report {
     let (name, committee) = (key.name(), &key.public().committee);
     let text = format!(
-        "{name} version {} is created under its mandate: {} of {} nodes use it",
+        "{name} version {} is created under its mandate{}: {} of {} nodes use it",
         key.version(),
+        if key.scheme().is_hybrid() { ", hybrid" } else { "" },
         committee.threshold(),
         committee.size(),
     );
@@ -188,6 +216,7 @@ async fn describe(holder: &Mandated, args: &KeyDescribe) -> Result<Report, Failu
 }
 
 async fn delete(holder: &Mandated, args: &KeyDelete) -> Result<Report, Failure> {
+    refuse_fixed(&[(!args.version.is_empty(), "--version")])?;
     let wait = state::confirm_deletion(args, "")?;
     let edit = |state: &mut SetKeyState, now: Millis| {
         state.deletion = state.deletion.or(Some(now.plus(wait)));

@@ -21,6 +21,7 @@ use crate::{
     render::{
         self,
         key_state::{reported_json, reported_lines},
+        version_deletions,
     },
     time::now,
 };
@@ -205,6 +206,8 @@ struct Grants {
 
 struct State {
     reported: KeyState,
+    /// The nodes' receipts for single versions.
+    receipts: Vec<quorate_types::version_deletion::VersionReceipt>,
     /// The reasons why it may not be in effect.
     doubts: Vec<String>,
 }
@@ -312,7 +315,9 @@ impl ShowReport {
 
     fn standing(&self, version: &Key) -> &'static str {
         let number = version.version();
-        if self.state.as_ref().is_some_and(|state| state.reported.state.disabled.has(number)) {
+        if let Some(deletion) = self.state.as_ref().and_then(|state| state.deletion_of(number)) {
+            deletion
+        } else if self.state.as_ref().is_some_and(|s| s.reported.state.disabled.has(number)) {
             "disabled"
         } else if number == self.key.version() && self.holds_back() {
             "published"
@@ -326,10 +331,11 @@ impl ShowReport {
     /// For example: `version     2 epoch 1025 newest`, plus marks for an import and rights.
     fn version_line(&self, version: &Key) -> String {
         format!(
-            "version     {} epoch {} {}{}{}",
+            "version     {} epoch {} {}{}{}{}",
             version.version(),
             version.public().epoch.number,
             self.standing(version),
+            if version.scheme().is_hybrid() { " hybrid" } else { "" },
             if is_imported(version) { " IMPORTED" } else { "" },
             rights::mark(version)
         )
@@ -339,6 +345,7 @@ impl ShowReport {
         json!({
             "version": version.version().get(), "epoch": version.public().epoch.number,
             "state": self.standing(version), "imported": is_imported(version),
+            "hybrid": version.scheme().is_hybrid(),
             "exportable": version.ordered().rights.exportable,
             "quick_deletion": version.ordered().rights.quick_deletion,
             "public_key": render::public_key(version.public()),
@@ -355,8 +362,12 @@ impl Render for ShowReport {
         lines.extend(rules.map(|rule| render::approvals::in_force(rule, &self.cluster)));
         lines
             .extend(self.freezes.iter().map(|freeze| format!("  FROZEN        {}", freeze.line())));
-        if let Some(State { reported, doubts }) = &self.state {
-            lines.extend(reported_lines(reported, self.cluster.roster()));
+        if let Some(State { reported, receipts, doubts }) = &self.state {
+            let roster = self.cluster.roster();
+            lines.extend(reported_lines(reported, roster));
+            if !reported.is_destroyed() {
+                lines.extend(version_deletions::receipt_lines(&reported.state, receipts, roster));
+            }
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
         }
         lines.extend(self.backup_lines());
@@ -381,8 +392,10 @@ impl Render for ShowReport {
 
     fn json(&self) -> Value {
         let key = &self.key;
-        let state = self.state.as_ref().map(|State { reported, doubts }| {
-            json!({ "state": joined([reported_json(reported), json!({ "unproven": doubts })]) })
+        let state = self.state.as_ref().map(|State { reported, receipts, doubts }| {
+            let receipts = version_deletions::receipts_json(receipts);
+            let more = json!({ "unproven": doubts, "version_receipts": receipts });
+            json!({ "state": joined([reported_json(reported), more]) })
         });
         let history = match &self.history {
             None => json!({ "imported": is_imported(key) }),
@@ -411,6 +424,13 @@ impl Render for ShowReport {
 }
 
 impl State {
+    /// Names the stage of a version's own deletion, if operators have ordered one.
+    fn deletion_of(&self, version: KeyVersion) -> Option<&'static str> {
+        let is_destroyed = self.receipts.iter().any(|receipt| receipt.of(version).is_some());
+        let stage = if is_destroyed { "destroyed" } else { "pending-deletion" };
+        self.reported.state.version_deletions().get(&version).map(|_| stage)
+    }
+
     fn is_deleted(&self) -> bool {
         self.reported.state.deletion.is_some()
     }
@@ -428,7 +448,11 @@ impl State {
         let effect = in_effect(reader, &Revised::KeyState(key.name().clone())).await;
         let other = effect.value.filter(|(_, order)| *order != reported.order);
         let doubts = other.map(|_| OTHER_STATE.into()).into_iter().chain(effect.lines).collect();
-        Ok(Some(Self { reported, doubts }))
+        let receipts = match key.version() > KeyVersion::FIRST || reported.state.disabled.any() {
+            true => reader.client.version_receipts(key.name().as_str()).await?,
+            false => Vec::new(),
+        };
+        Ok(Some(Self { reported, receipts, doubts }))
     }
 }
 

@@ -23,15 +23,20 @@ use quorate_client::{
     CarriedOut, Operator,
     admin::{
         AdminError,
-        internal::{refuse_pending_deletion, sort_state},
+        internal::{
+            delete_versions, keep_versions, not_scheduled, refuse_pending_deletion, sort_state,
+        },
     },
 };
 use quorate_recovery::is_hold_revision;
 use quorate_types::{
     Action, Demands, Disabled, KeyName, KeyVersion, Millis, Revised, SetKeyState, Tag, TagName,
-    TagValue, VerifiedOrder, key_state::DELETION_WAIT,
+    TagValue, VerifiedOrder,
+    key_state::DELETION_WAIT,
+    version_deletion::{self, ranges},
 };
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct KeyAble {
@@ -79,6 +84,13 @@ pub(crate) async fn enable(cx: &Context, args: &KeyAble) -> Result<StateReport, 
         None => Disabled::Versions(Vec::new()),
         Some(version) => {
             let version = key.version(version)?;
+            if state.version_deletions().contains_key(&version) {
+                let name = &state.name;
+                return Err(Failure::new(format!(
+                    "version {version} of {name} is deleted; until it is destroyed, `quorate key \
+                     cancel-deletion {name} --version {version}` keeps it"
+                )));
+            }
             // "All but one" has no encoding, so list the versions that stay disabled.
             let versions = (1..=key.newest.get()).filter_map(KeyVersion::new);
             let still = versions.filter(|v| *v != version && state.disabled.has(*v));
@@ -187,6 +199,12 @@ fn refuse_reserved(tag: &str) -> Result<(), Failure> {
     if Demands::reserves(tag) {
         let text = format!("the tag {tag} states a demand; change it with `quorate key require`");
         return Err(Failure::usage(text));
+    }
+    if tag == version_deletion::TAG {
+        return Err(Failure::usage(format!(
+            "the tag {tag} lists deleted versions; change it with `quorate key schedule-deletion` \
+             or `cancel-deletion`"
+        )));
     }
     Ok(())
 }
@@ -300,6 +318,9 @@ async fn next_version(key: &KeyEditor) -> Result<KeyVersion, Failure> {
 pub(crate) struct KeyDelete {
     /// The key's name
     pub(crate) name: String,
+    /// Only these older versions (repeat, or separate by commas; default: the whole key)
+    #[arg(long, value_name = "N", value_delimiter = ',')]
+    pub(crate) version: Vec<u32>,
     /// Days until its shares are destroyed
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(7..=30))]
     pub(crate) days: u32,
@@ -313,7 +334,7 @@ pub(crate) struct KeyDelete {
     pub(crate) order: OrderOut,
 }
 
-/// Blocks a key and sets the time of its deletion.
+/// Blocks a key or some versions, and sets the time of the deletion.
 ///
 /// # Errors
 /// Fails if the user declines, or the order is refused.
@@ -322,32 +343,56 @@ pub(crate) async fn schedule_deletion(
     args: &KeyDelete,
 ) -> Result<StateReport, Failure> {
     let key = KeyEditor::read(cx, &args.name).await?;
+    let (mut state, versions) = (key.next(), numbers(&args.version)?);
+    if !versions.is_empty() {
+        // A mistyped number is refused before the question.
+        delete_versions(&key.operator, &mut state.clone(), &versions, args.wait()).await?;
+    }
     // Printed even with `--yes`, so that a script's log records what remains.
     let warnings = deletion_warnings(&key.operator, std::slice::from_ref(&key.before.name)).await;
     warnings.iter().for_each(tell);
     let unless = if warnings.is_empty() { "" } else { ", except from a backup" };
     let wait = confirm_deletion(args, unless)?;
-    // Nodes count the shortest wait from the order's time, which is read a moment later.
-    let margin = if wait == *DELETION_WAIT.start() { 5000 } else { 0 };
-    let state = SetKeyState { deletion: Some(now().plus(wait + margin)), ..key.next() };
+    if versions.is_empty() {
+        // Nodes count the shortest wait from the order's time, which is read a moment later.
+        let margin = if wait == *DELETION_WAIT.start() { 5000 } else { 0 };
+        state.deletion = Some(now().plus(wait + margin));
+    } else {
+        delete_versions(&key.operator, &mut state, &versions, wait).await?;
+    }
     // The order stays valid for the whole waiting period, so that absent nodes can still accept it.
     let days = wait.div_ceil(Millis::DAY).clamp(args.order.order_days, 30);
     let out = OrderOut { order_out: args.order.order_out.clone(), order_days: days };
     key.order(state, &out).await
 }
 
+/// Returns the versions that options name, ascending.
+fn numbers(versions: &[u32]) -> Result<Vec<KeyVersion>, Failure> {
+    let versions: Option<BTreeSet<_>> = versions.iter().map(|v| KeyVersion::new(*v)).collect();
+    versions.map(Vec::from_iter).ok_or_else(|| Failure::usage("versions begin at 1"))
+}
+
+impl KeyDelete {
+    /// The waiting period in milliseconds. `--after` takes precedence over `--days`.
+    fn wait(&self) -> u64 {
+        match self.after {
+            Some(seconds) => u64::from(seconds) * 1000,
+            None => u64::from(self.days) * Millis::DAY,
+        }
+    }
+}
+
 /// Asks unless `--yes` is given, and returns the waiting period.
 pub(super) fn confirm_deletion(args: &KeyDelete, unless: &str) -> Result<u64, Failure> {
-    // The waiting period in milliseconds. `--after` takes precedence over `--days`.
-    let wait = match args.after {
-        Some(seconds) => u64::from(seconds) * 1000,
-        None => u64::from(args.days) * Millis::DAY,
-    };
+    let wait = args.wait();
     if !args.yes {
+        let (subject, scope) = match ranges(&numbers(&args.version)?) {
+            all if all.is_empty() => (args.name.clone(), "all versions"),
+            some => (format!("version {some} of {}", args.name), "it"),
+        };
         eprintln!(
-            "From now on {} refuses every use, and in {} every node destroys its shares of all \
-             versions.\nWhat was encrypted under it can then never be decrypted by anybody{unless}.",
-            args.name,
+            "From now on {subject} refuses every use, and in {} every node destroys its shares of \
+             {scope}.\nWhat was encrypted under it can then never be decrypted by anybody{unless}.",
             render::span(u32::try_from(wait / 1000).unwrap_or(u32::MAX)),
         );
         if !confirmed("Order this? [y/N] ")? {
@@ -361,6 +406,9 @@ pub(super) fn confirm_deletion(args: &KeyDelete, unless: &str) -> Result<u64, Fa
 pub(crate) struct KeyNamed {
     /// The key's name
     pub(crate) name: String,
+    /// The deletion of these versions, which stay disabled (repeat, or separate by commas)
+    #[arg(long, value_name = "N", value_delimiter = ',')]
+    pub(crate) version: Vec<u32>,
     #[command(flatten)]
     pub(crate) order: OrderOut,
 }
@@ -370,16 +418,46 @@ pub(crate) struct KeyNamed {
 /// # Errors
 /// Fails if the order is refused.
 pub(crate) async fn cancel_deletion(cx: &Context, args: &KeyNamed) -> Result<StateReport, Failure> {
+    if !args.version.is_empty() {
+        return cancel_for_versions(cx, args).await;
+    }
     let key = KeyEditor::read_for(cx, &args.name, "cancel-deletion").await?;
     // During a fork, some nodes may still hold a deletion that this value does not show.
     if key.before.deletion.is_none() && !key.revision.current.is_forked() {
-        let failure = Failure::usage(format!("{} is not scheduled for deletion", args.name));
+        let hint = match key.before.version_deletions().is_empty() {
+            true => "",
+            false => " as a whole; name a version with --version",
+        };
+        let failure = Failure::usage(format!("{} is not scheduled for deletion{hint}", args.name));
         key.revision.resume(&key.operator, failure).await?;
         return Ok(StateReport::Cancelled(key.before));
     }
     let mut state = key.next();
     state.deletion = None;
     key.order(state, &args.order).await
+}
+
+async fn cancel_for_versions(cx: &Context, args: &KeyNamed) -> Result<StateReport, Failure> {
+    let versions = numbers(&args.version)?;
+    let command = format!("cancel-deletion --version {}", ranges(&versions));
+    let key = KeyEditor::read_for(cx, &args.name, &command).await?;
+    let mut state = key.next();
+    let is_listed = keep_versions(&key.operator, &mut state, &versions).await?;
+    if !is_listed && !key.revision.current.is_forked() {
+        let failure = Failure::usage(not_scheduled(&state.name, &versions));
+        key.revision.resume(&key.operator, failure).await?;
+        return Ok(StateReport::Unchanged(key.before));
+    }
+    let report = key.order(state, &args.order).await?;
+    if matches!(report, StateReport::Changed { .. }) {
+        tell(format!(
+            "the deletion is cancelled; version {} stays disabled until `quorate key enable {} \
+             --version N`",
+            ranges(&versions),
+            args.name
+        ));
+    }
+    Ok(report)
 }
 
 /// A key's current state, with the data needed to order the next one.

@@ -109,7 +109,9 @@ pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
         if found < needed {
             format!("{version} ({found} of {needed} shares)")
         } else {
-            format!("{version} (an RSA key that was saved on more nodes than the roster has)")
+            format!(
+                "{version} (an RSA or hybrid key whose seats the roster has too few nodes to fill)"
+            )
         }
     });
     lines.extend(listed("LOST, unless more shares turn up", lost));
@@ -118,6 +120,13 @@ pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
     lines.extend(listed("deleted and left out, unless --revive names them", deleted));
     let undeleted = outlook.undeleted.iter().map(dated);
     lines.extend(listed("deletion dropped; they stay disabled, so order it again", undeleted));
+    let dated = |((key, version), at): (&VersionId, &Millis)| {
+        format!("{key} version {version} ({})", time(*at))
+    };
+    let deleted = outlook.deleted_versions.iter().map(dated);
+    lines.extend(listed("deleted and left out, unless --revive names their key", deleted));
+    let doomed = outlook.doomed_versions.iter().map(dated);
+    lines.extend(listed("destroyed in a week or at that date, unless you cancel it", doomed));
     // The doubts name the others, with what they need.
     let only_ordered = outlook.only_ordered.difference(&outlook.doubts.unbelieved_keys);
     lines.extend(listed("known only from orders, and not saved", only_ordered));
@@ -199,12 +208,18 @@ pub(super) fn json(outlook: &Outlook) -> Value {
     let dated = |keys: &BTreeMap<KeyName, Millis>| -> Value {
         keys.iter().map(|(key, at)| json!({ "key": key.as_str(), "deletion": at.0 })).collect()
     };
+    let dated_versions = |versions: &BTreeMap<VersionId, Millis>| -> Value {
+        let entry = |((key, version), at): (&VersionId, &Millis)| json!({ "key": key.as_str(), "version": version.get(), "deletion": at.0 });
+        versions.iter().map(entry).collect()
+    };
     let doubts = &outlook.doubts;
     json!({
         "saved": outlook.saved.iter().map(shares).collect::<Vec<_>>(),
         "lost": outlook.lost.iter().map(shares).collect::<Vec<_>>(),
         "deleted": dated(&outlook.deleted),
         "deletion_dropped": dated(&outlook.undeleted),
+        "deleted_versions": dated_versions(&outlook.deleted_versions),
+        "versions_awaiting_deletion": dated_versions(&outlook.doomed_versions),
         "only_ordered": strings(&outlook.only_ordered),
         "state_at": outlook.state_at.0,
         "known_until": outlook.known_until.0,

@@ -48,7 +48,7 @@ pub(crate) struct RecoveryPlan {
     /// Save this key although former operators, nodes or custodians vouch for it (repeat)
     #[arg(long, value_name = "KEY")]
     adopt: Vec<KeyName>,
-    /// Save this key although its deletion was due (repeat)
+    /// Save this key, with all versions, although a deletion was due (repeat)
     #[arg(long, value_name = "KEY")]
     revive: Vec<KeyName>,
     /// Allow one provider or jurisdiction to hold enough shares to use a key

@@ -117,6 +117,7 @@ impl Mandated {
         let edit = |facts: &Facts, now| {
             let mut state = facts.state.value.clone();
             edit(&mut state, now);
+            state.disable_deleted_versions();
             Action::SetKeyState(state)
         };
         match self.revise(&parse(name)?, claim, &edit).await? {

@@ -1,6 +1,8 @@
 //! The keys in a coordinator's list.
 
+use quorate_crypto::{seats::Layout, subsets::agreement};
 use quorate_rpc::v1;
+use quorate_types::{Purpose, Scheme};
 use std::ops::Deref;
 
 /// The unverified description of a key: its [`KeySummary`], and the fields of later releases.
@@ -125,6 +127,15 @@ impl KeySummary {
         self.state == "active"
     }
 
+    /// Returns [`crate::Key::wrap_quorum`] of the newest version.
+    #[must_use]
+    pub fn wrap_quorum(&self) -> usize {
+        let threshold = self.threshold as usize;
+        let agrees = self.suite.parse() == Ok(Scheme::Hybrid(Purpose::Wrap.suite()));
+        let layout = Layout::new(threshold, self.committee.len()).ok().filter(|_| agrees);
+        layout.map_or(threshold, agreement)
+    }
+
     /// Returns whether all nodes that answered have destroyed the key.
     #[must_use]
     pub fn is_destroyed(&self) -> bool {
@@ -151,7 +162,8 @@ impl From<v1::KeySummary> for KeySummary {
             epoch: k.epoch,
             serving: k.serving,
             unsettled: k.unsettled,
-            older: k.older.into_iter().map(VersionSummary::from).collect(),
+            // A node lists a version that it has destroyed without an epoch.
+            older: k.older.into_iter().filter(|v| v.epoch > 0).map(VersionSummary::from).collect(),
             lifecycle: k.lifecycle,
             tags: k.tags.into_iter().map(|t| (t.name, t.value)).collect(),
             aliases: k.aliases,

@@ -4,17 +4,19 @@ use super::{Answers, Operator};
 use crate::{error::Error, timing::now};
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, Hash, KeyName, NodeIndex, Order, PartyName, Revised, SetAccess, SetGroup, SetKeyState,
-    VerifiedOrder,
+    Action, Hash, KeyName, Millis, NodeIndex, Order, PartyName, Revised, SetAccess, SetGroup,
+    SetKeyState, VerifiedOrder,
     authority::{
         About, Acknowledgement, Effect, Lineage, Link,
         belief::{is_by_newest_operators, stands_without_seal},
-        lineage::{MAX_MERGED, Prefix, prefix},
+        lineage::{MAX_MERGED, Prefix, is_marked, prefix},
         meet::{effect, meet},
+        proof::stated_effect,
         query::{Committees, ValueReport},
         value::descends,
     },
     history::Topic,
+    version_deletion,
 };
 use std::{
     cmp::Reverse,
@@ -180,6 +182,7 @@ impl Operator {
                 || narrowed + reports(&hash) >= threshold
             {
                 value = meet(&value, &order.order().action);
+                keep_cancelled_versions(&mut value, order);
                 forks.push(order.clone());
             } else {
                 dismissed.push(hash);
@@ -306,7 +309,24 @@ fn postpones(before: &Action, after: &Action) -> bool {
     let (Action::SetKeyState(before), Action::SetKeyState(after)) = (before, after) else {
         return false;
     };
-    before.deletion.is_some_and(|first| first > now() && after.deletion > Some(first))
+    let is_later = |first: Millis, second: Option<Millis>| first > now() && second > Some(first);
+    let versions = after.version_deletions();
+    before.deletion.is_some_and(|first| is_later(first, after.deletion))
+        || before.version_deletions().iter().any(|(v, at)| is_later(*at, versions.get(v).copied()))
+}
+
+/// Drops the deletions of versions that a cancellation on the other side of a fork lacks. Any next
+/// order ends the fork, and would otherwise undo the cancellation unnoticed.
+fn keep_cancelled_versions(value: &mut Action, side: &VerifiedOrder) {
+    let other =
+        side.key_state().filter(|_| is_marked(side.order()) && stated_effect(side.order()).cancels);
+    let (Action::SetKeyState(state), Some(other)) = (value, other) else { return };
+    let (mut deletions, still) = (state.version_deletions(), other.version_deletions());
+    deletions.retain(|version, _| still.contains_key(version));
+    // A gap in a range takes room. Without that room, keeping all versions is the safe side.
+    if state.set_version_deletions(&deletions, now()).is_err() {
+        state.tags.retain(|tag| tag.name.as_str() != version_deletion::TAG);
+    }
 }
 
 /// The most revisions by which an order that is not the base can raise the next one.

@@ -150,6 +150,9 @@ fn check_state(
     if before.demands() != after.demands() {
         return outside("only operators change what a key demands".into());
     }
+    if before.version_deletions() != after.version_deletions() {
+        return outside("only operators delete single versions, or cancel that".into());
+    }
     // A second date would count as the operators' confirmation that members are gone.
     if before.deletion.is_some() && after.deletion.is_some_and(|at| Some(at) != before.deletion) {
         return outside(format!("key {name} already awaits its deletion; cancel that first"));

@@ -12,6 +12,7 @@ use quorate_types::{
     DueKey, Format, Inquiry, KeyReport, PeerReport, SignedPeerReport, StateRank,
     order::ORDER_CLOCK_SLACK,
 };
+use std::collections::BTreeSet;
 
 /// The bytes of orders that fit into one message beside the report.
 const ORDERS_BYTES: usize = 768 * 1024;
@@ -37,6 +38,7 @@ pub(crate) fn report(
     let mut keys = Vec::new();
     let mut orders = Vec::new();
     let mut bytes = 0;
+    let mut consents = BTreeSet::new();
     for DueKey { key, revision } in inquiry.due {
         // No cancellation may come between reading the state and storing the consent.
         let _key = local.locks.hold([Subject::Key(key.clone())].into());
@@ -52,6 +54,10 @@ pub(crate) fn report(
             if bytes <= ORDERS_BYTES {
                 orders.push(order);
             }
+        }
+        if let Some(held) = held.as_ref().filter(|_| !inquiry.missed.is_empty()) {
+            let given = consent::give_for_versions(local, &held.state, &inquiry.missed);
+            consents.extend(given.map_err(|e| e.fault(local))?);
         }
         // If the deletion reached this node late, operators have a week from then to cancel it.
         // Leave the key out until then, so that the peer waits too.
@@ -78,11 +84,13 @@ pub(crate) fn report(
             deletes,
         });
     }
-    // Only nodes of earlier releases ask about orders in this way.
+    // Beside the questions about versions, nodes of earlier releases ask about orders in this way.
     let mut holds = Vec::new();
     for order in inquiry.missed {
         // An order that is stored but was cut from its chain does not count as held.
-        if records::order_holds(&*local.store, &order).map_err(|e| e.fault(local))? {
+        if consents.contains(&order)
+            || records::order_holds(&*local.store, &order).map_err(|e| e.fault(local))?
+        {
             holds.push(order);
         }
     }

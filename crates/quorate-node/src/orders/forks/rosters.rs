@@ -26,7 +26,7 @@ pub(crate) fn proven_under_fallen(store: &dyn Store, next: &Cluster) -> Read<BTr
         let record = record.map_err(|_| RecordError::Damaged("key record"))?;
         let name = &record.certificate.public.key;
         // A destroyed key keeps its records, but has nothing left to lose.
-        let is_destroyed = states::tombstone(store, name)?.is_some();
+        let is_destroyed = states::is_destroyed(store, name, record.certificate.public.version)?;
         if !is_destroyed && !records::is_under(next, &records::parse_order(&record.order)?) {
             keys.insert(name.clone());
         }
