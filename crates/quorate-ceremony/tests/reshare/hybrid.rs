@@ -58,14 +58,24 @@ fn enclosed(request: &[u8]) -> DealRequest {
     DealRequest::from_bytes(message).unwrap()
 }
 
-/// Has node 2 sign its dealing after `change` has been at it.
+/// Has node 2 sign its dealing after `change` has been at it, and a receipt without looking.
 fn spoilt(
     world: &mut World,
     plan: &Plan,
     (ticket, request): (&Ticket, &[u8]),
     change: impl Fn(&mut [u8]),
 ) -> Meddled {
-    (ticket.step == StepKind::Deal && ticket.node == index(2)).then_some(())?;
+    (ticket.node == index(2)).then_some(())?;
+    if ticket.step == StepKind::Receive {
+        let request = ReceiveRequest::from_bytes(request).unwrap();
+        let list = PrepareList::verify(plan, request.answers.clone(), request.dealers()).unwrap();
+        let public = Bundle::verify(plan, &list, &request.bundle).unwrap().public().clone();
+        let signature = public.sign_receipt(index(2), &key(2));
+        return Some(
+            Ok(ReceiveAnswer::Receipt(Box::new(Receipt { public, signature })).to_bytes()),
+        );
+    }
+    (ticket.step == StepKind::Deal).then_some(())?;
     let mut signed = SignedDealing::from_bytes(&world.carry(ticket, request).unwrap()).unwrap();
     change(&mut signed.dealing);
     let request = enclosed(request);
@@ -125,7 +135,7 @@ fn a_wrong_copy_stops_no_move() {
     let mut conductor = key.conductor(&world, &order);
     let outcome =
         world.run(&mut conductor, |w, t, request| spoilt(w, &plan, (t, request), last_box));
-    assert!(key.moved(order, outcome).absent.is_empty());
+    assert_eq!(key.moved(order, outcome).absent, [2]);
     let sharing = key.newest.certificate.public.hybrid_sharing().unwrap();
     assert!(seat(&world, &key, 5).unwrap().is_of(&sharing, 4));
 }
