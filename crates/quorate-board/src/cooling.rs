@@ -236,6 +236,7 @@ impl Waits {
             Notice::Rule(rule) if rule.wait >= self.own(rule.key.as_ref()) => 0,
             Notice::Rule(rule) => self.of(rule.key.as_ref()),
             Notice::EndMandate(_) => 0,
+            Notice::HybridRule(rule) if rule.is_required => 0,
             Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
             Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),
             _ => self.longest(),
@@ -282,7 +283,7 @@ pub fn latest_vetoes(sheet: &Sheet) -> BTreeMap<(Option<Hash>, PublicKey), (&Hel
     all.into_iter().map(|(held, veto)| ((veto.order, veto.by), (held, veto))).collect()
 }
 
-fn rank(held: &Held) -> (Millis, Hash) {
+pub(crate) fn rank(held: &Held) -> (Millis, Hash) {
     (held.posting.posting().issued_at, held.posting.hash())
 }
 

@@ -4,6 +4,7 @@
 use crate::{
     cooling::{replaced_rules, rules},
     freeze::Freezes,
+    hybrid,
     mandate::{self, Mandates},
     notice::{Notice, Section},
     posting::{SignedPosting, VerifiedPosting},
@@ -58,9 +59,11 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
     }
     let (freezes, mandates) = (Freezes::new(&sheet), Mandates::new(&sheet));
     let (waits, approvals) = (longest_waits(&sheet, &passed), ended_approvals(&sheet, &passed));
+    let hybrid = hybrid::in_force(&sheet, |hash| passed.contains(hash));
     let acts = |hash: &Hash, held: &Held| match held.posting.notice() {
         Notice::Freeze(_) => !freezes.is_lifted(hash),
         Notice::Rule(_) => waits.contains(hash),
+        Notice::HybridRule(_) => hybrid == Some(*hash),
         Notice::ApprovalRule(rule) => rule.needed > 0 && !approvals.contains(hash),
         Notice::Mandate(given) => {
             let is_due = |_: &Held| Ok::<_, Infallible>(true);

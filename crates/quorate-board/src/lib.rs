@@ -23,6 +23,10 @@ pub mod freeze;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod hybrid;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod inbox;
 
 /// Not a stable interface.

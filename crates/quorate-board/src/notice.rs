@@ -105,6 +105,7 @@ notices! {
     16 => Rule(crate::cooling::Rule),
     17 => Veto(crate::cooling::Veto),
     18 => Announcement(crate::cooling::Announcement),
+    19 => HybridRule(crate::hybrid::Rule),
 
     // The inbox, from 32
     32 => Proposal(crate::inbox::Proposal),
@@ -128,7 +129,7 @@ notices! {
 pub enum Section {
     /// Freezes, and the postings that lift them.
     Freezes = 0,
-    /// Rules about cooling-off, and vetoes.
+    /// Rules about cooling-off and hybrid keys, and vetoes.
     Cooling = 1,
     /// Orders that wait for their cooling-off.
     Waiting = 2,

@@ -7,10 +7,12 @@ mod approvals;
 mod cooling;
 mod exchange;
 mod freezes;
+mod hybrid;
 mod inbox;
 mod mandates;
 mod pending;
 
+pub use hybrid::HybridRule;
 pub use inbox::{Inbox, PendingOrders};
 pub use pending::{Papers, Pending, Stage};
 

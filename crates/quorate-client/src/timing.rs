@@ -254,5 +254,8 @@ pub(crate) const BINDING_GRACE: Duration = Duration::from_secs(1);
 /// The time for a direct question about cooling-off to a node for which no coordinator answers.
 pub(crate) const COOLING_DETOUR: Duration = Duration::from_secs(2);
 
+/// The longest that a draft waits to learn whether the cluster requires hybrid keys.
+pub(crate) const RULE_LOOKUP: Duration = Duration::from_secs(3);
+
 /// The first pause before a holder asks again about a key that another order is changing. It doubles.
 pub(crate) const MANDATE_PAUSE: Duration = Duration::from_millis(40);

@@ -7,6 +7,7 @@
 pub(crate) mod admission;
 pub(crate) mod answers;
 pub(crate) mod consent;
+pub(crate) mod hybrid;
 pub(crate) mod inheritance;
 mod inventory;
 pub(crate) mod mandated;

@@ -200,7 +200,9 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
             false => Ok(()),
         });
         let admission = admission.and_then(|()| {
-            check_mandate(core, &item.request, &state).map_err(|refused| (fault::ORDER, refused))
+            authority::hybrid::check_step(local, &item.subject, &item.request, &state)
+                .and_then(|()| check_mandate(core, &item.request, &state))
+                .map_err(|refused| (fault::ORDER, refused))
         });
         let awaits = authority::inheritance::is_awaited(&core.authority, &item.request, &state);
         let admission = match awaits.map_err(|e| e.fault(local))? {
@@ -246,9 +248,12 @@ fn threshold(request: &Request, state: &VersionState) -> Option<Threshold> {
 /// Returns whether a step could lead to a dealing for another committee than that in force.
 fn leaves_committee(request: &Request, state: &VersionState) -> bool {
     let present = state.in_force().map(|record| &record.certificate.public.committee);
-    matches!(request, Request::Prepare(_) | Request::Deal(_))
-        && present.is_some()
-        && stated_committee(request, state).as_ref() != present
+    // A refresh after an unfinished move has a longer seating, and the same members.
+    let differs = |present: &quorate_types::Committee| {
+        let stated = stated_committee(request, state).map(quorate_types::Committee::without_layer);
+        stated != Some(present.clone().without_layer())
+    };
+    matches!(request, Request::Prepare(_) | Request::Deal(_)) && present.is_some_and(differs)
 }
 
 fn stated_committee(request: &Request, state: &VersionState) -> Option<quorate_types::Committee> {

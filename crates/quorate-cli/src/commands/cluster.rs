@@ -2,6 +2,7 @@
 
 pub(crate) mod check;
 mod hardware;
+mod hybrid;
 pub(crate) mod init;
 pub(crate) mod members;
 mod newcomer;
@@ -12,6 +13,7 @@ pub(crate) mod status;
 
 use self::{
     check::ClusterCheck,
+    hybrid::ClusterHybrid,
     init::ClusterInit,
     members::{ClusterCoordinator, ClusterOperator},
     plan::ClusterApply,
@@ -75,6 +77,8 @@ pub(crate) enum Cluster {
     /// The commands that change operators or nodes do this themselves. Run it once after an
     /// upgrade, and whenever `quorate cluster status` asks for it.
     Seal(ClusterSeal),
+    /// Show, begin or end the rule that new keys outlast a quantum computer
+    Hybrid(ClusterHybrid),
 }
 
 impl Cluster {
@@ -99,6 +103,7 @@ impl Cluster {
             Self::Submit(args) => boxed(roster::submit(cx, args)),
             Self::Plan => boxed(plan::plan(cx)),
             Self::Apply(args) => boxed(plan::apply(cx, args)),
+            Self::Hybrid(args) => boxed(hybrid::run(cx, args)),
             Self::Seal(args) => boxed(roster::seal::run(cx, args)),
         }
     }

@@ -86,6 +86,12 @@ pub(crate) struct Give {
     /// Let the holder delete its keys with less than seven days' notice
     #[arg(long)]
     quick_deletion: bool,
+    /// Make its keys that wrap or decrypt hybrid (default: as the mandate that it replaces)
+    #[arg(long)]
+    hybrid: bool,
+    /// Do not; its holder then cannot rotate the hybrid keys that it has
+    #[arg(long, conflicts_with = "hybrid")]
+    no_hybrid: bool,
     /// Let one provider or jurisdiction hold enough shares to use a key. Development only
     #[arg(long)]
     danger_concentrated: bool,
@@ -126,6 +132,7 @@ async fn give(cx: &Context, args: &Give) -> Result<Outcome, Failure> {
     new.grant_within.clone_from(&args.grant_within);
     new.until = args.days.map(|days| now().plus(u64::from(days) * Millis::DAY));
     new.quick_deletion = args.quick_deletion;
+    new.hybrid = (args.hybrid || args.no_hybrid).then_some(args.hybrid);
     let notice = admin(&operator).mandate_notice(&new).await?;
     posting::give(&operator, notice, &args.out).await
 }
@@ -236,6 +243,7 @@ fn json_of(status: &MandateStatus) -> Value {
         "committees": committees.collect::<Value>(),
         "grant_within": status.grant_within.as_ref().map(GroupName::as_str),
         "until": status.until.map(|until| until.0),
+        "hybrid": status.committees.iter().all(|committee| committee.seating().is_some()),
         "quick_deletion": status.quick_deletion,
     })
 }

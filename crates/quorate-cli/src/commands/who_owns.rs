@@ -81,6 +81,7 @@ impl Render for CustodyReport {
         let (custody, history) = match &self.details {
             Ok(details) => details,
             Err(error) => {
+                let owners = [vec![owners], self.owners.hybrid_lines()].concat().join("\n");
                 return format!("{owners}\nGrants, canaries and uses are unknown: {error}");
             }
         };

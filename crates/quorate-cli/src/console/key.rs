@@ -40,7 +40,10 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         Err(error) => json!({ "error": error.to_string() }),
     };
     let holders = public.committee.members().iter().map(|member| holder(&cluster, member));
+    let epochs = || custody.versions.iter().map(|(_, epoch)| epoch.public());
     Ok(json!({
+        "protection": render::hybrid::protection(epochs()),
+        "seats": render::hybrid::seat_sentences(&cluster, epochs()),
         "at": now().0, "name": public.key.as_str(), "purpose": public.purpose.as_str(),
         "suite": public.scheme().to_string(), "threshold": public.committee.threshold().get(),
         "holders": holders.collect::<Vec<_>>(),
@@ -92,6 +95,7 @@ fn version((key, epoch): &(VerifiedKey, VerifiedEpoch)) -> Value {
         "version": public.version.get(), "epoch": public.epoch.number,
         "threshold": public.committee.threshold().get(), "nodes": public.committee.size(),
         "ordered": key.order().order().issued_at.0, "public_key": crate::render::public_key(public),
+        "hybrid": public.scheme().is_hybrid(),
         "imported": key.order().import().is_some(), "exportable": key.create().rights.exportable,
     })
 }

@@ -2,7 +2,7 @@
 
 use quorate_client::{ListedKey, admin::hint::Hint};
 use quorate_quorum::holders::Obstacles;
-use quorate_types::KeyName;
+use quorate_types::{KeyName, Scheme};
 use serde_json::{Value, json};
 
 /// Returns a page of the keys that contain every word of the query, in any case.
@@ -40,6 +40,8 @@ fn row(key: &ListedKey, obstacles: &Obstacles) -> Value {
         "name": key.name, "purpose": key.purpose, "state": key.state_name(), "version": key.version,
         "threshold": key.threshold, "nodes": key.committee.len(), "spare": key.spare(obstacles),
         "tags": key.tags, "aliases": key.aliases, "closed": key.closed,
+        "hybrid": key.suite.parse().is_ok_and(Scheme::is_hybrid),
+        "read_only": key.is_read_only(obstacles),
         "imported": key.imported, "exported": key.exported,
     })
 }

@@ -106,7 +106,10 @@ pub(super) fn tell(notice: &Notice) {
         Notice::AccessLost { client, key, .. } => eprintln!(
             "warning: {notice}; to let it use all: quorate key grant {key} --client {client}"
         ),
-        Notice::RetiresServing { .. } => eprintln!("warning: {notice}"),
+        Notice::RetiresServing { .. } | Notice::StopsWrapping(_) => eprintln!("warning: {notice}"),
+        Notice::ScheduleNotHybrid(key) => {
+            eprintln!("warning: {notice}; afterwards: quorate key schedule-rotation {key} --again");
+        }
         // A roster's description includes its seal, and `--unproven` is the user's own option.
         Notice::Unsealed { .. }
         | Notice::SealUnchecked { .. }

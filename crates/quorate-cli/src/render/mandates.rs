@@ -2,7 +2,7 @@
 
 use super::{member, times::time};
 use quorate_board::mandate::EndMandate;
-use quorate_types::{Cluster, Grantee, mandate::Mandate};
+use quorate_types::{Cluster, Grantee, Purpose, mandate::Mandate};
 
 /// Describes all that a mandate allows.
 pub(crate) fn mandate(mandate: &Mandate, cluster: &Cluster) -> Vec<String> {
@@ -35,6 +35,8 @@ pub(crate) fn mandate(mandate: &Mandate, cluster: &Cluster) -> Vec<String> {
             members.join(", "),
             seat.q,
         ));
+        let terms = super::hybrid::terms(committee, Purpose::Wrap);
+        lines.extend(terms.map(|terms| format!("    hybrid, if a key wraps or decrypts: {terms}")));
     }
     let risks = [
         (mandate.quick_deletion, "its keys can be destroyed without seven days' notice"),

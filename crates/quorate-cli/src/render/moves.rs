@@ -1,6 +1,7 @@
 //! Orders that move shares, and what they change.
 
 use super::{
+    hybrid::Seats,
     parties::{node, warnings},
     public_keys::{labelled_key, stated_key},
     times::{span, time},
@@ -163,7 +164,10 @@ pub(super) fn describe(
         shared.push("  acknowledged  losing one jurisdiction may put it out of reach".into());
     }
     shared.extend(warnings(&Ownership::from_roster(roster, &to.committee)));
+    let seats = Seats::among(&known.nodes.iter().collect::<Vec<_>>(), &to.committee);
+    shared.extend(seats.iter().flat_map(Seats::sentences));
     let json = joined([
+        seats.map(|seats| json!({ "seats": seats.json() })).into(),
         reshare_json(to, before, &joins, &leaves),
         json!({
             "coalitions_before": current.map(|current| all_coalitions(&known, current)),

@@ -10,6 +10,7 @@ pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String>
         Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting()),
         Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
         Notice::Rule(rule) => super::cooling::rule(rule),
+        Notice::HybridRule(rule) => super::hybrid::rule(*rule),
         Notice::Veto(veto) => super::cooling::veto(veto),
         Notice::Announcement(announced) => super::cooling::announcement(announced, cluster),
         Notice::Mandate(mandate) => super::mandates::mandate(mandate, cluster),

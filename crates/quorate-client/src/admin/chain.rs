@@ -7,12 +7,14 @@ use quorate_types::{
 };
 
 /// The data that the next order in a key's chain builds on.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Chain {
     pub(super) first_number: u64,
     /// The highest version that is ordered, even if it does not exist yet.
     pub(super) newest: KeyVersion,
     pub(super) head: Hash,
+    /// The key's orders, once the move of a hybrid version has needed them.
+    pub(super) history: Option<Vec<VerifiedOrder>>,
 }
 
 impl Chain {
@@ -23,7 +25,9 @@ impl Chain {
     pub fn from_heads(name: &KeyName, heads: &Heads) -> Result<Self, AdminError> {
         let first_number = first_number(heads);
         match heads.key_order.as_ref().and_then(VerifiedOrder::terms) {
-            Some(terms) => Ok(Self { first_number, newest: terms.newest, head: heads.key }),
+            Some(terms) => {
+                Ok(Self { first_number, newest: terms.newest, head: heads.key, history: None })
+            }
             None if heads.key == Hash::default() => Err(AdminError::NoKey(name.clone())),
             // The head's hash alone does not reveal which epoch numbers are free.
             None => Err(AdminError::HeadWithheld(heads.key)),

@@ -110,6 +110,20 @@ pub enum AdminError {
         /// The moves that took place.
         moves: Box<KeyMoves>,
     },
+    /// A hybrid version cannot go to the wanted nodes.
+    #[error("version {version} of {key} cannot move: {reason}")]
+    #[non_exhaustive]
+    CannotMove {
+        /// The name of the key.
+        key: KeyName,
+        /// The version that stays.
+        version: KeyVersion,
+        /// The reason and the way out, for people.
+        reason: String,
+    },
+    /// A batch has left some versions of a key where they are, and has gone on with its others.
+    #[error("{}", .0.stuck.join("\n"))]
+    VersionsStay(Box<KeyMoves>),
     /// One operator's signature does not decide in this cluster.
     #[error("{quorum} operators must sign: draft the orders, and pass them on")]
     #[non_exhaustive]

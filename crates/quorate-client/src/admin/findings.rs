@@ -227,7 +227,7 @@ fn overdue(node: &NodeStatus) -> Option<Finding> {
 /// Maximum number of names in a finding.
 const SHOWN: usize = 5;
 
-fn short_list(names: &[&str]) -> String {
+pub(super) fn short_list(names: &[&str]) -> String {
     let ellipsis = if names.len() > SHOWN { ", …" } else { "" };
     format!("{}{ellipsis}", names[..names.len().min(SHOWN)].join(", "))
 }

@@ -38,6 +38,8 @@ pub trait Hint {
     fn is_expected(&self, obstacles: &Obstacles) -> bool;
     /// The number of nodes that may fail before some version is out of reach.
     fn spare(&self, obstacles: &Obstacles) -> i64;
+    /// Returns whether a hybrid key has enough nodes to unwrap, and too few to wrap.
+    fn is_read_only(&self, obstacles: &Obstacles) -> bool;
     /// Returns whether an operator should act.
     fn needs_attention(&self, obstacles: &Obstacles) -> bool;
 }
@@ -71,6 +73,11 @@ impl Hint for KeySummary {
 
     fn spare(&self, obstacles: &Obstacles) -> i64 {
         self.versions(obstacles).iter().map(|v| v.holders.spare()).min().unwrap_or(0)
+    }
+
+    fn is_read_only(&self, obstacles: &Obstacles) -> bool {
+        let holders = Holders::from_list(self.threshold, &self.committee, &self.serving, obstacles);
+        (self.threshold as usize..self.wrap_quorum()).contains(&holders.serving().count())
     }
 
     fn needs_attention(&self, obstacles: &Obstacles) -> bool {

@@ -1,7 +1,101 @@
 //! The committees of hybrid versions (`docs/protocol/hybrid.md`).
 
-use super::AdminError;
-use quorate_types::{Committee, CreateKey, layer::MAX_LAYERED_COMMITTEE};
+use super::{Admin, AdminError, Notice, chain::Chain};
+use crate::{key::Key, timing::RULE_LOOKUP};
+use quorate_types::{
+    Committee, CreateKey, KeyName, Layer, LayerError, Purpose, history::Topic,
+    layer::MAX_LAYERED_COMMITTEE, seating::MAX_HOLDERS,
+};
+
+/// The most holders that a move may lead to. The rest of a seating is left for recoveries.
+const MAX_MOVED_HOLDERS: usize = MAX_HOLDERS / 2;
+
+impl Admin<'_> {
+    /// Decides whether new versions are hybrid: as `wanted`, or else if their predecessor is or a
+    /// rule requires it. If the rule cannot be read, the nodes still enforce it.
+    pub(crate) async fn settle_hybrid(
+        &self,
+        name: &KeyName,
+        purpose: Purpose,
+        wanted: Option<bool>,
+        was_hybrid: bool,
+    ) -> Result<bool, AdminError> {
+        let is_hybrid = wanted.unwrap_or(was_hybrid);
+        if is_hybrid || !purpose.can_be_hybrid() {
+            return Ok(is_hybrid);
+        }
+        let rule = tokio::time::timeout(RULE_LOOKUP, Box::pin(self.operator.hybrid_rule())).await;
+        if !matches!(rule, Ok(Ok(rule)) if rule.is_in_force()) {
+            return Ok(false);
+        }
+        if wanted.is_some() {
+            return Err(AdminError::invalid(
+                "operators require hybrid keys; `quorate cluster hybrid --end` ends that rule",
+            ));
+        }
+        self.notice(Notice::HybridByRule(name.clone()));
+        Ok(true)
+    }
+
+    /// Returns the committee that a version's next one continues. For a hybrid version its seating
+    /// includes those of moves that never finished, since they have handed out seats too.
+    pub(super) async fn committee_so_far(
+        &self,
+        key: &Key,
+        chain: &mut Chain,
+    ) -> Result<Committee, AdminError> {
+        let (public, order) = (key.public(), key.epoch().order());
+        let committee = public.committee.clone();
+        let Some(mut seating) = committee.seating().cloned() else { return Ok(committee) };
+        if chain.history.is_none() {
+            let topics = [Topic::Key(public.key.clone())];
+            chain.history = Some(self.operator.history(&topics).await?);
+        }
+        // The present order has continued the earlier ones, whose signers may have left since.
+        let orders = chain.history.iter().flatten();
+        let orders = orders.filter(|o| o.order().roster_version >= order.order().roster_version);
+        for to in orders.filter_map(|o| o.reshare()).filter(|to| public.is_moved_by(to)) {
+            let stated = to.committee.seating().filter(|_| to.version == public.version);
+            // The two sides of a fork can conflict. Nodes that took part then refuse what they must.
+            if let Some(Ok(both)) = stated.map(|stated| seating.union(stated)) {
+                seating = both;
+            }
+        }
+        committee.with_layer(Some(Layer::Hybrid(seating))).map_err(|error| stuck(key, error))
+    }
+}
+
+/// Gives the next committee of a version its layer. Nodes refuse a move that drops or changes that.
+pub(super) fn continued(
+    key: &Key,
+    next: Committee,
+    so_far: &Committee,
+) -> Result<Committee, AdminError> {
+    let Some(before) = so_far.seating() else {
+        return next.continuing(so_far).map_err(AdminError::invalid);
+    };
+    let has_vacancy = next.size() < so_far.size() && next.threshold() == so_far.threshold();
+    let next = next.continuing(so_far).map_err(|error| match error {
+        LayerError::Reshaped { .. } if has_vacancy => {
+            stuck(key, format!("{error}; or name a node for each seat that falls vacant"))
+        }
+        error => stuck(key, error),
+    })?;
+    let holders = next.seating().map_or(0, |seating| seating.holders().len());
+    if holders > MAX_MOVED_HOLDERS.max(before.holders().len()) {
+        let reason = format!(
+            "{MAX_MOVED_HOLDERS} nodes have held a seat of this hybrid version; rotate the key onto \
+             the nodes that you want, re-encrypt the data, and destroy the old version"
+        );
+        return Err(stuck(key, reason));
+    }
+    Ok(next)
+}
+
+fn stuck(key: &Key, reason: impl ToString) -> AdminError {
+    let reason = reason.to_string();
+    AdminError::CannotMove { key: key.name().clone(), version: key.version(), reason }
+}
 
 /// Makes a new version hybrid, or says why it cannot be.
 pub(super) fn make_hybrid(create: CreateKey) -> Result<CreateKey, AdminError> {
@@ -27,6 +121,17 @@ pub(super) fn make_hybrid(create: CreateKey) -> Result<CreateKey, AdminError> {
 pub fn hybrid_committee(committee: Committee) -> Result<Committee, AdminError> {
     let (t, n) = (committee.threshold().get(), committee.size());
     committee.into_hybrid().map_err(|_| AdminError::HybridSize { t, n })
+}
+
+/// Refuses to import a hybrid version, whose second secret only the nodes can make.
+pub(super) fn refuse_import(create: &CreateKey) -> Result<(), AdminError> {
+    if !create.scheme().is_hybrid() {
+        return Ok(());
+    }
+    Err(AdminError::invalid(
+        "a hybrid version cannot be imported: import the key as it is, under a new name and while \
+         no rule requires hybrid keys, and then run `quorate key rotate NAME --hybrid`",
+    ))
 }
 
 /// Names the way out for a committee of `n` that cannot be hybrid.

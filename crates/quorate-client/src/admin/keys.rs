@@ -5,7 +5,7 @@ use super::{
     chain::first_number,
     clients::{end_of_grants, grants},
     committee::receipts,
-    hybrid::make_hybrid,
+    hybrid::{make_hybrid, refuse_import},
 };
 use crate::{
     error::Error,
@@ -42,7 +42,8 @@ pub struct NewKey {
     /// Whether the key can be exported, or deleted quickly. No later order changes that.
     pub rights: Rights,
     /// Whether the key's data outlasts a quantum computer (`docs/post-quantum.md`). Such a key wraps
-    /// or decrypts, has at most seven nodes, and is neither imported nor exported.
+    /// or decrypts, has at most seven nodes, and is neither imported nor exported. A rule of the
+    /// cluster, or an earlier version that is hybrid, has the same effect.
     pub hybrid: bool,
 }
 
@@ -124,13 +125,7 @@ impl Admin<'_> {
     /// [`AdminError::Invalid`] for a key of another suite, and a committee too large for it.
     #[doc(hidden)]
     pub fn import_action(&self, create: CreateKey, owned: &OwnedKey) -> Result<Action, AdminError> {
-        if create.scheme().is_hybrid() {
-            let name = &create.name;
-            return Err(AdminError::Invalid(format!(
-                "a hybrid version cannot be imported: import the key as it is, and then run \
-                 `quorate key rotate {name} --hybrid`"
-            )));
-        }
+        refuse_import(&create)?;
         let public_key = owned.public_key(create.suite).map_err(AdminError::invalid)?;
         let committee = create.committee.with_layer(owned.layer()).map_err(AdminError::invalid)?;
         // The order names the dealer, so nodes accept the dealing only from this home's identity.
@@ -151,7 +146,9 @@ impl Admin<'_> {
             Err(error) if error.is_denied() => Heads::default(),
             heads => heads?,
         };
-        Ok((self.creation(key, threshold, &heads).await?, heads.key))
+        let create = self.creation(key, threshold, &heads).await?;
+        refuse_import(&create)?;
+        Ok((create, heads.key))
     }
 
     async fn creation(
@@ -160,6 +157,11 @@ impl Admin<'_> {
         threshold: Option<u16>,
         heads: &Heads,
     ) -> Result<CreateKey, AdminError> {
+        let was_hybrid = key.version > KeyVersion::FIRST
+            && heads.key_order.is_some()
+            && self.operator.key_in_force(&key.name).await.is_ok_and(|k| k.scheme().is_hybrid());
+        let hybrid = self.settle_hybrid(&key.name, key.purpose, None, key.hybrid || was_hybrid);
+        let key = &NewKey { hybrid: hybrid.await?, ..key.clone() };
         let committee = self.choose_committee(&key.nodes, threshold, key.tolerance).await?;
         let known = self.active_clients().await?;
         let grants = grants(&known, &key.clients, end_of_grants(key.grant_days, self.now()))?;

@@ -38,6 +38,8 @@ pub struct KeyMoves {
     pub drafted: Vec<KeyVersion>,
     /// The refresh schedule that the key's orders end.
     pub ended: Option<RefreshSchedule>,
+    /// The text of [`AdminError::CannotMove`] for each version that the change does not fit.
+    pub stuck: Vec<String>,
 }
 
 /// An order of [`Admin::draft_moves`].
@@ -116,8 +118,8 @@ impl Admin<'_> {
     /// key that fails does not stop the others, and may have moved in part. If few fail, they are
     /// tried once more. A repeated name counts once.
     ///
-    /// Failed keys include [`AdminError::NoKey`] and [`AdminError::NotRepaired`]. [`Change::Renew`]
-    /// does not look up the keys that it does not name.
+    /// Failed keys include [`AdminError::NoKey`], [`AdminError::NotRepaired`] and
+    /// [`AdminError::VersionsStay`]. [`Change::Renew`] does not look up the keys that it does not name.
     ///
     /// # Errors
     /// Before any key is looked up: [`AdminError::Call`] if the roster cannot be fetched,
@@ -188,6 +190,10 @@ impl Admin<'_> {
         let has_moved = |key: &KeyMoves| !key.moved.is_empty();
         let run = Arc::new(Run::new(*self, many, goal));
         let step = |name| Arc::clone(&run).spawn(*self, name);
-        run_batch(items, at_once, has_moved, step, progress).await
+        let mut batch = run_batch(items, at_once, has_moved, step, progress).await;
+        // After the retry, which would move the other versions twice.
+        let stuck = batch.done.extract_if(.., |key| !key.stuck.is_empty());
+        batch.failed.extend(stuck.map(|k| (k.key.to_string(), AdminError::VersionsStay(k.into()))));
+        batch
     }
 }

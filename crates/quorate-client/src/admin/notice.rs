@@ -32,6 +32,12 @@ pub enum Notice {
         /// The version that the client could use.
         version: KeyVersion,
     },
+    /// A rule of the cluster makes this key, or the keys under this prefix, hybrid.
+    HybridByRule(KeyName),
+    /// The key becomes hybrid, and its schedule of versions is not. Nodes create no more under it.
+    ScheduleNotHybrid(KeyName),
+    /// A roster leaves these hybrid keys enough nodes to unwrap, and too few to wrap.
+    StopsWrapping(Vec<String>),
     /// A roster retires nodes that serve, and keeps some that do not.
     #[non_exhaustive]
     RetiresServing {
@@ -101,6 +107,17 @@ impl fmt::Display for Notice {
             Self::AccessLost { client, key, version } => write!(
                 f,
                 "{client} may use version {version} of {key} only, and no version from now on"
+            ),
+            Self::HybridByRule(key) => write!(f, "{key} must be hybrid, by a rule of the cluster"),
+            Self::ScheduleNotHybrid(key) => write!(
+                f,
+                "the schedule of versions of {key} is not hybrid, so nodes refuse it from this \
+                 version on"
+            ),
+            Self::StopsWrapping(keys) => write!(
+                f,
+                "too few nodes stay to wrap new data under {}, until every seat is filled again",
+                super::findings::short_list(&keys.iter().map(String::as_str).collect::<Vec<_>>())
             ),
             Self::RetiresServing { retired, kept } => write!(
                 f,

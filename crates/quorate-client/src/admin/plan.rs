@@ -1,6 +1,6 @@
 //! The key versions whose committees the newest roster touches.
 
-use super::{Admin, AdminError, shares::follow};
+use super::{Admin, AdminError, committee::committee, hybrid::continued, shares::follow};
 use crate::{client::Client, error::Error};
 use quorate_types::{Committee, KeyName, KeyVersion};
 use tokio::task::JoinSet;
@@ -25,7 +25,8 @@ pub struct PlannedMove {
     pub version: KeyVersion,
     /// The verified committee of the current epoch.
     pub before: Committee,
-    /// The indices of the members after the move, or [`AdminError::KeyLost`].
+    /// The indices of the members after the move, [`AdminError::KeyLost`], or
+    /// [`AdminError::CannotMove`].
     pub after: Result<Vec<u16>, AdminError>,
 }
 
@@ -64,7 +65,16 @@ async fn moves_of(client: Client, name: String) -> Result<Vec<PlannedMove>, Admi
     let cluster = client.cluster();
     let moves = versions.iter().filter_map(|key| {
         let before = &key.public().committee;
-        let after = follow(cluster.roster(), before).transpose()?;
+        let after = follow(cluster.roster(), before).transpose()?.and_then(|nodes| {
+            if before.seating().is_some() {
+                continued(
+                    key,
+                    committee(cluster.roster(), &nodes, before.threshold().get())?,
+                    before,
+                )?;
+            }
+            Ok(nodes)
+        });
         Some(PlannedMove {
             key: name.clone(),
             version: key.version(),

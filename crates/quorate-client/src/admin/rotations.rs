@@ -67,7 +67,7 @@ impl Admin<'_> {
         if chain.newest >= version {
             return Err(AdminError::UnfinishedVersion(name.clone(), chain.newest));
         }
-        let new = &wanted.version;
+        let new = &self.settled(&wanted.version, &newest).await?;
         let grants = self.grants_of_version(&newest, new).await?;
         let cluster = self.operator.cluster();
         let create = new.action(cluster.roster(), &newest, version, chain.first_number, grants)?;
@@ -104,7 +104,7 @@ impl Admin<'_> {
         let grants = self.unrevoked(&before.create.grants).await?;
         let grants = still_valid(&grants, order.issued_at, self.now());
         let cluster = self.operator.cluster();
-        let new = as_before(&before.create, cluster.roster())?;
+        let new = self.settled(&as_before(&before.create, cluster.roster())?, &newest).await?;
         let create = new.action(cluster.roster(), &newest, next, first_number(&heads), grants)?;
         let rotate = schedule(create, &wanted, before.last())?;
         let refresh = refresh_of_new_versions(order).filter(|repeat| self.now() < repeat.until);

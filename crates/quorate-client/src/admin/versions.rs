@@ -6,12 +6,13 @@ use super::{
     clients::{end_of_grants, grants, restated},
     committee::{committee, indices, receipts},
     hybrid::make_hybrid,
+    rotations::next_rotation,
 };
 use crate::{key::Key, network::api::Heads, transfer::import::OwnedKey};
 use quorate_recovery::recovery_between;
 use quorate_types::{
-    Action, CreateKey, Grant, Grantee, KeyName, KeyVersion, Order, Repeat, Roster, VerifiedOrder,
-    order::MAX_VERSIONS, schedule::refresh_of_new_versions,
+    Action, CreateKey, Grant, Grantee, KeyName, KeyVersion, Order, Repeat, Roster, RotateKey,
+    VerifiedOrder, order::MAX_VERSIONS, schedule::refresh_of_new_versions,
 };
 
 /// The options of a further version. The default takes everything from the newest version.
@@ -31,7 +32,8 @@ pub struct NewVersion {
     pub grant_days: Option<u64>,
     /// Whether [`Admin::rotate_key`] skips an unfinished version, instead of trying it again.
     pub past_failed: bool,
-    /// Whether the version is [hybrid](super::NewKey::hybrid); `None` to be so if the newest is.
+    /// Whether the version is [hybrid](super::NewKey::hybrid); `None` to be so if the newest is, or a
+    /// rule of the cluster requires it.
     pub hybrid: Option<bool>,
 }
 
@@ -86,6 +88,7 @@ impl Admin<'_> {
         owned: Option<&OwnedKey>,
     ) -> Result<Rotation, AdminError> {
         let previous = self.operator.key_in_force(name).await?;
+        let new = &self.settled(new, &previous).await?;
         let heads = self.operator.heads(Some(name)).await?;
         let chain = Chain::from_heads(name, &heads)?;
         let skips = new.past_failed || may_be_lost(&heads);
@@ -102,12 +105,33 @@ impl Admin<'_> {
             }
         };
 
+        let schedule = heads.rotation_order.as_ref().and_then(VerifiedOrder::rotation);
+        let is_stopped = |rotate: &RotateKey| {
+            !rotate.create.scheme().is_hybrid()
+                && next_rotation(rotate, version).is_some()
+                && self.now() <= rotate.until
+        };
+        if new.hybrid == Some(true) && schedule.is_some_and(is_stopped) {
+            self.notice(Notice::ScheduleNotHybrid(name.clone()));
+        }
+
         let own = RefreshSchedule::running(std::slice::from_ref(&previous), roster);
         // A manual rotation takes the place of a scheduled one, which may have stated refreshes.
         let planned = || refresh_of_new_versions(heads.rotation_order.as_ref()?.order());
         let refresh = own.map(|own| own.repeat).or_else(planned).filter(|r| self.now() < r.until);
         let order = self.order(action, chain.head);
         Ok(Rotation { order, previous, refresh, heads })
+    }
+
+    /// Returns the options with a decision on whether the version is hybrid.
+    pub(super) async fn settled(
+        &self,
+        new: &NewVersion,
+        newest: &Key,
+    ) -> Result<NewVersion, AdminError> {
+        let (purpose, was_hybrid) = (newest.public().purpose, newest.scheme().is_hybrid());
+        let hybrid = self.settle_hybrid(newest.name(), purpose, new.hybrid, was_hybrid).await?;
+        Ok(NewVersion { hybrid: Some(hybrid), ..new.clone() })
     }
 
     /// Returns grants for the named clients, or else the newest version's that are still valid.
@@ -206,8 +230,11 @@ impl NewVersion {
                 || (is_unchanged && terms.acknowledge_fragile),
             ..newest.ordered().clone()
         };
-        let is_hybrid = self.hybrid.unwrap_or(newest.public().scheme().is_hybrid());
-        if is_hybrid { make_hybrid(create) } else { Ok(create) }
+        if self.hybrid.unwrap_or(newest.scheme().is_hybrid()) {
+            make_hybrid(create)
+        } else {
+            Ok(create)
+        }
     }
 }
 

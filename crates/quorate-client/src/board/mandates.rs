@@ -12,7 +12,8 @@ pub use holder::Mandated;
 use super::Posted;
 use crate::{
     admin::{
-        Admin, AdminError, Finding, Nodes, Severity, Threshold, Tolerance, internal::receipts,
+        Admin, AdminError, Finding, Nodes, Severity, Threshold, Tolerance,
+        internal::{hybrid_committee, receipts},
     },
     client::Client,
     error::Error,
@@ -56,6 +57,9 @@ pub struct NewMandate {
     pub until: Option<Millis>,
     /// Whether its keys can be deleted sooner than seven days after the order.
     pub quick_deletion: bool,
+    /// Whether its keys that wrap or decrypt are [hybrid](crate::admin::NewKey::hybrid). With `None`
+    /// they are if those of the mandate that it replaces were, or a rule requires it.
+    pub hybrid: Option<bool>,
 }
 
 impl NewMandate {
@@ -74,6 +78,7 @@ impl NewMandate {
             grant_within: None,
             until: None,
             quick_deletion: false,
+            hybrid: None,
         }
     }
 }
@@ -308,12 +313,22 @@ impl Admin<'_> {
             return Err(AdminError::invalid("the mandate would have expired already"));
         }
         let (threshold, all) = (self.threshold(new.threshold).await?, [Nodes::All]);
+        let is_wanted = |suite: &Suite| new.suites.is_empty() || new.suites.contains(suite);
+        let sheet = reading.sheet();
+        let before = Mandates::new(&sheet);
+        let before = before.of_prefix(&new.prefix).last().and_then(mandate::given);
+        let was_hybrid = before.is_some_and(|m| m.seats[0].committee.seating().is_some());
+        let mut is_hybrid = new.hybrid.unwrap_or(was_hybrid);
+        if [Purpose::Decrypt, Purpose::Wrap].iter().any(|purpose| is_wanted(&purpose.suite())) {
+            is_hybrid =
+                self.settle_hybrid(&new.prefix, Purpose::Wrap, new.hybrid, was_hybrid).await?;
+        }
         let mut seats = Vec::new();
         for nodes in if new.committees.is_empty() { &all[..] } else { &new.committees[..] } {
             let committee = self.choose_committee(nodes, threshold, new.tolerance).await?;
+            let committee = if is_hybrid { hybrid_committee(committee)? } else { committee };
             seats.push(Seat { q: receipts(&committee, new.tolerance.allow_absent)?, committee });
         }
-        let is_wanted = |suite: &Suite| new.suites.is_empty() || new.suites.contains(suite);
         let mut suites: Vec<Suite> = Suite::ALL.iter().copied().filter(is_wanted).collect();
         suites.sort_by_key(|suite| suite.code());
         let mandate = Mandate {

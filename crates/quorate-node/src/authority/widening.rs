@@ -208,6 +208,7 @@ fn loosens(before: &SetKeyState, after: &SetKeyState) -> bool {
 fn is_weaker(before: &Committee, after: &Committee) -> bool {
     after.threshold().get() < before.threshold().get()
         || after.indices().any(|index| before.member(index).is_none())
+        || (before.seating().is_some() && after.seating().is_none())
 }
 
 fn version_widens(store: &dyn Store, order: &Order, create: &CreateKey) -> Read<bool> {

@@ -10,6 +10,7 @@ use crate::{
 use quorate_board::{
     Held, Notice, Section, Sheet,
     cooling::{Announcement, Stage, Stages, latest_vetoes, replaced_rules, rules, subject, vetoes},
+    hybrid,
     sheet::MAX_PER_SIGNER,
 };
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
@@ -150,7 +151,9 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
         latest_vetoes(sheet).values().map(|(h, _)| h.posting.hash()).collect();
     let earlier =
         vetoes(sheet).map(|(held, _)| held.posting.hash()).filter(|h| !latest.contains(h));
-    earlier.chain(replaced_rules(sheet, |hash| cooling::has_passed(&core.local, hash))).collect()
+    let has_passed = |hash: &Hash| cooling::has_passed(&core.local, hash);
+    let replaced = replaced_rules(sheet, has_passed);
+    earlier.chain(replaced).chain(hybrid::replaced_rules(sheet, has_passed)).collect()
 }
 
 /// Makes a stored posting count: its wait begins, a veto ends others', and withdrawals act.

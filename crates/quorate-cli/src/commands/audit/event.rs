@@ -87,6 +87,7 @@ impl Event {
             Notice::Announcement(_) => ("order_waiting", Severity::Warning),
             Notice::Veto(_) => ("veto", Severity::Alarm),
             Notice::Rule(_) => ("cooling_off", Severity::Warning),
+            Notice::HybridRule(_) => ("hybrid_rule", Severity::Warning),
             notice if notice.section() == Section::Mandates => ("mandate", Severity::Warning),
             _ => ("approvers", Severity::Warning),
         };

@@ -4,14 +4,15 @@ use crate::{
     commands::check::{CheckLevel, attention},
     context::Context,
     failure::Failure,
-    io::output::{Render, table},
+    io::output::{Render, joined, table},
     ordering::admin,
     render,
     time::now,
 };
 use clap::{Args, ValueEnum};
+use futures_util::future::join_all;
 use quorate_client::{
-    KeyFilter, ListedKey,
+    Client, KeyFilter, ListedKey,
     admin::{
         Finding, Severity,
         hint::{self, Hint},
@@ -19,9 +20,9 @@ use quorate_client::{
     },
 };
 use quorate_quorum::holders::Obstacles;
-use quorate_types::{KeyName, Millis, Purpose};
+use quorate_types::{KeyName, Millis, Purpose, Scheme};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct KeyList {
@@ -104,7 +105,36 @@ pub(crate) async fn run(cx: &Context, args: &KeyList) -> Result<ListReport, Fail
         None
     });
     let unproven = unproven.map(|names| names.iter().map(KeyName::to_string).collect());
-    Ok(ListReport { keys, obstacles, unproven, check: args.check })
+    let unprotected = unprotected(operator.client(), &keys).await;
+    Ok(ListReport { keys, obstacles, unproven, unprotected, check: args.check })
+}
+
+/// Finds the older versions of hybrid keys that are not hybrid themselves. The list has only the
+/// newest version's suite, so their records are fetched. A key whose records fail is left out.
+async fn unprotected(client: &Client, keys: &[ListedKey]) -> BTreeMap<String, Vec<u32>> {
+    let look_up = async |key: &ListedKey| {
+        let mut plain = Vec::new();
+        if !key.older.is_empty() {
+            let versions = client.versions(&client.key(&key.name).await.ok()?).await.ok()?;
+            let others = versions.iter().filter(|version| !version.scheme().is_hybrid());
+            plain.extend(others.map(|version| version.version().get()));
+            plain.retain(|version| key.older.iter().any(|older| older.version == *version));
+        }
+        Some((key.name.clone(), plain))
+    };
+    let hybrid: Vec<_> = keys.iter().filter(|key| is_hybrid(key) && !key.is_destroyed()).collect();
+    let mut found = BTreeMap::new();
+    for keys in hybrid.chunks(LOOKUPS) {
+        found.extend(join_all(keys.iter().map(|key| look_up(key))).await.into_iter().flatten());
+    }
+    found
+}
+
+/// The most keys whose records are fetched at once.
+const LOOKUPS: usize = 16;
+
+fn is_hybrid(key: &ListedKey) -> bool {
+    key.suite.parse().is_ok_and(Scheme::is_hybrid)
 }
 
 pub(crate) struct ListReport {
@@ -112,10 +142,23 @@ pub(crate) struct ListReport {
     obstacles: Obstacles,
     /// The keys that nodes may still delete; `None` if the nodes were not asked.
     unproven: Option<BTreeSet<String>>,
+    /// For each hybrid key, its older versions that are not.
+    unprotected: BTreeMap<String, Vec<u32>>,
     check: Option<CheckLevel>,
 }
 
 impl ListReport {
+    /// Names the older versions of a hybrid key whose data a quantum computer would open.
+    fn hybrid_note(&self, key: &ListedKey) -> String {
+        match self.unprotected.get(&key.name) {
+            Some(plain) if !plain.is_empty() => {
+                format!("not hybrid: {}", render::hybrid::numbered(plain.iter().copied()))
+            }
+            None if is_hybrid(key) && !key.is_destroyed() => "older versions are unchecked".into(),
+            _ => String::new(),
+        }
+    }
+
     fn is_unproven(&self, key: &ListedKey) -> Option<bool> {
         self.unproven.as_ref().map(|names| names.contains(&key.name))
     }
@@ -129,7 +172,7 @@ impl ListReport {
             format!("{} of {}", key.threshold, key.committee.len()),
             key.epoch.to_string(),
             state(key, is_unproven),
-            note(key, &self.obstacles, is_unproven),
+            note(key, &self.obstacles, is_unproven).unwrap_or_else(|| self.hybrid_note(key)),
         ]
     }
 
@@ -158,7 +201,12 @@ impl Render for ListReport {
     }
 
     fn json(&self) -> Value {
-        self.keys.iter().map(|key| key_json(key, &self.obstacles, self.is_unproven(key))).collect()
+        let entry = |key: &ListedKey| {
+            let plain = self.unprotected.get(&key.name);
+            let hybrid = json!({ "hybrid": is_hybrid(key), "older_not_hybrid": plain });
+            joined([key_json(key, &self.obstacles, self.is_unproven(key)), hybrid])
+        };
+        self.keys.iter().map(entry).collect()
     }
 
     fn ends(&self) -> Option<Failure> {
@@ -189,13 +237,13 @@ fn key_json(key: &ListedKey, obstacles: &Obstacles, is_unproven: Option<bool>) -
 }
 
 /// The most urgent threat to the key's users, with the command that removes it.
-fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> String {
+fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> Option<String> {
     let soon = notice_horizon(now());
     let ends = key.grants_end.map(Millis).filter(|at| *at < soon);
     let name = &key.name;
     let exists = !key.is_destroyed();
     // By urgency: a possible deletion, too few nodes, no valid grant, a grant that ends soon.
-    match (key.deletion.map(Millis), ends) {
+    Some(match (key.deletion.map(Millis), ends) {
         _ if is_unproven => format!("{MAY_BE_DELETED}: quorate key show {name}"),
         (Some(at), _) if exists => {
             format!(
@@ -206,12 +254,15 @@ fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> String {
         _ if key.is_expected(obstacles) && key.spare(obstacles) < 0 => {
             format!("OUT OF REACH: quorate share status {name}")
         }
+        _ if exists && key.is_read_only(obstacles) => {
+            format!("TOO FEW NODES TO WRAP: quorate share status {name}")
+        }
         _ if key.closed && exists => {
             format!("nobody may use it: quorate key grant {name} --client NAME")
         }
         (_, Some(at)) => format!("a grant ends {}: quorate key access {name}", render::time(at)),
-        _ => String::new(),
-    }
+        _ => return None,
+    })
 }
 
 /// The key's state, marked if it is in doubt or a copy may exist outside the nodes.

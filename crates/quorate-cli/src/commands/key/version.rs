@@ -29,6 +29,8 @@ pub(super) fn lines(cluster: &Cluster, key: &VerifiedKey, epoch: &VerifiedEpoch)
             render::time(key.order().order().issued_at)
         ),
     ];
+    let hybrid = render::hybrid::terms(committee, create.purpose);
+    lines.splice(2..2, hybrid.map(|terms| format!("hybrid      {terms}")));
     if let Some(import) = key.order().import() {
         lines.push(import_warning(create).to_owned());
         lines.push(format!("dealt by    {}", import.dealer));
@@ -55,6 +57,7 @@ pub(super) fn json(key: &VerifiedKey, epoch: &VerifiedEpoch) -> Value {
         "name": create.name.as_str(),
         "version": create.version.get(),
         "suite": create.scheme().to_string(),
+        "hybrid": create.scheme().is_hybrid(),
         "purpose": create.purpose.as_str(),
         "threshold": public.committee.threshold().get(),
         "committee": public.committee.indices().map(NodeIndex::get).collect::<Vec<_>>(),

@@ -5,7 +5,9 @@ use crate::{
     timing::EXPLANATION_TIMEOUT,
 };
 use quorate_client::{Home, Operator};
-use quorate_types::{Action, Committee, EpochPublic, Hash, Layer, Order, Reshare};
+use quorate_types::{
+    Action, Committee, EpochPublic, Hash, KeyVersion, Layer, Order, Reshare, Terms,
+};
 use tokio::time::timeout;
 
 /// Returns whether an order says too little alone: a revocation has no name, and a key's state or a
@@ -44,14 +46,24 @@ pub(super) async fn changes(
 }
 
 /// The key's state as nodes prove it, or else as this home last saw it. `None` for other orders
-/// than reshares.
+/// than reshares, unless they end a key's being hybrid.
 pub(super) async fn read(
     operator: &Operator,
     home: &Home,
     order: &Order,
     hash: &Hash,
 ) -> Option<Before> {
-    let Action::Reshare(to) = &order.action else { return None };
+    let Action::Reshare(to) = &order.action else {
+        let terms = Terms::stated(&order.action)?;
+        let is_end = matches!(&order.action, Action::RotateKey(rotate) if rotate.times == 0);
+        let is_plain = terms.purpose.can_be_hybrid() && !terms.scheme().is_hybrid();
+        if is_end || !is_plain || terms.version == KeyVersion::FIRST {
+            return None;
+        }
+        let newest = operator.key_in_force(order.action.key()?).await.ok()?;
+        let ends_hybrid = newest.scheme().is_hybrid() && newest.version() < terms.version;
+        return ends_hybrid.then(|| Before::new(&newest, hash));
+    };
     Some(match operator.version_in_force(&to.name, to.version).await {
         // Comparing committees would mislead if the order is about other key material.
         Ok(key) if is_another_key(key.public(), to) => another_key(key.public()),

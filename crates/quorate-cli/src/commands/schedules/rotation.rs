@@ -30,6 +30,8 @@ pub(crate) struct RotationStatus {
     refresh: Option<Repeat>,
     /// The schedule's roster version and its retired members, if it has any.
     waits: Option<(u32, Vec<NodeIndex>)>,
+    /// Whether nodes refuse the schedule, because the key has become hybrid since.
+    is_overtaken: bool,
 }
 
 impl RotationStatus {
@@ -47,6 +49,7 @@ impl RotationStatus {
             last: rotate.last_in_time().and_then(|last| Some((last, rotate.due(last)?))),
             refresh,
             waits: None,
+            is_overtaken: false,
         }
     }
 
@@ -111,6 +114,13 @@ impl RotationStatus {
                 self.key
             ));
         }
+        if self.is_overtaken {
+            lines.push(format!(
+                "            IT WAITS, because the key has become hybrid; give it again with \
+                 `quorate key schedule-rotation {} --again`",
+                self.key
+            ));
+        }
         lines.extend(self.refresh_line().map(|line| format!("            {line}")));
         lines
     }
@@ -135,6 +145,7 @@ impl RotationStatus {
             ("next_due", json!(self.next.map(|(_, due)| due.0))),
             ("last_version", json!(self.last.map(|(version, _)| version.get()))),
             ("roster_version_of_old", json!(self.waits.as_ref().map(|(version, _)| version))),
+            ("waits_to_be_hybrid", json!(self.is_overtaken)),
             ("refresh_every", json!(self.refresh.map(|repeat| repeat.every))),
             ("refresh_until", json!(self.refresh.map(|repeat| repeat.until.0))),
         ]
@@ -146,7 +157,12 @@ impl RotationStatus {
 pub(crate) async fn read_rotation(cx: &Context, key: &Key) -> Option<RotationStatus> {
     let operator = cx.operator().ok()?;
     let heads = operator.heads(Some(key.name())).await.ok()?;
-    let status = RotationStatus::from_heads(&heads, Some(key.version()))?;
+    let mut status = RotationStatus::from_heads(&heads, Some(key.version()))?;
+    let create = &heads.rotation_order.as_ref()?.rotation()?.create;
+    status.is_overtaken = status.next.is_some()
+        && key.scheme().is_hybrid()
+        && !create.scheme().is_hybrid()
+        && key.version() >= create.version;
     Some(status.under(&heads, operator.cluster().roster()))
 }
 
@@ -166,6 +182,7 @@ mod tests {
             last: due(5),
             refresh: None,
             waits: None,
+            is_overtaken: false,
         };
         let lines = shown(due(4)).lines();
         assert!(

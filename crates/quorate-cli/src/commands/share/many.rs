@@ -152,6 +152,11 @@ async fn carry_out(
                 report.unrepaired = Some(node);
                 report.keys.push(*moves);
             }
+            AdminError::VersionsStay(moves) => {
+                let reasons = moves.stuck.iter().map(|text| (name.clone(), Failure::usage(text)));
+                report.failed.extend(reasons);
+                report.keys.extend(Some(*moves).filter(|moves| !moves.is_untouched()));
+            }
             error => report.failed.push((name, error.into())),
         }
     }

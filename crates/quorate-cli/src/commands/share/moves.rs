@@ -100,7 +100,7 @@ pub(crate) async fn refresh_once(operator: &Operator, name: &KeyName) -> Result<
     let mut chain = Chain::from_heads(name, &operator.heads(Some(name)).await?)?;
     let key = operator.key_in_force(name).await?;
     let admin = admin(operator).order_life(Duration::from_millis(Millis::DAY));
-    let order = admin.next_move(&mut chain, &key, &NewShares::new(Change::Refresh))?;
+    let order = admin.next_move(&mut chain, &key, &NewShares::new(Change::Refresh)).await?;
     let order = order.ok_or_else(|| Failure::new("a refresh touches every key"))?;
     match admin.execute(&order).await? {
         CarriedOut::Moved(_) => Ok(()),

@@ -10,7 +10,7 @@ use crate::{
 };
 use quorate_client::{
     CarriedOut, Key, Moved, Operator,
-    admin::{Change, NewShares, internal::Chain},
+    admin::{AdminError, Change, NewShares, internal::Chain},
 };
 use quorate_types::{Cluster, KeyName, KeyVersion, NodeIndex, Roster, order::order_hash};
 use serde_json::{Value, json};
@@ -40,6 +40,15 @@ pub(crate) async fn move_key(
     if let Some(file) = how.order.order_out.as_deref().filter(|_| versions.len() > 1) {
         return write_schedules(operator, &versions, chain, how, &new, file).await;
     }
+    // A hybrid version that cannot follow is refused before any other has moved.
+    let mut trial = chain.clone();
+    for key in versions.iter().filter(|key| versions.len() > 1 && key.scheme().is_hybrid()) {
+        if let Err(error @ AdminError::CannotMove { .. }) =
+            admin.next_move(&mut trial, key, &new).await
+        {
+            return Err(Failure::usage(format!("{error}. --version N moves another one alone")));
+        }
+    }
     // The running schedule, if `--end-schedule` is about to end one.
     let ends = Schedule::running(&versions, cluster.roster()).filter(|_| how.end_schedule);
     if let Some(schedule) = &ends {
@@ -49,7 +58,7 @@ pub(crate) async fn move_key(
     let (mut moves, mut proposed, mut lines) = (Vec::new(), Vec::new(), Vec::new());
     for key in &versions {
         // A version that the change does not affect needs no order.
-        let Some(order) = admin.next_move(&mut chain, key, &new)? else { continue };
+        let Some(order) = admin.next_move(&mut chain, key, &new).await? else { continue };
         warn_of_few_liars(&order.action, how.yes)?;
         let signed = sign(operator, &order)?;
         let hash = order_hash(cluster.fingerprint(), &signed.0.body);
@@ -177,7 +186,7 @@ async fn write_schedules(
     let mut files = Vec::new();
     let admin = drafter(operator, &how.order);
     for key in versions.iter().rev() {
-        let Some(order) = admin.next_move(&mut chain, key, new)? else { continue };
+        let Some(order) = admin.next_move(&mut chain, key, new).await? else { continue };
         warn_of_few_liars(&order.action, how.yes)?;
         let signed = sign(operator, &order)?;
         let before = Before::new(key, &order_hash(cluster.fingerprint(), &signed.0.body));

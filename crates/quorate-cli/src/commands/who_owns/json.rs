@@ -3,7 +3,7 @@
 use crate::{
     commands::key::copies::export_json,
     io::output::joined,
-    render::{self, canaries},
+    render::{self, canaries, hybrid::Seats},
 };
 use quorate_types::{
     Exposure, Grantee, KeyCustody, Member, Millis, PartyName, VerifiedEpoch, VerifiedStatement,
@@ -77,6 +77,8 @@ fn placement(custody: &KeyCustody, epoch: &VerifiedEpoch, now: Millis) -> Value 
     json!({
         "version": public.version.get(),
         "holders": holders.collect::<Value>(),
+        "hybrid": public.scheme().is_hybrid(),
+        "seats": Seats::new(&custody.cluster, &public.committee).as_ref().map(Seats::json),
         "spare_nodes": exposure.spare_nodes,
         "providers": reach(exposure.providers),
         "jurisdictions": reach(exposure.jurisdictions),

@@ -54,6 +54,13 @@ impl Owners {
         lines
     }
 
+    /// Returns what the pinned records say about hybrid versions.
+    pub(super) fn hybrid_lines(&self) -> Vec<String> {
+        let versions = || self.versions.iter().map(Key::public);
+        let seats = render::hybrid::seat_sentences(&self.cluster, versions());
+        render::hybrid::protection(versions()).into_iter().chain(seats).collect()
+    }
+
     fn holders(&self) -> (Vec<String>, Value) {
         let custodians = self.custodians().coalition_sentences();
         render::ownership_in_brief(self.cluster.roster(), &self.key.public().committee, &custodians)

@@ -3,7 +3,10 @@
 //! A page verifies only if it is rendered again to the same bytes. So this wording is part of the
 //! statement's format, and so is that of the `render` and `Exposure` functions that it calls.
 
-use crate::render::{self, canaries};
+use crate::render::{
+    self, canaries,
+    hybrid::{self, Seats},
+};
 use quorate_crypto::PublicKey;
 use quorate_types::{
     Committee, Exposure, Grantee, KeyCustody, Millis, PartyName, VerifiedOrder, VerifiedStatement,
@@ -44,6 +47,11 @@ pub(super) fn verdict(custody: &KeyCustody) -> String {
         format!("Whoever has {name} outside of its nodes can use it alone, unseen.")
     } else if is_concentrated(custody) {
         format!("One provider or jurisdiction alone could use {name}.")
+    } else if has_concentrated_seats(custody) {
+        format!(
+            "No provider and no jurisdiction alone can use {name} today. With a quantum computer, \
+             one that has kept its former seats could."
+        )
     } else {
         format!("No provider and no jurisdiction alone can use {name}.")
     }
@@ -60,6 +68,20 @@ fn is_concentrated(custody: &KeyCustody) -> bool {
         let exposure = Exposure::new(custody.cluster.roster(), &epoch.public().committee);
         exposure.providers.smallest == 1 || exposure.jurisdictions.smallest == 1
     })
+}
+
+fn has_concentrated_seats(custody: &KeyCustody) -> bool {
+    let committees = custody.versions.iter().map(|(_, epoch)| &epoch.public().committee);
+    let mut seats = committees.filter_map(|committee| Seats::new(&custody.cluster, committee));
+    seats.any(|seats| seats.concentrated().next().is_some())
+}
+
+/// Says which versions are hybrid, and who has held their seats. It is empty for other keys.
+fn quantum(custody: &KeyCustody) -> Section {
+    let versions = || custody.versions.iter().map(|(_, epoch)| epoch.public());
+    let mut lines = Vec::from_iter(hybrid::protection(versions()));
+    lines.extend(hybrid::seat_sentences(&custody.cluster, versions()));
+    Section::list("Against a quantum computer", lines)
 }
 
 /// Returns all sections of a statement.
@@ -91,7 +113,8 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
 
 /// Returns the sections that follow the holders of the newest version.
 pub(super) fn details(custody: &KeyCustody, now: Millis) -> Vec<Section> {
-    let mut sections = vec![older(custody), declarations(custody, now), access(custody, now)];
+    let mut sections =
+        vec![older(custody), quantum(custody), declarations(custody, now), access(custody, now)];
     sections.retain(|section| !section.rows.is_empty());
     sections
 }
@@ -203,9 +226,14 @@ fn older(custody: &KeyCustody) -> Section {
         )
     };
     let epochs = custody.versions.iter().map(|(_, epoch)| epoch.public());
+    // Former holders of seats have a section of their own.
+    let unseated = |committee: &Committee| match committee.seating() {
+        Some(_) => committee.clone().without_layer(),
+        None => committee.clone(),
+    };
     // Versions with the newest committee are covered by the section on holders.
     let rows = epochs
-        .filter(|public| public.committee != *newest)
+        .filter(|public| unseated(&public.committee) != unseated(newest))
         .map(|public| row(format!("version {}", public.version), describe(&public.committee)));
     Section { title: "Older versions with other holders", rows: rows.collect() }
 }

@@ -29,7 +29,7 @@ function keyRow(state, key) {
     cells: [
       [keyLink(key.name), key.aliases.length > 0 && note("also ", key.aliases.join(", "))],
       key.purpose,
-      key.version,
+      [key.version, key.hybrid && note("hybrid")],
       `${key.threshold} of ${key.nodes}`,
       pairs(key.tags),
       [(key.state === "active" && key.spare >= 0 && frozen(state, { key: key.name })) || keyState(key), marks && note(marks)],
@@ -37,9 +37,10 @@ function keyRow(state, key) {
   };
 }
 
-function keyState({ state, spare, closed }) {
+function keyState({ state, spare, closed, read_only: isReadOnly }) {
   if (state !== "active") return status(state === "destroyed" ? "plain" : "warn", state.replace("-", " "));
   if (spare < 0) return status("bad", "out of reach");
+  if (isReadOnly) return status("bad", "too few nodes to wrap");
   if (spare === 0) return status("warn", "no node to spare");
   return closed ? status("warn", "nobody may use it") : status("good", "active");
 }
@@ -89,7 +90,7 @@ export function key(state, feed, parameters) {
   ];
 }
 
-function cautions({ state, confirmed, destroyed, exported, versions, backup }) {
+function cautions({ state, confirmed, destroyed, exported, versions, backup, seats }) {
   const outside = "Whoever has that copy can use the key alone, and no node logs it.";
   return [
     !confirmed && "Too few nodes confirm that these records are the newest. A later change may be missing.",
@@ -100,8 +101,11 @@ function cautions({ state, confirmed, destroyed, exported, versions, backup }) {
     versions.some((version) => version.imported) && `This key was imported. ${outside}`,
     exported && `This key was exported. ${outside}`,
     ...backup.cautions,
+    ...seats.filter(isDanger),
   ].filter(Boolean);
 }
+
+const isDanger = (sentence) => sentence.includes("DANGER");
 
 function holders(key, roster) {
   const item = (node) =>
@@ -116,17 +120,19 @@ function holders(key, roster) {
     ...key.backup.coalitions,
     key.losses,
     `An order by ${roster.quorum} of ${count(roster.operators, "operator")} can move its shares.`,
+    ...key.seats.filter((sentence) => !isDanger(sentence)),
   ];
   const generations = key.backup.generations.filter(({ ended }) => !ended);
   const items = [key.holders.map(item), generations.map((generation) => h("li", custodians(generation)))];
   return [h("p.prose", sentences.join(" ")), h("ul.list", items)];
 }
 
-function about({ purpose, suite, state }) {
+function about({ purpose, suite, state, protection }) {
   const { cosignatures, canaries } = state.demands;
   const demands = [cosignatures > 0 && count(cosignatures, "cosignature"), canaries && "valid canaries"];
   const facts = [
     ["Purpose", `${purpose} (${suite})`],
+    ["Protection", protection ?? ""],
     ["Aliases", state.aliases.join(", ")],
     ["Tags", pairs(Object.entries(state.tags))],
     ["Demands", demands.filter(Boolean).join(" and ")],
@@ -149,7 +155,7 @@ function versions({ versions, state: { disabled } }) {
     const marks = [isDisabled && "disabled", version.imported && "imported", version.exportable && "exportable"];
     return {
       cells: [
-        [h("strong", `Version ${version.version}`), note(marks.filter(Boolean).join(", "))],
+        [h("strong", `Version ${version.version}`), note([version.hybrid && "hybrid", ...marks].filter(Boolean).join(", "))],
         h("time", utc(version.ordered)),
         `${version.threshold} of ${version.nodes}`,
         version.epoch,

@@ -13,6 +13,7 @@ pub(super) fn shares(
     is_reported: fn(Obstacle) -> bool,
 ) -> Vec<Finding> {
     let mut out_of_reach = Vec::new();
+    let mut read_only = Vec::new();
     let mut no_spare = Vec::new();
     let mut behind = Vec::new();
     let is_news = |node| !obstacles.get(node).is_some_and(is_reported);
@@ -21,6 +22,7 @@ pub(super) fn shares(
         // `spare` counts serving nodes beyond the threshold, and is negative below it.
         match key.spare(obstacles) {
             ..0 => out_of_reach.push(&key.name[..]),
+            _ if key.is_read_only(obstacles) => read_only.push(&key.name[..]),
             0 => no_spare.push(&key.name[..]),
             _ if lacks() => behind.push(&key.name[..]),
             _ => {}
@@ -34,6 +36,12 @@ pub(super) fn shares(
     // One finding covers all keys with the same problem.
     let about = [
         (out_of_reach, Severity::Critical, "fewer nodes serve than the threshold", regain),
+        (
+            read_only,
+            Severity::Critical,
+            "can be read, but no longer written: a hybrid key wraps only if more nodes agree",
+            "start nodes that are down; quorate share status shows which to repair",
+        ),
         (
             no_spare,
             Severity::Warning,

@@ -73,8 +73,13 @@ impl Run {
         notices: &mut Vec<Notice>,
     ) -> Result<KeyMoves, AdminError> {
         let name = KeyName::new(name).map_err(AdminError::invalid)?;
-        let mut result =
-            KeyMoves { key: name.clone(), moved: Vec::new(), drafted: Vec::new(), ended: None };
+        let mut result = KeyMoves {
+            key: name.clone(),
+            moved: Vec::new(),
+            drafted: Vec::new(),
+            ended: None,
+            stuck: Vec::new(),
+        };
         if matches!(&self.many.shares.change, Change::Renew(wanted) if !wanted.contains_key(&name))
         {
             return Ok(result);
@@ -133,7 +138,14 @@ impl Run {
             if position > 0 {
                 self.keep_pace().await;
             }
-            let Some(order) = admin.next_move(&mut chain, key, new)? else { continue };
+            let order = match admin.next_move(&mut chain, key, new).await {
+                Err(error @ AdminError::CannotMove { .. }) => {
+                    result.stuck.push(error.to_string());
+                    continue;
+                }
+                order => order?,
+            };
+            let Some(order) = order else { continue };
             let (version, order) = (key.version(), admin.sign(&order)?);
             match &self.goal {
                 Goal::Draft(store) => {

@@ -38,6 +38,9 @@ impl Admin<'_> {
         if let Some(notice) = mix_up(roster, &leaving, &risks.obstacles) {
             self.notice(notice);
         }
+        if !risks.read_only.is_empty() {
+            self.notice(Notice::StopsWrapping(risks.read_only));
+        }
         if risks.keys.is_empty() {
             return Ok(());
         }
@@ -67,6 +70,8 @@ struct Risks {
     keys: Vec<KeyAtRisk>,
     /// The members that stay and do not count, with the reason.
     reasons: BTreeMap<NodeIndex, String>,
+    /// The hybrid keys that can wrap now, and afterwards only unwrap.
+    read_only: Vec<String>,
     obstacles: Obstacles,
 }
 
@@ -94,6 +99,12 @@ impl Risks {
             };
             if key.versions(&obstacles).iter().any(is_unknown) {
                 risks.keys.push(KeyAtRisk { key: key_name(&key.name)?, version: None });
+            }
+            let serving = key.serving.iter().filter(|node| obstacles.get(**node).is_none());
+            let staying = serving.clone().filter(|node| !leaving.contains(node)).count();
+            let needed = key.wrap_quorum();
+            if serving.count() >= needed && (key.threshold as usize..needed).contains(&staying) {
+                risks.read_only.push(key.name.clone());
             }
         }
         risks.keys.sort_by_cached_key(KeyAtRisk::to_string);

@@ -113,6 +113,7 @@ pub(super) fn describe(notice: Option<&Notice>) -> (String, bool) {
         Some(Notice::Rule(rule)) => rule.key.as_ref().map_or("a shorter cooling-off".into(), |k| {
             format!("a shorter cooling-off of key {k}")
         }),
+        Some(Notice::HybridRule(_)) => "the end of the rule about hybrid keys".into(),
         Some(notice) if notice.section() == quorate_board::Section::Mandates => "a mandate".into(),
         Some(_) => "a rule about approvals".into(),
     };
