@@ -36,7 +36,7 @@ impl CertifiedRecipient {
     /// If the key does not decrypt, or belongs to another cluster.
     pub fn new(cluster: &Cluster, key: &Key) -> Result<Self, Error> {
         // Called for its error, which refuses a key that does not decrypt.
-        key.encryption_key()?;
+        key.sender_key()?;
         let birth = key.verified();
         // Later rosters would prove nothing more, and age limits the length of a line.
         let mut rosters = Vec::new();
@@ -59,7 +59,7 @@ impl CertifiedRecipient {
     pub async fn fetch(home: &Path, name: &str) -> Result<Self, Error> {
         let client = home::client(&Home::open(home)?, None)?;
         let key = client.key(name).await?;
-        sender::check_state(&client, &key.encryption_key()?).await?;
+        sender::check_state(&client, &key.sender_key()?).await?;
         Self::new(&client.cluster(), &key)
     }
 
@@ -83,9 +83,7 @@ impl CertifiedRecipient {
         if public.purpose != Purpose::Decrypt {
             return Err(unproven(format!("the key's purpose is {}", public.purpose)));
         }
-        let name = public.key.clone();
-        let key =
-            EncryptionKey::new(*cluster.fingerprint(), name, public.version, public.public_key())?;
+        let key = EncryptionKey::from_public(public)?;
         Ok(Self { key, rosters, record })
     }
 }

@@ -16,6 +16,7 @@ pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Resu
     // Two lists, because age numbers recipients and identities separately in errors.
     let mut from_identities = Vec::new();
     let mut file_keys = Vec::new();
+    let mut takes_labels = false;
     for command in age.receive_commands()? {
         match command.words()[..] {
             ["add-recipient", text] => match sender::checked_recipient(text).await {
@@ -35,14 +36,26 @@ pub async fn wrap_file_keys(input: impl BufRead, output: impl Write) -> io::Resu
                 }
             },
             ["wrap-file-key"] => file_keys.push(command.body),
+            ["extension-labels"] => takes_labels = true,
             // age sends unknown commands on purpose, to keep the protocol extensible.
             _ => {}
+        }
+    }
+    recipients.extend(from_identities);
+    // All stanzas hold the same file key, so the weakest one decides. With the label, age applies
+    // this rule to the recipients that this process does not see.
+    if recipients.iter().any(|Recipient(key)| key.is_hybrid()) {
+        if !recipients.iter().all(|Recipient(key)| key.is_hybrid()) {
+            return age.fail("internal", &Error::Mixed);
+        }
+        if takes_labels {
+            age.call("labels postquantum", &[])?;
         }
     }
     // The protocol allows no stanza if any recipient fails, so none is sent before all exist.
     let mut stanzas = Vec::new();
     for (file, file_key) in file_keys.iter().enumerate() {
-        for Recipient(key) in recipients.iter().chain(&from_identities) {
+        for Recipient(key) in &recipients {
             match key.encrypt(file_key, &context()) {
                 Ok(ciphertext) => stanzas.push((file, ciphertext)),
                 Err(error) => return age.fail("internal", &error.into()),

@@ -37,6 +37,12 @@ pub enum Error {
     /// The recipient's cluster is not among those that the sender trusts.
     #[error("the recipient belongs to the cluster {0}, which QUORATE_AGE_CLUSTERS does not list")]
     Untrusted(quorate_client::Fingerprint),
+    /// A file would have a hybrid recipient, and another that a quantum computer could open it by.
+    #[error("a hybrid recipient cannot share a file with one that is not hybrid")]
+    Mixed,
+    /// The recipient lacks the second layer of its version, so no quorum could open the file.
+    #[error("key {0} is hybrid, and this recipient is not: use `quorate key show {0} --age`")]
+    NotHybrid(quorate_client::KeyName),
     /// The home cannot be opened.
     #[error("{0} (QUORATE_HOME chooses the home)")]
     Home(#[from] quorate_client::HomeError),

@@ -15,7 +15,7 @@ pub fn stanzas(bytes: &[u8]) {
     }
     // A fuzzer does not find Bech32's checksums.
     let _ = (Recipient::from_fields(bytes), Identity::from_fields(bytes));
-    let _ = CertifiedRecipient::from_fields(bytes);
+    let _ = (CertifiedRecipient::from_fields(bytes), Recipient::from_hybrid_fields(bytes));
 }
 
 /// A well-formed input, from which a fuzzer starts.

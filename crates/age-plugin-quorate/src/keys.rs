@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! recipient = 0x01 fingerprint[32] version[4, big-endian] public_key[32] name
+//!           | 0x03 EncryptionKey                                  for a hybrid version
 //! identity  = 0x01 fingerprint[32] name [0x00 home]
 //! ```
 
 use crate::{CertifiedRecipient, Error, certified};
 use bech32::{Bech32, Checksum, Hrp, primitives::decode::CheckedHrpstring};
 use quorate_client::{
-    EncryptionKey, Fingerprint, Key, KeyName, KeyVersion, types::CiphertextHeader,
+    EncryptionKey, Fingerprint, Format, Key, KeyName, KeyVersion, types::CiphertextHeader,
 };
 use std::{
     fmt,
@@ -26,7 +27,18 @@ impl Recipient {
     /// # Errors
     /// [`quorate_client::Error::WrongPurpose`] for a key that does not decrypt.
     pub fn from_key(key: &Key) -> Result<Self, quorate_client::Error> {
-        key.encryption_key().map(Self)
+        key.sender_key().map(Self)
+    }
+
+    /// Returns advice for whoever stores the text of a recipient, if age cannot read it from a file.
+    #[must_use]
+    pub fn length_hint(text: &str) -> Option<&'static str> {
+        let hint = "this recipient is too long for `age -R FILE`: use `age -r \"$(cat FILE)\"`";
+        (text.len() > MAX_LINE).then_some(hint)
+    }
+
+    pub(crate) fn from_hybrid_fields(fields: &[u8]) -> Option<Self> {
+        EncryptionKey::from_bytes(fields).ok().filter(EncryptionKey::is_hybrid).map(Self)
     }
 
     pub(crate) fn from_fields(fields: &[u8]) -> Option<Self> {
@@ -42,6 +54,12 @@ impl Recipient {
 
 impl fmt::Display for Recipient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A plugin that knows no hybrid keys refuses this format, and cannot use the point alone.
+        if self.0.is_hybrid() {
+            let bytes = [vec![HYBRID_FORMAT], self.0.to_bytes()].concat();
+            let text = bech32::encode_lower_to_fmt::<LongBech32, _>(f, RECIPIENT, &bytes);
+            return text.map_err(|_| fmt::Error);
+        }
         let mut bytes = vec![FORMAT];
         bytes.extend(self.0.cluster().as_bytes());
         bytes.extend(self.0.version().get().to_be_bytes());
@@ -58,6 +76,7 @@ impl FromStr for Recipient {
         // The first decoded byte tells a plain recipient from one with certificates.
         let parsed = match decode(text, RECIPIENT).as_deref() {
             Some([FORMAT, fields @ ..]) => Self::from_fields(fields),
+            Some([HYBRID_FORMAT, fields @ ..]) => Self::from_hybrid_fields(fields),
             Some([certified::FORMAT, fields @ ..]) => {
                 Some(CertifiedRecipient::from_fields(fields)?.into())
             }
@@ -171,6 +190,9 @@ pub(crate) fn decode(text: &str, prefix: Hrp) -> Option<Vec<u8>> {
 pub(crate) const RECIPIENT: Hrp = Hrp::parse_unchecked("age1quorate");
 const IDENTITY: Hrp = Hrp::parse_unchecked("age-plugin-quorate-");
 const FORMAT: u8 = 1;
+const HYBRID_FORMAT: u8 = 3;
+/// The longest line that age reads from a file of recipients.
+const MAX_LINE: usize = 8192;
 /// The longest path in bytes. With the longest key name it fits Bech32's 1,023 characters.
 const MAX_HOME: usize = 400;
 
@@ -224,7 +246,9 @@ pub(crate) mod tests {
         // Anybody could decrypt what is encrypted to the neutral element.
         bytes[37..69].fill(0);
         assert!(matches!(parse(&bytes), Err(Error::Malformed(_))));
-        assert!(matches!(parse(&[3]), Err(Error::NewerFormat(_))));
+        let unlayered = [vec![HYBRID_FORMAT], recipient("k").0.to_bytes()].concat();
+        assert!(matches!(parse(&unlayered), Err(Error::Malformed(_))));
+        assert!(matches!(parse(&[4]), Err(Error::NewerFormat(_))));
     }
 
     proptest! {

@@ -4,7 +4,7 @@
 #[macro_use]
 extern crate quorate_host;
 
-use age_plugin_quorate::{CertifiedRecipient, Error, unwrap_file_keys, wrap_file_keys};
+use age_plugin_quorate::{CertifiedRecipient, Error, Recipient, unwrap_file_keys, wrap_file_keys};
 use clap::Parser;
 use std::{
     env,
@@ -81,14 +81,11 @@ async fn describe(Arguments { recipient, home, inspect, .. }: Arguments) -> Resu
     };
     let home = home.or_else(|| env::var_os("QUORATE_HOME").map(PathBuf::from));
     let text = CertifiedRecipient::fetch(&home.ok_or(Error::NoHome)?, &name).await?.to_string();
-    if text.len() > MAX_LINE {
-        eprintln!("this recipient is too long for `age -R FILE`: use `age -r \"$(cat FILE)\"`");
+    if let Some(hint) = Recipient::length_hint(&text) {
+        eprintln!("{hint}");
     }
     Ok(text)
 }
-
-/// The longest line that age reads from a file of recipients.
-const MAX_LINE: usize = 8192;
 
 const EXAMPLE: &str = "\
 Example:

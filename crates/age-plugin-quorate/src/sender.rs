@@ -20,14 +20,24 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<S
         // Without the connection to age, this optional check never prompts for a passphrase.
         let client = home::client(&home, None)?;
         check_state(&client, &recipient.0).await?;
+        check_layer(&client, &recipient.0).await?;
         rotation_hint(&client, &recipient.0).await
     };
     match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
         Ok(Ok(hint)) => Ok((recipient, hint)),
-        Ok(Err(error @ Error::Disabled(_))) => Err(error),
+        Ok(Err(error @ (Error::Disabled(_) | Error::NotHybrid(_)))) => Err(error),
         // Encryption to a recipient needs no home, no grant and no network.
         _ => Ok((recipient, None)),
     }
+}
+
+/// Refuses a recipient that somebody has assembled from the point of a hybrid version.
+async fn check_layer(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
+    let known = client.key_version(key.name().as_str(), key.version()).await?;
+    if known.scheme().is_hybrid() && !key.is_hybrid() {
+        return Err(Error::NotHybrid(key.name().clone()));
+    }
+    Ok(())
 }
 
 async fn rotation_hint(client: &Client, key: &EncryptionKey) -> Result<Option<String>, Error> {
