@@ -22,7 +22,7 @@ mod tls;
 mod tokens;
 mod unix_socket;
 
-pub(crate) use backend::{Backend, Created, refuse_alias};
+pub(crate) use backend::{Backend, Created, refuse_alias, refuse_bulky_batch};
 pub(crate) use caller::{keep_caller, name_caller, note_refusal};
 pub(crate) use client_settings::ClientSettings;
 pub(crate) use context::{Protocol, caller_context};

@@ -56,13 +56,18 @@ struct Plugin {
 #[tonic::async_trait]
 impl KeyManagementService for Plugin {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        let (healthz, key_id) = match self.door.observe("status", self.usable_key()).await {
-            // The API server takes any text but "ok" for a failure.
-            Ok(key) => ("ok".to_owned(), self.key_id(key.name(), key.version())),
-            // An API server that sees a known id keeps writing under its seed, even if the plugin
-            // is unhealthy. Without an id it stops after three minutes, as the protocol intends.
-            Err(failure) => (failure.message, String::new()),
+        // An API server that sees a known id keeps writing under its seed, even if the plugin is
+        // unhealthy. That is right while the seed can be decrypted. Without an id it stops after
+        // three minutes, as the protocol intends.
+        let mut key_id = String::new();
+        let check = async {
+            let key = self.usable_key().await?;
+            key_id = self.key_id(key.name(), key.version());
+            self.door.backend().health().await.require_wrapping(&key)
         };
+        let checked = self.door.observe("status", check).await;
+        // The API server takes any text but "ok" for a failure.
+        let healthz = checked.map_or_else(|failure| failure.message, |()| "ok".to_owned());
         Ok(Response::new(StatusResponse { version: "v2".into(), healthz, key_id }))
     }
 
@@ -86,7 +91,7 @@ impl KeyManagementService for Plugin {
 }
 
 impl Plugin {
-    /// Returns the current key if the cached state of the cluster says that it works.
+    /// Returns the current key if the cached state of the cluster says that it decrypts.
     async fn usable_key(&self) -> Result<Key, Failure> {
         let backend = self.door.backend();
         let key = backend.key(self.key.as_str()).await?;
@@ -96,6 +101,7 @@ impl Plugin {
             let reason = format!("key {name} cannot encrypt: its purpose is {purpose}");
             return Err(Failure::new(FailureKind::WrongPurpose, reason));
         }
+        refuse_long_ciphertexts(&key)?;
         // Status is polled all the time, so it reads the cached health and uses no share.
         let quorum = backend.health().await.quorum(&key);
         if !quorum.is_available() {
@@ -119,6 +125,7 @@ impl Plugin {
         }
         // The status call reads the same cache. The API server requires both to return the same id.
         let key = self.door.backend().key(self.key.as_str()).await?;
+        refuse_long_ciphertexts(&key)?;
         let ciphertext = client.encrypt(&key, seed, &Protocol::KUBERNETES.context()).await?;
         // Encryption to a public key succeeds without a grant. Without this trial, the mistake
         // would show only at the API server's next start, when it cannot read its data.
@@ -160,6 +167,19 @@ impl Plugin {
     fn key_id(&self, name: &KeyName, version: KeyVersion) -> String {
         key_id(self.door.backend().client().cluster().fingerprint(), name, version)
     }
+}
+
+/// Refuses a hybrid key that decrypts, whose slots alone exceed [`MAX_CIPHERTEXT`].
+fn refuse_long_ciphertexts(key: &Key) -> Result<(), Failure> {
+    if key.slots_len() == 0 {
+        return Ok(());
+    }
+    let reason = format!(
+        "key {} is hybrid and has the purpose decrypt, so its ciphertexts exceed the \
+         {MAX_CIPHERTEXT} bytes that Kubernetes stores: use a hybrid key with the purpose wrap",
+        key.name()
+    );
+    Err(Failure::new(FailureKind::WrongPurpose, reason))
 }
 
 /// Returns the id that etcd stores with each resource. It omits the epoch, because a move of shares

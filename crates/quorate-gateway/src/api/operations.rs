@@ -3,9 +3,10 @@
 use super::{proto::*, signing::public_key};
 use crate::base::{
     Backend, Door, Failure, FailureKind, caller_context, note_refusal, refuse_alias,
+    refuse_bulky_batch,
 };
 use prost::bytes::Bytes;
-use quorate_client::{Client, Key, Purpose, ToUnwrap, ToWrap, Wrapped};
+use quorate_client::{Client, Format, Key, Purpose, ToUnwrap, ToWrap, Wrapped};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
@@ -30,11 +31,16 @@ impl Caller {
         if matches!(public.purpose, Purpose::Decrypt | Purpose::Sign) {
             self.backend().refuse_retired(&key).await?;
         }
+        // The point alone would let a caller make ciphertexts that lack the second layer.
+        let public_key = match key.slots_len() {
+            0 => public_key(&key),
+            _ => key.sender_key()?.to_bytes().into(),
+        };
         Ok(GetKeyResponse {
             name: key.name().to_string(),
             version: key.version().get(),
             purpose: public.purpose.to_string(),
-            public_key: public_key(&key),
+            public_key,
             threshold: public.committee.threshold().get().into(),
             nodes: public.committee.indices().map(|index| index.get().into()).collect(),
         })
@@ -58,12 +64,14 @@ impl Caller {
     ) -> Result<EncryptBatchResponse> {
         check_batch(&request.plaintexts)?;
         // The limit is for the sum, since the whole batch is held in memory.
-        if request.plaintexts.iter().map(Bytes::len).sum::<usize>() > MAX_PLAINTEXT {
+        let bytes = request.plaintexts.iter().map(Bytes::len).sum::<usize>();
+        if bytes > MAX_PLAINTEXT {
             let message = format!("a call encrypts at most {MAX_PLAINTEXT} bytes: use a stream");
             return Err(Failure::new(FailureKind::TooLarge, message));
         }
         let context = caller_context(request.context)?;
         let key = self.backend().encryption_key(&request.key).await?;
+        refuse_bulky_batch(&key, request.plaintexts.len(), MAX_PLAINTEXT - bytes)?;
         let (ciphertexts, _) =
             self.client.encrypt_batch(&key, &request.plaintexts, &context).await?;
         let ciphertexts = ciphertexts.into_iter().map(Bytes::from).collect();

@@ -205,6 +205,16 @@ impl Destination {
         let (mut ciphertexts, report) =
             call.client.encrypt_batch(&self.named.key, &[plaintext], &self.context).await?;
         aws::log_liars(&report);
+        // Only the slots of a hybrid key that decrypts can make it longer than Decrypt accepts.
+        if let Some(ciphertext) = ciphertexts.iter().find(|bytes| bytes.len() > MAX_CIPHERTEXT) {
+            let text = format!(
+                "key {} is hybrid and has the purpose decrypt, so this ciphertext would have {} \
+                 bytes, and AWS's API allows {MAX_CIPHERTEXT}: use a hybrid key with the purpose wrap",
+                self.named.key.name(),
+                ciphertext.len()
+            );
+            return Err(KmsError::new(FailureKind::WrongPurpose, text));
+        }
         let ciphertext_blob = ciphertexts.pop().map(Blob::new);
         Ok(Output { key_id: Some(self.named.arn()), ciphertext_blob, ..Output::default() })
     }

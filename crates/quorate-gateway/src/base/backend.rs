@@ -382,6 +382,22 @@ pub(crate) fn refuse_alias(name: &str, key: Key) -> Result<Key, Failure> {
     )))
 }
 
+/// Refuses a batch whose ciphertexts would be more than `room` bytes larger because of the slots of a
+/// hybrid key. They could not be sent back in one request. A single item always passes.
+pub(crate) fn refuse_bulky_batch(key: &Key, items: usize, room: usize) -> Result<(), Failure> {
+    let (name, slots) = (key.name(), key.slots_len());
+    match room.checked_div(slots).map(|most| most.max(1)) {
+        Some(most) if items > most => {
+            let reason = format!(
+                "key {name} is hybrid and adds {slots} bytes to each ciphertext, so this batch has \
+                 room for {most} items, got {items}"
+            );
+            Err(Failure::new(FailureKind::TooLarge, reason))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Up to this many keys stay cached even when idle: a lookup can exceed the deadline of XKS.
 const WARM_KEYS: usize = 64;
 /// Cached keys. Further ones work too, with a lookup for each request.

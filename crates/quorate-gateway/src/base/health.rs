@@ -1,5 +1,6 @@
 //! The nodes' health at the last check. It is unverified, and no request is refused because of it.
 
+use super::{Failure, FailureKind};
 use quorate_client::{Client, Key, NodeStatus, types::NodeEntry};
 
 /// The state of every node of the roster.
@@ -43,6 +44,19 @@ impl Health {
             serving: committee.indices().filter(|index| serves(index.get().into())).count(),
             needed: committee.threshold().as_usize(),
         }
+    }
+
+    /// Fails if too few nodes serve to wrap. A hybrid key needs more for that than to unwrap.
+    pub(crate) fn require_wrapping(&self, key: &Key) -> Result<(), Failure> {
+        let (serving, needed) = (self.quorum(key).serving, key.wrap_quorum());
+        if serving >= needed {
+            return Ok(());
+        }
+        let reason = format!(
+            "no quorum to encrypt: key {} needs {needed} nodes for that, and {serving} can be reached",
+            key.name()
+        );
+        Err(Failure::new(FailureKind::Unavailable, reason))
     }
 
     /// Returns whether most nodes serve: the best guess where no key, and so no threshold, is known.

@@ -96,5 +96,5 @@ async fn provide(
 }
 
 const HEADER: &str = r#"{"magic":"OpenTofu-External-Key-Provider","version":1}"#;
-/// Bytes of metadata. Ours has fewer than 1,000.
+/// Bytes of metadata. Ours has fewer than 1,000, or 12,000 with a hybrid key that decrypts.
 const MAX_INPUT: usize = 64 * 1024;

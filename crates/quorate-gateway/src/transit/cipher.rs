@@ -14,7 +14,7 @@ use super::{
     tools::random_bytes,
     versioned,
 };
-use crate::base::{Failure, FailureKind, Protocol};
+use crate::base::{Failure, FailureKind, Protocol, refuse_bulky_batch};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use quorate_client::Purpose;
 use serde_json::{Value, json};
@@ -63,6 +63,7 @@ pub(super) async fn encrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> 
             "convergent_encryption needs a key that was created with it, or has the purpose derive",
         ));
     }
+    refuse_bulky_batch(&key.key, items.len(), MAX_PLAINTEXT)?;
     let results = in_groups(items, |target, group| encrypt_group(request, &key, target, group));
     batch.reply(results.await?, &json!({}))
 }
@@ -82,6 +83,7 @@ pub(super) async fn rewrap(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
     let mut key = request.key(Usage::Convergence).await?;
     // Callers rewrap right after a rotation, when the cache may still have the old version.
     key.key = request.backend.fresh_key(key.key.name().as_str()).await?;
+    refuse_bulky_batch(&key.key, batch.items.len(), MAX_PLAINTEXT)?;
     let plaintexts = decrypt_items(request, &key, &batch).await?;
     // Each item keeps its context. One that did not decrypt keeps its error.
     let items = std::iter::zip(&batch.items, plaintexts)

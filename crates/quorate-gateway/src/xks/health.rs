@@ -27,6 +27,8 @@ pub(super) struct Fleet {
 struct Committee {
     members: Vec<u32>,
     threshold: usize,
+    /// The nodes that an encryption needs: more than the threshold if the key is hybrid.
+    to_wrap: usize,
 }
 
 /// The status of a node, the worst first.
@@ -109,8 +111,9 @@ impl Fleet {
             && !committees.iter().any(|committee| committee.quorum(&serving).is_available());
         // To AWS, a status of 200 promises that the next encryption will succeed.
         if all_lost || serving.len() < LEAST_THRESHOLD {
-            let count =
-                format!("no quorum: {} of {} nodes serve", serving.len(), health.nodes.len());
+            let decrypts = committees.iter().any(|c| c.quorum(&serving).serving >= c.threshold);
+            let lack = if decrypts { "no quorum to encrypt with hybrid keys" } else { "no quorum" };
+            let count = format!("{lack}: {} of {} nodes serve", serving.len(), health.nodes.len());
             return Err(Failure::new(
                 FailureKind::Unavailable,
                 health.error.as_ref().unwrap_or(&count),
@@ -140,7 +143,15 @@ impl Fleet {
 impl Committee {
     fn quorum(&self, serving: &[u32]) -> Quorum {
         let serving = self.members.iter().filter(|member| serving.contains(member)).count();
-        Quorum { serving, needed: self.threshold }
+        Quorum { serving, needed: self.to_wrap }
+    }
+
+    /// Returns whether one more node may fail. A hybrid key that wraps only with all its nodes, as
+    /// at 2 of 3, is as well as it can be while they serve.
+    fn has_spare(&self, serving: &[u32]) -> bool {
+        let quorum = self.quorum(serving);
+        quorum.has_spare()
+            || (quorum.serving == self.members.len() && quorum.serving > self.threshold)
     }
 }
 
@@ -149,7 +160,7 @@ fn status(node: u32, serving: &[u32], committees: &BTreeSet<Committee>) -> Statu
     let mut own = committees.iter().filter(|committee| committee.members.contains(&node));
     if !serving.contains(&node) {
         Status::Unavailable
-    } else if own.all(|committee| committee.quorum(serving).has_spare()) {
+    } else if own.all(|committee| committee.has_spare(serving)) {
         Status::Active
     } else {
         Status::Degraded
@@ -163,7 +174,11 @@ async fn list_committees(backend: Backend, sender: watch::Sender<Option<BTreeSet
         if let Ok(keys) = backend.keys().await {
             committees = (keys.into_iter())
                 .filter(|key| key.purpose == Purpose::Wrap.as_str() && key.lifecycle.is_empty())
-                .map(|key| Committee { members: key.committee, threshold: key.threshold as usize })
+                .map(|key| Committee {
+                    to_wrap: key.wrap_quorum(),
+                    threshold: key.threshold as usize,
+                    members: key.committee,
+                })
                 .collect();
         }
         // Publish after a failure too, or health checks would wait for the first success.
@@ -194,9 +209,20 @@ mod tests {
 
     #[test]
     fn only_committees_without_a_spare_are_degraded() {
-        let committee = |members: [u32; 3]| Committee { members: members.into(), threshold: 2 };
+        let committee =
+            |members: [u32; 3]| Committee { members: members.into(), threshold: 2, to_wrap: 2 };
         let committees = [committee([1, 2, 3]), committee([3, 4, 5])].into();
         let statuses = [1, 2, 3, 4, 5].map(|node| status(node, &[2, 3, 4, 5], &committees));
         assert_eq!(statuses, [Unavailable, Degraded, Degraded, Active, Active]);
+    }
+
+    #[test]
+    fn hybrid_committee_needs_a_spare_for_wrapping() {
+        let five = [Committee { members: vec![1, 2, 3, 4, 5], threshold: 3, to_wrap: 4 }].into();
+        assert_eq!(status(1, &[1, 2, 3, 4, 5], &five), Active);
+        assert_eq!(status(1, &[1, 2, 3, 4], &five), Degraded);
+        let three = [Committee { members: vec![1, 2, 3], threshold: 2, to_wrap: 3 }].into();
+        assert_eq!(status(1, &[1, 2, 3], &three), Active);
+        assert_eq!(status(1, &[1, 2], &three), Degraded);
     }
 }

@@ -78,6 +78,12 @@ pub(super) async fn describe(request: &KeyRequest<'_>, entry: &Entry) -> Result<
             policy.check_live(key.version()).is_ok()
         };
         let live = versions.iter().filter(is_listed);
+        let hybrid = live.clone().filter(|key| key.scheme().is_hybrid());
+        let hybrid: Vec<_> = hybrid.map(|key| key.version().get()).collect();
+        // OpenBao has no such field, so other keys look as they do there.
+        if !hybrid.is_empty() {
+            data["hybrid_versions"] = hybrid.into();
+        }
         let described = live.map(|key| (key.version().to_string(), describe_version(key)));
         data["keys"] = Value::Object(described.collect());
     }

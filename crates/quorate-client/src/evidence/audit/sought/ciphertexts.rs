@@ -83,5 +83,5 @@ fn hex(text: &[u8]) -> Vec<u8> {
 const BASE64: &[u8] = b"UVJUMQ";
 /// `QRT1` in hex.
 const HEX: &[u8] = b"51525431";
-/// The bytes of nested JSON that are searched. A key provider's metadata has fewer than 1,000.
+/// The bytes of nested JSON that are searched. A key provider's head is within the first 1,000.
 const MAX_METADATA: usize = 4096;
