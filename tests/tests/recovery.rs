@@ -2,11 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod hybrid;
 mod mishaps;
 mod reader;
 mod restrictions;
 mod route;
 mod runbook;
+mod versions;
 
 pub(crate) use reader::Reader;
 pub(crate) use route::{RESCUE_ALONE, RESTORE_ALONE, RESTORE_TOGETHER};

@@ -50,8 +50,8 @@ pub use decree::{Decree, DecreeError, Decreed, RecoveryOrder, SignedDecree, Veri
 /// Not a stable interface.
 #[doc(hidden)]
 pub use parcel::{
-    Addressed, Contents, Header, MAX_PIECES, Parcel, Piece, SealedNumber, SetDealing, Share,
-    ShareId, epoch_id,
+    Addressed, Agreement, Contents, Header, MAX_PIECES, Parcel, Piece, SealedNumber, SetDealing,
+    Share, ShareId, epoch_id,
 };
 /// Not a stable interface.
 #[doc(hidden)]

@@ -3,14 +3,18 @@
 //! Each *piece* is a Feldman sharing of one value: a node's share, or what a custodian holds of one.
 //! Anybody can check its first commitment. Only a receiver can check its own sealed value.
 
+mod agreement;
 mod dealer;
+mod depot;
 mod layer;
 mod receiver;
 
+pub use agreement::Agreement;
 pub use dealer::Share;
-pub(crate) use dealer::{Address, Value, deal};
+pub(crate) use dealer::{Address, Destination, Value, deal};
+pub(crate) use depot::{Depot, layer_weight, may_return, same_seats};
+pub(crate) use layer::SetDigests;
 pub use layer::{SealedNumber, SetDealing};
-pub(crate) use layer::{Seating, SetDigests};
 pub(crate) use receiver::Opener;
 
 use crate::authored::Authored;
@@ -29,7 +33,7 @@ use quorate_types::{
 
 /// The most pieces of a parcel.
 pub const MAX_PIECES: usize = 1024;
-/// The bit of a piece's suite which says that an RSA key's integers follow.
+/// The bit of a piece's suite which says that the secrets of a layer follow.
 const LAYERED: u8 = 0x80;
 
 /// Returns the hash that identifies an epoch by all its public values, as its certificate's does.
@@ -176,7 +180,7 @@ pub struct Piece {
     pub commitments: Vec<[u8; 32]>,
     /// The polynomial's value for each receiver, ascending.
     pub values: Vec<Addressed<SEALED_LEN>>,
-    /// For an RSA key, the integer of each of the member's sets. Empty for other keys.
+    /// For an RSA or hybrid key, the secret of each of the member's sets. Empty for other keys.
     pub layer: Vec<SetDealing>,
 }
 
@@ -207,7 +211,7 @@ impl Part for Piece {
         let is_layered = code & LAYERED != 0;
         let layer = if is_layered { r.list(MAX_SETS_OF_SEAT, "sets")? } else { Vec::new() };
         if is_layered && layer.is_empty() {
-            return Err(CodecError::invalid("sets", "a piece of an RSA key has at least one"));
+            return Err(CodecError::invalid("sets", "a piece with a layer has at least one"));
         }
         Ok(Self { share, suite, commitments, values, layer })
     }

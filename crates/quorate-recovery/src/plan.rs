@@ -98,9 +98,9 @@ fn list(nodes: &[NodeIndex]) -> String {
 pub enum Fate {
     /// It comes back, disabled.
     Saved,
-    /// No epoch has `t` shares in the sources, or an RSA key's has more seats than the roster has nodes.
+    /// No epoch has `t` shares in the sources, or the roster cannot fill the seats of its layer.
     Lost,
-    /// Its key's deletion was due at this time, and nobody has asked to revive it.
+    /// Its deletion or its key's was due at this time, and nobody has asked to revive it.
     Deleted(Millis),
 }
 
@@ -109,19 +109,23 @@ impl Survey {
     #[must_use]
     pub fn fates(&self, choices: &Choices) -> BTreeMap<VersionId, Fate> {
         let keys: BTreeSet<&KeyName> = self.versions().keys().map(|(key, _)| key).collect();
-        let deleted: BTreeMap<&KeyName, Millis> = (keys.into_iter())
+        let ordered: BTreeMap<&KeyName, _> = (keys.into_iter())
             .filter(|key| !choices.revived.contains(key))
-            .filter_map(|key| {
-                Some((key, self.state(key).deletion.filter(|at| *at <= choices.now)?))
-            })
+            .map(|key| (key, self.state(key)))
+            .map(|(key, state)| (key, (state.deletion, state.version_deletions())))
             .collect();
-        // A recovery adds no node. One RSA key that needs more must not hold back the other keys.
-        let nodes = self.cluster().roster().nodes.len();
-        let has_seats = |version: &Version| {
-            let committee = version.committee_among(nodes);
-            committee.layer().is_none() || committee.size() <= nodes
+        let deleted = |(key, version): &VersionId| {
+            let (of_key, of_versions) = ordered.get(key)?;
+            of_key.iter().chain(of_versions.get(version)).find(|at| **at <= choices.now)
         };
-        let fates = self.versions().iter().map(|(id, version)| match deleted.get(&id.0) {
+        // A recovery adds no node. One key that needs more must not hold back the other keys.
+        let nodes = &self.cluster().roster().nodes;
+        let has_seats = |version: &Version| {
+            let committee = version.committee_among(nodes.len());
+            (committee.layer().is_none() || committee.size() <= nodes.len())
+                && version.seats().is_none_or(|seats| seats.successors(nodes).is_ok())
+        };
+        let fates = self.versions().iter().map(|(id, version)| match deleted(id) {
             Some(at) => (id.clone(), Fate::Deleted(*at)),
             None if version.is_recoverable() && has_seats(version) => (id.clone(), Fate::Saved),
             None => (id.clone(), Fate::Lost),

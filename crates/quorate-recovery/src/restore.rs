@@ -15,5 +15,4 @@ mod task;
 pub use conductor::{Conductor, Ending, Report, Suspect};
 pub(crate) use delivery::MAX_PARTS;
 pub use delivery::{Delivery, Item, Opened, Refusal};
-pub(crate) use layer::same_seats;
 pub use pool::{Pool, Unusable};

@@ -3,6 +3,7 @@
 mod check;
 mod judge;
 mod mandated;
+mod seats;
 mod shares;
 mod version;
 
@@ -57,6 +58,8 @@ pub struct Doubts {
     pub ambiguous: BTreeSet<VersionId>,
     /// Nodes that signed a backup of something other than their share.
     pub faulty_dealers: BTreeSet<PublicKey>,
+    /// Hybrid versions whose members have backed up different parts of one secret.
+    pub disputed: BTreeSet<VersionId>,
 }
 
 impl Survey {
@@ -85,9 +88,11 @@ impl Survey {
         remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
         survey.drop_exceeding_orders();
         remains.all().for_each(|public: EpochPublic| survey.add_public(public));
+        survey.unite_seatings();
         survey.add_papers(remains);
         remains.all().for_each(|inventory| survey.add_inventory(&inventory));
         remains.all().for_each(|parcel| survey.add_backup(parcel, adopted));
+        survey.compare_dealers();
         survey
     }
 
@@ -214,6 +219,8 @@ impl Survey {
         let birth = version.birth().public();
         if (birth.fingerprint, birth.suite) == (public.fingerprint, public.suite)
             && birth.public_key() == public.public_key()
+            && public.committee.continues(&birth.committee)
+            && (!birth.scheme().is_hybrid() || birth.layer_sharing() == public.layer_sharing())
             && (is_ordered
                 || version.sources.values().any(|s| s.public.committee == public.committee))
         {

@@ -113,7 +113,9 @@ pub fn destroy(
     let generation = own.hash();
     let only_here = survey.versions().iter().filter(|(id, version)| {
         let restores = |hash: &_| version.backed_up(hash).is_some_and(|(dealers, t)| dealers >= t);
-        restores(&generation) && !successors.iter().any(restores) && folder.is_living(&id.0, now)
+        version.may_return_from(&generation)
+            && !successors.iter().any(restores)
+            && folder.is_living(id, now)
     });
     let only_here = only_here.map(|(id, _)| id.clone()).collect();
     let fingerprint = *folder.cluster().fingerprint();

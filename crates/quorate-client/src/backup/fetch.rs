@@ -120,7 +120,7 @@ impl Folder {
             let Some(version) = self.survey.versions().get(&id) else {
                 return Some(ShortVersion::absent(id));
             };
-            let undealt = (0, version.newest().public().committee.threshold().as_usize());
+            let undealt = (0, version.dealers_needed());
             let (dealers, t) = version.backed_up(&generation).unwrap_or(undealt);
             (dealers < t).then_some(ShortVersion { id, dealers, needed: Some(t) })
         };

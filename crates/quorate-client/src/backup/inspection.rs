@@ -3,7 +3,7 @@
 use super::Folder;
 use crate::disk::volumes::DamagedFile;
 use quorate_recovery::{GenerationAccount, VersionId, names};
-use quorate_types::{KeyName, Millis};
+use quorate_types::Millis;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -27,7 +27,7 @@ pub struct GenerationContents {
     pub account: GenerationAccount,
     /// The time of the newest dealing, by its node's clock.
     pub dealt_at: Option<Millis>,
-    /// The number of versions that have enough dealers, by their number of dealers and their `t`.
+    /// The number of versions that have enough dealers, by their number of dealers and the number needed.
     pub whole: BTreeMap<(usize, usize), usize>,
     /// The living versions that were dealt, or that the newest order covers, and that lack dealers.
     pub short: Vec<ShortVersion>,
@@ -39,7 +39,7 @@ pub struct GenerationContents {
 pub struct ShortVersion {
     /// The key and its version.
     pub id: VersionId,
-    /// The number of nodes whose dealings are in the folder.
+    /// The number of nodes whose dealings are in the folder; for a hybrid version, that agree.
     pub dealers: usize,
     /// The number that a restore needs; `None` if the folder lacks the version's record.
     pub needed: Option<usize>,
@@ -100,24 +100,25 @@ impl Folder {
         let (mut whole, mut short) = (BTreeMap::new(), Vec::new());
         for (id, version) in self.survey.versions() {
             let is_covered = order.is_some_and(|order| order.coverage.includes(&id.0));
-            let undealt = (0, version.newest().public().committee.threshold().as_usize());
+            let undealt = (0, version.dealers_needed());
             match version.backed_up(&hash).or(is_covered.then_some(undealt)) {
                 Some((dealers, t)) if dealers >= t => *whole.entry((dealers, t)).or_default() += 1,
-                Some((dealers, t)) if self.is_living(&id.0, now) => {
+                Some((dealers, t)) if self.is_living(id, now) => {
                     short.push(ShortVersion { id: id.clone(), dealers, needed: Some(t) });
                 }
                 _ => {}
             }
         }
         let unrecorded = self.unrecorded.iter().filter(|(generation, _)| *generation == hash);
-        let unrecorded = unrecorded.filter(|(_, id)| self.is_living(&id.0, now));
+        let unrecorded = unrecorded.filter(|(_, id)| self.is_living(id, now));
         short.extend(unrecorded.map(|(_, id)| ShortVersion::absent(id.clone())));
         let dealt_at = self.survey.dealt_at(&hash);
         GenerationContents { account: account.clone(), dealt_at, whole, short }
     }
 
-    pub(super) fn is_living(&self, key: &KeyName, now: Millis) -> bool {
-        self.survey.state(key).deletion.is_none_or(|at| at > now)
+    pub(super) fn is_living(&self, (key, version): &VersionId, now: Millis) -> bool {
+        let state = self.survey.state(key);
+        state.deletion.iter().chain(state.version_deletions().get(version)).all(|at| *at > now)
     }
 
     fn is_loss(&self, path: &Path, generations: &[GenerationContents]) -> bool {

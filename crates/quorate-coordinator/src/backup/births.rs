@@ -5,7 +5,7 @@
 use super::{
     Backups,
     calls::{call, collect},
-    dealing::{explain, version_id},
+    dealing::{DISPUTED, explain, version_id},
     papers::View,
 };
 use crate::{key::records::Known, nodes::Nodes, timing};
@@ -156,6 +156,8 @@ impl Backups {
                 tally.note_listed(&version, public.epoch.number, &index);
             } else if index.is_backed(&version, Some(public.public_key()), &order.occasion) {
                 tally.note_copied(&version, public, &index);
+            } else if index.is_disputed(&version, &order.occasion) {
+                return Err(DISPUTED.into());
             } else {
                 return Err(cause.clone());
             }

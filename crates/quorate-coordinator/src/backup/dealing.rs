@@ -69,10 +69,12 @@ impl Backups {
         for known in versions.iter().filter(|known| order.coverage.includes(&known.public().key)) {
             let public = known.public();
             // An RSA key that has moved may have other sets of seats, which the index has yet to see.
-            let has_moved = public.committee.layer().is_some()
+            let has_moved = public.rsa_public_key().is_some()
                 && index.lacks_committee(known.birth.public(), public);
             let key = Some(public.public_key());
-            if !has_moved && index.is_backed(&version_id(public), key, &order.occasion) {
+            let version = version_id(public);
+            let is_partial = index.lacks_members(&version, public.epoch.number, &order.occasion);
+            if !has_moved && !is_partial && index.is_backed(&version, key, &order.occasion) {
                 continue;
             }
             let epoch = epoch_id(public);
@@ -85,7 +87,10 @@ impl Backups {
                     ShareId { key: public.key.clone(), version: public.version, epoch, member };
                 wanted.shares.entry(member).or_default().push(share);
             }
-            let needed = usize::from(known.epoch().terms().q).saturating_sub(dealers.len());
+            // Only other members can confirm a hybrid key's parts, so each is waited for.
+            let (n, q) = (public.committee.size(), known.epoch().terms().q.into());
+            let needed =
+                if public.scheme().is_hybrid() { n } else { q }.saturating_sub(dealers.len());
             wanted.epochs.insert(epoch, (public.clone(), needed));
         }
         wanted
@@ -135,7 +140,7 @@ impl Member {
             let epoch = self.wanted.epochs.get(&share.epoch);
             epoch.is_some_and(|(public, _)| public.committee.layer().is_some())
         };
-        // A node deals one RSA key in a call. Programs that know no RSA can read the other parcels.
+        // A node deals one key with a layer in a call. Programs that know no layers can read the other parcels.
         let (layered, plain): (Vec<_>, Vec<_>) = asked.iter().cloned().partition(is_layered);
         for shares in plain.chunks(MAX_ITEMS).chain(layered.chunks(1)) {
             match self.ask_for(shares).await {
@@ -211,6 +216,10 @@ pub(super) fn explain(shortfalls: &Shortfalls) -> String {
     });
     format!("too few members have dealt their shares ({})", reasons.collect::<Vec<_>>().join("; "))
 }
+
+/// Explains why a hybrid version has too few dealers that agree.
+pub(super) const DISPUTED: &str = "members of a hybrid version have dealt different parts of one \
+    secret, so one of them is faulty; fetch the backup, and see `quorate backup verify`";
 
 /// The most nodes that an explanation quotes, and the most characters of each.
 const MAX_QUOTED: usize = 3;

@@ -4,7 +4,7 @@
 
 use super::{
     Backups,
-    dealing::{Shortfalls, explain, version_id},
+    dealing::{DISPUTED, Shortfalls, explain, version_id},
     papers::View,
 };
 use crate::{clock::now, key::living::Listed, timing};
@@ -66,7 +66,9 @@ impl Backups {
         }
         if lock(&self.tally).has_missing() {
             let pause = view.arrangement.as_ref().and_then(|order| order.pause);
-            return Err(Fault::unavailable(pause.map_or_else(|| explain(&shortfalls), Into::into)));
+            let is_disputed = lock(&self.tally).has_disputed(&self.shelf.index());
+            let cause = pause.or(is_disputed.then_some(DISPUTED));
+            return Err(Fault::unavailable(cause.map_or_else(|| explain(&shortfalls), Into::into)));
         }
         if 2 * view.answers() <= view.cluster.roster().nodes.len() {
             // A retry must not judge by this count again.

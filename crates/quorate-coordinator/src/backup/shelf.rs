@@ -249,7 +249,9 @@ impl Shelf {
         let stamp = folder.write(&name, &bytes)?;
         let mut index = self.index();
         index.add_file(name, stamp);
-        index.add_shares(generation, &dealt.shares);
+        for parcel in &dealt.parcels {
+            index.add_shares(generation, &dealt.shares, &parcel.body().pieces);
+        }
         Ok(())
     }
 }

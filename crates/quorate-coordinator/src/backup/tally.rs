@@ -85,7 +85,11 @@ impl Tally {
         let living = self.versions.entry(version.clone()).or_default();
         living.is_recent = true;
         living.judge(version, self.arrangement.as_deref(), index);
-        living.standing == Standing::Missing || living.copied.is_none_or(|(at, _)| at != epoch)
+        let lacks_members =
+            |order: &Arc<Arrangement>| index.lacks_members(version, epoch, &order.occasion);
+        living.standing == Standing::Missing
+            || self.arrangement.as_ref().is_some_and(lacks_members)
+            || living.copied.is_none_or(|(at, _)| at != epoch)
     }
 
     /// Forgets the versions that the listing has not shown.
@@ -106,6 +110,13 @@ impl Tally {
 
     pub(super) fn has_missing(&self) -> bool {
         self.versions.values().any(|living| living.standing == Standing::Missing)
+    }
+
+    /// Returns whether a version lacks its backup because its members contradict each other.
+    pub(super) fn has_disputed(&self, index: &Index) -> bool {
+        let Some(order) = &self.arrangement else { return false };
+        let mut missing = self.versions.iter().filter(|(_, l)| l.standing == Standing::Missing);
+        missing.any(|(version, _)| index.is_disputed(version, &order.occasion))
     }
 
     pub(super) fn report(&self, view: &View, key: Option<&KeyName>) -> BackupStatusResponse {

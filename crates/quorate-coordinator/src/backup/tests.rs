@@ -173,6 +173,24 @@ async fn wrong_piece_does_not_count() {
 }
 
 #[tokio::test]
+async fn hybrid_dealers_count_only_if_they_agree() {
+    for liars in [vec![], vec![2]] {
+        let mut scene = Scene::ordered();
+        scene.dealers.held().is_hybrid = true;
+        scene.dealers.held().liars.extend(&liars);
+        // The second pass judges by the files.
+        for _ in 0..2 {
+            assert_eq!(scene.backups.pass().await, liars.is_empty());
+            let status = scene.backups.status(None).await;
+            assert_eq!(status.missing.len(), liars.len());
+            assert_eq!(status.problem.contains("different parts"), !liars.is_empty());
+            assert_eq!((scene.shares(), scene.dealt()), (3, 3));
+            scene.restart();
+        }
+    }
+}
+
+#[tokio::test]
 async fn empty_nodes_cost_the_folder_nothing() {
     let scene = Scene::ordered();
     assert!(scene.backups.pass().await);

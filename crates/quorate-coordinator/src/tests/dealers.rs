@@ -5,7 +5,13 @@ use super::{
     mock,
 };
 use crate::state::State;
-use quorate_crypto::{SecretScalar, sharing::Polynomial};
+use quorate_crypto::{
+    SecretScalar,
+    layer::LayerSecret,
+    seats::Layout,
+    sharing::Polynomial,
+    subsets::{SeatSecret, Sharing, dealing::Contributions},
+};
 use quorate_host::sync::lock;
 use quorate_recovery::*;
 use quorate_rpc::v1;
@@ -29,6 +35,8 @@ pub(crate) struct Held {
     pub(crate) decrees: BTreeMap<u8, VerifiedDecree>,
     /// Whether the nodes have the key's record.
     pub(crate) is_published: bool,
+    /// Whether the key is hybrid. It is then never refreshed.
+    pub(crate) is_hybrid: bool,
     /// Whether its shares have moved to a second epoch.
     pub(crate) is_refreshed: bool,
     /// The orders that all nodes have applied.
@@ -37,6 +45,12 @@ pub(crate) struct Held {
     pub(crate) liars: BTreeSet<u8>,
     /// The number of parcels that nodes have dealt.
     pub(crate) dealt: usize,
+}
+
+impl Held {
+    fn birth(&self, cluster: &Cluster) -> VerifiedKey {
+        if self.is_hybrid { Dealers::hybrid_birth(cluster) } else { Dealers::birth(cluster) }
+    }
 }
 
 impl Dealers {
@@ -75,6 +89,17 @@ impl Dealers {
         certify(order, public).verify(cluster).unwrap()
     }
 
+    fn hybrid_birth(cluster: &Cluster) -> VerifiedKey {
+        let mut order = fixtures::genesis(cluster, 1).order().clone();
+        let Action::CreateKey(create) = &mut order.action else { panic!("not a genesis") };
+        create.committee = create.committee.clone().into_hybrid().unwrap();
+        let (committee, signed) = (create.committee.clone(), fixtures::sign(&order));
+        let order = VerifiedOrder::verify(cluster, &signed).unwrap().hash();
+        let mut public = EpochPublic { order, committee, ..Self::birth(cluster).public().clone() };
+        public.commitments.extend(layer::to_words(&seat(0).0.to_bytes()));
+        certify(signed, public).verify(cluster).unwrap()
+    }
+
     pub(crate) fn refresh_order(cluster: &Cluster) -> Order {
         let public = Self::birth(cluster).public().clone();
         let reshare = Reshare {
@@ -105,7 +130,7 @@ impl Dealers {
 
     pub(super) fn record(&self, cluster: &Cluster) -> v1::GetKeyResponse {
         let held = self.held();
-        let record = held.is_published.then(|| Self::birth(cluster).record().to_bytes());
+        let record = held.is_published.then(|| held.birth(cluster).record().to_bytes());
         let newest = held.is_refreshed.then(|| Self::refreshed(cluster).to_bytes());
         let (record, newest) = (record.unwrap_or_default(), newest.unwrap_or_default());
         v1::GetKeyResponse { record, newest, exports: Vec::new() }
@@ -163,7 +188,7 @@ impl Dealers {
                 let lies = held.liars.contains(&index);
                 let public = match held.is_refreshed {
                     true => Self::refreshed(cluster).certificate.public,
-                    false => Self::birth(cluster).public().clone(),
+                    false => held.birth(cluster).public().clone(),
                 };
                 Reply::Parcel(
                     generation.map(|to| deal(index, cluster, &to, public, lies)),
@@ -188,13 +213,28 @@ fn deal(
     public: EpochPublic,
     lies: bool,
 ) -> Parcel {
-    let share = Share { secret: polynomial(&public).evaluate(node(index)), public, pieces: None };
+    let is_hybrid = public.scheme().is_hybrid();
+    let pieces = is_hybrid.then(|| LayerSecret::Hybrid(seat(usize::from(index - 1)).1));
+    let share = Share { secret: polynomial(&public).evaluate(node(index)), public, pieces };
     let mut parcels = generation.deal(cluster, &key(index), &[share], Millis(1), &mut rand::rng());
     let mut contents = parcels.remove(0).body().clone();
-    if lies {
+    if lies && is_hybrid {
+        contents.pieces[0].layer[0].numbers[0].digest = Hash::default();
+    } else if lies {
         contents.pieces[0].commitments.reverse();
     }
     Parcel::sign(contents, &key(index))
+}
+
+/// Returns the public values of the hybrid key, and one of its seats.
+fn seat(seat: usize) -> (Sharing, SeatSecret) {
+    let (layout, rng) = (Layout::new(2, 3).unwrap(), &mut StdRng::seed_from_u64(1));
+    let all = [0, 1, 2].map(|dealer| Contributions::draw(layout, dealer, &[], &key(1), rng));
+    let announced = all.each_ref().map(|own| own.announce(true));
+    let sharing = Sharing::from_announcements(layout, &announced).unwrap();
+    let contents: Vec<_> = all.iter().map(|own| own.content(seat)).enumerate().collect();
+    let secret = SeatSecret::from_contributions(&sharing, seat, &contents).unwrap();
+    (sharing, secret)
 }
 
 fn polynomial(public: &EpochPublic) -> Polynomial {

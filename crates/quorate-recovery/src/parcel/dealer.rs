@@ -1,16 +1,16 @@
 //! Deals values into parcels.
 
 use super::{
-    Addressed, Contents, Header, MAX_PIECES, Parcel, Piece, ShareId, binding, epoch_id,
-    layer::{Numbers, Seating},
+    Addressed, Contents, Depot, Header, MAX_PIECES, Parcel, Piece, ShareId, binding, epoch_id,
+    layer::Numbers,
 };
 use quorate_crypto::{
     IdentityKey, PublicKey, SecretScalar, ShareIndex, Threshold,
     hybrid::{Channel, SealingKey},
-    rsa::Pieces,
+    layer::LayerSecret,
     sharing::Polynomial,
 };
-use quorate_types::{EpochPublic, Hash, Part, Suite, Writer};
+use quorate_types::{Committee, EpochPublic, Hash, Part, Suite, Writer};
 use rand_core::CryptoRng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,8 @@ pub struct Share {
     pub public: EpochPublic,
     /// The share.
     pub secret: SecretScalar,
-    /// For an RSA key, the integers of the member's sets.
-    pub pieces: Option<Pieces>,
+    /// For a key with a layer, the secrets of the member's sets.
+    pub pieces: Option<LayerSecret>,
 }
 
 impl Share {
@@ -32,8 +32,7 @@ impl Share {
         let public = &self.public;
         let member = public.committee.members().iter().find(|m| m.identity == *node)?.index;
         if public.committee.layer().is_some() {
-            let seats = Seating::of(public)?;
-            seats.depot.are_of(seats.seat(member)?, self.pieces.as_ref()?).then_some(())?;
+            Depot::of(public)?.are_of(member, self.pieces.as_ref()?).then_some(())?;
         }
         public.decode_commitments().ok()?.verify_share(member, &self.secret).then(|| ShareId {
             key: public.key.clone(),
@@ -50,25 +49,25 @@ impl Share {
         generation: &Hash,
         to: &'a Address,
     ) -> Option<Value<'a>> {
-        self.to_value(node, to, |seats, pieces, share| {
-            seats.split(pieces, share.member, to, &scope(generation, share))
-        })
+        self.to_value(node, to, |depot, own, share| depot.split_all(own, share, generation, to))
     }
 
     /// Readies the share for the new nodes of a recovery.
-    pub(crate) fn to_rescue<'a>(&self, node: &PublicKey, to: &'a Address) -> Option<Value<'a>> {
-        self.to_value(node, to, |seats, pieces, share| seats.pass_whole(pieces, share.member, to))
+    pub(crate) fn to_rescue<'a>(&self, node: &PublicKey, to: &'a Destination) -> Option<Value<'a>> {
+        self.to_value(node, &to.address, |depot, own, share| {
+            depot.pass_whole(own, share, &to.committee)
+        })
     }
 
     fn to_value<'a>(
         &self,
         node: &PublicKey,
         to: &'a Address,
-        layer: impl FnOnce(&Seating, &Pieces, &ShareId) -> Option<Vec<Numbers>>,
+        layer: impl FnOnce(&Depot<'_>, &LayerSecret, &ShareId) -> Option<Vec<Numbers>>,
     ) -> Option<Value<'a>> {
         let (share, secret) = (self.prove(node)?, self.secret.clone());
-        let layer = match Seating::of(&self.public) {
-            Some(seats) => layer(&seats, self.pieces.as_ref()?, &share)?,
+        let layer = match Depot::of(&self.public) {
+            Some(depot) => layer(&depot, self.pieces.as_ref()?, &share)?,
             None => Vec::new(),
         };
         Some(Value { share, suite: self.public.suite, secret, layer, to })
@@ -80,6 +79,15 @@ impl Share {
 pub(crate) struct Address {
     pub(crate) threshold: Threshold,
     pub(crate) receivers: Vec<ShareIndex>,
+}
+
+/// What a signed move states about its version.
+#[derive(Debug)]
+pub(crate) struct Destination {
+    pub(crate) public_key: [u8; 32],
+    pub(crate) committee: Committee,
+    /// The committee's members and threshold.
+    pub(crate) address: Address,
 }
 
 /// A verified value to deal.
@@ -127,7 +135,7 @@ fn piece(
         Some(Addressed { receiver, bytes })
     };
     let values = value.to.receivers.iter().map(seal).collect::<Option<_>>()?;
-    let layer = value.layer.iter().map(|numbers| numbers.seal(&value.share, channels));
+    let layer = value.layer.iter().map(|numbers| numbers.seal(channels));
     let layer = layer.collect::<Option<_>>()?;
     Some(Piece { share: value.share.clone(), suite: value.suite, commitments, values, layer })
 }
@@ -136,7 +144,7 @@ fn piece(
 ///
 /// The occasion fixes the receivers' keys. The time and the roster are left out, so that a dealer that
 /// is asked again deals the same polynomial.
-fn scope(occasion: &Hash, share: &ShareId) -> Vec<u8> {
+pub(super) fn scope(occasion: &Hash, share: &ShareId) -> Vec<u8> {
     let mut scope = Writer::new();
     occasion.write(&mut scope);
     share.write(&mut scope);

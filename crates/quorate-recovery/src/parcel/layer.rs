@@ -1,29 +1,27 @@
-//! The integers of an RSA key, which travel beside its carrier's share.
+//! The secrets of an RSA or hybrid key's layer, which travel beside its carrier's share.
 //!
-//! A node splits the integer of each of its sets among the custodians. In a recovery nobody deals
-//! anew: a disk passes its integers, and a custodian its parts of them, to the seats of each set.
+//! A node splits the secret of each of its sets among the custodians. In a recovery nobody deals
+//! anew: a disk passes its secrets, and a custodian its parts of them, to the seats of each set.
 
-use super::{Address, Opener, Piece, ShareId};
+use super::{Address, Depot, Opener, Piece, ShareId};
 use crate::backup::{Generation, MAX_CUSTODIANS};
 use quorate_crypto::{
     ShareIndex, Threshold,
     hash::{Label, hash32},
     hybrid::{Channel, TAG_LEN},
-    rsa::{
-        Pieces,
-        deposit::{self, Depot, Secret},
-    },
+    layer::LayerSecret,
+    rsa::deposit::{self, Secret},
 };
 use quorate_types::{
-    CodecError, EpochPublic, Hash, NodeIndex, Part, Reader, Writer, codec::ascending,
+    CodecError, Committee, EpochPublic, Hash, Part, Reader, Writer, codec::ascending,
 };
 use std::collections::BTreeMap;
 
-/// One set's integer in a piece.
+/// One set's secret in a piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetDealing {
-    /// In a backup, the commitments to the polynomial beyond its constant. In a recovery, a custodian
-    /// states the hash of those that it has checked, and a disk nothing.
+    /// In a backup, the commitments to the polynomial beyond its constant; a hybrid key has none. In
+    /// a recovery, a custodian states the hash of those that it has checked, and a disk nothing.
     pub commitments: Vec<u8>,
     /// The number of each receiver, ascending.
     pub numbers: Vec<SealedNumber>,
@@ -56,19 +54,15 @@ pub(crate) struct SetDigests {
 
 /// A [`SetDealing`] before it is sealed.
 pub(crate) struct Numbers {
-    set: usize,
+    place: Vec<u8>,
     commitments: Vec<u8>,
     values: Vec<(ShareIndex, Secret)>,
 }
 
 impl Numbers {
-    pub(super) fn seal(
-        &self,
-        share: &ShareId,
-        channels: &BTreeMap<ShareIndex, Channel>,
-    ) -> Option<SetDealing> {
+    pub(super) fn seal(&self, channels: &BTreeMap<ShareIndex, Channel>) -> Option<SetDealing> {
         let seal = |(receiver, value): &(ShareIndex, Secret)| {
-            let digest = digest(share, self.set, value);
+            let digest = digest(&self.place, value);
             let bytes = channels.get(receiver)?.seal_bytes(&digest.0, value);
             Some(SealedNumber { receiver: *receiver, digest, bytes })
         };
@@ -78,74 +72,46 @@ impl Numbers {
 }
 
 /// Hashes a number with its place. The hash determines the number, so it can bind the sealing key.
-pub(super) fn digest(share: &ShareId, set: usize, value: &[u8]) -> Hash {
-    let mut place = Writer::new();
-    share.write(&mut place);
-    place.u64(set as u64);
-    Hash(hash32(Label::RECOVERY_NUMBER, &[&place.finish(), value]))
+pub(super) fn digest(place: &[u8], value: &[u8]) -> Hash {
+    Hash(hash32(Label::RECOVERY_NUMBER, &[place, value]))
 }
 
-/// An epoch of an RSA key: its sets, and the members in their seats.
-pub(crate) struct Seating {
-    pub(crate) depot: Depot,
-    members: Vec<NodeIndex>,
-}
-
-impl Seating {
-    /// Returns `None` for another kind of key, and for a malformed epoch.
-    pub(crate) fn of(public: &EpochPublic) -> Option<Self> {
-        let depot = Depot::new(public.rsa_sharing()?);
-        Some(Self { depot, members: public.committee.indices().collect() })
-    }
-
-    pub(crate) fn seat(&self, member: NodeIndex) -> Option<usize> {
-        self.members.iter().position(|known| *known == member)
-    }
-
-    /// Returns the seat whose integers each of a recovery's receivers gets. A member keeps its own:
-    /// with another, its old disk and its new one would hold two seats of one sharing. Newcomers take
-    /// the vacant seats in turn.
-    pub(crate) fn seats_of(&self, receivers: &[NodeIndex]) -> Vec<usize> {
-        let is_vacant = |seat: &usize| !receivers.contains(&self.members[*seat]);
-        let mut vacant = (0..self.members.len()).filter(is_vacant);
-        receivers.iter().map_while(|node| self.seat(*node).or_else(|| vacant.next())).collect()
-    }
-
-    /// Returns a member's sets, ascending. Its pieces have one [`SetDealing`] for each.
-    pub(crate) fn sets_of(&self, member: NodeIndex) -> Vec<usize> {
-        self.seat(member).map(|seat| self.depot.sets_of(seat)).unwrap_or_default()
-    }
-
-    /// Splits a member's integers among custodians. `scope` is that of the carrier's polynomial.
-    pub(super) fn split(
+impl Depot<'_> {
+    /// Splits a member's secrets among the custodians of a generation.
+    pub(super) fn split_all(
         &self,
-        pieces: &Pieces,
-        member: NodeIndex,
+        own: &LayerSecret,
+        share: &ShareId,
+        generation: &Hash,
         to: &Address,
-        scope: &[u8],
     ) -> Option<Vec<Numbers>> {
         let split = |set: usize| {
-            let split = self.depot.split(pieces, set, to.threshold, &to.receivers, scope)?;
-            let values = to.receivers.iter().copied().zip(split.parts).collect();
-            Some(Numbers { set, commitments: split.commitments, values })
+            let (commitments, parts) = self.split(own, (share, set), generation, to)?;
+            let values = to.receivers.iter().copied().zip(parts).collect();
+            Some(Numbers { place: self.place(share, set), commitments, values })
         };
-        self.sets_of(member).into_iter().map(split).collect()
+        self.sets_of(share.member).into_iter().map(split).collect()
     }
 
-    /// Addresses a disk's integers to the new nodes.
+    /// Addresses a disk's secrets to the new nodes.
     pub(super) fn pass_whole(
         &self,
-        pieces: &Pieces,
-        member: NodeIndex,
-        to: &Address,
+        own: &LayerSecret,
+        share: &ShareId,
+        to: &Committee,
     ) -> Option<Vec<Numbers>> {
-        let wholes = self.sets_of(member).into_iter().map(|set| self.depot.whole(pieces, set));
-        Some(self.pass(&wholes.collect::<Option<Vec<_>>>()?, member, to))
+        let wholes = self.sets_of(share.member).into_iter().map(|set| self.whole(own, set));
+        Some(self.pass(&wholes.collect::<Option<Vec<_>>>()?, share, to))
     }
 
     /// Addresses a custodian's parts of a backup's piece to the new nodes.
-    pub(crate) fn pass_parts(&self, parts: &[Secret], piece: &Piece, to: &Address) -> Vec<Numbers> {
-        let passed = self.pass(parts, piece.share.member, to).into_iter().zip(piece.digests());
+    pub(crate) fn pass_parts(
+        &self,
+        parts: &[Secret],
+        piece: &Piece,
+        to: &Committee,
+    ) -> Vec<Numbers> {
+        let passed = self.pass(parts, &piece.share, to).into_iter().zip(piece.digests());
         let stated = |(numbers, backed): (Numbers, SetDigests)| Numbers {
             commitments: backed.commitments.0.to_vec(),
             ..numbers
@@ -155,21 +121,21 @@ impl Seating {
 
     /// Addresses one number for each of a member's sets to the new nodes in that set's seats, and to
     /// no other.
-    fn pass(&self, values: &[Secret], member: NodeIndex, to: &Address) -> Vec<Numbers> {
-        let seats = self.seats_of(&to.receivers);
+    fn pass(&self, values: &[Secret], share: &ShareId, to: &Committee) -> Vec<Numbers> {
+        let seats = self.seats_of(to);
         let pass = |(set, value): (usize, &Secret)| {
-            let seats = seats.iter().zip(&to.receivers);
-            let seats = seats.filter(|(seat, _)| self.depot.sets_of(**seat).contains(&set));
-            let values = seats.map(|(_, receiver)| (*receiver, value.clone())).collect();
-            Numbers { set, commitments: Vec::new(), values }
+            let seats = seats.iter().zip(to.indices());
+            let seats = seats.filter(|(seat, _)| self.sets_of_seat(**seat).contains(&set));
+            let values = seats.map(|(_, receiver)| (receiver, value.clone())).collect();
+            Numbers { place: self.place(share, set), commitments: Vec::new(), values }
         };
-        self.sets_of(member).into_iter().zip(values).map(pass).collect()
+        self.sets_of(share.member).into_iter().zip(values).map(pass).collect()
     }
 }
 
 impl Opener {
-    /// Returns a custodian's parts of a backup's integers, if each lies on a polynomial through the
-    /// integer that the epoch commits to. Other kinds of keys have none.
+    /// Returns a custodian's parts of a backup's layer, if each has its hash and [fits](Depot::verify).
+    /// Keys without a layer have none.
     pub(crate) fn open_layer(
         &self,
         piece: &Piece,
@@ -179,15 +145,16 @@ impl Opener {
         if epoch.committee.layer().is_none() {
             return piece.layer.is_empty().then(Vec::new);
         }
-        let seats = Seating::of(epoch)?;
-        let sets = seats.sets_of(piece.share.member);
+        let depot = Depot::of(epoch)?;
+        let sets = depot.sets_of(piece.share.member);
         if sets.len() != piece.layer.len() {
             return None;
         }
         let me = self.receiver();
         let open = |(set, dealt): (usize, &SetDealing)| {
-            let part = self.open_number(&piece.share, set, dealt.addressed_to(me)?)?;
-            seats.depot.verify(set, threshold, &dealt.commitments, me, &part).then_some(part)
+            let part =
+                self.open_number(&depot.place(&piece.share, set), dealt.addressed_to(me)?)?;
+            depot.verify((set, threshold), &dealt.commitments, me, &part).then_some(part)
         };
         sets.into_iter().zip(&piece.layer).map(open).collect()
     }
@@ -195,20 +162,21 @@ impl Opener {
 
 impl Piece {
     /// Returns whether a backup's piece has a number of the right size for each of its member's sets
-    /// and each custodian. For other kinds of keys it must have none.
+    /// and each custodian. For keys without a layer it must have none.
     #[must_use]
     pub fn has_layer_of(&self, epoch: &EpochPublic, generation: &Generation) -> bool {
         if epoch.committee.layer().is_none() {
             return self.layer.is_empty();
         }
-        let Some(seats) = Seating::of(epoch) else { return false };
+        let Some(depot) = Depot::of(epoch) else { return false };
+        let (commitments_len, part_len) = depot.lengths(generation.threshold());
         let is_whole = |dealt: &SetDealing| {
             let receivers = dealt.numbers.iter().map(|number| usize::from(number.receiver.get()));
-            dealt.commitments.len() == seats.depot.commitments_len(generation.threshold())
+            dealt.commitments.len() == commitments_len
                 && receivers.eq(1..=generation.custodians().len())
-                && dealt.numbers.iter().all(|n| n.bytes.len() == seats.depot.part_len() + TAG_LEN)
+                && dealt.numbers.iter().all(|n| n.bytes.len() == part_len + TAG_LEN)
         };
-        self.layer.len() == seats.sets_of(self.share.member).len()
+        self.layer.len() == depot.sets_of(self.share.member).len()
             && self.layer.iter().all(is_whole)
     }
 

@@ -37,15 +37,10 @@ impl Opener {
         self.receiver
     }
 
-    /// Returns a sealed number of an RSA key's set, if it is the one that its hash names.
-    pub(crate) fn open_number(
-        &self,
-        share: &ShareId,
-        set: usize,
-        sealed: &SealedNumber,
-    ) -> Option<Secret> {
+    /// Returns a sealed number of a layer's set, if it is the one that its hash names.
+    pub(crate) fn open_number(&self, place: &[u8], sealed: &SealedNumber) -> Option<Secret> {
         let number = self.channel.as_ref()?.open_bytes(&sealed.digest.0, &sealed.bytes)?;
-        (digest(share, set, &number) == sealed.digest).then_some(number)
+        (digest(place, &number) == sealed.digest).then_some(number)
     }
 
     /// Returns the receiver's value of a piece, if it is right.

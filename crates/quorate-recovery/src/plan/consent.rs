@@ -4,7 +4,10 @@ use super::{Berth, Draft, PlanError, berth, orders};
 use crate::{
     backup::{Generation, Paper, Seed},
     decree::{DecreeError, RecoveryOrder, VerifiedDecree},
-    parcel::{Address, Header, Opener, Parcel, Seating, Share, Value, deal, epoch_id},
+    parcel::{
+        Address, Depot, Destination, Header, Opener, Parcel, Share, Value, deal, epoch_id,
+        may_return,
+    },
     remains::Remains,
     survey::VersionId,
 };
@@ -46,7 +49,7 @@ pub struct Consent {
     order: RecoveryOrder,
     berths: Vec<Berth>,
     /// The public key and the new committee of each version.
-    moves: BTreeMap<VersionId, ([u8; 32], Address)>,
+    moves: BTreeMap<VersionId, Destination>,
 }
 
 impl Consent {
@@ -84,7 +87,8 @@ impl Consent {
             let Action::Reshare(to) = order.action else { return None };
             let receivers = to.committee.indices().collect();
             let address = Address { threshold: to.committee.threshold(), receivers };
-            Some(((to.name, to.version), (to.public_key, address)))
+            let (public_key, committee) = (to.public_key, to.committee);
+            Some(((to.name, to.version), Destination { public_key, committee, address }))
         });
         Ok(Self { cluster, decree, order, berths, moves: moves.collect() })
     }
@@ -234,8 +238,8 @@ impl Consent {
                 };
                 // Whoever steals a node's identity can sign a second polynomial, so all are dealt.
                 let id = (share.clone(), piece.commitments.clone(), piece.digests());
-                let layer = Seating::of(public).map(|seats| seats.pass_parts(&parts, piece, to));
-                let layer = layer.unwrap_or_default();
+                let layer = Depot::of(public).map(|d| d.pass_parts(&parts, piece, &to.committee));
+                let (layer, to) = (layer.unwrap_or_default(), &to.address);
                 values.insert(id, Value { share, suite: piece.suite, secret, layer, to });
             }
         }
@@ -243,15 +247,12 @@ impl Consent {
     }
 
     /// Returns where the shares of an epoch go, if its version is ordered.
-    fn address(&self, public: &EpochPublic) -> Option<&Address> {
-        let (public_key, to) = self.moves.get(&(public.key.clone(), public.version))?;
+    fn address(&self, public: &EpochPublic) -> Option<&Destination> {
+        let to = self.moves.get(&(public.key.clone(), public.version))?;
         // A plan's author could lower the threshold by leaving out the records that raised it.
-        let keeps_threshold = to.threshold >= public.committee.threshold();
-        // An RSA key's integers come back as they are, so they need the same sets of seats.
-        let from = &public.committee;
-        let keeps_seats = from.layer().is_none()
-            || (to.threshold, to.receivers.len()) == (from.threshold(), from.size());
-        (public_key == public.public_key() && keeps_threshold && keeps_seats).then_some(to)
+        let keeps_threshold = to.committee.threshold() >= public.committee.threshold();
+        let keeps_seats = may_return(&public.committee, &to.committee);
+        (to.public_key == *public.public_key() && keeps_threshold && keeps_seats).then_some(to)
     }
 
     fn deal(

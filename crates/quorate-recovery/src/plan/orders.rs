@@ -141,7 +141,10 @@ impl<'a> Drafter<'a> {
 
     fn reshare(&self, version: &Version, head: &Head, first_number: u64) -> Result<Action, String> {
         let (public, terms) = (version.newest().public(), version.newest().terms());
-        let committee = successors(version.committee_among(self.roster.nodes.len()), self.roster)?;
+        let committee = match version.seats() {
+            Some(seats) => seats.successors(&self.roster.nodes)?,
+            None => successors(version.committee_among(self.roster.nodes.len()), self.roster)?,
+        };
         Ok(Action::Reshare(Reshare {
             name: public.key.clone(),
             version: public.version,

@@ -4,13 +4,13 @@
 
 use super::{
     Delivery, Pool,
-    layer::Layered,
     search::Accusers,
     task::{Outcomes, Stage, Task},
 };
 use crate::{
     authored::Authored,
     call::{Activation, Call, MAX_ITEMS, Outcome, Reply, Retirement},
+    parcel::layer_weight,
     survey::VersionId,
 };
 use quorate_crypto::{IdentityKey, PublicKey};
@@ -219,6 +219,6 @@ fn weight(pool: &Pool<'_>, order: &VerifiedOrder) -> usize {
     let version = pool.recovery.plan().survey().versions().get(&(to.name.clone(), to.version));
     let birth = version.map_or(0, |version| version.birth().record().to_bytes().len());
     let (n, t) = (to.committee.size(), to.committee.threshold().as_usize());
-    let layer = version.map_or(0, |version| Layered::weight(version.newest().public()));
+    let layer = version.map_or(0, |version| layer_weight(version.newest().public()));
     birth + layer + order.signed().to_bytes().len() + 1024 + 256 * n + 16 * t * (33 * t + 64)
 }

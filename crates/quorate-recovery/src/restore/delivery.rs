@@ -13,7 +13,7 @@ use crate::{
 use quorate_crypto::{
     MAX_COMMITTEE, SecretScalar,
     hybrid::{CAPSULE_LEN, OpeningKey, SEALED_LEN},
-    rsa::Pieces,
+    layer::LayerSecret,
     sharing::Commitments,
 };
 use quorate_types::{
@@ -57,7 +57,7 @@ pub struct Item {
     /// The epoch whose shares were dealt.
     source: Hash,
     parts: Vec<Sealed>,
-    /// Present exactly if the birth is an RSA key's.
+    /// Present exactly if the birth has a layer.
     layer: Option<Layered>,
 }
 
@@ -78,8 +78,8 @@ pub struct Opened {
     pub public: EpochPublic,
     /// The node's share, verified against the epoch's commitments.
     pub share: SecretScalar,
-    /// For an RSA key, the integers of the node's sets, verified likewise.
-    pub pieces: Option<Pieces>,
+    /// For a key with a layer, the secrets of the node's sets, verified likewise.
+    pub pieces: Option<LayerSecret>,
 }
 
 /// The reason for which an item gives no share.
@@ -151,9 +151,9 @@ impl Delivery {
             && to.public_key == *first.public_key()
             && order.terms()?.numbers().contains(&item.number)
             && item.number > first.epoch.number
-            && to.committee.layer() == first.committee.layer()
+            && to.committee.continues(&first.committee)
             && item.layer.as_ref().map_or(to.committee.layer().is_none(), |layer| {
-                layer.fits(&item.source, &to.committee, item.parts.len())
+                layer.fits(&item.source, first, &to.committee, item.parts.len())
             });
         let decode = |sealed: &Sealed| {
             let header = &self.envelopes.get(usize::from(sealed.envelope))?.header;

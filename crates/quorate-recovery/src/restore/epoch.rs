@@ -1,6 +1,6 @@
 //! Combines the parts of a recovery into an epoch, and into a share of it.
 
-use crate::parcel::Seating;
+use crate::parcel::Depot;
 use quorate_crypto::{
     SecretScalar, ShareIndex,
     dealing::{Weights, combine_share},
@@ -8,7 +8,7 @@ use quorate_crypto::{
     sharing::{Commitments, interpolate_commitments},
 };
 use quorate_types::{
-    EpochName, EpochPublic, Hash, NodeIndex, Part, VerifiedKey, VerifiedOrder, Writer, layer,
+    EpochName, EpochPublic, Hash, NodeIndex, Part, VerifiedKey, VerifiedOrder, Writer,
 };
 
 /// Where a part comes from: an old member's share, dealt by its disk or by one of its custodians.
@@ -22,7 +22,7 @@ pub(super) struct Origin {
 /// it has the ordered public key.
 ///
 /// Its parent is the version's first epoch, the only one that new nodes know. Its context names the
-/// epoch that was really dealt. `layered` is that epoch of an RSA key, whose integers stay as they are.
+/// epoch that was really dealt. `layered` is that epoch if it has a layer, whose secrets stay as they are.
 pub(super) fn public(
     order: &VerifiedOrder,
     birth: &VerifiedKey,
@@ -50,8 +50,7 @@ pub(super) fn public(
     let bundle = Hash(hash32(Label::BUNDLE_HASH, &[context.as_bytes(), &w.finish()]));
     let mut commitments = sum.bytes().to_vec();
     if let Some(layered) = layered {
-        let before = Seating::of(layered)?.seats_of(&to.committee.indices().collect::<Vec<_>>());
-        commitments.extend(layer::to_words(&layered.rsa_sharing()?.reseated(&before)?.to_bytes()));
+        commitments.extend(Depot::of(layered)?.words(&to.committee)?);
     }
     Some(EpochPublic {
         epoch: EpochName { number, bundle },

@@ -1,15 +1,13 @@
-//! What one new node gets of an RSA key's integers, and how it joins them.
+//! What one new node gets of a layer's secrets, and how it joins them.
 //!
 //! Any `t` old seats have every set among them, so the members that deal the carrier deal these too.
 
 use super::{Refusal, epoch::Origin, pool::Offered};
-use crate::parcel::{Opener, SealedNumber, Seating, ShareId, epoch_id};
+use crate::parcel::{Depot, Opener, SealedNumber, ShareId, epoch_id, may_return};
 use quorate_crypto::{
     ShareIndex,
-    rsa::{
-        Pieces,
-        deposit::{MAX_SETS_OF_SEAT, Secret},
-    },
+    layer::LayerSecret,
+    rsa::deposit::{MAX_SETS_OF_SEAT, Secret},
 };
 use quorate_types::{CodecError, Committee, EpochPublic, Hash, NodeIndex, Part, Reader, Writer};
 use std::collections::BTreeSet;
@@ -17,7 +15,7 @@ use std::collections::BTreeSet;
 /// The numbers of one version for one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Layered {
-    /// The epoch that was dealt, with the commitments to its integers.
+    /// The epoch that was dealt, with the commitments to its secrets.
     pub(super) source: EpochPublic,
     /// One for each part of the item.
     parts: Vec<Numbers>,
@@ -34,13 +32,8 @@ pub(super) struct Opening<'a> {
     pub(super) opener: &'a Opener,
 }
 
-/// Returns whether two committees have the same sets of seats.
-pub(crate) fn same_seats(a: &Committee, b: &Committee) -> bool {
-    (a.threshold(), a.size()) == (b.threshold(), b.size())
-}
-
 impl Layered {
-    /// Picks a node's numbers from the chosen pieces; `None` for other kinds of keys.
+    /// Picks a node's numbers from the chosen pieces; `None` for a key without a layer.
     pub(super) fn new(receiver: NodeIndex, chosen: &[&Offered<'_>]) -> Option<Self> {
         let source = chosen.first()?.source;
         let numbers = |offered: &&Offered<'_>| {
@@ -51,42 +44,39 @@ impl Layered {
         Some(Self { source: source.clone(), parts })
     }
 
-    /// Estimates the bytes for a committee from above. Four of seven seats share 50 integers with one
-    /// of them, and each may come from sixteen custodians.
-    pub(super) fn weight(source: &EpochPublic) -> usize {
-        let size = source.rsa_public_key().map(|key| key.size());
-        size.map_or(0, |size| 32 * source.commitments.len() + 50 * 16 * (size + 160))
-    }
-
-    /// Returns whether the epoch is the one that dealers have named, shares the key, and has the
-    /// sets of `to`.
-    pub(super) fn fits(&self, source: &Hash, to: &Committee, parts: usize) -> bool {
-        let from = &self.source.committee;
+    /// Returns whether the epoch is the one that dealers have named, shares the key of `birth`, and
+    /// may come back with `to`.
+    pub(super) fn fits(
+        &self,
+        source: &Hash,
+        birth: &EpochPublic,
+        to: &Committee,
+        parts: usize,
+    ) -> bool {
         epoch_id(&self.source) == *source
-            && from.layer() == to.layer()
-            && same_seats(from, to)
+            && may_return(&self.source.committee, to)
             && self.parts.len() == parts
-            && self.source.rsa_sharing().is_some_and(|sharing| sharing.verify().is_ok())
+            && Depot::of(&self.source).is_some_and(|depot| depot.is_sound(birth))
     }
 
-    /// Returns the integers of the seat that `me` has in `to`, each checked against its commitment.
+    /// Returns the secrets of the seat that `me` has in `to`, each checked against its commitment.
     /// One honest member of a set is enough.
     pub(super) fn open(
         &self,
         me: NodeIndex,
         to: &Committee,
         parts: &[Opening<'_>],
-    ) -> Result<Pieces, Refusal> {
-        let seats = Seating::of(&self.source).ok_or(Refusal::Malformed)?;
+    ) -> Result<LayerSecret, Refusal> {
+        let depot = Depot::of(&self.source).ok_or(Refusal::Malformed)?;
         let seat = to.indices().position(|index| index == me).ok_or(Refusal::Malformed)?;
-        let before = seats.seats_of(&to.indices().collect::<Vec<_>>());
+        let before = depot.seats_of(to);
         let parts: Vec<Placed<'_>> =
             (0..).zip(parts).zip(&self.parts).map(|((at, part), own)| (at, part, own)).collect();
         let (mut wholes, mut wrong) = (Vec::new(), BTreeSet::new());
-        for set in seats.depot.sets_of(*before.get(seat).ok_or(Refusal::Malformed)?) {
+        for set in depot.sets_of_seat(*before.get(seat).ok_or(Refusal::Malformed)?) {
             let mut suspects = Vec::new();
             let mut members = parts.chunk_by(|a, b| a.1.origin.member == b.1.origin.member);
-            match members.find_map(|member| join(&seats, set, member, &mut suspects)) {
+            match members.find_map(|member| join(&depot, set, member, &mut suspects)) {
                 Some(whole) => wholes.push(whole),
                 None => wrong.extend(suspects),
             }
@@ -94,7 +84,7 @@ impl Layered {
         if !wrong.is_empty() {
             return Err(Refusal::Wrong(wrong.into_iter().collect()));
         }
-        seats.depot.assemble(&before, seat, &wholes).ok_or(Refusal::Malformed)
+        depot.assemble(to, seat, &wholes).ok_or(Refusal::Malformed)
     }
 
     pub(super) fn write(&self, w: &mut Writer) {
@@ -111,20 +101,22 @@ impl Layered {
 /// A part with its position in the item, and its numbers.
 type Placed<'a> = (u16, &'a Opening<'a>, &'a Numbers);
 
-/// Joins a set's integer from one member's parts. If that fails, `suspects` gets the parts at fault.
+/// Joins a set's secret from one member's parts. If that fails, `suspects` gets the parts at fault.
 fn join(
-    seats: &Seating,
+    depot: &Depot<'_>,
     set: usize,
     member: &[Placed<'_>],
     suspects: &mut Vec<u16>,
 ) -> Option<Secret> {
-    let place = seats.sets_of(member.first()?.1.origin.member).iter().position(|s| *s == set)?;
+    let place = depot.sets_of(member.first()?.1.origin.member).iter().position(|s| *s == set)?;
     // A disk's number is the only part of a polynomial of degree 0.
     let alone = ShareIndex::new(1).ok()?;
     let mut values = Vec::new();
     for (at, part, numbers) in member {
         let sealed = numbers.0.get(place).and_then(Option::as_ref);
-        match sealed.and_then(|sealed| part.opener.open_number(&part.share, set, sealed)) {
+        match sealed
+            .and_then(|sealed| part.opener.open_number(&depot.place(&part.share, set), sealed))
+        {
             Some(value) => values.push((part.origin.custodian.unwrap_or(alone), value)),
             None => suspects.push(*at),
         }
@@ -132,7 +124,7 @@ fn join(
     if values.len() < member.len() {
         return None;
     }
-    let whole = seats.depot.join(set, &values);
+    let whole = depot.join(set, &values);
     // Every number is the one that the member has signed, so the member has lied.
     suspects.extend(member.iter().filter(|_| whole.is_none()).map(|(at, ..)| *at));
     whole

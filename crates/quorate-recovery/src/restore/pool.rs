@@ -1,8 +1,8 @@
 //! The pieces that dealers have returned and that pass the public checks, and the choice among them.
 
-use super::{epoch::Origin, same_seats};
+use super::epoch::Origin;
 use crate::{
-    parcel::{Parcel, Piece},
+    parcel::{Parcel, Piece, may_return},
     plan::Recovery,
     survey::{Source, VersionId},
 };
@@ -30,6 +30,13 @@ impl Offered<'_> {
 
     pub(super) fn dealer(&self) -> &PublicKey {
         self.parcel.author()
+    }
+
+    /// Returns the member of a hybrid key whose parts a custodian passes on, unable to check them.
+    pub(super) fn backer(&self) -> Option<&PublicKey> {
+        let committee = &self.source.committee;
+        self.origin().custodian.and(committee.seating())?;
+        committee.member(self.piece.share.member).map(|member| &member.identity)
     }
 }
 
@@ -143,7 +150,7 @@ impl<'a> Pool<'a> {
         // A disk may have an epoch that it did not list when the plan was written.
         let recovery = self.recovery;
         let Some(source) = recovery.plan().survey().source(share) else { return };
-        if to.committee.layer().is_some() && !same_seats(&source.public.committee, &to.committee) {
+        if !may_return(&source.public.committee, &to.committee) {
             return;
         }
         let dealt = piece.decode(to.committee.threshold()).filter(|_| piece.suite == to.suite);
@@ -173,7 +180,7 @@ impl<'a> Pool<'a> {
 
     /// Returns the positions of the polynomials whose value at its dealer a piece deals. For a disk that
     /// is the epoch's, `C_0 = Y_d`; for a custodian, any that the member has signed in a backup,
-    /// with the same numbers of an RSA key.
+    /// with the same numbers of a layer.
     fn due(
         &self,
         parcel: &Parcel,

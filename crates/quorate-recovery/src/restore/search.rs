@@ -42,10 +42,16 @@ impl<'a> Search<'a> {
         let mut is_rejected = false;
         for (node, outcome) in outcomes {
             let Outcome::Rejects(positions) = outcome else { continue };
-            for piece in positions.iter().filter_map(|at| pieces.get(usize::from(*at))) {
+            let wrong: Vec<_> =
+                positions.iter().filter_map(|at| pieces.get(usize::from(*at))).collect();
+            for piece in &wrong {
                 is_rejected = true;
                 self.rejected.entry(piece.number).or_default().insert(*node);
-                accusers.entry(*piece.dealer()).or_default().insert(*node);
+                // If all parts of a member are wrong, it has lied, or `k` custodians have.
+                let mut own = pieces.iter().filter(|p| p.origin().member == piece.origin().member);
+                let are_all_wrong = own.all(|p| wrong.iter().any(|w| w.number == p.number));
+                let suspect = piece.backer().filter(|_| are_all_wrong).unwrap_or(piece.dealer());
+                accusers.entry(*suspect).or_default().insert(*node);
             }
         }
         is_rejected
@@ -60,6 +66,7 @@ impl<'a> Search<'a> {
             let doubt = |piece: &Offered<'_>| {
                 (count(self.rejected.get(&piece.number)) << 24)
                     + count(accusers.get(piece.dealer()))
+                    + count(piece.backer().and_then(|member| accusers.get(member)))
             };
             let branches = self.open.iter().filter_map(|lacking| {
                 let doubt = |p: &Offered<'_>| (!lacking.contains(&p.number)).then(|| doubt(p));

@@ -3,10 +3,10 @@
 use super::{Survey, VersionId};
 use crate::{
     backup::{Finding, GenerationAccount, MAX_NAMED, Note, Seed, SignedNote},
-    parcel::Opener,
+    parcel::{Agreement, Opener},
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{Hash, Millis, NodeIndex};
+use quorate_types::{Hash, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a custodian has found in a backup.
@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Check {
     /// The generation that has the custodian's seed.
     pub account: GenerationAccount,
-    /// The number of key versions with good values from `t` dealers of one epoch.
+    /// The number of key versions with good values from `t` dealers of one epoch. A hybrid
+    /// version needs `w` that agree.
     pub good: usize,
     /// The versions that were dealt, and have fewer.
     pub bad: Vec<VersionId>,
@@ -34,7 +35,7 @@ impl Survey {
             .find_map(|account| Some((account, account.generation.index_of(&seed.public())?)))?;
         let (generation, key) = (account.generation.hash(), seed.opening_key());
         let mut faulty = self.doubts.faulty_dealers.clone();
-        let mut opened: BTreeMap<VersionId, BTreeMap<Hash, BTreeSet<NodeIndex>>> = BTreeMap::new();
+        let mut opened: BTreeMap<VersionId, BTreeMap<Hash, Agreement>> = BTreeMap::new();
         for parcel in self.parcels_for(&generation) {
             let opener = Opener::from_parcel(parcel, index, &key);
             for piece in &parcel.body().pieces {
@@ -48,7 +49,7 @@ impl Survey {
                     && opener.open_piece(piece, k).is_some()
                     && opener.open_layer(piece, &source.public, k).is_some()
                 {
-                    epochs.entry(share.epoch).or_default().insert(share.member);
+                    epochs.entry(share.epoch).or_default().add(&source.public.committee, piece);
                 } else {
                     faulty.insert(*parcel.author());
                 }
@@ -66,10 +67,11 @@ impl Survey {
         Some(Check { account: account.clone(), good, bad, faulty, note })
     }
 
-    fn suffice(&self, id: &VersionId, epochs: &BTreeMap<Hash, BTreeSet<NodeIndex>>) -> bool {
+    fn suffice(&self, id: &VersionId, epochs: &BTreeMap<Hash, Agreement>) -> bool {
         let Some(version) = self.versions.get(id) else { return false };
-        epochs.iter().any(|(epoch, members)| {
-            version.sources.get(epoch).is_some_and(|source| members.len() >= source.threshold())
+        epochs.iter().any(|(epoch, dealt)| {
+            let committee = version.sources.get(epoch).map(|source| &source.public.committee);
+            committee.is_some_and(|c| dealt.count(c) >= Agreement::needed(c))
         })
     }
 }

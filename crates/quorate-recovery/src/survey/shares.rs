@@ -72,6 +72,21 @@ impl Survey {
         self.parcels.push(parcel);
     }
 
+    /// Notes the hybrid versions whose members contradict each other, and who is outvoted.
+    pub(super) fn compare_dealers(&mut self) {
+        for (id, version) in &self.versions {
+            for source in version.sources.values() {
+                let committee = &source.public.committee;
+                for dealt in source.agreements.values().filter(|dealt| dealt.is_disputed()) {
+                    self.doubts.disputed.insert(id.clone());
+                    let outvoted = dealt.outvoted(committee).into_iter();
+                    let outvoted = outvoted.filter_map(|member| committee.member(member));
+                    self.doubts.faulty_dealers.extend(outvoted.map(|member| member.identity));
+                }
+            }
+        }
+    }
+
     /// Returns the epoch of a share, if it is this node's.
     fn own_source(&mut self, share: &ShareId, node: &PublicKey) -> Option<&mut Source> {
         let version = self.versions.get_mut(&(share.key.clone(), share.version))?;

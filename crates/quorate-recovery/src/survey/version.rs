@@ -1,9 +1,7 @@
 //! A key version, and the epochs from which it could come back.
 
-use crate::{
-    parcel::{Piece, SetDigests, epoch_id},
-    restore::same_seats,
-};
+use super::seats::Seats;
+use crate::parcel::{Agreement, Piece, SetDigests, epoch_id, same_seats};
 use quorate_crypto::sharing::Commitments;
 use quorate_types::{
     Committee, EpochPublic, Hash, KeyName, KeyVersion, NodeIndex, VerifiedEpoch, VerifiedKey,
@@ -22,12 +20,18 @@ pub struct Version {
     birth: VerifiedKey,
     pub(super) newest: VerifiedEpoch,
     pub(super) sources: BTreeMap<Hash, Source>,
+    /// For a hybrid version, all who have held a seat.
+    pub(super) seats: Option<Seats>,
 }
 
 impl Version {
     pub(super) fn new(birth: VerifiedKey) -> Self {
         let first = (epoch_id(birth.public()), Source::new(birth.public().clone()));
-        Self { newest: birth.epoch().clone(), birth, sources: [first].into() }
+        Self { newest: birth.epoch().clone(), birth, sources: [first].into(), seats: None }
+    }
+
+    pub(crate) fn seats(&self) -> Option<&Seats> {
+        self.seats.as_ref()
     }
 
     /// Returns its birth certificate.
@@ -91,14 +95,31 @@ impl Version {
         self.sources.values().any(|source| source.spare() >= 0)
     }
 
-    /// Returns the most shares of one epoch that a generation's backup has, with that epoch's `t`.
+    /// Returns the most shares of one epoch that a generation's backup has, with the number that it
+    /// needs. Of a hybrid version, only shares that [agree](Agreement) count.
     #[must_use]
     pub fn backed_up(&self, generation: &Hash) -> Option<(usize, usize)> {
-        let counts = self
-            .sources
-            .values()
-            .filter_map(|source| Some((source.backed.get(generation)?.len(), source.threshold())));
-        counts.max_by_key(|(dealers, threshold)| (dealers >= threshold, *dealers))
+        let counts = self.sources.values().filter_map(|source| {
+            let committee = &source.public.committee;
+            Some((
+                source.agreements.get(generation)?.count(committee),
+                Agreement::needed(committee),
+            ))
+        });
+        counts.max_by_key(|(dealers, needed)| (dealers >= needed, *dealers))
+    }
+
+    /// Returns the number of shares that a backup of the newest epoch needs.
+    #[must_use]
+    pub fn dealers_needed(&self) -> usize {
+        Agreement::needed(&self.newest.public().committee)
+    }
+
+    /// Returns whether a generation has `t` shares of one epoch, although they may not agree.
+    #[must_use]
+    pub fn may_return_from(&self, generation: &Hash) -> bool {
+        let has = |s: &Source| s.backed.get(generation).is_some_and(|by| by.len() >= s.threshold());
+        self.sources.values().any(has)
     }
 }
 
@@ -115,6 +136,8 @@ pub struct Source {
     /// All that a member has signed for one generation. An honest node deals one polynomial, but
     /// whoever steals its identity later must not displace that.
     signed: BTreeMap<(Hash, NodeIndex), Vec<Backed>>,
+    /// For each generation, how far those members agree.
+    pub(super) agreements: BTreeMap<Hash, Agreement>,
     /// The members whose share is in the backup of a generation that has not ended.
     pub(super) restorable: BTreeSet<NodeIndex>,
 }
@@ -123,7 +146,7 @@ pub struct Source {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Backed {
     pub(crate) commitments: Commitments,
-    /// For an RSA key, the hashes of each set's dealing.
+    /// For a key with a layer, the hashes of each set's dealing.
     pub(crate) digests: Vec<SetDigests>,
 }
 
@@ -134,6 +157,7 @@ impl Source {
             held: BTreeSet::new(),
             backed: BTreeMap::new(),
             signed: BTreeMap::new(),
+            agreements: BTreeMap::new(),
             restorable: BTreeSet::new(),
         }
     }
@@ -141,6 +165,7 @@ impl Source {
     pub(super) fn add_polynomial(&mut self, generation: Hash, piece: &Piece, dealt: Commitments) {
         let member = piece.share.member;
         self.backed.entry(generation).or_default().entry(member).or_insert_with(|| dealt.clone());
+        self.agreements.entry(generation).or_default().add(&self.public.committee, piece);
         let dealt = Backed { commitments: dealt, digests: piece.digests() };
         let signed = self.signed.entry((generation, member)).or_default();
         if !signed.contains(&dealt) {

@@ -5,6 +5,7 @@
 mod backups;
 mod formats;
 mod history;
+mod hybrid;
 mod liars;
 mod mandates;
 mod nodes;
@@ -12,6 +13,7 @@ mod parcels;
 mod plans;
 mod rsa;
 mod runs;
+mod seating;
 mod secrecy;
 mod sources;
 mod world;

@@ -82,7 +82,7 @@ impl<'a> Nodes<'a> {
         let node = self.nodes.iter().find(|known| known.index == index(node))?;
         let public = &node.records.get(id)?.certificate.public;
         let opened = node.pending.get(&(id.clone(), public.epoch.number))?;
-        let (secret, pieces) = (opened.share.clone(), opened.pieces.clone());
+        let (secret, pieces) = (opened.share.clone(), opened.pieces.as_ref().map(copy));
         Some(Share { public: opened.public.clone(), secret, pieces })
     }
 

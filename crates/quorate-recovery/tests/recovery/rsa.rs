@@ -27,7 +27,7 @@ fn recover(ordered: &Ordered, parcels: &[Parcel], saved: &Epoch) -> Report {
     let message = Message::of(Padding::Pkcs1, rsa::Hash::Sha256, b"back");
     let item = rsa::Item::new(&key, &message, &mut Constant(0)).unwrap();
     let signers = Seats::new([0, 3, 4]).unwrap();
-    let sign = |seat: usize| shares[seat].pieces.as_ref().unwrap().sign(&sharing, signers, &item);
+    let sign = |seat: usize| pieces(&shares[seat]).sign(&sharing, signers, &item);
     let partials: Vec<_> = signers.iter().map(|seat| sign(seat).unwrap()).collect();
     key.verify(&message, &rsa::combine(&key, &item, &partials).unwrap()).unwrap();
     report
@@ -49,6 +49,10 @@ fn miscount(contents: &mut Contents, receiver: u8, key: &OpeningKey) {
     number[100] ^= 1;
     sealed.digest = Hash(hash32(Label::RECOVERY_NUMBER, &[&place, &number]));
     sealed.bytes = channel.seal_bytes(&sealed.digest.0, &number);
+}
+
+fn pieces(share: &Share) -> &rsa::Pieces {
+    share.pieces.as_ref().unwrap().rsa().unwrap()
 }
 
 fn new_key(node: u8) -> OpeningKey {
@@ -139,9 +143,7 @@ fn a_new_node_gets_only_its_own_sets() {
 
 /// Moves a key to two of these nodes.
 fn moved_to(world: &mut World, parent: &Epoch, nodes: &[u8]) -> Epoch {
-    let member = |node: &u8| Member { index: index(*node), identity: key(*node).public() };
-    let committee = Committee::new(nodes.iter().map(member).collect(), 2).unwrap();
-    let committee = committee.with_layer(parent.public().committee.layer().cloned()).unwrap();
+    let committee = committee(nodes, 2).continuing(&parent.public().committee).unwrap();
     let moved = world.reshare(parent, committee);
     world.files.add(&moved.record.order);
     world.files.add(&moved.record);
@@ -159,8 +161,7 @@ fn a_member_gets_its_own_pieces_back_in_another_seat() {
     moved_to(&mut world, &saved, &[2, 3, 4, 5]);
     let ordered = world.recover();
     let integers = |share: Share| {
-        let pieces = share.pieces.unwrap();
-        pieces.iter().map(|(_, piece)| piece.to_vec()).collect::<BTreeSet<_>>()
+        pieces(&share).iter().map(|(_, piece)| piece.to_vec()).collect::<BTreeSet<_>>()
     };
     for parcels in [ordered.disks(&[3, 4], &[&saved]), ordered.custodians(&[1, 2])] {
         let mut nodes = Nodes::new(&ordered);
@@ -169,7 +170,7 @@ fn a_member_gets_its_own_pieces_back_in_another_seat() {
             let share = nodes.share(new, &saved.id()).unwrap();
             let sharing = share.public.rsa_sharing().unwrap();
             sharing.verify().unwrap();
-            share.pieces.as_ref().unwrap().check(&sharing).unwrap();
+            pieces(&share).check(&sharing).unwrap();
             assert!(integers(share) == integers(saved.share(old)), "node {new}");
         }
     }

@@ -2,7 +2,13 @@
 //! shares, so every run has the same bytes.
 
 use quorate_crypto::{
-    IdentityKey, PublicKey, SecretScalar, hash::Label, hybrid::OpeningKey, rsa, sharing::Polynomial,
+    IdentityKey, PublicKey, SecretScalar,
+    hash::Label,
+    hybrid::OpeningKey,
+    layer::LayerSecret,
+    rsa,
+    sharing::Polynomial,
+    subsets::{self, SeatSecret, dealing::Contributions},
 };
 use quorate_recovery::*;
 use quorate_types::{authority::Seal, order::NUMBERS_PER_ORDER, *};
@@ -108,8 +114,8 @@ pub(crate) struct Epoch {
     pub(crate) record: KeyRecord,
     pub(crate) secret: SecretScalar,
     polynomial: Polynomial,
-    /// For an RSA key, each seat's pieces.
-    pieces: Vec<rsa::Pieces>,
+    /// For a key with a layer, each seat's secret.
+    pieces: Vec<LayerSecret>,
 }
 
 impl Epoch {
@@ -119,13 +125,15 @@ impl Epoch {
         public.order = order.hash();
         public.commitments = polynomial.commit(public.suite.group()).bytes().to_vec();
         let mut pieces = Vec::new();
-        if public.committee.layer().is_some() {
+        if public.scheme().is_hybrid() {
+            pieces = draw_seats(&mut public, &secret);
+        } else if public.committee.layer().is_some() {
             let layout = rsa::Layout::new(t.as_usize(), public.committee.size()).unwrap();
             let dealt = RSA_KEY.deal_with_coins(layout, &order.hash().0);
             let sharing = rsa::Sharing::combine(None, [dealt.dealing()]).unwrap();
             public.commitments.extend(layer::to_words(&sharing.to_bytes()));
             let open = |seat| dealt.dealing().open(seat, &dealt.plaintext(seat)).unwrap();
-            pieces.extend((0..layout.seats()).map(open));
+            pieces.extend((0..layout.seats()).map(open).map(LayerSecret::Rsa));
         }
         let members = || public.committee.members().iter().map(|m| (m.index, key_of(&m.identity)));
         let receipts = members().map(|(node, key)| public.sign_receipt(node, &key)).collect();
@@ -167,13 +175,47 @@ impl Epoch {
 
     pub(crate) fn share(&self, node: u8) -> Share {
         let seat = self.public().committee.seat(index(node));
-        let pieces = seat.and_then(|seat| self.pieces.get(seat)).cloned();
+        let pieces = seat.and_then(|seat| self.pieces.get(seat)).map(copy);
         Share {
             public: self.public().clone(),
             secret: self.polynomial.evaluate(index(node)),
             pieces,
         }
     }
+}
+
+/// Adds a hybrid key's public values, and returns its seats. Both depend only on the carrier's key.
+fn draw_seats(public: &mut EpochPublic, carrier: &SecretScalar) -> Vec<LayerSecret> {
+    let (layout, decrypts) =
+        (public.committee.layout().unwrap(), public.purpose == Purpose::Decrypt);
+    let draw = |seat: usize| {
+        Contributions::draw(
+            layout,
+            seat,
+            &carrier.to_bytes()[..],
+            &key(1 + seat as u8),
+            &mut Constant(0),
+        )
+    };
+    let all: Vec<_> = (0..layout.seats()).map(draw).collect();
+    let announced: Vec<_> = all.iter().map(|own| own.announce(decrypts)).collect();
+    let sharing = subsets::Sharing::from_announcements(layout, &announced).unwrap();
+    public.commitments.extend(layer::to_words(&sharing.to_bytes()));
+    let join = |seat| {
+        let contents: Vec<_> = all.iter().map(|own| own.content(seat)).enumerate().collect();
+        LayerSecret::Hybrid(SeatSecret::from_contributions(&sharing, seat, &contents).unwrap())
+    };
+    (0..layout.seats()).map(join).collect()
+}
+
+pub(crate) fn copy(secret: &LayerSecret) -> LayerSecret {
+    LayerSecret::from_stored(&secret.to_stored()).unwrap()
+}
+
+/// Returns a committee of the first roster's nodes.
+pub(crate) fn committee(nodes: &[u8], threshold: u16) -> Committee {
+    let member = |node: &u8| Member { index: index(*node), identity: key(*node).public() };
+    Committee::new(nodes.iter().map(member).collect(), threshold).unwrap()
 }
 
 #[derive(Clone)]
@@ -289,6 +331,13 @@ impl World {
         let birth = Epoch::birth(&self.order(Hash::default(), Action::ImportKey(import)), 1);
         self.files.add(&birth.record);
         birth
+    }
+
+    /// Creates a hybrid key that decrypts.
+    pub(crate) fn create_hybrid(&mut self, key: &str, nodes: &[u8], threshold: u16) -> Epoch {
+        let committee = committee(nodes, threshold).into_hybrid().unwrap();
+        let q = nodes.len().try_into().unwrap();
+        self.create_as(Hash::default(), CreateKey { committee, q, ..self.terms(key, SUITE, 1) })
     }
 
     /// Creates a key that three disks still hold.

@@ -80,7 +80,12 @@ impl Verified {
         let unbelieved: Vec<String> =
             doubts.unbelieved_keys.iter().map(|k| k.to_string()).collect();
         let ambiguous: Vec<String> = doubts.ambiguous.iter().map(describe::version).collect();
+        let disputed: Vec<String> = doubts.disputed.iter().map(describe::version).collect();
         let all = [
+            (
+                !disputed.is_empty(),
+                format!("members have dealt different parts of {}", describe::some(&disputed)),
+            ),
             (doubts.lacks_seal, "a part of the newest roster's seal is missing".to_owned()),
             (doubts.has_fork, "the files have rosters that contradict each other".to_owned()),
             (!doubts.other_clusters.is_empty(), "files of another cluster are ignored".to_owned()),

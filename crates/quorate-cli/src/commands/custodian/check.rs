@@ -98,6 +98,11 @@ impl CheckReport {
         self.checked.check.bad.iter().map(describe::version).collect()
     }
 
+    /// Lists the hybrid versions whose members contradict each other.
+    fn disputed(&self) -> Vec<String> {
+        self.folder.survey().doubts().disputed.iter().map(describe::version).collect()
+    }
+
     fn faulty(&self) -> Vec<String> {
         describe::dealers(self.folder.cluster(), &self.checked.check.faulty)
     }
@@ -113,7 +118,11 @@ impl Render for CheckReport {
             field("fingerprint", cluster.fingerprint()),
             field("good", count(check.good, "version", "versions")),
         ];
-        for (label, names) in [("BAD", self.bad()), ("wrong values", self.faulty())] {
+        for (label, names) in [
+            ("BAD", self.bad()),
+            ("parts differ", self.disputed()),
+            ("wrong values", self.faulty()),
+        ] {
             lines.extend((!names.is_empty()).then(|| field(label, describe::some(&names))));
         }
         lines.extend((!short.is_empty()).then(|| field("LACKS", describe::short(short))));
@@ -141,6 +150,7 @@ impl Render for CheckReport {
             "newer_generation": newer,
             "good": check.good,
             "bad": self.bad(),
+            "disputed": self.disputed(),
             "short": describe::short_json(short),
             "faulty_dealers": self.faulty(),
             "damaged": damaged.collect::<Vec<_>>(),

@@ -3,9 +3,9 @@
 //! For shares `s_i` and Lagrange coefficients `λ_i`, `Σ λ_i·s_i` is the private key exactly if
 //! `Σ λ_i·(s_i·B)` is the public key. The drill computes the second sum, which is no secret.
 
-use quorate_crypto::{group::Element, sharing::interpolate};
+use quorate_crypto::{group::Element, sharing::interpolate, subsets::agreement};
 use quorate_node::node::SeizedShare;
-use quorate_types::{EpochPublic, NodeIndex};
+use quorate_types::{EpochPublic, NodeIndex, Purpose};
 use std::collections::BTreeMap;
 
 /// The seized shares of one epoch of a key version.
@@ -39,6 +39,19 @@ impl Haul {
 
     pub(super) fn threshold(&self) -> usize {
         self.public.committee.threshold().as_usize()
+    }
+
+    /// The seats that the holders have of a hybrid version; none for other keys.
+    pub(super) fn seats(&self) -> impl Iterator<Item = usize> {
+        let committee = &self.public.committee;
+        self.points.iter().filter_map(|(node, _)| committee.seating().and(committee.seat(*node)))
+    }
+
+    /// Returns whether so many nodes can unwrap, and are too few to wrap the drill's text first.
+    pub(super) fn only_unwraps(&self, nodes: usize) -> bool {
+        let layout =
+            self.public.committee.layout().filter(|_| self.public.purpose == Purpose::Wrap);
+        layout.is_some_and(|layout| (self.threshold()..agreement(layout)).contains(&nodes))
     }
 
     /// The number of further nodes that a use needs.

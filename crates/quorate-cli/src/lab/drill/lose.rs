@@ -12,10 +12,11 @@ use quorate_client::{
     Client, CoordinatorTransport, Error, GrantStatus, KeySummary, NodesTransport, Operator,
     admin::hint::{self, Hint, VersionHint},
 };
+use quorate_crypto::{seats::Layout, subsets::agreement};
 use quorate_quorum::holders::Holders;
 use quorate_types::{
     EncryptionContext, Jurisdiction, KeyVersion, NodeEntry, NodeIndex, ProviderName, Purpose,
-    Roster,
+    Roster, Scheme,
 };
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -58,6 +59,9 @@ pub(super) async fn run(cx: &Context, args: &DrillLose) -> Result<Report, Failur
         );
     }
     for outlook in &mut outlooks {
+        if outlook.is_hybrid(operator.client()).await {
+            outlook.judge_as_hybrid(left.len());
+        }
         let Outlook { key, threshold, holders, .. } = &*outlook;
         let obstacle = if outlook.spare() < 0 {
             Some("too few nodes to ask")
@@ -132,8 +136,12 @@ struct Outlook<'a> {
     key: &'a KeySummary,
     version: u32,
     threshold: u32,
+    members: usize,
+    /// For a hybrid version that wraps, the nodes that must agree on new data.
+    wrap_needs: Option<usize>,
     holders: Holders,
-    /// Whether the remaining nodes can form a committee with a node to spare.
+    /// Whether the remaining nodes can form a committee with a node to spare; for a hybrid version,
+    /// one of the same size.
     has_room: bool,
     trial: Trial,
 }
@@ -145,10 +153,36 @@ impl<'a> Outlook<'a> {
             key,
             version: hint.version,
             threshold: hint.threshold,
+            members: hint.committee.len(),
+            wrap_needs: None,
             holders: hint.holders.without(is_lost),
             has_room: left.len() > hint.threshold as usize,
             trial: Trial::OVER_LIMIT,
         }
+    }
+
+    /// The list has only the newest version's scheme. An older one is read if it loses a member.
+    async fn is_hybrid(&self, reader: &Client) -> bool {
+        if self.version == self.key.version {
+            return self.key.suite.parse().is_ok_and(Scheme::is_hybrid);
+        }
+        let matters = self.key.purpose.parse().is_ok_and(Purpose::can_be_hybrid)
+            && self.holders.serving().count() < self.members;
+        let Some(version) = KeyVersion::new(self.version).filter(|_| matters) else { return false };
+        let key = reader.key_version(&self.key.name, version).await;
+        key.is_ok_and(|key| key.public().scheme().is_hybrid())
+    }
+
+    fn judge_as_hybrid(&mut self, nodes_left: usize) {
+        let layout = Layout::new(self.threshold as usize, self.members).ok();
+        let wraps = self.key.purpose.parse().is_ok_and(|purpose: Purpose| purpose == Purpose::Wrap);
+        self.wrap_needs = layout.filter(|_| wraps).map(agreement);
+        self.has_room = nodes_left >= self.members;
+    }
+
+    /// Returns false for a hybrid version whose remaining nodes cannot wrap new data.
+    fn wraps(&self) -> bool {
+        self.wrap_needs.is_none_or(|needed| self.holders.serving().count() >= needed)
     }
 
     /// The name is a coordinator's text, and must not control the terminal.
@@ -166,6 +200,9 @@ impl<'a> Outlook<'a> {
         survivor: &Client,
         context: &EncryptionContext,
     ) -> Result<Trial, Error> {
+        if !self.wraps() {
+            return Ok(Trial::ONLY_UNWRAPS);
+        }
         let version = KeyVersion::new(self.version);
         let version = version.ok_or_else(|| Error::Invalid("the list has a version 0".into()))?;
         let key = reader.key_version(&self.key.name, version).await?;
@@ -199,6 +236,7 @@ impl<'a> Outlook<'a> {
     fn row(&self) -> Vec<String> {
         let works = match self.spare() {
             _ if !self.works() => "NO".to_owned(),
+            _ if !self.wraps() => "UNWRAPS ONLY".to_owned(),
             0 => "yes, no spare".to_owned(),
             spare => format!("yes, {spare} spare"),
         };
@@ -207,7 +245,8 @@ impl<'a> Outlook<'a> {
             (true, false) => "yes, add nodes",
             (true, true) => "yes",
         };
-        let left = format!("{}, needs {}", self.holders.serving().count(), self.threshold);
+        let mut left = format!("{}, needs {}", self.holders.serving().count(), self.threshold);
+        left.extend(self.wrap_needs.map(|needed| format!(" ({needed} to wrap)")));
         // The columns are KEY, VERSION, NODES LEFT, WORKS, CAN MOVE and REQUEST.
         vec![self.name(), self.version.to_string(), left, works, movable.into(), self.trial.text()]
     }
@@ -217,6 +256,7 @@ impl<'a> Outlook<'a> {
             "key": self.key.name, "version": self.version, "threshold": self.threshold,
             "left": self.holders.serving().collect::<Value>(),
             "spare": self.spare(), "works": self.works(),
+            "wrap_needs": self.wrap_needs, "unwraps_only": self.works() && !self.wraps(),
             "movable": self.is_movable(), "needs_new_nodes": !self.has_room,
             "request": self.trial.json(),
         })
@@ -236,15 +276,25 @@ impl Loss<'_> {
         self.outlooks.iter().filter(|outlook| !outlook.works()).count()
     }
 
+    /// Counts the keys whose old data would open, and that could take no new data.
+    fn unwrap_only(&self) -> usize {
+        let newest = self.outlooks.iter().filter(|outlook| outlook.version == outlook.key.version);
+        newest.filter(|outlook| outlook.works() && !outlook.wraps()).count()
+    }
+
     fn proven(&self) -> usize {
         self.outlooks.iter().filter(|outlook| matches!(outlook.trial, Trial::Worked(_))).count()
     }
 
     fn verdict(&self) -> String {
         let total = count(self.outlooks.len(), "key version", "key versions");
-        match self.out_of_reach() {
+        let reach = match self.out_of_reach() {
             0 => format!("None of {total} would be out of reach"),
             some => format!("{some} of {total} would be OUT OF REACH"),
+        };
+        match self.unwrap_only() {
+            0 => reach,
+            some => format!("{reach}; {} would STOP WRAPPING", count(some, "key", "keys")),
         }
     }
 }
@@ -271,10 +321,11 @@ impl Render for Loss<'_> {
             "lost": self.lost.iter().map(|node| node.get()).collect::<Vec<_>>(),
             "keys": self.outlooks.iter().map(Outlook::json).collect::<Vec<_>>(),
             "out_of_reach": self.out_of_reach(), "proven": self.proven(),
+            "unwrap_only": self.unwrap_only(),
         })
     }
 
     fn ends(&self) -> Option<Failure> {
-        self.scope.attention(self.out_of_reach(), &self.verdict())
+        self.scope.attention(self.out_of_reach() + self.unwrap_only(), &self.verdict())
     }
 }

@@ -15,7 +15,7 @@ use quorate_types::{
 };
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -151,7 +151,9 @@ impl Adversary {
         for shares in counts.into_iter().filter(|shares| *shares > 0) {
             // Each attempt tries two ways: asking these copies, and combining their shares.
             let subset = Subset::new(Arc::clone(&self.transport), &holders[..shares]);
-            let trial = if with_requests {
+            let trial = if haul.only_unwraps(shares) {
+                Trial::ONLY_UNWRAPS
+            } else if with_requests {
                 self.ask(&haul, subset.clone()).await?
             } else {
                 Trial::OVER_LIMIT
@@ -242,6 +244,19 @@ impl Seizure<'_> {
         attacks.map(|attack| &attack.haul.public.key).collect::<BTreeSet<_>>().len()
     }
 
+    /// Counts the seats of each hybrid version, with its threshold. Unlike shares, they add up
+    /// across epochs.
+    fn seats(&self) -> BTreeMap<(&str, u32), (BTreeSet<usize>, usize)> {
+        let mut versions = BTreeMap::new();
+        for haul in self.attacks.iter().map(|attack| &attack.haul) {
+            let id = (haul.public.key.as_str(), haul.public.version.get());
+            for seat in haul.seats() {
+                versions.entry(id).or_insert((BTreeSet::new(), haul.threshold())).0.insert(seat);
+            }
+        }
+        versions
+    }
+
     fn verdict(&self) -> String {
         let total = count(self.keys(|_| true), "key", "keys");
         match self.keys(Attack::is_exposed) {
@@ -263,6 +278,16 @@ impl Render for Seizure<'_> {
             let rows: Vec<_> = self.attacks.iter().flat_map(Attack::rows).collect();
             parts.push(short_table(&head, rows.into_iter()));
         }
+        let seats = self.seats();
+        if !seats.is_empty() {
+            let rows = seats.iter().map(|((key, version), (seats, t))| {
+                let left = if seats.len() < *t { "both secrets" } else { "AT MOST THE CURVE" };
+                let seats = format!("{} of {t}", seats.len());
+                vec![(*key).to_owned(), version.to_string(), seats, left.to_owned()]
+            });
+            let table = short_table(&["KEY", "VERSION", "SEATS", "STILL PROTECTED BY"], rows);
+            parts.push(format!("{SEATS}\n{table}"));
+        }
         // One key that withstood serves as the example of the traces that a use would leave.
         if let Some(safe) = self.attacks.iter().find(|attack| !attack.is_exposed()) {
             parts.push(format!("{CONTROL}\n{}", safe.traces(self.cluster.roster())));
@@ -280,7 +305,11 @@ impl Render for Seizure<'_> {
     }
 
     fn json(&self) -> Value {
+        let seats = self.seats().into_iter().map(|((key, version), (seats, t))| {
+            json!({ "key": key, "version": version, "seats": seats.len(), "threshold": t })
+        });
         json!({
+            "hybrid": seats.collect::<Vec<_>>(),
             "seized": self.seized.iter().map(|node| node.index.get()).collect::<Vec<_>>(),
             "keys": self.attacks.iter().map(Attack::json).collect::<Vec<_>>(),
             "exposed": self.keys(Attack::is_exposed),
@@ -352,5 +381,7 @@ fn request_json(head: &RequestHead) -> Value {
     })
 }
 
+const SEATS: &str = "No refresh renews the seats of a hybrid version. These add up with all that were \
+    or will be taken, until the version is replaced:";
 const CONTROL: &str =
     "Control: with the missing nodes' public points, the same shares do give each public key.";

@@ -22,6 +22,7 @@ pub(super) enum Trial {
 
 impl Trial {
     pub(super) const OVER_LIMIT: Self = Self::Skipped("beyond --tries");
+    pub(super) const ONLY_UNWRAPS: Self = Self::Skipped("these unwrap, and are too few to wrap");
 
     pub(super) async fn run(client: &Client, key: &Key, context: &EncryptionContext) -> Self {
         match use_key(client, key, context).await {

@@ -2,7 +2,9 @@
 
 use super::folder::Stamp;
 use quorate_board::lasting::Lasting;
-use quorate_recovery::{Paper, SealPart, ShareId, VersionId, epoch_id, identifier};
+use quorate_recovery::{
+    Agreement, Paper, Piece, SealPart, ShareId, VersionId, epoch_id, identifier,
+};
 use quorate_types::{
     EpochPublic, Fingerprint, Format, Hash, NodeIndex, RosterChain, Signed, SignedOrder,
     VerifiedEpoch, order::order_hash,
@@ -72,7 +74,7 @@ struct Epoch {
     public: EpochPublic,
     q: usize,
     /// The members that have dealt their share, by the hash of the generation.
-    dealers: BTreeMap<Hash, BTreeSet<NodeIndex>>,
+    dealers: BTreeMap<Hash, Agreement>,
 }
 
 impl Index {
@@ -87,14 +89,20 @@ impl Index {
     /// knows it.
     ///
     /// An RSA key comes back only with the threshold and the size of the epoch that was dealt, so that
-    /// epoch must have those of the newest.
+    /// epoch must have those of the newest. The dealers of a hybrid key must [agree](Agreement).
     pub(crate) fn is_backed(
         &self,
         version: &VersionId,
         public_key: Option<&[u8; 32]>,
         generation: &Hash,
     ) -> bool {
-        let is_dealt = |e: &Epoch| e.dealers.get(generation).is_some_and(|d| d.len() >= e.q);
+        let is_dealt = |e: &Epoch| {
+            let committee = &e.public.committee;
+            e.dealers.get(generation).is_some_and(|dealt| {
+                dealt.dealers().len() >= e.q
+                    && dealt.count(committee) >= Agreement::needed(committee)
+            })
+        };
         let has_newest_seats = |dealt: &Epoch| {
             let seats = |e: &Epoch| (e.public.committee.threshold(), e.public.committee.size());
             let own = |e: &&Epoch| e.public.public_key() == dealt.public.public_key();
@@ -114,7 +122,30 @@ impl Index {
     /// Returns the members that have dealt their share of an epoch to a generation.
     pub(crate) fn dealers(&self, epoch: &Hash, generation: &Hash) -> BTreeSet<NodeIndex> {
         let dealers = self.epochs.get(epoch).and_then(|epoch| epoch.dealers.get(generation));
-        dealers.cloned().unwrap_or_default()
+        dealers.map(Agreement::dealers).cloned().unwrap_or_default()
+    }
+
+    /// Returns whether only some members have dealt this epoch of a hybrid version. Each further one
+    /// confirms the others' parts.
+    pub(crate) fn lacks_members(
+        &self,
+        version: &VersionId,
+        number: u64,
+        generation: &Hash,
+    ) -> bool {
+        self.epochs_of(version).any(|Epoch { public, dealers, .. }| {
+            let is_partial = |dealt: &Agreement| dealt.dealers().len() < public.committee.size();
+            public.epoch.number == number
+                && public.scheme().is_hybrid()
+                && dealers.get(generation).is_some_and(is_partial)
+        })
+    }
+
+    /// Returns whether members of a hybrid version have dealt different parts of one secret.
+    pub(crate) fn is_disputed(&self, version: &VersionId, generation: &Hash) -> bool {
+        self.epochs_of(version)
+            .filter_map(|e| e.dealers.get(generation))
+            .any(Agreement::is_disputed)
     }
 
     /// Returns whether an epoch has another committee than the newest before it: the birth, or a
@@ -148,10 +179,10 @@ impl Index {
     }
 
     /// Counts shares whose pieces have passed the check.
-    pub(super) fn add_shares(&mut self, generation: Hash, shares: &[ShareId]) {
-        for share in shares {
-            if let Some(epoch) = self.epochs.get_mut(&share.epoch) {
-                epoch.dealers.entry(generation).or_default().insert(share.member);
+    pub(super) fn add_shares(&mut self, generation: Hash, shares: &[ShareId], pieces: &[Piece]) {
+        for piece in pieces.iter().filter(|piece| shares.contains(&piece.share)) {
+            if let Some(epoch) = self.epochs.get_mut(&piece.share.epoch) {
+                epoch.dealers.entry(generation).or_default().add(&epoch.public.committee, piece);
             }
         }
     }

@@ -61,7 +61,7 @@ impl<'a> Reading<'a> {
         let occasion = parcel.body().header.occasion;
         let Some(generation) = self.generations.get(&occasion) else { return };
         let shares = good_shares(parcel, generation, |id| self.index.epoch(id));
-        self.index.add_shares(occasion, &shares);
+        self.index.add_shares(occasion, &shares, &parcel.body().pieces);
     }
 
     /// Returns `None` for a frame of a later release, and for a record of another cluster.

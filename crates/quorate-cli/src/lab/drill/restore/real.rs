@@ -145,9 +145,14 @@ fn throw_away_berths(roster: &Roster) -> Remains {
 }
 
 fn faults(folder: &Folder) -> Vec<String> {
-    let damaged = folder.inspect(now()).damaged.len();
-    let doubts = folder.survey().doubts();
+    let (inspection, survey) = (folder.inspect(now()), folder.survey());
+    let (damaged, doubts) = (inspection.damaged.len(), survey.doubts());
+    // With `t` dealers such a version is planned, and one liar among them loses it.
+    let mut short = inspection.short().iter().filter_map(|short| survey.versions().get(&short.id));
+    let is_thin = short.any(|v| v.is_recoverable() && v.birth().public().scheme().is_hybrid());
     let all = [
+        (is_thin, "hybrid versions have too few dealers that agree"),
+        (!doubts.disputed.is_empty(), "members of hybrid versions have dealt different parts"),
         (damaged > 0, "the backup has damaged files"),
         (!doubts.faulty_dealers.is_empty(), "nodes have dealt wrong values"),
         (!doubts.unbelieved_keys.is_empty(), "the backup has keys for which no seal vouches"),
