@@ -162,6 +162,15 @@ async fn withdraw(team: &Team<'_>, client: &Client, name: &KeyName, sealed: &[u8
     };
     team.decide(admin.change_state(name, |state| state.disabled = Disabled::All).await).await;
     assert_eq!(refusal().await, Some(ErrorKind::Disabled));
+    let first = [quorate_client::types::KeyVersion::FIRST];
+    let delete = |days: u64| {
+        admin.schedule_version_deletion(name, &first, std::time::Duration::from_secs(days * 86_400))
+    };
+    assert!(matches!(delete(6).await, Err(AdminError::Invalid(_))));
+    team.decide(delete(7).await).await;
+    assert_eq!(refusal().await, Some(ErrorKind::PendingDeletion));
+    team.decide(admin.cancel_version_deletion(name, &first).await).await;
+    assert_eq!(refusal().await, Some(ErrorKind::Disabled));
     let none = Disabled::Versions(Vec::new());
     team.decide(admin.change_state(name, |state| state.disabled = none).await).await;
 

@@ -256,6 +256,8 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     // It is taken back in time.
     ok(&delete("1"));
     assert_eq!(show(&cluster, "demo")["versions"][0]["state"], "pending-deletion");
+    let status = || ok(&cluster.operator(&["cluster", "status"]));
+    assert!(status().contains("older versions are destroyed from"), "{}", status());
     assert!(refused(&cluster.decrypt(&first), 3).contains("waits for its deletion"));
     decrypts(&cluster, &second);
     ok(&cluster.operator(&["key", "cancel-deletion", "demo", "--version", "1"]));
@@ -288,5 +290,6 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     assert!(text.contains("version 2 is in epoch") && !text.contains("version 1"), "{text}");
     ok(&cluster.operator(&["share", "status", "demo", "--prove"]));
     ok(&cluster.operator(&["share", "status", "--check"]));
+    assert!(!status().contains("older versions"), "{}", status());
     decrypts(&cluster, &second);
 }

@@ -42,13 +42,16 @@ pub(crate) fn json(state: &SetKeyState) -> Value {
     deletions.map(|(version, at)| json!({ "version": version.get(), "at": at.0 })).collect()
 }
 
-/// Says for each node what it has destroyed, and what it still owes.
+/// Says for each node what it has destroyed, and what it still owes. It owes nothing for a version
+/// that does not exist, as after a recovery.
 pub(crate) fn receipt_lines(
     state: &SetKeyState,
     receipts: &[VersionReceipt],
     roster: &Roster,
+    exists: impl Fn(KeyVersion) -> bool,
 ) -> Vec<String> {
     let mut due = state.version_deletions();
+    due.retain(|version, _| exists(*version));
     due.retain(|version, at| *at <= now() || receipts.iter().any(|r| r.of(*version).is_some()));
     let mut lines = Vec::new();
     for node in &roster.nodes {

@@ -134,7 +134,8 @@ pub(crate) fn suffices(local: &Local, target: &Target, peers: &BTreeSet<NodeInde
     let consents = peers.iter().copied().chain([local.index()]).collect();
     for birth in records::births(store, name)? {
         let version = birth.certificate.public.version;
-        if target.version.is_some_and(|only| only != version) {
+        let is_gone = states::tombstone_of(store, &Target::version(name, version))?.is_some();
+        if is_gone || target.version.is_some_and(|only| only != version) {
             continue;
         }
         let committee =

@@ -302,8 +302,14 @@ impl ShowReport {
 
     fn backup_lines(&self) -> Vec<String> {
         let backups = self.backups();
-        let lines =
+        let mut lines =
             if self.is_deleted() { backups.deletion_lines() } else { backups.status_lines() };
+        let has_receipts = self.state.as_ref().is_some_and(|state| !state.receipts.is_empty());
+        if has_receipts && !self.is_deleted() && !backups.is_unrecoverable() {
+            lines.push(
+                "destroyed versions stay in earlier backups until those seeds are gone".into(),
+            );
+        }
         lines.iter().map(|line| format!("backup      {line}")).collect()
     }
 
@@ -366,7 +372,9 @@ impl Render for ShowReport {
             let roster = self.cluster.roster();
             lines.extend(reported_lines(reported, roster));
             if !reported.is_destroyed() {
-                lines.extend(version_deletions::receipt_lines(&reported.state, receipts, roster));
+                let exists = |v| self.versions.iter().any(|known| known.version() == v);
+                let state = &reported.state;
+                lines.extend(version_deletions::receipt_lines(state, receipts, roster, exists));
             }
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
         }

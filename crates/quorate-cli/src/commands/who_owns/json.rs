@@ -32,6 +32,7 @@ pub(super) fn details(custody: &KeyCustody, now: Millis) -> Value {
         },
         "demands_canaries": custody.state().is_some_and(|state| state.demands().canaries),
         "deletion": custody.state().and_then(|state| state.deletion).map(|at| at.0),
+        "version_deletions": custody.state().map(crate::render::version_deletions::json),
         "confirmed_by": custody.views.iter().map(|view| view.node.get()).collect::<Value>(),
         "confirmed_at": custody.confirmed_at().map(|at| at.0),
         "fingerprint": custody.cluster.fingerprint().to_string(),

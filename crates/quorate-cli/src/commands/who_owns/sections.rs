@@ -307,6 +307,10 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
                 .deletion
                 .map(|at| row("DELETION", format!("ordered for {at}; nobody can use it"))),
         );
+        let deleted = quorate_types::version_deletion::by_time(&state.version_deletions());
+        rows.extend(deleted.into_iter().map(|(at, versions)| {
+            row("DELETION", format!("of version {versions}, ordered for {at}"))
+        }));
     }
     Section { title: "Who may use it", rows }
 }

@@ -61,15 +61,29 @@ pub(super) fn shares(
     found.collect()
 }
 
+/// Returns the earliest deletion of a version that is still listed, and so not destroyed yet.
+fn version_deletion(key: &ListedKey) -> Option<Millis> {
+    let stated =
+        |(name, value): &(String, String)| quorate_types::version_deletion::from_tag(name, value);
+    let deletions = key.tags.iter().find_map(stated)?.into_iter();
+    let waiting = deletions.filter(|(v, _)| key.older.iter().any(|older| older.version == v.get()));
+    waiting.map(|(_, at)| at).min()
+}
+
 /// Finds keys that await deletion, have no valid grant, or have one that expires soon.
 pub(super) fn uses(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
     let mut closed = Vec::new();
     let mut ending = Vec::new();
     let mut deleted = Vec::new();
+    let (mut thinned, mut first_version) = (Vec::new(), None::<u64>);
     let mut first_end = None::<u64>;
     let mut first_deletion = None::<u64>;
     for key in keys.iter().filter(|k| !k.is_destroyed()) {
-        // A key gets only its most serious finding.
+        if let Some(at) = version_deletion(key).filter(|_| key.deletion.is_none()) {
+            thinned.push(&key.name[..]);
+            first_version = earlier(first_version, at.0);
+        }
+        // A key gets only its most serious finding about all of its versions.
         match (key.deletion, key.grants_end.filter(|at| *at < timing::notice_horizon(now).0)) {
             (Some(at), _) => {
                 deleted.push(&key.name[..]);
@@ -92,6 +106,11 @@ pub(super) fn uses(keys: &[ListedKey], now: Millis) -> Vec<Finding> {
                 true => "overdue: quorate key show KEY says why",
                 false => "quorate key cancel-deletion KEY, if that is not meant",
             },
+        ),
+        (
+            thinned,
+            format!("older versions are destroyed from {} on", optional_time(first_version)),
+            "quorate key show KEY names them; key cancel-deletion KEY --version N keeps one",
         ),
         (closed, "nobody may use it".to_owned(), "quorate key grant KEY --client NAME"),
         (
