@@ -245,3 +245,23 @@ fn a_schedule_precedes_the_orders_that_need_it() {
     let keys = [&first, &second];
     Nodes::new(&ordered).recover(&ordered.disks(&[1, 2, 3], &keys), 0, &keys);
 }
+
+#[test]
+fn a_deleted_version_returns_only_if_revived() {
+    let mut world = World::new();
+    let first = world.create_held("payroll");
+    let terms = world.terms("payroll", first.public().suite, 2);
+    let second = world.create_as(first.public().order, terms);
+    world.list(&[1, 2, 3], &[&first, &second]);
+    let deletions = [(KeyVersion::FIRST, NOW)].into();
+    set_state(&mut world, "payroll", |state| state.set_version_deletions(&deletions, NOW).unwrap());
+    let ordered = world.recover();
+    assert_eq!(ordered.recovery.plan().fates()[&first.id()], Fate::Deleted(NOW));
+    assert!(ordered.consent.versions().eq([&second.id()]));
+
+    let mut choices = choices();
+    choices.revived = vec![name("payroll")];
+    let ordered = world.recover_with(choices);
+    assert_eq!(ordered.consent.versions().len(), 2);
+    assert_eq!(ordered.recovery.holds()[0].key_state().unwrap().version_deletions(), deletions);
+}
