@@ -1,7 +1,7 @@
 //! The collection of answers of one epoch from `t` nodes, however the other nodes behave.
 
 use crate::{
-    error::{Error, Missing},
+    error::{Error, Missing, kind::UNDECIDED},
     network::{
         api::node_index,
         transport::{Details, Replies, Reply, ReplyOutcome},
@@ -103,10 +103,6 @@ impl Call<'_> {
         ends.collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 }
-
-/// Ends the reason of each node whose answer would decide between a liar and a wrong item.
-pub(crate) const UNDECIDED: &str =
-    " (its answer is needed to tell a wrong context or a damaged ciphertext from a lying node)";
 
 /// A verdict on the answers so far.
 pub(crate) enum Settled {

@@ -6,9 +6,9 @@
 //! one of those requests ends.
 
 use crate::{
-    error::Error,
+    error::{Error, kind::UNDECIDED},
     key::Key,
-    request::{collect::UNDECIDED, report::Report},
+    request::report::Report,
     timing::MAX_GATHERING,
 };
 use quorate_host::sync::lock;
