@@ -31,6 +31,8 @@ mod freezes;
 mod hardware;
 mod history;
 mod holders;
+mod hybrid_keys;
+mod hybrid_use;
 mod image;
 mod inbox;
 mod install;

@@ -6,6 +6,7 @@ use quorate_board::{
     Notice, Posting, SignedPosting,
     cooling::Rule,
     freeze::{Freeze, Target, Thaw},
+    hybrid,
     lasting::{Lasting, in_force},
     notice::Remark,
 };
@@ -44,6 +45,17 @@ fn only_a_passed_rule_shortens_a_wait() {
     assert_eq!(acting(&[&long, &waiting]), [long.signed.hash()]);
     assert_eq!(acting(&[&long, &passed, &waiting]), [passed.signed.hash()]);
     assert_eq!(acting(&[&long, &rule(3, 0, true)]), []);
+}
+
+#[test]
+fn hybrid_keys_are_required_until_the_end_has_passed() {
+    let rule = |at, is_required, passed| {
+        frame(at, Notice::HybridRule(hybrid::Rule { is_required }), QUORUM, passed)
+    };
+    let (first, end, again) = (rule(1, true, true), rule(2, false, true), rule(3, true, false));
+    assert_eq!(acting(&[&first, &rule(2, false, false)]), [first.signed.hash()]);
+    assert_eq!(acting(&[&first, &end]), []);
+    assert_eq!(acting(&[&first, &end, &again]), [again.signed.hash()]);
 }
 
 #[test]

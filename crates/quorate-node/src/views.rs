@@ -188,7 +188,8 @@ fn summary(local: &Local, name: &KeyName) -> Result<Option<KeySummary>, RecordEr
         deletion: state.deletion.map_or(0, |at| at.0),
         name: name.to_string(),
         version: version.get(),
-        suite: terms.scheme().to_string(),
+        // The newest order may be about another version, which need not be hybrid like this one.
+        suite: record.map_or(terms.scheme(), EpochPublic::scheme).to_string(),
         purpose: terms.purpose.to_string(),
         threshold: u32::from(committee.threshold().get()),
         committee: committee.indices().map(|i| u32::from(i.get())).collect(),

@@ -38,7 +38,7 @@ pub(crate) fn terms(committee: &Committee, purpose: Purpose) -> Option<String> {
     Some(format!("its data outlasts a quantum computer; {t} of {n} for life{wraps}"))
 }
 
-/// Says which of a key's versions are hybrid; `None` if none is.
+/// Says which of a key's ascending versions are hybrid; `None` if none is.
 pub(crate) fn protection<'a>(versions: impl Iterator<Item = &'a EpochPublic>) -> Option<String> {
     let (hybrid, others): (Vec<_>, Vec<_>) = versions.partition(|v| v.scheme().is_hybrid());
     let names = |list: &[&EpochPublic]| numbered(list.iter().map(|v| v.version.get()));
@@ -46,7 +46,13 @@ pub(crate) fn protection<'a>(versions: impl Iterator<Item = &'a EpochPublic>) ->
     if !others.is_empty() {
         text += &format!("; data under {} does not", names(&others));
     }
-    (!hybrid.is_empty()).then(|| text + ".")
+    let newest = hybrid.last()?;
+    let wraps =
+        newest.purpose == Purpose::Wrap && others.iter().all(|v| v.version < newest.version);
+    if let Some(layout) = newest.committee.layout().filter(|_| wraps) {
+        text += &format!(". Wrapping needs {} of its {} nodes", agreement(layout), layout.seats());
+    }
+    Some(text + ".")
 }
 
 /// For example: `versions 1 to 3, 5`.
@@ -133,10 +139,10 @@ impl Seats {
             former.collect::<Vec<_>>().join("; ")
         )];
         if let Some((providers, places)) = self.smallest(true).zip(self.smallest(false)) {
-            lines.push(format!(
-                "With them, {t} seats take {providers} of the providers, or {places} of the \
+            lines[0] += &format!(
+                " With them, {t} seats take {providers} of the providers, or {places} of the \
                  jurisdictions."
-            ));
+            );
         }
         lines.extend(self.concentrated().map(|holder| {
             format!(

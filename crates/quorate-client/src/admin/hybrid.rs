@@ -77,7 +77,12 @@ pub(super) fn continued(
     let has_vacancy = next.size() < so_far.size() && next.threshold() == so_far.threshold();
     let next = next.continuing(so_far).map_err(|error| match error {
         LayerError::Reshaped { .. } if has_vacancy => {
-            stuck(key, format!("{error}; or name a node for each seat that falls vacant"))
+            let name = key.name();
+            let reason = format!(
+                "name a node for each seat that falls vacant, with `quorate share reshare {name} \
+                 --committee NODES` or `share drain --to`. Otherwise: {error}"
+            );
+            stuck(key, reason)
         }
         error => stuck(key, error),
     })?;

@@ -217,3 +217,7 @@ pub(crate) const NO_HOME: &str = "a client needs a home directory";
 pub(super) const VOID_VERSION: &str = "the version is lost: ";
 pub(crate) const WAITS: &str = "cooling-off: ";
 const INTERNAL: &str = "internal error: ";
+
+/// Ends the reason of each node whose answer would decide between a liar and a wrong item.
+pub(crate) const UNDECIDED: &str =
+    " (its answer is needed to tell a wrong context or a damaged ciphertext from a lying node)";

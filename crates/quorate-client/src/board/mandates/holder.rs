@@ -123,6 +123,16 @@ impl Mandated {
             {
                 return Ok(key);
             }
+            // Nodes refuse this too, but only those that know the hybrid version.
+            let is_plain = errand.committee().seating().is_none();
+            if is_plain && newest.scheme().is_hybrid() {
+                if errand.has_changed().await? {
+                    continue;
+                }
+                return Err(MandateError::Outside(format!(
+                    "{name} is hybrid, and its mandate is not: quorate mandate give --hybrid"
+                )));
+            }
             let kind = (newest.ordered().suite, newest.ordered().purpose);
             if let Ok(key) = errand.order(version, kind, Some(&facts)).await? {
                 return Ok(key);

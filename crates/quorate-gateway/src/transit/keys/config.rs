@@ -49,7 +49,8 @@ pub(in crate::transit) async fn trim(request: &KeyRequest<'_>) -> Result<Reply, 
         check_minimums(policy, latest)
     };
     let mut reply = change(request, &edit).await?;
-    reply.warn("the trimmed versions stay disabled; nodes destroy their shares only with the key");
+    reply
+        .warn("the trimmed versions stay disabled; only operators can have their shares destroyed");
     Ok(reply)
 }
 
