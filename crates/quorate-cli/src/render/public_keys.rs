@@ -21,7 +21,7 @@ pub(crate) fn stated_key(committee: &Committee, public_key: &[u8; 32]) -> String
 /// Like [`stated_key`], with a word that says so if the order has only the key's digest.
 pub(super) fn labelled_key(suite: Suite, committee: &Committee, public_key: &[u8; 32]) -> String {
     let note = match committee.layer() {
-        Some(layer) => format!("{} ", layer.scheme()),
+        Some(layer) => format!("{} ", layer.scheme(suite)),
         None if suite.curve().is_some() => "digest ".to_owned(),
         None => String::new(),
     };

@@ -9,8 +9,8 @@ use quorate_crypto::{
     tdh2::{self, Binding, hybrid::MAX_SLOTS_LEN},
 };
 use quorate_types::{
-    CiphertextHead, CiphertextHeader, CodecError, EncryptionContext, EpochPublic, Fingerprint, Format, KeyName,
-    KeyVersion, Operation, Part, Purpose, Reader, Writer,
+    CiphertextHead, CiphertextHeader, CodecError, EncryptionContext, EpochPublic, Fingerprint,
+    Format, KeyName, KeyVersion, Operation, Part, Purpose, Reader, Writer,
 };
 
 /// The values that encryption to one version of a key needs. A move of shares changes none of them.
@@ -83,7 +83,10 @@ impl EncryptionKey {
             return Err(CodecError::invalid("keys of the seats", "they are damaged").into());
         }
         let name = public.key.clone();
-        Ok(Self { hybrid, ..Self::new(public.fingerprint, name, public.version, public.public_key())? })
+        Ok(Self {
+            hybrid,
+            ..Self::new(public.fingerprint, name, public.version, public.public_key())?
+        })
     }
 
     /// Returns whether the version is hybrid.
