@@ -69,6 +69,8 @@ def test_transit_rewraps_to_a_hybrid_version(
     new = transit.rewrap_data(key, old)["data"]["ciphertext"]
     assert new.startswith("vault:v2:") and len(payload(new)) == len(payload(old)) + growth
     assert transit.read_key(key)["data"]["hybrid_versions"] == [2]
+    assert transit.rewrap_data(key, new, key_version=2)["warnings"] is None
+    assert "version 1 is not hybrid" in transit.rewrap_data(key, new, key_version=1)["warnings"][0]
     # More items than one request to the nodes carries for a hybrid version.
     batch = [{"ciphertext": old}] + [{"ciphertext": new}] * 200
     results = gateway.write(f"decrypt/{key}", batch_input=batch)["batch_results"]

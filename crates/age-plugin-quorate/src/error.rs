@@ -26,7 +26,7 @@ pub enum Error {
     #[error("no key is named: encrypt to the output of `quorate key show NAME --age`")]
     NoKey,
     /// Nodes would refuse to decrypt a new file.
-    #[error("key {0} is disabled or scheduled for deletion")]
+    #[error("key {0} is disabled or scheduled for deletion, as a whole or in this version")]
     Disabled(quorate_client::KeyName),
     /// The recipient has no certificate, and one is required.
     #[error("the recipient has no certificate: ask for `age-plugin-quorate --recipient NAME`")]

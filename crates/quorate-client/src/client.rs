@@ -147,7 +147,8 @@ impl Client {
     /// Fetches, verifies and pins the newest version of a key, by its name or an alias.
     ///
     /// If the cluster is unreachable or does not show the key to this client, returns the newest
-    /// pinned version, so that encryption keeps working.
+    /// pinned version, so that encryption keeps working. That version may precede a rotation, even
+    /// one that made the key hybrid.
     ///
     /// # Errors
     /// [`Error::UnknownKey`], or [`Error::Verification`] with the party that sent a record which

@@ -25,7 +25,7 @@ use quorate_crypto::{
     },
 };
 use quorate_types::{
-    EncryptionContext, Format, KeyName, KeyVersion, Purpose,
+    EncryptionContext, Format, KeyName, KeyVersion, Purpose, RefusalReason,
     ciphertext::{MAX_HEAD, Sealed},
 };
 use std::{
@@ -101,7 +101,9 @@ impl Client {
     /// request carries up to 1,024 ciphertexts of a key (fewer if `t` is above 28, or the key is hybrid).
     ///
     /// # Errors
-    /// The same as for [`Client::decrypt`], but a bad ciphertext fails only its own result.
+    /// The same as for [`Client::decrypt`], but a bad ciphertext fails only its own result, as does
+    /// one of a destroyed version among others. Under a hybrid key, more nodes than the threshold
+    /// must confirm that a ciphertext is bad; without them it fails the call as an outage.
     pub async fn decrypt_batch(
         &self,
         ciphertexts: &[impl AsRef<[u8]>],
@@ -134,7 +136,7 @@ impl Client {
             results.push(added.err().map(|error| Err(error.into())));
         }
         // Ask a quorum for each group's payload keys, and open the payloads locally.
-        let mut report = Report::default();
+        let (mut report, is_mixed) = (Report::default(), groups.len() > 1);
         for ((name, version, purpose), heads) in groups {
             let key = match self.named_key(&name, version, purpose).await {
                 Ok(key) => key,
@@ -157,7 +159,22 @@ impl Client {
             // A group that exceeds one request takes several.
             while !group.places.is_empty() {
                 let rest = group.split_off(group.places.len().min(max_items(&key)));
-                let (opened, batch_report) = self.open_group(&key, group, context).await?;
+                let places = group.places.clone();
+                let (opened, batch_report) = match self.open_group(&key, group, context).await {
+                    // No retry would help, and the other versions' data must stay within reach.
+                    Err(Error::Refused {
+                        reason: reason @ RefusalReason::Destroyed,
+                        nodes,
+                        ..
+                    }) if is_mixed => {
+                        for at in places.into_iter().chain(rest.places) {
+                            let nodes = nodes.clone();
+                            results[at] = Some(Err(Error::Refused { reason, nodes, item: None }));
+                        }
+                        break;
+                    }
+                    other => other?,
+                };
                 report.merge(batch_report);
                 for (at, payload_key) in opened {
                     let plaintext = payload_key.and_then(|key| payload::open(&key, payloads[&at]));

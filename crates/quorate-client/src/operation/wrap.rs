@@ -146,7 +146,8 @@ impl Client {
     /// commitment to the one-time key, so every node proves its partials, unless the key is hybrid.
     ///
     /// # Errors
-    /// The same as for [`Client::wrap`], but a damaged item fails only its own result.
+    /// The same as for [`Client::wrap`], but a damaged item fails only its own result. Under a
+    /// hybrid key, that needs as many nodes as wrapping; with fewer it fails the call as an outage.
     pub async fn unwrap(
         &self,
         key: &Key,

@@ -19,6 +19,7 @@ use quorate_crypto::{MAX_COMMITTEE, tdh2::Divisor};
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{
     Answer, Format, Millis, NodeIndex, Refusal, RefusalReason, SignedRefusalDetail, Why,
+    group::MembershipError,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use zeroize::Zeroizing;
@@ -210,7 +211,11 @@ impl<'c, 'a> Collection<'c, 'a> {
                 }
                 Settled::No => {}
             }
-            if self.reach(got + 1, None).await.is_err() {
+            if let Err(failed) = self.reach(got + 1, None).await {
+                // A use that the journal lacks would look like a thief's.
+                if matches!(failed, Failed::Error(Error::Io { .. })) {
+                    return Err(failed);
+                }
                 let liars = self.call.nodes(self.call.findings.liars.iter().copied());
                 let mut missing = self.missing();
                 missing.retain(|missing| !liars.contains(&missing.node));
@@ -361,6 +366,8 @@ impl<'c, 'a> Collection<'c, 'a> {
                     Why::Ends(at) => drop(self.call.ends.insert(detail.node, at)),
                     // This detail only announces the key's demand, and the node meets it.
                     Why::Canary(state) if state.holds() => {}
+                    // Earlier nodes take the reply card for a statement that they cannot read.
+                    Why::Statement(MembershipError::Other) => {}
                     why => drop(self.call.unmet.insert(detail.node, why)),
                 }
             }

@@ -13,7 +13,7 @@ use aes_gcm::{
     aead::{AeadInOut, KeyInit},
 };
 use subtle::ConstantTimeEq;
-use zeroize::Zeroizing;
+use zeroize::{Zeroize, Zeroizing};
 
 /// The length of a key commitment.
 pub const COMMITMENT_LEN: usize = 32;
@@ -29,9 +29,18 @@ pub struct SealError;
 /// The key for a single ciphertext, with a commitment to it.
 pub struct OneTimeKey {
     key: SecretBytes<32>,
-    commitment: [u8; COMMITMENT_LEN],
+    commitment: Commitment,
     /// Whether the tag is a hash that commits to the key, since no proof covers a set's value.
     is_hybrid: bool,
+}
+
+/// It is wiped, because it also keys the tags of hybrid data without a header.
+struct Commitment([u8; COMMITMENT_LEN]);
+
+impl Drop for Commitment {
+    fn drop(&mut self) {
+        self.0.zeroize();
+    }
 }
 
 impl OneTimeKey {
@@ -63,7 +72,7 @@ impl OneTimeKey {
         let (key, commitment) = wide.split_at(32);
         Self {
             key: SecretBytes::new(std::array::from_fn(|i| key[i])),
-            commitment: std::array::from_fn(|i| commitment[i]),
+            commitment: Commitment(std::array::from_fn(|i| commitment[i])),
             is_hybrid,
         }
     }
@@ -72,13 +81,13 @@ impl OneTimeKey {
     /// one key or none. It reveals nothing about the key.
     #[must_use]
     pub const fn commitment(&self) -> &[u8; COMMITMENT_LEN] {
-        &self.commitment
+        &self.commitment.0
     }
 
     /// Returns whether this is the key of a commitment, in constant time.
     #[must_use]
     pub fn has_commitment(&self, commitment: &[u8; COMMITMENT_LEN]) -> bool {
-        self.commitment.ct_eq(commitment).into()
+        self.commitment.0.ct_eq(commitment).into()
     }
 
     /// Returns whether this is a hybrid key that has sealed the ciphertext, in constant time.
@@ -148,7 +157,7 @@ impl OneTimeKey {
 
     /// Without a header the commitment is never stored, so it can serve as the key of the tag.
     fn hybrid_tag(&self, other_data: &[u8], ciphertext: &[u8]) -> [u8; TAG_LEN] {
-        let wide = hash(Label::WRAP_TAG, &[&self.commitment, other_data, ciphertext]);
+        let wide = hash(Label::WRAP_TAG, &[&self.commitment.0, other_data, ciphertext]);
         std::array::from_fn(|i| wide[i])
     }
 

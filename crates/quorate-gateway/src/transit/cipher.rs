@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::{Failure, FailureKind, Protocol, refuse_bulky_batch};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::Purpose;
+use quorate_client::{Key, Purpose};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -64,8 +64,7 @@ pub(super) async fn encrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> 
         ));
     }
     refuse_bulky_batch(&key.key, items.len(), MAX_PLAINTEXT)?;
-    let results = in_groups(items, |target, group| encrypt_group(request, &key, target, group));
-    batch.reply(results.await?, &json!({}))
+    encrypt_items(request, &key, &batch, items).await
 }
 
 pub(super) async fn decrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
@@ -89,8 +88,7 @@ pub(super) async fn rewrap(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
     let items = std::iter::zip(&batch.items, plaintexts)
         .map(|(item, plaintext)| Ok((Target::new(request, *item)?, plaintext?)))
         .collect();
-    let results = in_groups(items, |target, group| encrypt_group(request, &key, target, group));
-    batch.reply(results.await?, &json!({}))
+    encrypt_items(request, &key, &batch, items).await
 }
 
 /// Returns a new random key as a ciphertext, and with `reveal` also in the clear.
@@ -101,11 +99,42 @@ pub(super) async fn data_key(request: &KeyRequest<'_>, reveal: bool) -> Result<R
     };
     let target = Target::new(request, request.fields)?;
     let key = request.key(Usage::Encryption).await?;
+    let version = target.version;
     let mut data = encrypt_group(request, &key, target, vec![data_key.clone()]).await?.remove(0)?;
     if reveal {
         data["plaintext"] = BASE64_STANDARD.encode(data_key).into();
     }
-    Ok(Reply::data(data))
+    Ok(warn_of_curve_alone(request, &key, version, Reply::data(data)).await)
+}
+
+async fn encrypt_items(
+    request: &KeyRequest<'_>,
+    entry: &Entry,
+    batch: &Batch<'_>,
+    items: Results<(Target, Bytes)>,
+) -> Result<Reply, Failure> {
+    let versions = items.iter().flatten().map(|(target, _)| target.version);
+    let oldest = versions.filter(|version| *version > 0).min().unwrap_or(0);
+    let results = in_groups(items, |target, group| encrypt_group(request, entry, target, group));
+    let reply = batch.reply(results.await?, &json!({}))?;
+    Ok(warn_of_curve_alone(request, entry, oldest, reply).await)
+}
+
+/// Warns if the caller has chosen a version from before the key became hybrid.
+async fn warn_of_curve_alone(
+    request: &KeyRequest<'_>,
+    entry: &Entry,
+    version: u32,
+    mut reply: Reply,
+) -> Reply {
+    let is_hybrid = |key: &Key| key.public().scheme().is_hybrid();
+    if is_hybrid(&entry.key)
+        && request.key_version(&entry.key, version).await.is_ok_and(|key| !is_hybrid(&key))
+    {
+        reply
+            .warn(&format!("version {version} is not hybrid: omit key_version to use one that is"));
+    }
+    reply
 }
 
 async fn encrypt_group(

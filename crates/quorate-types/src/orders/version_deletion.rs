@@ -132,6 +132,7 @@ pub fn question(fingerprint: &Fingerprint, key: &KeyName, version: KeyVersion) -
 }
 
 /// A version that a node has destroyed.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DestroyedVersion {
     /// The version. Its number is never used again.

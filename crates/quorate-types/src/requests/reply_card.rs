@@ -79,6 +79,7 @@ impl Format for ReplyCard {
 }
 
 /// An [`Answer`](crate::Answer) that is sealed to a [`ReplyCard`]. The ordinary seal encloses it.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InnerAnswer {
     /// The capsule, which identifies the session.

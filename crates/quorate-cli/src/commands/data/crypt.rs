@@ -1,6 +1,6 @@
 //! `quorate encrypt`, `decrypt` and `reencrypt`, for a stream of any size or a batch of items.
 
-use super::sealing::check_before_sealing;
+use super::sealing::{Downgrades, check_before_sealing};
 use crate::{
     commands::legal::Legal,
     context::Context,
@@ -14,7 +14,7 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{Client, EncryptionContext, Error, Key, Plaintext, Report};
-use quorate_types::Purpose;
+use quorate_types::{Purpose, ciphertext::MAX_HEAD};
 use std::{
     collections::BTreeMap,
     fs::File,
@@ -213,15 +213,24 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
     let key = client.key(&args.key).await?;
     check_before_sealing(&client, &key, &to).await?;
     let input = input(args.path())?;
+    let mut downgrades = Downgrades::new(&client, &key);
     // With `--jsonl`, each line is a ciphertext of its own.
     if args.jsonl {
         let output = Destination::open(args.out.as_deref(), Content::Public)?;
-        let work =
-            async |items: Vec<[Item; 1]>| reencrypt_batch(&client, &key, &items, &from, &to).await;
+        let work = async |items: Vec<[Item; 1]>| {
+            for [ciphertext] in &items {
+                downgrades.check(ciphertext).await;
+            }
+            reencrypt_batch(&client, &key, &items, &from, &to).await
+        };
         return jsonl::run(input, output, [SEALED], work).await;
     }
     // Otherwise the input is one ciphertext, binary or armoured.
-    let input = unarmored(input)?;
+    let (mut input, mut head) = (unarmored(input)?, Vec::new());
+    let read = (&mut input).take(MAX_HEAD as u64).read_to_end(&mut head);
+    downgrades.check(&head).await;
+    read.map_err(|error| Error::Io { what: "reading the ciphertext", error })?;
+    let input = io::Cursor::new(head).chain(input);
     let output = Sealed::open(args.out.as_deref(), args.armor)?;
     let streamed = client.reencrypt_stream(input, output, &from, &key, &to).await?;
     warn(&client, &streamed.report);

@@ -1,4 +1,5 @@
-//! The checks that keep `encrypt`, `reencrypt` and `datakey` from sealing what nobody can open.
+//! The checks before `encrypt`, `reencrypt` and `datakey` seal: the result should open later, and
+//! be no weaker than the input.
 
 use crate::{
     failure::{Failure, code},
@@ -9,7 +10,8 @@ use quorate_client::{
     Client, EncryptionContext, Error, Key, KeyState, Standing, admin::internal::GRANT_EXPIRY_NOTICE,
 };
 use quorate_recovery::is_hold_revision;
-use quorate_types::{KeyGrant, SetAccess};
+use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess};
+use std::collections::BTreeSet;
 
 /// Checks that ciphertexts under this key can be decrypted later. Every command that seals calls
 /// this before it opens its output.
@@ -42,6 +44,36 @@ pub(super) async fn check_before_sealing(
         warn_of_context(client, &current.access, context);
     }
     Ok(())
+}
+
+/// Warns, once for each version, of hybrid data that moves to a key without that layer.
+pub(super) struct Downgrades<'a> {
+    client: &'a Client,
+    to: &'a Key,
+    seen: BTreeSet<(KeyName, KeyVersion)>,
+}
+
+impl<'a> Downgrades<'a> {
+    pub(super) fn new(client: &'a Client, to: &'a Key) -> Self {
+        Self { client, to, seen: BTreeSet::new() }
+    }
+
+    /// Looks at the key that a ciphertext names. Its decryption reports any defect.
+    pub(super) async fn check(&mut self, ciphertext: &[u8]) {
+        let is_hybrid = |key: &Key| key.public().scheme().is_hybrid();
+        if !is_hybrid(self.to)
+            && let Ok((name, version)) = self.client.ciphertext_key(ciphertext)
+            && self.seen.insert((name.clone(), version))
+            && self.client.key_version(name.as_str(), version).await.is_ok_and(|k| is_hybrid(&k))
+        {
+            eprintln!(
+                "warning: {name} version {version} is hybrid and {} version {} is not: a quantum \
+                 computer could open the result",
+                self.to.name(),
+                self.to.version()
+            );
+        }
+    }
 }
 
 /// Refuses a key that awaits deletion, since its ciphertexts would be lost with it.
