@@ -3,7 +3,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_tests::{Cluster, ok};
+use quorate_types::{Format, version_deletion::VersionReceipt};
 use serde_json::{Value, json};
 use std::{
     process::Output,
@@ -236,6 +238,66 @@ fn deleted_key_is_destroyed_also_at_returning_nodes() {
 }
 
 #[test]
+fn receipts_go_by_the_holders_and_not_by_their_places() {
+    let mut cluster = Cluster::of(3).threshold(2).clocks().start();
+    let run =
+        |cluster: &Cluster, line: &str| ok(&cluster.operator(&Vec::from_iter(line.split(' '))));
+    for line in [
+        "key create whole --quick-deletion",
+        "key create demo --quick-deletion --hybrid",
+        "key rotate demo",
+        "key rotate demo",
+        "key schedule-deletion whole --after 1h --yes",
+        "key schedule-deletion demo --version 1 --after 1h --yes",
+    ] {
+        run(&cluster, line);
+    }
+    let card = cluster.new_node(3, "node-3b");
+    cluster.kill(3);
+    run(&cluster, &format!("cluster replace 3 --node-file {}", card.display()));
+    cluster.give_roster_of("operator-1", "node-3b");
+    cluster.start_node_in(3, "node-3b");
+    cluster.wait_until_serving();
+    // Version 1 moves on, and leaves a seat behind. The other key stays where it was.
+    run(&cluster, "share reshare demo --version 1 --committee 1,2,3 --threshold 2 --yes");
+    run(&cluster, "key schedule-deletion demo --version 2 --after 2h --yes");
+    let signed = |key: &str| show(&cluster, key)["state"]["signed_receipts"].clone();
+    for version in [1, 2] {
+        cluster.pass(Duration::from_secs(3600));
+        wait_for("all nodes sign", || {
+            let receipts = signed("demo");
+            let receipts = receipts.as_array().unwrap().iter().map(|entry| {
+                let hex = entry["receipt"].as_str().unwrap();
+                let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+                let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+                VersionReceipt::from_bytes(&bytes).unwrap().versions.len()
+            });
+            receipts.eq([version; 3])
+        });
+    }
+    wait_for("all nodes sign for the key", || signed("whole").as_array().unwrap().len() == 3);
+
+    let has = |line: &str, parts: &[(&str, usize)]| {
+        let text = run(&cluster, line);
+        parts
+            .iter()
+            .for_each(|(part, n)| assert_eq!(text.matches(part).count(), *n, "{part}: {text}"));
+    };
+    let left = "node-3: LEFT THE ROSTER, AND GAVE NO RECEIPT";
+    has("key show whole", &[(left, 1), ("has destroyed its shares", 2), ("was no holder", 1)]);
+    let owed = format!("{left} FOR VERSION 1-2");
+    has("key show demo", &[(&owed, 1), ("shares of version 1, ", 3), ("shares of version 2, ", 2)]);
+
+    let page = cluster.home("statement.html").display().to_string();
+    let proven =
+        "version 2  destroyed: signed receipts of node-1, node-2; NO RECEIPT from node-3 (left";
+    has(&format!("who-owns demo --statement {page}"), &[(proven, 1), ("DELETION", 0)]);
+    has(&format!("who-owns --verify {page}"), &[("its deletion was due", 1), (", was due at", 2)]);
+    let versions = ask(&cluster, &["who-owns", "demo"])["versions"].clone();
+    assert_eq!([0, 1, 2].map(|at| versions[at]["destroyed"].clone()), [true, true, false]);
+}
+
+#[test]
 fn one_version_is_destroyed_and_the_key_lives_on() {
     let cluster = Cluster::of(3).threshold(2).clocks().start();
     ok(&cluster.operator(&["key", "create", "demo", "--quick-deletion"]));
@@ -254,7 +316,9 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     assert!(refused(&cluster.operator(&tag), 2).contains("key schedule-deletion"));
 
     // It is taken back in time.
-    ok(&delete("1"));
+    let asked = delete("1");
+    ok(&asked);
+    assert!(String::from_utf8_lossy(&asked.stderr).contains("an age recipient of an old version"));
     assert_eq!(show(&cluster, "demo")["versions"][0]["state"], "pending-deletion");
     let status = || ok(&cluster.operator(&["cluster", "status"]));
     assert!(status().contains("older versions are destroyed from"), "{}", status());
@@ -286,6 +350,13 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     ok(&cluster.operator(&["key", "enable", "demo"]));
     let text = refused(&cluster.decrypt(&first), 3);
     assert!(text.contains("this version of it was deleted"), "{text}");
+    let line = |sealed: &Vec<u8>| format!("{{\"ciphertext\":\"{}\"}}\n", STANDARD.encode(sealed));
+    let batch = [&second, &first, &second].map(line).concat();
+    let text = cluster.client(&["decrypt", "--jsonl"], batch.as_bytes()).stdout;
+    let lines: Vec<_> =
+        text.split_inclusive(|b| *b == b'\n').map(String::from_utf8_lossy).collect();
+    assert!(lines[0].contains("plaintext") && lines[0] == lines[2], "{lines:?}");
+    assert!(lines[1].contains("this version of it was deleted"), "{lines:?}");
     let text = ok(&cluster.operator(&["share", "refresh", "demo", "--yes"]));
     assert!(text.contains("version 2 is in epoch") && !text.contains("version 1"), "{text}");
     ok(&cluster.operator(&["share", "status", "demo", "--prove"]));

@@ -6,6 +6,7 @@ pub(crate) mod backups;
 pub(crate) mod canaries;
 pub(crate) mod changes;
 pub(crate) mod cooling;
+pub(crate) mod destruction;
 mod freezes;
 pub(crate) mod history;
 pub(crate) mod hybrid;

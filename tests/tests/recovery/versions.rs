@@ -22,13 +22,14 @@ fn destroyed_version_is_missed_by_nothing_and_stays_out() {
         quorate(&cluster, OPERATOR, "key schedule-deletion data --version 1 --after 1s --yes");
     ok(&asked);
     assert_has(&String::from_utf8_lossy(&asked.stderr), "no deletion reaches a backup");
+    assert!(!String::from_utf8_lossy(&asked.stderr).contains("age recipient"), "it wraps");
     wait_for("the receipts", || {
         order(&cluster, "key show data").matches("(signed receipt)").count() == 3
     });
 
     let backup = file(&cluster, "backup");
     assert_has(&order(&cluster, "key show data"), "destroyed versions stay in earlier backups");
-    assert_has(&order(&cluster, "who-owns data"), "of version 1, ordered for");
+    assert_has(&order(&cluster, "who-owns data"), "version 1  destroyed: signed receipts of");
     order(&cluster, &format!("backup fetch {backup}"));
     order(&cluster, &format!("backup verify {backup} --check"));
     for line in ["share status data", "share schedule data --every 2d", "drill lose 1"] {

@@ -14,6 +14,7 @@ use crate::{
         output::{Render, Report, joined},
         text_file,
     },
+    render::destruction::{self, Destruction, Receipts},
     time::now,
 };
 use clap::Args;
@@ -66,26 +67,31 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         let file = file.display();
         eprintln!("wrote {file}; to check it: quorate who-owns --verify FILE --fingerprint HEX");
     }
-    Ok(CustodyReport { owners, details: Ok((custody, history)) }.report())
+    let receipts = match custody.state() {
+        Some(state) => client.destruction_receipts(state).await?,
+        None => Receipts::default(),
+    };
+    Ok(CustodyReport { owners, details: Ok((custody, history, receipts)) }.report())
 }
 
 struct CustodyReport {
     owners: Owners,
     /// The facts that need the cluster, or the reason why they are unknown.
-    details: Result<(KeyCustody, History), Error>,
+    details: Result<(KeyCustody, History, Receipts), Error>,
 }
 
 impl Render for CustodyReport {
     fn text(&self) -> String {
         let owners = self.owners.text();
-        let (custody, history) = match &self.details {
+        let (custody, history, receipts) = match &self.details {
             Ok(details) => details,
             Err(error) => {
                 let owners = [vec![owners], self.owners.hybrid_lines()].concat().join("\n");
                 return format!("{owners}\nGrants, canaries and uses are unknown: {error}");
             }
         };
-        let mut shown = sections::details(custody, now());
+        let destructions = Destruction::in_custody(custody, receipts);
+        let mut shown = sections::details(custody, now(), &destructions);
         shown.push(Section::list("Last uses", history.use_lines(custody)));
         shown.push(Section::list("Legal processes", history.legal_lines(custody)));
         let caveat = match custody.confirmed_at() {
@@ -100,8 +106,14 @@ impl Render for CustodyReport {
     fn json(&self) -> Value {
         let owners = self.owners.json();
         let mut report = match &self.details {
-            Ok((custody, history)) => {
-                joined([owners, json::details(custody, now()), history.json(custody)])
+            Ok((custody, history, receipts)) => {
+                let destructions = Destruction::in_custody(custody, receipts);
+                let proof = json!({
+                    "destructions": destructions.iter().map(Destruction::json).collect::<Value>(),
+                    "signed_receipts": destruction::signed_json(&custody.cluster, receipts),
+                });
+                let details = json::details(custody, now(), Some(&destructions));
+                joined([owners, details, proof, history.json(custody)])
             }
             Err(error) => joined([owners, json!({ "unknown": error.to_string() })]),
         };

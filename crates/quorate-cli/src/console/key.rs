@@ -6,6 +6,7 @@ use crate::{
     render::{
         self,
         backups::{Recovered, least_threshold},
+        destruction::Destruction,
         key_state::state_json,
     },
     time::now,
@@ -28,6 +29,8 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         Box::pin(Backups::read_signed(&sources.operator, &[])),
     );
     let (custody, state) = (custody?, state?);
+    let receipts = client.destruction_receipts(&state.state).await?;
+    let destructions = Destruction::in_custody(&custody, &receipts);
     let cluster = client.cluster();
     let public = custody.epoch().public();
     let exposure = Exposure::new(cluster.roster(), &public.committee);
@@ -53,7 +56,7 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         "confirmed": custody.confirmed_at().is_some(),
         "grants": custody.access().grants.iter().map(|g| grant(g, &custody)).collect::<Vec<_>>(),
         "decided_by": custody.decided_by().iter().map(PartyName::as_str).collect::<Vec<_>>(),
-        "versions": custody.versions.iter().rev().map(version).collect::<Vec<_>>(),
+        "versions": custody.versions.iter().rev().map(|v| version(v, &destructions)).collect::<Vec<_>>(),
         "uses": last, "backup": backup(&backups, &custody),
     }))
 }
@@ -89,9 +92,11 @@ fn grant(grant: &KeyGrant, custody: &KeyCustody) -> Value {
     json!({ "kind": kind, "name": name, "terms": render::access::terms(grant, now()) })
 }
 
-fn version((key, epoch): &(VerifiedKey, VerifiedEpoch)) -> Value {
+fn version((key, epoch): &(VerifiedKey, VerifiedEpoch), destructions: &[Destruction]) -> Value {
     let public = epoch.public();
+    let destruction = destructions.iter().find(|d| d.version == public.version);
     json!({
+        "destruction": destruction.map(Destruction::sentence),
         "version": public.version.get(), "epoch": public.epoch.number,
         "threshold": public.committee.threshold().get(), "nodes": public.committee.size(),
         "ordered": key.order().order().issued_at.0, "public_key": crate::render::public_key(public),

@@ -1,9 +1,9 @@
 //! Formats a key's state: tags, aliases, disabled versions and deletion.
 
-use super::{parties, times::time, version_deletions};
+use super::{destruction, parties, times::time, version_deletions};
 use crate::{io::output::joined, time::now};
 use quorate_client::KeyState;
-use quorate_types::{Disabled, KeyName, NodeIndex, Roster, SetKeyState};
+use quorate_types::{Cluster, Committee, Disabled, KeyName, NodeIndex, SetKeyState};
 use serde_json::{Value, json};
 
 /// Lists the parts of a key's state that are set.
@@ -60,7 +60,16 @@ pub(crate) fn state_json(state: &SetKeyState) -> Value {
 }
 
 /// Describes a key's state, with the nodes that lag behind it and the progress of a deletion.
-pub(crate) fn reported_lines(current: &KeyState, roster: &Roster) -> Vec<String> {
+/// `committees` are the last ones of its versions.
+pub(crate) fn reported_lines<'a>(
+    current: &KeyState,
+    cluster: &Cluster,
+    committees: impl IntoIterator<Item = &'a Committee>,
+) -> Vec<String> {
+    let roster = cluster.roster();
+    let (present, departed): (Vec<_>, Vec<_>) = destruction::holders(committees)
+        .into_iter()
+        .partition(|member| cluster.names(member.index, &member.identity));
     let mut lines = state_lines(&current.state);
     if current.state.revision > 0 {
         lines.push(format!("revision    {}", current.state.revision));
@@ -73,6 +82,9 @@ pub(crate) fn reported_lines(current: &KeyState, roster: &Roster) -> Vec<String>
         let text = match (&node.silent, &node.destroyed) {
             // At revision 0 there is no order that a silent node could have missed.
             (Some(reason), _) if current.state.revision > 0 => format!("says nothing: {reason}"),
+            (None, Some(_)) if present.iter().all(|member| member.index != node.node) => {
+                "was no holder in the end, and has recorded the deletion".into()
+            }
             (None, Some(destroyed)) => {
                 format!("has destroyed its shares, {} (signed receipt)", time(destroyed.at))
             }
@@ -90,6 +102,9 @@ pub(crate) fn reported_lines(current: &KeyState, roster: &Roster) -> Vec<String>
             _ => continue,
         };
         lines.push(format!("node        {}: {text}", name(node.node)));
+    }
+    if current.is_destroyed() || is_due {
+        lines.extend(departed.iter().map(|member| destruction::departed_line(cluster, member, "")));
     }
     lines
 }

@@ -73,6 +73,48 @@ impl Client {
         Ok(self.0.fetch_states(&key_name(name)?).await?.receipts)
     }
 
+    /// Fetches the verified receipts for the whole key, and those for single versions. Without an
+    /// order to delete, there are none.
+    ///
+    /// # Errors
+    /// As [`Client::key_state`].
+    #[doc(hidden)]
+    pub async fn destruction_receipts(
+        &self,
+        state: &SetKeyState,
+    ) -> Result<(Vec<DestroyedReceipt>, Vec<VersionReceipt>), Error> {
+        if state.deletion.is_none() && state.version_deletions().is_empty() {
+            return Ok((Vec::new(), Vec::new()));
+        }
+        let VerifiedStates { key_receipts, receipts, .. } =
+            self.0.fetch_states(&state.name).await?;
+        Ok((key_receipts, receipts))
+    }
+
+    /// Fetches the versions that a state deletes, each in its last epoch. A pin may have an earlier
+    /// one, with other members.
+    ///
+    /// # Errors
+    /// As [`Client::key`].
+    #[doc(hidden)]
+    pub async fn last_epochs(&self, state: &SetKeyState) -> Result<Vec<crate::Key>, Error> {
+        let mut deleted: Vec<KeyVersion> = state.version_deletions().into_keys().collect();
+        if state.deletion.is_some() {
+            let newest = self.0.newest_key(&state.name, false).await?.version();
+            deleted = (1..=newest.get()).filter_map(KeyVersion::new).collect();
+        }
+        let mut versions = Vec::new();
+        for version in deleted {
+            match self.0.fresh_version(&state.name, version).await {
+                Ok(key) => versions.push(key),
+                // It was never created, or a recovery has left it out.
+                Err(Error::UnknownKey { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(versions)
+    }
+
     /// Returns the versions of a key that operators have deleted one by one, and whose destruction
     /// has begun at the nodes.
     ///
@@ -88,6 +130,7 @@ struct VerifiedStates {
     orders: BTreeMap<KeyName, VerifiedOrder>,
     nodes: Vec<NodeKeyState>,
     receipts: Vec<VersionReceipt>,
+    key_receipts: Vec<DestroyedReceipt>,
 }
 
 impl Inner {
@@ -263,8 +306,10 @@ impl Inner {
         let reports = nodes.into_iter().filter(|report| reported.insert(report.node));
         let reports: Vec<_> = reports.collect();
         let receipts = reports.iter().filter_map(|r| self.version_receipt(name, r)).collect();
-        let nodes = reports.into_iter().map(|report| self.node_state(name, report)).collect();
-        Ok(VerifiedStates { orders, nodes, receipts })
+        let key_receipts: Vec<_> =
+            reports.iter().filter_map(|r| self.key_receipt(name, r)).collect();
+        let nodes = reports.into_iter().map(|report| node_state(report, &key_receipts)).collect();
+        Ok(VerifiedStates { orders, nodes, receipts, key_receipts })
     }
 
     /// Explains why a party shows no state of a key, although `seen` is pinned.
@@ -387,26 +432,31 @@ impl Inner {
         (receipt.node == report.node && receipt.key == *name).then_some(receipt)
     }
 
-    /// Converts a node's report. Drops a receipt that this node has not signed for this key.
-    fn node_state(
+    /// Returns a report's receipt for the whole key, if its node has signed it for this key.
+    fn key_receipt(
         &self,
         name: &KeyName,
-        report: crate::network::transport::NodeSaid,
-    ) -> NodeKeyState {
+        report: &crate::network::transport::NodeSaid,
+    ) -> Option<DestroyedReceipt> {
+        let receipt = DestroyedReceipt::from_bytes(&report.receipt).ok()?;
         let cluster = self.cluster();
-        let receipt = DestroyedReceipt::from_bytes(&report.receipt).ok();
-        let verified = receipt.filter(|r| {
-            let identity = cluster.roster().node(report.node).map(|n| n.identity);
-            r.node == report.node
-                && r.destroyed.key == *name
-                && identity.is_some_and(|i| r.verify(cluster.fingerprint(), &i).is_ok())
-        });
-        NodeKeyState {
-            node: report.node,
-            revision: report.revision,
-            destroyed: verified.map(|r| r.destroyed),
-            silent: Some(report.reason).filter(|reason| !reason.is_empty()),
-        }
+        receipt
+            .verify(cluster.fingerprint(), &cluster.roster().node(report.node)?.identity)
+            .ok()?;
+        (receipt.node == report.node && receipt.destroyed.key == *name).then_some(receipt)
+    }
+}
+
+/// Converts a node's report, with its receipt if that is among the verified ones.
+fn node_state(
+    report: crate::network::transport::NodeSaid,
+    verified: &[DestroyedReceipt],
+) -> NodeKeyState {
+    NodeKeyState {
+        node: report.node,
+        revision: report.revision,
+        destroyed: verified.iter().find(|r| r.node == report.node).map(|r| r.destroyed.clone()),
+        silent: Some(report.reason).filter(|reason| !reason.is_empty()),
     }
 }
 

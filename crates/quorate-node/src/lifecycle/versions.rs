@@ -16,7 +16,7 @@ use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
     Action, ChainId, Format, KeyName, KeyVersion, Millis, SetKeyState, Terms, VerifiedOrder,
-    authority::lineage::is_marked,
+    authority::{lineage::is_marked, meet::effect, proof::stated_effect},
     key_state::DELETION_WAIT,
     order::MAX_VERSIONS,
     version_deletion::{DestroyedVersion, VersionReceipt},
@@ -110,6 +110,13 @@ pub(super) fn check(
         return Ok(());
     }
     let old = held.map(|held| held.state.version_deletions()).unwrap_or_default();
+    if old != new && understates(order, state, held) {
+        return Err(Fault::invalid(format!(
+            "the order changes which versions of key {name} are deleted, and does not state that; \
+             use `key schedule-deletion --version` or `key cancel-deletion --version` of a current \
+             release"
+        )));
+    }
     for version in old.keys().filter(|version| !new.contains_key(version)) {
         states::refuse_destroyed(local, name, *version)?;
     }
@@ -125,6 +132,17 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Returns whether an order does more than its lineage states, on which the guards of consents and
+/// forks rely. A program of an earlier release takes the list for a tag, and states no effect of it.
+fn understates(order: &VerifiedOrder, state: &SetKeyState, held: Option<&StateOrder>) -> bool {
+    let before = held.map_or_else(|| SetKeyState::initial(state.name.clone()), |h| h.state.clone());
+    let actual = effect(&Action::SetKeyState(before), &order.order().action);
+    let stated = stated_effect(order.order());
+    actual.gives && !stated.gives
+        || actual.withdraws && !stated.withdraws
+        || actual.cancels && !stated.cancels
 }
 
 /// Returns the highest version that orders allow. A node outside the committee knows no more.

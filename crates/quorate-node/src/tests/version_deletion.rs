@@ -14,7 +14,7 @@ use quorate_ceremony::{Descent, PrepareRequest, StepKind, fault};
 use quorate_rpc::{Fault, v1::step_result::Outcome};
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    authority::{Holds, Lineage, meet::effect},
+    authority::{Effect, Holds, Lineage, meet::effect},
     order::{ORDER_CLOCK_SLACK, order_hash},
     version_deletion::VersionReceipt,
     *,
@@ -35,13 +35,23 @@ fn now(world: &World) -> Millis {
 
 /// The order that follows the state at node `i`, as a command drafts it.
 fn next(world: &World, i: usize, edit: impl FnOnce(&mut SetKeyState)) -> SignedOrder {
+    stating(world, i, None, edit)
+}
+
+/// Like [`next`], with another effect than the true one if `stated` gives one.
+fn stating(
+    world: &World,
+    i: usize,
+    stated: Option<Effect>,
+    edit: impl FnOnce(&mut SetKeyState),
+) -> SignedOrder {
     let held = states::held(&*world.nodes[i].store, &name()).unwrap();
     let initial = (Hash::default(), SetKeyState::initial(name()));
     let (base, before) = held.map_or(initial, |held| (held.hash, held.state));
     let mut after = SetKeyState { revision: before.revision + 1, ..before.clone() };
     edit(&mut after);
     let after = Action::SetKeyState(after);
-    let effect = effect(&Action::SetKeyState(before), &after);
+    let effect = stated.unwrap_or_else(|| effect(&Action::SetKeyState(before), &after));
     let mut order = world.order(after, base);
     order.nonce = Lineage { effect, merges: Vec::new() }.to_nonce([1; 6]);
     (order.issued_at, order.expires_at) = (now(world), now(world).plus(30 * DAY));
@@ -168,6 +178,21 @@ fn mistaken_deletions_of_versions_are_refused() {
     assert!(refusal(next(&world, 0, deletes(1, now(&world)))).contains("7 days at least"));
     let enables = next(&world, 0, |state| state.disabled = Disabled::Versions(Vec::new()));
     assert!(refusal(enables).contains("stays disabled"));
+}
+
+/// As a program of an earlier release would order it.
+#[test]
+fn list_of_deleted_versions_does_not_change_as_a_mere_tag() {
+    let (world, _) = rotated();
+    let (at, nothing) = (now(&world).plus(8 * DAY), Some(Effect::default()));
+    let refusal = |order: SignedOrder| submit(&world, 0, &order).unwrap_err().message;
+    apply(&world, &[0], &next(&world, 0, |s| s.disabled = Disabled::Versions(vec![FIRST])));
+    assert!(refusal(stating(&world, 0, nothing, deletes(1, at))).contains("does not state"));
+    assert_eq!(own_time(&world, 0), None);
+    apply(&world, &[0], &next(&world, 0, deletes(1, at)));
+    assert!(refusal(stating(&world, 0, nothing, cancels)).contains("does not state"));
+    apply(&world, &[0], &stating(&world, 0, nothing, |s| s.description = "later".into()));
+    assert_eq!(own_time(&world, 0), Some(at));
 }
 
 #[test]

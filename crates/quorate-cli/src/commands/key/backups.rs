@@ -1,5 +1,5 @@
-//! What backups and recoveries leave of a key outside its nodes, for those who read about it or
-//! delete it.
+//! What backups, recoveries and senders keep of a key outside its nodes, for those who read about it
+//! or delete it.
 
 use crate::{
     failure::Failure,
@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use quorate_client::{Client, Key, Operator, admin::internal::Backups};
-use quorate_types::{Action, Cluster, KeyName, Order};
+use quorate_types::{Action, Cluster, KeyName, Order, Purpose};
 
 /// Asks the nodes for their backup orders, with a client's identity or an operator's.
 pub(crate) async fn read_signed(client: &Client) -> Result<Backups, Failure> {
@@ -49,6 +49,32 @@ pub(crate) async fn deletion_warnings(operator: &Operator, names: &[KeyName]) ->
         );
     }
     warnings
+}
+
+/// Warns the signers of these orders of the senders to versions that they delete.
+pub(crate) async fn sender_warnings(operator: &Operator, orders: &[&Order]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for order in orders {
+        if let Action::SetKeyState(state) = &order.action
+            && state.version_deletions().values().any(|at| *at >= order.issued_at)
+        {
+            warnings.extend(sender_warning(operator, &state.name).await);
+        }
+    }
+    warnings
+}
+
+/// Warns that no node can stop encryption to a deleted version. `None` if the key is known to have
+/// another purpose.
+pub(crate) async fn sender_warning(operator: &Operator, name: &KeyName) -> Option<String> {
+    let key = Box::pin(operator.client().key(name.as_str())).await.ok();
+    key.is_none_or(|key| key.public().purpose == Purpose::Decrypt).then(|| {
+        format!(
+            "warning: a sender with an offline home or an age recipient of an old version of {name} \
+             goes on encrypting to it, unnoticed, and after its destruction that data is lost; give \
+             every sender the newest version first"
+        )
+    })
 }
 
 /// Finds the newest recovery of any of these versions.

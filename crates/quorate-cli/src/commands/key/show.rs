@@ -20,6 +20,7 @@ use crate::{
     ordering::revision::in_effect,
     render::{
         self,
+        destruction::{self, Destruction, Receipts},
         key_state::{reported_json, reported_lines},
         version_deletions,
     },
@@ -206,8 +207,9 @@ struct Grants {
 
 struct State {
     reported: KeyState,
-    /// The nodes' receipts for single versions.
-    receipts: Vec<quorate_types::version_deletion::VersionReceipt>,
+    receipts: Receipts,
+    /// The deleted versions, in their last epochs.
+    deleted: Vec<Key>,
     /// The reasons why it may not be in effect.
     doubts: Vec<String>,
 }
@@ -237,7 +239,7 @@ impl ShowReport {
         );
         let mut freezes = freezes.map_or(Vec::new(), |list| list.freezes);
         freezes.retain(|freeze| freeze.target.covers(Some(key.name()), None));
-        let state = state?;
+        let mut state = state?;
         // Pins keep the epoch of a version's last use, and operators want to see today's.
         let is_deleted = state.as_ref().is_some_and(State::is_deleted);
         let is_needed = key.version().get() > 1 || is_deleted && args.version.is_none();
@@ -256,6 +258,18 @@ impl ShowReport {
             }
             (versions, _) => versions?,
         };
+        if let Some(state) = &mut state {
+            state.deleted = match Box::pin(client.last_epochs(&state.reported.state)).await {
+                Err(error @ Error::Verification { .. }) => return Err(error.into()),
+                Err(error) => {
+                    eprintln!(
+                        "receipts are matched with pinned holders, who may be stale: {error}"
+                    );
+                    versions.clone()
+                }
+                Ok(deleted) => deleted,
+            };
+        }
         let mut history = None;
         if args.version.is_none() {
             let rotation = read_rotation(cx, &key).await;
@@ -304,7 +318,7 @@ impl ShowReport {
         let backups = self.backups();
         let mut lines =
             if self.is_deleted() { backups.deletion_lines() } else { backups.status_lines() };
-        let has_receipts = self.state.as_ref().is_some_and(|state| !state.receipts.is_empty());
+        let has_receipts = self.state.as_ref().is_some_and(|state| !state.receipts.1.is_empty());
         if has_receipts && !self.is_deleted() && !backups.is_unrecoverable() {
             lines.push(
                 "destroyed versions stay in earlier backups until those seeds are gone".into(),
@@ -368,13 +382,14 @@ impl Render for ShowReport {
         lines.extend(rules.map(|rule| render::approvals::in_force(rule, &self.cluster)));
         lines
             .extend(self.freezes.iter().map(|freeze| format!("  FROZEN        {}", freeze.line())));
-        if let Some(State { reported, receipts, doubts }) = &self.state {
-            let roster = self.cluster.roster();
-            lines.extend(reported_lines(reported, roster));
+        if let Some(state @ State { reported, deleted, doubts, .. }) = &self.state {
+            let committees = deleted.iter().map(|version| &version.public().committee);
+            lines.extend(reported_lines(reported, &self.cluster, committees));
             if !reported.is_destroyed() {
-                let exists = |v| self.versions.iter().any(|known| known.version() == v);
-                let state = &reported.state;
-                lines.extend(version_deletions::receipt_lines(state, receipts, roster, exists));
+                let listed = reported.state.version_deletions();
+                let mut single = state.destructions(&self.cluster);
+                single.retain(|destruction| listed.contains_key(&destruction.version));
+                lines.extend(destruction::lines(&self.cluster, &single));
             }
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
         }
@@ -400,9 +415,14 @@ impl Render for ShowReport {
 
     fn json(&self) -> Value {
         let key = &self.key;
-        let state = self.state.as_ref().map(|State { reported, receipts, doubts }| {
-            let receipts = version_deletions::receipts_json(receipts);
-            let more = json!({ "unproven": doubts, "version_receipts": receipts });
+        let state = self.state.as_ref().map(|state @ State { reported, receipts, doubts, .. }| {
+            let destructions = state.destructions(&self.cluster);
+            let more = json!({
+                "unproven": doubts,
+                "version_receipts": version_deletions::receipts_json(&receipts.1, &destructions),
+                "destructions": destructions.iter().map(Destruction::json).collect::<Value>(),
+                "signed_receipts": destruction::signed_json(&self.cluster, receipts),
+            });
             json!({ "state": joined([reported_json(reported), more]) })
         });
         let history = match &self.history {
@@ -432,9 +452,14 @@ impl Render for ShowReport {
 }
 
 impl State {
+    fn destructions(&self, cluster: &Cluster) -> Vec<Destruction> {
+        let epochs = self.deleted.iter().map(Key::public);
+        Destruction::list(cluster, &self.reported.state, &self.receipts, epochs)
+    }
+
     /// Names the stage of a version's own deletion, if operators have ordered one.
     fn deletion_of(&self, version: KeyVersion) -> Option<&'static str> {
-        let is_destroyed = self.receipts.iter().any(|receipt| receipt.of(version).is_some());
+        let is_destroyed = self.receipts.1.iter().any(|receipt| receipt.of(version).is_some());
         let stage = if is_destroyed { "destroyed" } else { "pending-deletion" };
         self.reported.state.version_deletions().get(&version).map(|_| stage)
     }
@@ -456,11 +481,8 @@ impl State {
         let effect = in_effect(reader, &Revised::KeyState(key.name().clone())).await;
         let other = effect.value.filter(|(_, order)| *order != reported.order);
         let doubts = other.map(|_| OTHER_STATE.into()).into_iter().chain(effect.lines).collect();
-        let receipts = match key.version() > KeyVersion::FIRST || reported.state.disabled.any() {
-            true => reader.client.version_receipts(key.name().as_str()).await?,
-            false => Vec::new(),
-        };
-        Ok(Some(Self { reported, receipts, doubts }))
+        let receipts = reader.client.destruction_receipts(&reported.state).await?;
+        Ok(Some(Self { reported, receipts, deleted: Vec::new(), doubts }))
     }
 }
 

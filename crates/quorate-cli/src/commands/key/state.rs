@@ -3,7 +3,7 @@
 //! Each order contains the key's whole state, so every command reads it, edits it and orders the
 //! next revision.
 
-use super::backups::deletion_warnings;
+use super::backups::{deletion_warnings, sender_warning};
 use crate::{
     context::Context,
     failure::Failure,
@@ -347,6 +347,7 @@ pub(crate) async fn schedule_deletion(
     if !versions.is_empty() {
         // A mistyped number is refused before the question.
         delete_versions(&key.operator, &mut state.clone(), &versions, args.wait()).await?;
+        sender_warning(&key.operator, &state.name).await.iter().for_each(tell);
     }
     // Printed even with `--yes`, so that a script's log records what remains.
     let warnings = deletion_warnings(&key.operator, std::slice::from_ref(&key.before.name)).await;

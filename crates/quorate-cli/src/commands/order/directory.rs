@@ -155,6 +155,8 @@ pub(crate) async fn sign(cx: &Context, args: &OrderSign) -> Result<SignReport, F
     eprintln!("{}", summary.text());
     let deleted = backups::deleted(batch.iter().map(|file| &file.order));
     backups::deletion_warnings(&operator, &deleted).await.iter().for_each(tell);
+    let all: Vec<_> = batch.iter().map(|file| &file.order).collect();
+    backups::sender_warnings(&operator, &all).await.iter().for_each(tell);
     let orders = count(batch.len(), "order", "orders");
     if !args.yes && !confirmed(&format!("Sign {orders}? [y/N] "))? {
         return Err(Failure::new("nothing is signed"));

@@ -253,7 +253,8 @@ pub(super) async fn review(
         true => access::against(operator, &order, hash).await,
         false => Vec::new(),
     };
-    let warnings = backups::deletion_warnings(operator, &backups::deleted([&order])).await;
+    let mut warnings = backups::deletion_warnings(operator, &backups::deleted([&order])).await;
+    warnings.extend(backups::sender_warnings(operator, &[&order]).await);
     let review = Review { order, cluster: Arc::clone(cluster), before, changes, access };
     Ok([review.lines(), warnings].concat())
 }

@@ -91,7 +91,9 @@ pub(crate) struct StatusReport {
 impl Render for StatusReport {
     fn text(&self) -> String {
         // A deletion explains missing shares, so it goes first.
-        let deletion = self.deletion.iter().flat_map(|s| reported_lines(s, self.cluster.roster()));
+        let committees = || self.versions.iter().map(|status| &status.key.public().committee);
+        let deletion =
+            self.deletion.iter().flat_map(|s| reported_lines(s, &self.cluster, committees()));
         let versions = self.versions.iter().rev().flat_map(Status::lines);
         let rotation = self.rotation.iter().flat_map(RotationStatus::lines);
         let ends = self.ends.iter().map(Finding::line);

@@ -3,7 +3,7 @@
 use crate::{
     commands::key::copies::export_json,
     io::output::joined,
-    render::{self, canaries, hybrid::Seats},
+    render::{self, canaries, destruction::Destruction, hybrid::Seats},
 };
 use quorate_types::{
     Exposure, Grantee, KeyCustody, Member, Millis, PartyName, VerifiedEpoch, VerifiedStatement,
@@ -12,14 +12,28 @@ use quorate_types::{
 use serde_json::{Value, json};
 
 /// Returns the facts that need the cluster, and that [`render::ownership`] therefore lacks.
-pub(super) fn details(custody: &KeyCustody, now: Millis) -> Value {
+/// A statement has no receipts, and so no `destructions`.
+pub(super) fn details(
+    custody: &KeyCustody,
+    now: Millis,
+    destructions: Option<&[Destruction]>,
+) -> Value {
     let access = custody.access();
     // A revocation leaves grants in their orders, so list the affected clients separately.
     let revoked = access.grants.iter().filter_map(|grant| match &grant.to {
         Grantee::Client { client, .. } if custody.is_revoked(client) => Some(client.to_string()),
         _ => None,
     });
-    let versions = custody.versions.iter().map(|(_, epoch)| version(custody, epoch, now));
+    let deletions = custody.state().map(|state| state.version_deletions()).unwrap_or_default();
+    let whole = custody.state().and_then(|state| state.deletion);
+    let versions = custody.versions.iter().map(|(_, epoch)| {
+        let number = epoch.public().version;
+        let is_due = whole.iter().chain(deletions.get(&number)).any(|at| *at <= now);
+        let is_proven =
+            |all: &[Destruction]| all.iter().any(|d| d.version == number && d.is_proven);
+        let fate = json!({ "deletion_due": is_due, "destroyed": destructions.map(is_proven) });
+        joined([version(custody, epoch, now), fate])
+    });
     let order = custody.access_order();
     let whole_key = json!({
         "versions": versions.collect::<Value>(),
@@ -56,7 +70,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Value {
             "key": verified.issuer.to_string(), "uses": verified.uses, "legal": verified.legal,
         },
     });
-    joined([ownership, details(custody, verified.at), own])
+    joined([ownership, details(custody, verified.at, None), own])
 }
 
 fn version(custody: &KeyCustody, epoch: &VerifiedEpoch, now: Millis) -> Value {

@@ -5,11 +5,13 @@
 
 use crate::render::{
     self, canaries,
+    destruction::Destruction,
     hybrid::{self, Seats},
 };
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Committee, Exposure, Grantee, KeyCustody, Millis, PartyName, VerifiedOrder, VerifiedStatement,
+    Committee, EpochPublic, Exposure, Grantee, KeyCustody, KeyVersion, Millis, PartyName,
+    VerifiedOrder, VerifiedStatement, version_deletion::by_time,
 };
 
 /// A heading with rows, each a label (which may be empty) and a text.
@@ -94,7 +96,7 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
         holders(custody),
     ];
     sections.retain(|section| !section.rows.is_empty());
-    sections.extend(details(custody, verified.at));
+    sections.extend(details(custody, verified.at, &[]));
     sections.push(Section::list("Last uses, according to the issuer", verified.uses.clone()));
     sections
         .push(Section::list("Legal processes, according to the issuer", verified.legal.clone()));
@@ -111,10 +113,22 @@ pub(super) fn statement(verified: &VerifiedStatement) -> Vec<Section> {
     sections
 }
 
-/// Returns the sections that follow the holders of the newest version.
-pub(super) fn details(custody: &KeyCustody, now: Millis) -> Vec<Section> {
-    let mut sections =
-        vec![older(custody), quantum(custody), declarations(custody, now), access(custody, now)];
+/// Returns the sections that follow the holders of the newest version. A statement has no receipts,
+/// and so no `destructions`.
+pub(super) fn details(
+    custody: &KeyCustody,
+    now: Millis,
+    destructions: &[Destruction],
+) -> Vec<Section> {
+    let gone: Vec<_> = destructions.iter().filter(|d| d.is_proven).map(|d| d.version).collect();
+    let rows = destructions.iter().map(|d| row(format!("version {}", d.version), d.sentence()));
+    let mut sections = vec![
+        Section { title: "Deleted versions", rows: rows.collect() },
+        older(custody, now, &gone),
+        quantum(custody),
+        declarations(custody, now),
+        access(custody, now, &gone),
+    ];
     sections.retain(|section| !section.rows.is_empty());
     sections
 }
@@ -207,16 +221,23 @@ fn holders(custody: &KeyCustody) -> Section {
     Section { title: "Holders", rows }
 }
 
-/// Older versions still open their ciphertexts, and other nodes may hold them.
-fn older(custody: &KeyCustody) -> Section {
+/// Older versions still open their ciphertexts unless they are `gone`, and other nodes may hold them.
+fn older(custody: &KeyCustody, now: Millis, gone: &[KeyVersion]) -> Section {
+    let deletions = custody.state().map(|state| state.version_deletions()).unwrap_or_default();
     let newest = &custody.epoch().public().committee;
-    let describe = |committee: &Committee| {
+    let describe = |EpochPublic { version, committee, .. }: &EpochPublic| {
         let members =
             committee.members().iter().filter_map(|m| custody.cluster.entry_of(&m.identity));
         let members: Vec<_> = members
             .map(|n| format!("{} ({}, {}/{})", n.name, n.provider, n.location, n.home))
             .collect();
         let exposure = Exposure::new(custody.cluster.roster(), committee);
+        if let Some(at) = deletions.get(version).filter(|at| **at <= now) {
+            let (t, members) = (committee.threshold(), members.join(", "));
+            return format!(
+                "its deletion was due at {at}. Its last holders were {t} of {members}."
+            );
+        }
         format!(
             "{} of {}. {} {}",
             committee.threshold(),
@@ -234,7 +255,8 @@ fn older(custody: &KeyCustody) -> Section {
     // Versions with the newest committee are covered by the section on holders.
     let rows = epochs
         .filter(|public| unseated(&public.committee) != unseated(newest))
-        .map(|public| row(format!("version {}", public.version), describe(&public.committee)));
+        .filter(|public| !gone.contains(&public.version))
+        .map(|public| row(format!("version {}", public.version), describe(public)));
     Section { title: "Older versions with other holders", rows: rows.collect() }
 }
 
@@ -261,7 +283,7 @@ fn declarations(custody: &KeyCustody, now: Millis) -> Section {
     Section { title, rows: rows.collect() }
 }
 
-fn access(custody: &KeyCustody, now: Millis) -> Section {
+fn access(custody: &KeyCustody, now: Millis, gone: &[KeyVersion]) -> Section {
     let mut rows = Vec::new();
     for grant in &custody.access().grants {
         let terms = render::access::terms(grant, now);
@@ -296,6 +318,7 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
     // The key's state can block uses that the grants allow.
     if let Some(state) = custody.state() {
         let versions = custody.versions.iter().map(|(birth, _)| birth.public().version);
+        let versions = versions.filter(|version| !gone.contains(version));
         let disabled: Vec<_> =
             versions.filter(|v| state.disabled.has(*v)).map(|v| v.to_string()).collect();
         rows.extend(
@@ -307,9 +330,14 @@ fn access(custody: &KeyCustody, now: Millis) -> Section {
                 .deletion
                 .map(|at| row("DELETION", format!("ordered for {at}; nobody can use it"))),
         );
-        let deleted = quorate_types::version_deletion::by_time(&state.version_deletions());
-        rows.extend(deleted.into_iter().map(|(at, versions)| {
-            row("DELETION", format!("of version {versions}, ordered for {at}"))
+        let mut deleted = state.version_deletions();
+        deleted.retain(|version, _| !gone.contains(version));
+        rows.extend(by_time(&deleted).into_iter().map(|(at, versions)| {
+            let when = match at <= now {
+                true => format!("was due at {at}; only the nodes' receipts prove its destruction"),
+                false => format!("ordered for {at}"),
+            };
+            row("DELETION", format!("of version {versions}, {when}"))
         }));
     }
     Section { title: "Who may use it", rows }

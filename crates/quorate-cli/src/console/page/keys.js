@@ -149,15 +149,17 @@ function access({ grants, decided_by: deciders }) {
   ];
 }
 
-function versions({ versions, state: { disabled } }) {
+function versions({ versions, state: { disabled, version_deletions: deletions } }) {
   const row = (version) => {
     const isDisabled = disabled === "all" || disabled.includes(version.version);
-    const marks = [isDisabled && "disabled", version.imported && "imported", version.exportable && "exportable"];
+    const deletion = deletions.find((listed) => listed.version === version.version);
+    const standing = deletion ? "awaits its deletion" : isDisabled && "disabled";
+    const marks = [!version.destruction && standing, version.imported && "imported", version.exportable && "exportable"];
     return {
       cells: [
         [h("strong", `Version ${version.version}`), note([version.hybrid && "hybrid", ...marks].filter(Boolean).join(", "))],
         h("time", utc(version.ordered)),
-        `${version.threshold} of ${version.nodes}`,
+        version.destruction ?? `${version.threshold} of ${version.nodes}`,
         version.epoch,
         h("code", version.public_key),
       ],
