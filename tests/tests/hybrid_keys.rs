@@ -2,7 +2,19 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+use quorate_board::{
+    Section,
+    call::{Call, Query, Reply},
+};
+use quorate_client::Home;
+use quorate_rpc::{
+    DialOptions, Dialer,
+    v1::{
+        BoardRequest, ReadHistoryRequest, board_client::BoardClient, history_client::HistoryClient,
+    },
+};
 use quorate_tests::{Cluster, json, ok, stderr};
+use quorate_types::Format;
 use serde_json::{Value, json};
 use std::{fs, process::Output};
 
@@ -72,7 +84,12 @@ fn a_key_becomes_hybrid_and_stays_so() {
         &format!("key rotate k --hybrid --order-out {}", seed.with_file_name("o").display()),
     );
     has(&stderr(&drafted), "key schedule-rotation k --again");
-    has(&order(cluster, "key rotate k --hybrid"), "wrapping needs 3 nodes");
+    has(&order(cluster, "key rotate k --hybrid"), "wrapping needs 3 nodes. WARNING");
+    has(&ok(&run(cluster, ALICE, "share status")), "1, 0 to wrap");
+    has(
+        &ok(&run(cluster, ALICE, "share status k")),
+        "wrapping needs 3 nodes: it has none to spare",
+    );
     has(&ok(&run(cluster, ALICE, "key show k")), "IT WAITS, because the key has become hybrid");
     has(&order(cluster, "key schedule-rotation k --again"), "hybrid-voprf-ristretto255");
     order(cluster, "key rotate k");
@@ -82,13 +99,17 @@ fn a_key_becomes_hybrid_and_stays_so() {
     has(&owners, "versions 2, 3 outlasts a quantum computer; data under version 1 does not");
 
     let moved = cluster.client(&["reencrypt", "--key", "k"], &old);
-    assert!(moved.status.success(), "{}", stderr(&moved));
+    assert!(moved.status.success() && moved.stderr.is_empty(), "{}", stderr(&moved));
     order(cluster, "key disable k --version 1");
     assert!(!cluster.decrypt(&old).status.success());
     assert_eq!(ok(&cluster.decrypt(&moved.stdout)), "payroll");
 
     has(&order(cluster, "key rotate k --no-hybrid"), "NOT HYBRID");
     assert_eq!(suite(cluster, "k"), "voprf-ristretto255");
+    has(&ok(&run(cluster, ALICE, "key list")), "its newest version is not hybrid, an older one is");
+    let back = cluster.client(&["reencrypt", "--key", "k"], &moved.stdout);
+    has(&stderr(&back), "k version 3 is hybrid and k version 4 is not");
+    assert_eq!(ok(&cluster.decrypt(&back.stdout)), "payroll");
 }
 
 #[test]
@@ -131,15 +152,63 @@ fn a_rule_and_a_mandate_make_keys_hybrid() {
 
 #[test]
 fn nodes_refuse_a_schedule_from_before_the_key_became_hybrid() {
-    let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().start();
-    order(cluster, "key create k --client client");
-    order(cluster, "key schedule-rotation k --every 1h --times 3");
-    order(cluster, "key rotate k --hybrid");
+    let cluster = &Cluster::of(5).threshold(2).operators(3).clocks().start();
+    let risks = "--danger-concentrated --acknowledge-fragile";
+    order(cluster, &format!("key create k --client client --committee 1,2 {risks}"));
+    order(cluster, &format!("key schedule-rotation k --every 1h --times 3 {risks}"));
+    // The schedule's nodes hold no hybrid version, and the chain's head creates none.
+    order(cluster, &format!("key rotate k --hybrid --committee 3,4,5 {risks}"));
+    order(cluster, &format!("share refresh k --version 1 {risks}"));
     let mut log = cluster.tail("coordinator");
     cluster.pass(std::time::Duration::from_mins(125));
     let refusal = log.wait_for(&["has become hybrid"], std::time::Duration::from_mins(2));
     assert!(refusal.is_some());
     assert_eq!(report(cluster, "key show k")["version"], 2);
+}
+
+#[test]
+fn earlier_programs_are_shown_nothing_hybrid() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).start();
+    order(cluster, "mandate give old/ --client client --quota 9");
+    order(cluster, "mandate give shop/ --client client --quota 9 --hybrid");
+    for key in ["old/a", "shop/a", "shop/s --purpose sign"] {
+        ok(&run(cluster, "client", &format!("key create {key}")));
+    }
+    report(cluster, "key create plain");
+    report(cluster, "key create new --hybrid");
+
+    let home = Home::open(cluster.home(ALICE)).unwrap();
+    let coordinator = &home.cluster().roster().coordinators[0];
+    let shown = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let dialer = Dialer::new(&home.identity(None).unwrap(), DialOptions::default()).unwrap();
+        let channel = dialer.channel(coordinator.endpoint.as_str(), coordinator.tls_key).unwrap();
+        let mut shown = Vec::new();
+        for (nonce, layers) in [([7; 32], 1_u16), (Query::marked_nonce([7; 32]), 2)] {
+            for section in [Section::Mandates, Section::Inbox] {
+                let call =
+                    Call::List(Query { nonce, section, only: None, viewer: None }).to_bytes();
+                let reply =
+                    BoardClient::new(channel.clone()).call(BoardRequest { node: 1, call }).await;
+                let reply = Reply::from_bytes(&reply.unwrap().into_inner().reply).unwrap();
+                let Reply::Listing(listing) = reply else { panic!("no listing") };
+                shown.push(listing.body.entries.len());
+            }
+            let topics = ["old/a", "shop/a", "shop/s"].map(|key| format!("key/{key}")).into();
+            let mut request =
+                tonic::Request::new(ReadHistoryRequest { topics, ..Default::default() });
+            for (name, value) in
+                [("quorate-suites", 5), ("quorate-mandates", 1), ("quorate-layers", layers)]
+            {
+                request.metadata_mut().insert(name, value.into());
+            }
+            let page = HistoryClient::new(channel.clone()).read(request).await.unwrap();
+            shown.push(page.into_inner().orders.len());
+        }
+        shown
+    });
+    // Mandates, the inbox and orders, for an earlier caller and then for one of this release.
+    assert_eq!(shown, [1, shown[1], 1, 2, shown[1] + 1, 3]);
+    assert!(shown[1] > 0);
 }
 
 #[test]
@@ -152,6 +221,11 @@ fn everybody_who_was_given_a_seat_counts() {
     // One key's move is refused as a whole, and a batch goes on with the other versions.
     let wider = run(cluster, ALICE, "share reshare k --committee 1,2,3,4");
     fails(&wider, "version 2 of k cannot move: this version is hybrid, and stays 2 of 3 for life");
+    fails(&wider, "quorate key rotate k --threshold T");
+    fails(
+        &run(cluster, ALICE, "share reshare k --version 1 --committee 1,2"),
+        "--acknowledge-fragile",
+    );
     let dir = cluster.home("drained");
     let drain = format!("share drain 3 --acknowledge-fragile --order-out {}", dir.display());
     fails(&run(cluster, ALICE, &drain), "name a node for each seat");

@@ -93,7 +93,7 @@ impl Format for Call {
 /// A question about one section. Its bytes are what a node's [`Listing`] answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
-    /// Fresh randomness, against the replay of a listing.
+    /// Fresh randomness, against the replay of a listing; see [`Self::marked_nonce`].
     pub nonce: [u8; 32],
     /// The section.
     pub section: Section,
@@ -101,6 +101,25 @@ pub struct Query {
     pub only: Option<Hash>,
     /// The client that asks, and sees only what concerns it.
     pub viewer: Option<Viewer>,
+}
+
+/// The first bytes of the nonce of a caller that can parse hybrid committees.
+const KNOWS_HYBRID: &[u8] = b"QHYB\x01";
+
+impl Query {
+    /// Returns the nonce of a caller of this release. What it can parse is stated there, since earlier
+    /// parties pass a nonce on, and nodes sign it.
+    #[must_use]
+    pub fn marked_nonce(mut random: [u8; 32]) -> [u8; 32] {
+        random[..KNOWS_HYBRID.len()].copy_from_slice(KNOWS_HYBRID);
+        random
+    }
+
+    /// Returns whether the caller can parse hybrid mandates and orders.
+    #[must_use]
+    pub fn knows_hybrid(&self) -> bool {
+        self.nonce.starts_with(KNOWS_HYBRID)
+    }
 }
 
 impl Part for Query {

@@ -13,7 +13,7 @@ pub(crate) mod proof;
 pub(crate) mod revision;
 mod unfinished;
 
-pub(crate) use self::{revision::Revision, unfinished::Unfinished};
+pub(crate) use self::{advice::with_options, revision::Revision, unfinished::Unfinished};
 
 use self::awaited::Unreached;
 use crate::{

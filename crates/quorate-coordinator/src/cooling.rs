@@ -137,7 +137,8 @@ async fn read(catch_up: &CatchUp, section: Section) -> Option<Reading> {
 }
 
 async fn read_now(catch_up: &CatchUp, section: Section, last: &Reading) -> Reading {
-    let query = Query { nonce: rand::random(), section, only: None, viewer: None };
+    let nonce = Query::marked_nonce(rand::random());
+    let query = Query { nonce, section, only: None, viewer: None };
     let ask = |node, call: Call| async move {
         let deadline = Deadline::after(timing::BOARD_DIGEST_TIMEOUT);
         parse(&catch_up.nodes.pool.call_board(node, call.to_bytes(), deadline).await?)

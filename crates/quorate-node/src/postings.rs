@@ -57,7 +57,9 @@ fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Repl
     let sheet: &Sheet = &*core.local.sheet(query.section)?;
     let held: Vec<&Held> = match &query.only {
         Some(hash) => sheet.0.get(hash).into_iter().collect(),
-        None => sheet.0.values().collect(),
+        None if query.knows_hybrid() => sheet.0.values().collect(),
+        // An earlier program takes a listed posting that it cannot parse for a withheld one.
+        None => sheet.0.values().filter(|held| !sections::is_hybrid(held)).collect(),
     };
     let held: Vec<&Held> = held.into_iter().filter(|h| is_shown(core, h, reader, now)).collect();
     let listing = Listing {

@@ -29,6 +29,8 @@ TIMEOUT = 5.0
 MAX_POSTINGS = 16_384
 MAX_REASON = 2048
 MANDATES_SECTION = 4
+#: The first bytes of a query's nonce. Without them, nodes list no hybrid mandates.
+KNOWS_HYBRID = b"QHYB\x01"
 #: The tags of calls, which their replies repeat.
 LIST, FETCH, INSPECT = 1, 2, 48
 
@@ -195,7 +197,8 @@ class Board:
         key, viewer = self.identity.public, None
         if not self.cluster().roster.is_operator(key):
             viewer = key + listed([statement[6:] for statement in self.statements()])
-        return secrets.token_bytes(32) + u8(MANDATES_SECTION) + u8(0) + optional(viewer, bytes)
+        nonce = KNOWS_HYBRID + secrets.token_bytes(32 - len(KNOWS_HYBRID))
+        return nonce + u8(MANDATES_SECTION) + u8(0) + optional(viewer, bytes)
 
     def _inspection(self, name: str, order: HolderOrder | None) -> bytes:
         return _call(INSPECT, self._query(), string(name), optional(order, lambda o: o.signed.to_bytes()))

@@ -83,8 +83,14 @@ fn message(error: &AdminError) -> String {
         }
         AdminError::UnknownOrder(_) => format!("{error}, and no file; see `quorate order list`"),
         AdminError::NotGranted(..) => format!("{error}: see `quorate key access`"),
-        _ => error.to_string(),
+        _ => with_options(error),
     }
+}
+
+/// Names the options that accept a risk. The rules of orders name their fields instead.
+pub(crate) fn with_options(error: &impl ToString) -> String {
+    let text = error.to_string().replace("set danger_concentrated", "use --danger-concentrated");
+    text.replace("or acknowledge it", "or use --acknowledge-fragile")
 }
 
 pub(super) fn tell(notice: &Notice) {

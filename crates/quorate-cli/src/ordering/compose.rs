@@ -34,7 +34,8 @@ pub fn order(
     rng.fill_bytes(&mut nonce);
     let life = Duration::from_millis(life_days * Millis::DAY);
     let order = internal::draft(cluster, action, predecessor, now, life, nonce);
-    check_rules(&order, cluster.roster()).map_err(Failure::usage)?;
+    check_rules(&order, cluster.roster())
+        .map_err(|rule| Failure::usage(super::with_options(&rule)))?;
     // The decoder accepts only canonical orders, so this catches an unsorted list.
     debug_assert_eq!(Order::from_bytes(&order.to_bytes()).as_ref(), Ok(&order));
     Ok(order)

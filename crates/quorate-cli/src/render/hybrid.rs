@@ -31,6 +31,11 @@ pub(super) fn rule(rule: Rule) -> Vec<String> {
 pub(crate) fn terms(committee: &Committee, purpose: Purpose) -> Option<String> {
     let layout = committee.seating().and(committee.layout())?;
     let wraps = match purpose {
+        Purpose::Wrap if agreement(layout) == layout.seats() => format!(
+            "; wrapping needs {} nodes. WARNING: it has none to spare, so one stopped node stops \
+             encryption",
+            layout.seats()
+        ),
         Purpose::Wrap => format!("; wrapping needs {} nodes", agreement(layout)),
         _ => String::new(),
     };
@@ -133,7 +138,9 @@ impl Seats {
             return Vec::new();
         }
         let t = self.threshold;
-        let former = self.former.iter().map(|(held, name)| format!("{name}, seat {}", held.seat));
+        // People count from 1.
+        let former =
+            self.former.iter().map(|(held, name)| format!("{name}, seat {}", held.seat + 1));
         let mut lines = vec![format!(
             "Seats are never renewed, and these nodes were given one too: {}.",
             former.collect::<Vec<_>>().join("; ")

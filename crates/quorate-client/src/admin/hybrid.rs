@@ -82,7 +82,10 @@ pub(super) fn continued(
                 "name a node for each seat that falls vacant, with `quorate share reshare {name} \
                  --committee NODES` or `share drain --to`. Otherwise: {error}"
             );
-            stuck(key, reason)
+            stuck(key, reason + &rotation(key))
+        }
+        LayerError::Reshaped { .. } | LayerError::SameSeat(..) | LayerError::SecondSeat(_) => {
+            stuck(key, error.to_string() + &rotation(key))
         }
         error => stuck(key, error),
     })?;
@@ -92,9 +95,14 @@ pub(super) fn continued(
             "{MAX_MOVED_HOLDERS} nodes have held a seat of this hybrid version; rotate the key onto \
              the nodes that you want, re-encrypt the data, and destroy the old version"
         );
-        return Err(stuck(key, reason));
+        return Err(stuck(key, reason + &rotation(key)));
     }
     Ok(next)
+}
+
+/// Names the command for the advice to rotate.
+fn rotation(key: &Key) -> String {
+    format!(" (`quorate key rotate {} --threshold T --committee NODES`)", key.name())
 }
 
 fn stuck(key: &Key, reason: impl ToString) -> AdminError {

@@ -141,7 +141,8 @@ impl Client {
     ) -> Result<Query, Error> {
         // A coordinator that withholds the roster must not keep a freeze from the nodes.
         let _ = tokio::time::timeout(BOARD_TIMEOUT, self.0.ask_roster_once()).await;
-        Ok(Query { nonce: rand::random(), section, only, viewer: self.0.viewer().await? })
+        let nonce = Query::marked_nonce(rand::random());
+        Ok(Query { nonce, section, only, viewer: self.0.viewer().await? })
     }
 
     /// Makes one call to one node, through each route in turn. The fault is unsigned.

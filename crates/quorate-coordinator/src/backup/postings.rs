@@ -56,7 +56,8 @@ impl Backups {
         last: &Reading,
         nodes: &[NodeIndex],
     ) -> Reading {
-        let query = Query { nonce: rand::random(), section, only: None, viewer: None };
+        let nonce = Query::marked_nonce(rand::random());
+        let query = Query { nonce, section, only: None, viewer: None };
         let ask = |node: NodeIndex, call: Call| async move {
             if !nodes.contains(&node) {
                 return Err(Fault::unavailable("it was silent before"));

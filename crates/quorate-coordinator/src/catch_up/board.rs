@@ -111,7 +111,8 @@ impl Spreader {
             Some(last) => Arc::clone(&last.reading),
             None => Arc::default(),
         };
-        let query = Query { nonce: rand::random(), section, only: None, viewer: None };
+        let nonce = Query::marked_nonce(rand::random());
+        let query = Query { nonce, section, only: None, viewer: None };
         let asked = &digests;
         let ask = |node, call| async move {
             if !asked.contains_key(&node) {

@@ -3,11 +3,18 @@
 //! Only a ceremony's first step is judged. Orders are still stored, so a node that catches up takes
 //! those from before the rule.
 
-use crate::{cooling, local::Local, records};
+use crate::{
+    cooling,
+    local::Local,
+    records::{self, Read},
+};
 use quorate_board::{Section, hybrid};
 use quorate_ceremony::{Request, VersionState};
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{Action, CreateKey, Format, Order, Subject, mandate::is_mandated};
+use quorate_store::Store;
+use quorate_types::{
+    Action, ChainId, CreateKey, Format, KeyVersion, Order, Subject, Terms, mandate::is_mandated,
+};
 
 /// Checks a step that would begin to create a version.
 pub(crate) fn check_step(
@@ -27,13 +34,14 @@ pub(crate) fn check_step(
         return Ok(());
     };
     let name = &create.name;
+    let before = || hybrid_before(&*local.store, &create).map_err(|e| e.fault(local));
     let text = if is_required(local)? {
         format!("operators require hybrid keys, and this version of {name} would not be one")
-    } else if is_mandated(&prepare.order.0.body) && hybrid_before(local, &create)?.is_some() {
+    } else if is_mandated(&prepare.order.0.body) && before()?.is_some() {
         format!("{name} is hybrid, and its mandate is not: quorate mandate give --hybrid")
     } else if let Action::RotateKey(rotate) = &order.action
         // A schedule begins after the newest version that its signers knew.
-        && hybrid_before(local, &create)?.is_some_and(|c| c.version >= rotate.create.version)
+        && before()?.is_some_and(|version| version >= rotate.create.version)
     {
         format!(
             "{name} has become hybrid since its schedule of versions was ordered: quorate key \
@@ -54,9 +62,36 @@ fn is_required(local: &Local) -> Result<bool, Fault> {
     Ok(hybrid::in_force(&sheet, |hash| cooling::has_passed(local, hash)).is_some())
 }
 
-/// Returns the newest earlier version that this node knows, if it is hybrid.
-fn hybrid_before(local: &Local, create: &CreateKey) -> Result<Option<CreateKey>, Fault> {
-    let known = records::creations(&*local.store, &create.name).map_err(|e| e.fault(local))?;
-    let earlier = known.into_iter().filter(|other| other.version < create.version);
-    Ok(earlier.max_by_key(|other| other.version).filter(|other| other.scheme().is_hybrid()))
+/// Returns the newest earlier version that this node knows of, if it is hybrid. It may be on other
+/// nodes, so orders count as well as births.
+fn hybrid_before(store: &dyn Store, create: &CreateKey) -> Read<Option<KeyVersion>> {
+    let name = &create.name;
+    // A version, and whether it is hybrid.
+    let mut newest = None;
+    for version in (1..create.version.get()).rev().filter_map(KeyVersion::new) {
+        if let Some(birth) = records::record(store, name, version)? {
+            newest = Some((version, birth.certificate.public.scheme().is_hybrid()));
+            break;
+        }
+    }
+    let earlier = |terms: Terms<'_>| {
+        (terms.version < create.version).then(|| (terms.version, terms.scheme().is_hybrid()))
+    };
+    // The versions of a schedule have no order in the key's chain.
+    if let Some(schedule) = records::head_order(store, &ChainId::Rotation(name.clone()))? {
+        let first = Terms::stated(&records::parse_order(&schedule)?.action).and_then(earlier);
+        newest = newest.max(first.filter(|(_, is_hybrid)| *is_hybrid));
+    }
+    let mut next = records::head_order(store, &ChainId::Key(name.clone()))?;
+    while let Some(signed) = next {
+        let link = records::parse_order(&signed)?;
+        let Some(terms) = Terms::from_action(&link.action) else { break };
+        newest = newest.max(earlier(terms));
+        // No earlier order is about a version above the newest that this one states.
+        if newest.is_some_and(|(version, _)| version >= terms.newest) {
+            break;
+        }
+        next = records::order(store, &link.predecessor)?;
+    }
+    Ok(newest.and_then(|(version, is_hybrid)| is_hybrid.then_some(version)))
 }

@@ -1,10 +1,10 @@
 //! The rules that each section adds to those of the board.
 
 use crate::{core::Core, views::readers::Reader};
-use quorate_board::{Held, Section, Sheet, freeze::Freezes};
+use quorate_board::{Held, Notice, Section, Sheet, freeze::Freezes, inbox::Form};
 use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
-use quorate_types::{Format, GroupName, Hash};
+use quorate_types::{Format, GroupName, Hash, Order, Terms};
 
 /// Decides about a posting that is new, has more signatures, or becomes confirmed. `sheet` is the
 /// section before the change. Runs under the section's lock.
@@ -27,6 +27,19 @@ pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[G
             super::approvals::concerns(core, held, client, groups)
         }
         // All else is for operators.
+        _ => false,
+    }
+}
+
+/// Returns whether a posting is a hybrid mandate, or proposes an order about a hybrid version.
+/// Announcements do not count, since every operator must be able to veto them.
+pub(super) fn is_hybrid(held: &Held) -> bool {
+    match held.posting.notice() {
+        Notice::Mandate(given) => given.seats.iter().any(|seat| seat.committee.seating().is_some()),
+        Notice::Proposal(proposal) if proposal.form == Form::Orders => {
+            let mut orders = proposal.papers.iter().filter_map(|p| Order::from_bytes(&p.body).ok());
+            orders.any(|o| Terms::stated(&o.action).is_some_and(|terms| terms.scheme().is_hybrid()))
+        }
         _ => false,
     }
 }

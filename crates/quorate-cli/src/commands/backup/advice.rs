@@ -3,6 +3,7 @@
 use crate::{
     failure::{Failure, code},
     io::output::count,
+    ordering::with_options,
 };
 use quorate_client::{
     Error, Missing,
@@ -11,11 +12,7 @@ use quorate_client::{
 
 impl From<BackupError> for Failure {
     fn from(error: BackupError) -> Self {
-        // The SDK's errors say "set danger_concentrated" and "acknowledge it".
-        let text = error
-            .to_string()
-            .replace("set danger_concentrated", "use --danger-concentrated")
-            .replace("or acknowledge it", "or use --acknowledge-fragile");
+        let text = with_options(&error);
         let (code, advice) = match error {
             BackupError::Call(error) => return error.into(),
             BackupError::Agent(error) => return error.into(),

@@ -12,7 +12,7 @@ use crate::{
 use clap::{Args, ValueEnum};
 use futures_util::future::join_all;
 use quorate_client::{
-    Client, KeyFilter, ListedKey,
+    Client, KeyFilter, ListedKey, Operator,
     admin::{
         Finding, Severity,
         hint::{self, Hint},
@@ -20,7 +20,7 @@ use quorate_client::{
     },
 };
 use quorate_quorum::holders::Obstacles;
-use quorate_types::{KeyName, Millis, Purpose, Scheme};
+use quorate_types::{KeyName, KeyVersion, Millis, Purpose, Scheme, Terms, history::Topic};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,7 +106,8 @@ pub(crate) async fn run(cx: &Context, args: &KeyList) -> Result<ListReport, Fail
     });
     let unproven = unproven.map(|names| names.iter().map(KeyName::to_string).collect());
     let unprotected = unprotected(operator.client(), &keys).await;
-    Ok(ListReport { keys, obstacles, unproven, unprotected, check: args.check })
+    let reverted = reverted(&operator, &keys).await;
+    Ok(ListReport { keys, obstacles, unproven, unprotected, reverted, check: args.check })
 }
 
 /// Finds the older versions of hybrid keys that are not hybrid themselves. The list has only the
@@ -130,6 +131,29 @@ async fn unprotected(client: &Client, keys: &[ListedKey]) -> BTreeMap<String, Ve
     found
 }
 
+/// Finds the keys that have a hybrid version, and a newest one that is not. Most rotated keys were
+/// never hybrid, so their orders are read together, and no records. `None` if that fails.
+async fn reverted(operator: &Operator, keys: &[ListedKey]) -> Option<BTreeSet<String>> {
+    let could_be = |key: &&ListedKey| {
+        let is_plain = key.purpose.parse().is_ok_and(Purpose::can_be_hybrid) && !is_hybrid(key);
+        is_plain && !key.older.is_empty() && !key.is_destroyed()
+    };
+    let rotated: BTreeMap<_, _> = keys.iter().filter(could_be).map(|k| (&k.name[..], k)).collect();
+    let topics: Vec<_> =
+        rotated.keys().filter_map(|name| KeyName::new(*name).ok()).map(Topic::Key).collect();
+    if topics.is_empty() {
+        return Some(BTreeSet::new());
+    }
+    let orders = operator.history(&topics).await.ok()?;
+    let reverted = |key: &ListedKey, action| {
+        let versions = key.older.iter().filter_map(|older| KeyVersion::new(older.version));
+        let mut terms = versions.filter_map(|version| Terms::of_version(action, version));
+        terms.any(|terms| terms.scheme().is_hybrid()).then(|| key.name.clone())
+    };
+    let actions = orders.iter().map(|order| &order.order().action);
+    Some(actions.filter_map(|a| reverted(rotated.get(a.key()?.as_str())?, a)).collect())
+}
+
 /// The most keys whose records are fetched at once.
 const LOOKUPS: usize = 16;
 
@@ -144,19 +168,29 @@ pub(crate) struct ListReport {
     unproven: Option<BTreeSet<String>>,
     /// For each hybrid key, its older versions that are not.
     unprotected: BTreeMap<String, Vec<u32>>,
+    /// The keys that are hybrid no longer; `None` if their orders could not be read.
+    reverted: Option<BTreeSet<String>>,
     check: Option<CheckLevel>,
 }
 
 impl ListReport {
-    /// Names the older versions of a hybrid key whose data a quantum computer would open.
+    /// Names the versions of a key with hybrid ones whose data a quantum computer would open.
     fn hybrid_note(&self, key: &ListedKey) -> String {
         match self.unprotected.get(&key.name) {
             Some(plain) if !plain.is_empty() => {
                 format!("not hybrid: {}", render::hybrid::numbered(plain.iter().copied()))
             }
             None if is_hybrid(key) && !key.is_destroyed() => "older versions are unchecked".into(),
+            None if self.is_reverted(key) == Some(true) => format!(
+                "its newest version is not hybrid, an older one is: quorate key rotate {} --hybrid",
+                key.name
+            ),
             _ => String::new(),
         }
+    }
+
+    fn is_reverted(&self, key: &ListedKey) -> Option<bool> {
+        self.reverted.as_ref().map(|names| names.contains(&key.name))
     }
 
     fn is_unproven(&self, key: &ListedKey) -> Option<bool> {
@@ -203,7 +237,10 @@ impl Render for ListReport {
     fn json(&self) -> Value {
         let entry = |key: &ListedKey| {
             let plain = self.unprotected.get(&key.name);
-            let hybrid = json!({ "hybrid": is_hybrid(key), "older_not_hybrid": plain });
+            let hybrid = json!({
+                "hybrid": is_hybrid(key), "older_not_hybrid": plain,
+                "no_longer_hybrid": self.is_reverted(key),
+            });
             joined([key_json(key, &self.obstacles, self.is_unproven(key)), hybrid])
         };
         self.keys.iter().map(entry).collect()

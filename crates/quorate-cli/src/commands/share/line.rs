@@ -1,6 +1,6 @@
 //! One line of `quorate share status` for all keys.
 
-use super::status::{Status, spare_cell};
+use super::status::{Status, spare_cell, wrap_cell, wrap_spare};
 use crate::{failure::Failure, render::version_title};
 use quorate_client::{KeySummary, admin::hint::Hint};
 use quorate_quorum::holders::Obstacles;
@@ -23,6 +23,7 @@ pub(super) struct Listed {
     committee: Vec<u32>,
     serving: usize,
     spare: i64,
+    wrap_spare: Option<i64>,
     needs_attention: bool,
 }
 
@@ -45,6 +46,8 @@ impl Line {
             committee: hint.committee.to_vec(),
             serving: hint.holders.serving().count(),
             spare: hint.holders.spare(),
+            wrap_spare: wrap_spare(hint.holders.spare(), key.threshold as usize, key.wrap_quorum())
+                .filter(|_| hint.version == key.version),
             // The key's state counts against its newest version only.
             needs_attention: hint.needs_attention()
                 || (hint.version == key.version && !key.is_created()),
@@ -85,7 +88,7 @@ impl Line {
                     self.title(),
                     listed.epoch.to_string(),
                     format!("{} of {}", listed.serving, listed.committee.len()),
-                    spare_cell(listed.spare),
+                    spare_cell(listed.spare) + &wrap_cell(listed.wrap_spare),
                     note.to_owned(),
                 ]
             }
@@ -100,7 +103,8 @@ impl Line {
             Self::Listed(listed) => json!({
                 "key": listed.key, "version": listed.version, "epoch": listed.epoch,
                 "threshold": listed.threshold, "committee": listed.committee,
-                "serving": listed.serving, "spare": listed.spare, "hint": true,
+                "serving": listed.serving, "spare": listed.spare,
+                "spare_to_wrap": listed.wrap_spare, "hint": true,
             }),
         }
     }

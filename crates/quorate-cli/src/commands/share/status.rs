@@ -133,6 +133,8 @@ pub(super) struct Status {
     obstacles: Obstacles,
     reach: Reach,
     coverage: Coverage,
+    /// Only the newest version wraps.
+    is_newest: bool,
 }
 
 enum Reply {
@@ -154,6 +156,9 @@ impl Status {
         for (key, coverage) in versions.into_iter().zip(coverage) {
             statuses.push(Self::survey_version(operator, key, coverage, obstacles).await?);
         }
+        if let Some(newest) = statuses.last_mut() {
+            newest.is_newest = true;
+        }
         Ok(statuses)
     }
 
@@ -172,7 +177,8 @@ impl Status {
             Reply::Nothing(_) => None,
         });
         let reach = Reach::new(operator.client(), &key, &answers.collect(), obstacles);
-        Ok(Self { key, cluster, nodes, obstacles: obstacles.clone(), reach, coverage })
+        let obstacles = obstacles.clone();
+        Ok(Self { key, cluster, nodes, obstacles, reach, coverage, is_newest: false })
     }
 
     fn roster(&self) -> &Roster {
@@ -202,6 +208,12 @@ impl Status {
     /// The number of nodes that may still fail; negative if the key is out of reach.
     pub(super) fn spare(&self) -> i64 {
         self.reach.holders.spare()
+    }
+
+    /// The same for wrapping, if that needs more nodes than the threshold.
+    fn wrap_spare(&self) -> Option<i64> {
+        let threshold = self.key.public().committee.threshold().as_usize();
+        wrap_spare(self.spare(), threshold, self.key.wrap_quorum()).filter(|_| self.is_newest)
     }
 
     /// Returns whether every member serves it.
@@ -292,6 +304,14 @@ impl Status {
             ),
             self.reach.line(),
         ];
+        lines.extend(self.wrap_spare().map(|spare| {
+            let verdict = match spare {
+                ..0 => "TOO FEW SERVE, so it can be read, but no longer written".into(),
+                0 => "it has none to spare".into(),
+                _ => format!("{spare} more may be lost"),
+            };
+            format!("wrapping needs {} nodes: {verdict}", self.key.wrap_quorum())
+        }));
         lines.extend(self.coverage.line());
         // The indent belongs to the table's first column.
         let node_cell = |node| format!("  {}", render::node(self.roster(), node));
@@ -337,7 +357,7 @@ impl Status {
             self.title(),
             public.epoch.number.to_string(),
             format!("{} of {}", self.serving(), public.committee.size()),
-            spare_cell(self.spare()),
+            spare_cell(self.spare()) + &wrap_cell(self.wrap_spare()),
             note,
         ]
     }
@@ -356,6 +376,7 @@ impl Status {
             "committee": public.committee.indices().map(NodeIndex::get).collect::<Vec<_>>(),
             "serving": self.serving(),
             "spare": self.spare(),
+            "spare_to_wrap": self.wrap_spare(),
             "lost": self.reach.is_lost(),
             "pin": self.reach.pin_advice(),
             "schedule": schedule,
@@ -373,6 +394,21 @@ impl Status {
                 Reply::Nothing(reason) => json!({ "node": node.get(), "unreachable": reason }),
             }).collect::<Vec<_>>(),
         })
+    }
+}
+
+/// Returns the nodes that wrapping can spare, if it needs more than the threshold.
+pub(super) fn wrap_spare(spare: i64, threshold: usize, wrap_quorum: usize) -> Option<i64> {
+    let more = i64::try_from(wrap_quorum.saturating_sub(threshold)).ok()?;
+    (more > 0 && spare >= 0).then_some(spare - more)
+}
+
+/// Continues the cell of spare nodes.
+pub(super) fn wrap_cell(spare: Option<i64>) -> String {
+    match spare {
+        None => String::new(),
+        Some(..0) => ", TOO FEW TO WRAP".into(),
+        Some(spare) => format!(", {spare} to wrap"),
     }
 }
 

@@ -14,7 +14,7 @@ pub(super) fn shares(
 ) -> Vec<Finding> {
     let mut out_of_reach = Vec::new();
     let mut read_only = Vec::new();
-    let mut no_spare = Vec::new();
+    let (mut no_spare, mut hybrid_no_spare) = (Vec::new(), Vec::new());
     let mut behind = Vec::new();
     let is_news = |node| !obstacles.get(node).is_some_and(is_reported);
     for key in keys.iter().filter(|k| k.is_expected(obstacles)) {
@@ -23,6 +23,9 @@ pub(super) fn shares(
         match key.spare(obstacles) {
             ..0 => out_of_reach.push(&key.name[..]),
             _ if key.is_read_only(obstacles) => read_only.push(&key.name[..]),
+            0 if key.suite.parse().is_ok_and(quorate_types::Scheme::is_hybrid) => {
+                hybrid_no_spare.push(&key.name[..]);
+            }
             0 => no_spare.push(&key.name[..]),
             _ if lacks() => behind.push(&key.name[..]),
             _ => {}
@@ -47,6 +50,13 @@ pub(super) fn shares(
             Severity::Warning,
             "no node to spare: if one more is lost, it cannot be used",
             "quorate share status shows which node to repair; more nodes: quorate share reshare KEY",
+        ),
+        (
+            hybrid_no_spare,
+            Severity::Warning,
+            "no node to spare: if one more is lost, it cannot be used",
+            "quorate share status shows which node to repair; a hybrid version gets no more nodes: \
+             quorate key rotate KEY --committee NODES, and re-encrypt",
         ),
         (
             behind,
