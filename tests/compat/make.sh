@@ -145,6 +145,19 @@ if "$bin/quorate" cluster seal --help >/dev/null 2>&1; then
   operator key ungrant team --client laptop
 fi
 
+# Keys with a layer, a seat that has changed hands, and a version that was destroyed.
+if "$bin/quorate" cluster hybrid --help >/dev/null 2>&1; then
+  create rsa --suite rsa-2048 --yes
+  client sign --key rsa made/plain.txt >made/rsa.sig
+  create lasting --quick-deletion
+  encrypt lasting lasting-v1
+  operator key rotate lasting --hybrid
+  operator key schedule-deletion lasting --version 1 --after 1s --yes
+  create lasting-wrap --purpose wrap --hybrid --committee 1,2,4 --threshold 2
+  for key in lasting lasting-wrap; do encrypt $key $key; done
+  operator share reshare lasting-wrap --committee 1,2,3 --threshold 2
+fi
+
 # Two orders that follow the same one, and operators' word which of them stays.
 for name in stays falls; do
   operator "${chained[@]}" client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name

@@ -18,6 +18,8 @@ const WITH_GRANTS: &str = "9aaa669";
 const WITH_EVIDENCE: &str = "58ccc4c";
 /// The first release with seals, lineages and an index of orders.
 const WITH_SEALS: &str = "380958e";
+/// The first release with RSA keys, hybrid keys and destroyed versions.
+const WITH_LAYERS: &str = "2749939";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -272,6 +274,20 @@ fn stored_seals_and_lineages_hold() {
     assert!(history.contains("LOSES client laptop"), "{history}");
     close_export(&cluster, "spare");
     keys_live_on(&cluster);
+}
+
+#[test]
+fn stored_layers_and_destructions_hold() {
+    let cluster = Cluster::of(4).open_pack(WITH_LAYERS, DAY);
+    is_refused(&cluster, "lasting-v1", "was deleted");
+    for key in ["lasting", "lasting-wrap", "rsa"] {
+        ok(cluster.operator(&["share", "refresh", key, "--yes"]));
+    }
+    opens(&cluster, "lasting");
+    opens(&cluster, "lasting-wrap");
+    // PKCS#1 v1.5 is deterministic.
+    let again = cluster.client(&["sign", "--key", "rsa", &path(&cluster, "plain.txt")], b"");
+    assert!(ok(again) == made(&cluster, "rsa.sig"));
 }
 
 #[test]
