@@ -84,7 +84,7 @@ fn sizes_are_held_before_anything_else() {
         |i| i.head.clear(),
         |i| i.items.clear(),
         |i| i.items = vec![Vec::new(); request::MAX_ITEMS + 1],
-        |i| i.items[0].resize(request::MAX_ITEM + 1, 0),
+        |i| i.items[0].resize(Operation::Decrypt.max_item() + 1, 0),
         |i| i.signature.push(0),
     ];
     for change in bad {
