@@ -156,6 +156,9 @@ if "$bin/quorate" cluster hybrid --help >/dev/null 2>&1; then
   create lasting-wrap --purpose wrap --hybrid --committee 1,2,4 --threshold 2
   for key in lasting lasting-wrap; do encrypt $key $key; done
   operator share reshare lasting-wrap --committee 1,2,3 --threshold 2
+  receipts() { [ "$(q operator-1 key show lasting | grep -c 'has destroyed its shares')" = 4 ]; }
+  for _ in $(seq 120); do receipts && break || sleep 1; done
+  receipts
 fi
 
 # Two orders that follow the same one, and operators' word which of them stays.
