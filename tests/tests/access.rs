@@ -44,7 +44,8 @@ fn what_ended_grants_closed_opens_again() {
         (cluster.encrypt("files", PLAINTEXT), cluster.encrypt("forever", PLAINTEXT));
     let secret = ok(&cluster.client(&["derive", "--key", "ids", "--encoding", "hex"], b"a"));
     ok(&cluster.operator(&["key", "rotate", "files"]));
-    // A month before the end whoever encrypts is told.
+    // A month before the end whoever encrypts is told, and no earlier.
+    assert_eq!(stderr(&cluster.client(&["encrypt", "--key", "files"], PLAINTEXT)), "");
     cluster.pass(65 * DAY);
     for (command, input) in
         [(&["encrypt", "--key", "files"][..], PLAINTEXT), (&["decrypt"][..], &sealed)]

@@ -7,7 +7,8 @@ use crate::{
     time::now,
 };
 use quorate_client::{
-    Client, EncryptionContext, Error, Key, KeyState, Standing, admin::internal::GRANT_EXPIRY_NOTICE,
+    Client, EncryptionContext, Error, Key, KeyState, Standing,
+    admin::internal::{GRANT_EXPIRY_NOTICE, notice_horizon},
 };
 use quorate_recovery::is_hold_revision;
 use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess};
@@ -109,6 +110,7 @@ async fn warn_of_access(client: &Client, key: &Key) {
     match client.standing(key, GRANT_EXPIRY_NOTICE).await {
         // A failed lookup proves nothing about the grant, and encryption must work offline.
         Ok(Standing::Granted) | Err(_) => {}
+        Ok(Standing::Until(at)) if at > notice_horizon(now()) => {}
         Ok(Standing::None) => {
             let me = client.identity();
             eprintln!("warning: this client may encrypt with {name} and not decrypt; {help} {me}");
