@@ -100,6 +100,7 @@ def test_life_of_a_key(kms: Any, other: Any) -> None:
     kms.disable_key(**key)
     expect("Disabled", "DisabledException")
     assert outcome(kms.rotate_key_on_demand, **key) == "DisabledException"
+    assert outcome(kms.disable_key_rotation, **key) == "DisabledException"
     assert outcome(kms.cancel_key_deletion, **key) == "KMSInvalidStateException"
     kms.enable_key(**key)
     expect("Enabled", "ok")
@@ -165,6 +166,7 @@ def test_aliases_move_and_have_one_creator(kms: Any, other: Any, key: str) -> No
     kms.delete_alias(AliasName=name)
     assert outcome(other.describe_key, KeyId=name) == "NotFoundException"
     assert outcome(kms.delete_alias, AliasName=name) == "NotFoundException"
+    assert outcome(kms.create_alias, AliasName="alias/aws/s3", TargetKeyId=key) == "InvalidAliasNameException"
     for alias in (name, "alias/short"):
         kms.create_alias(AliasName=alias, TargetKeyId=loser)
     pages = other.get_paginator("list_aliases").paginate(KeyId=loser, PaginationConfig={"PageSize": 1})

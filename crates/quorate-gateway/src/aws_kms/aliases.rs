@@ -135,7 +135,8 @@ impl Request {
             )));
         }
         if alias.starts_with("aws/") {
-            return Err(KmsError::named("NotAuthorizedException", FailureKind::Invalid, ""));
+            let text = "The specified alias name is not valid.";
+            return Err(KmsError::named("InvalidAliasNameException", FailureKind::Invalid, text));
         }
         let marker = call.directory.marker(alias).ok_or_else(|| call.operation.needs_mandate())?;
         log_change(call, name);

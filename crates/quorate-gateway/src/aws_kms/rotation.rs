@@ -89,7 +89,11 @@ pub(super) async fn enable(call: &Call) -> Result<Response, KmsError> {
 
 pub(super) async fn disable(call: &Call) -> Result<Response, KmsError> {
     let named = managed_key(call, &call.parameters::<KeyRequest>()?.key_id).await?;
-    change(call, &named, Claim::Gives, &|state, _| tags::set(state, SCHEDULE, None)).await?;
+    let edit = |state: &mut SetKeyState, _: Millis| -> Result<(), KmsError> {
+        require_active(&named, state)?;
+        tags::set(state, SCHEDULE, None)
+    };
+    change(call, &named, Claim::Gives, &edit).await?;
     Ok(done())
 }
 
@@ -98,6 +102,10 @@ fn require_rotatable(named: &NamedKey, state: &SetKeyState) -> Result<(), KmsErr
         let reason = "as at AWS, only encryption keys rotate; create a key and move the alias";
         return Err(KmsError::unsupported("The rotation of this key", reason));
     }
+    require_active(named, state)
+}
+
+fn require_active(named: &NamedKey, state: &SetKeyState) -> Result<(), KmsError> {
     named.require_kept(state)?;
     if state.disabled.includes(named.key.version()) {
         return Err(KmsError::new(FailureKind::Disabled, format!("{} is disabled.", named.arn())));
