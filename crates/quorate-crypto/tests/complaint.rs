@@ -1,8 +1,6 @@
 //! A complaint blames the right party, and reveals no other value (docs/protocol/dealing.md).
-#![allow(clippy::unwrap_used)] // a test
 
-#[path = "committee/lib.rs"]
-mod committee;
+use crate::committee;
 
 use committee::{CTX, Committee, coefficients, fault, index, model, random};
 use curve25519_dalek::{ristretto::RistrettoPoint, scalar::Scalar};

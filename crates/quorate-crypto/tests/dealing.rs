@@ -1,9 +1,7 @@
 //! Honest dealings, and the known attacks on them. The tests of torsion over edwards25519 are last.
-#![allow(clippy::unwrap_used)] // a test
 
-#[path = "committee/lib.rs"]
-mod committee;
-#[path = "curves/lib.rs"]
+use crate::committee;
+
 mod curves;
 
 use committee::{

@@ -1,5 +1,4 @@
 //! Every way in which a proof of equal logarithms must fail.
-#![allow(clippy::unwrap_used)] // a test
 
 use curve25519_dalek::{
     constants::RISTRETTO_BASEPOINT_POINT as B, ristretto::RistrettoPoint, scalar::Scalar,

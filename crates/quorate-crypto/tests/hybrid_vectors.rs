@@ -1,8 +1,6 @@
 //! A hybrid key of 3 of 5, with what its seats answer: `docs/protocol/vectors/hybrid.json`, which the
 //! Python client checks. Made here from fixed randomness; what is stored must be what is made.
-//! To make it again: `cargo test -p quorate-crypto --test hybrid_vectors -- --ignored`.
-
-#![allow(clippy::unwrap_used)] // clippy.toml spares test functions, not their fixtures
+//! To make it again: `cargo test -p quorate-crypto --test crypto hybrid_vectors:: -- --ignored`.
 
 use curve25519_dalek::Scalar;
 use hex::encode as hx;

@@ -1,8 +1,6 @@
 //! Sharing and decoding against the slow model, on random input.
-#![allow(clippy::unwrap_used)] // a test
 
-#[path = "model/lib.rs"]
-mod model;
+use crate::model;
 
 use curve25519_dalek::{ristretto::RistrettoPoint, scalar::Scalar};
 use proptest::{

@@ -1,9 +1,7 @@
 //! What a client computes of a signature, with every value on the way: `docs/protocol/vectors/sign.json`,
 //! which plain Python and the Python client check too. Made here from fixed randomness; what is stored
 //! must be what is made. To make it again:
-//! `cargo test -p quorate-crypto --test sign_vectors -- --ignored`.
-
-#![allow(clippy::unwrap_used)] // clippy.toml spares test functions, not their fixtures
+//! `cargo test -p quorate-crypto --test crypto sign_vectors:: -- --ignored`.
 
 use curve25519_dalek::{
     constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION},

@@ -1,7 +1,5 @@
 //! The layer of hybrid keys, for every committee.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
-
 use quorate_crypto::{
     EncodedPoint, IdentityKey, SecretScalar, ShareIndex, Threshold, kem,
     layer::LayerSecret,

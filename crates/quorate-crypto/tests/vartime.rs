@@ -4,7 +4,6 @@
 //! Every `vartime_` call site is in [`ALLOWED`] with its reason, and no statement that
 //! has one names a secret. This reads text: a secret that was renamed in an earlier
 //! statement escapes it, so the reason in the table is for the reviewer to check.
-#![allow(clippy::unwrap_used)] // a test
 
 use std::{
     collections::BTreeMap,

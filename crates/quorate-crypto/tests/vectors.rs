@@ -1,11 +1,10 @@
 //! The vectors of docs/protocol: written by the slow model, checked against the crate.
 //!
-//! `cargo test -p quorate-crypto --test vectors -- --ignored` writes them anew; a change
+//! `cargo test -p quorate-crypto --test crypto vectors::write_vectors -- --ignored --exact`
+//! writes them anew; a change
 //! of any byte is a change of protocol.
-#![allow(clippy::unwrap_used)] // a test
 
-#[path = "model/lib.rs"]
-mod model;
+use crate::model;
 
 use curve25519_dalek::{
     constants::RISTRETTO_BASEPOINT_POINT as B, ristretto::RistrettoPoint, scalar::Scalar,

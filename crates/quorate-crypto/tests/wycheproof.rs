@@ -1,5 +1,4 @@
 //! Project Wycheproof's Ed25519 and ECDSA cases against the verifiers that users' signatures meet.
-#![allow(clippy::unwrap_used)] // a test
 
 use quorate_crypto::{
     ecdsa::{self, CurvePoint, Signature, SignatureError},

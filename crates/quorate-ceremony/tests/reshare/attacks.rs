@@ -1,6 +1,7 @@
 //! Attacks on a reshare by members, conductors and old orders.
 
-use crate::{key::*, rig::*};
+use super::key::*;
+use crate::rig::*;
 use quorate_ceremony::*;
 use quorate_crypto::{EncodedPoint, SecretScalar, dealing, group::Group, sharing::Polynomial};
 use quorate_types::*;

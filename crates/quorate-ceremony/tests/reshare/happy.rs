@@ -1,6 +1,7 @@
 //! Reshares in which all parties are honest.
 
-use crate::{key::*, owner::Owner, rig::*};
+use super::key::*;
+use crate::{owner::Owner, rig::*};
 use quorate_ceremony::*;
 use quorate_crypto::SecretScalar;
 use quorate_types::*;

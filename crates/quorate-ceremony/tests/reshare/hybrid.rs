@@ -1,6 +1,7 @@
 //! The seats of a hybrid key in a genesis and in moves, with dealers and conductors that lie.
 
-use crate::{key::*, rig::*};
+use super::key::*;
+use crate::rig::*;
 use quorate_ceremony::*;
 use quorate_crypto::{hash::Label, subsets::SeatSecret};
 use quorate_types::*;

@@ -1,6 +1,7 @@
 //! An adversary with all traffic, all ciphertexts, some nodes, and every secret of a curve.
 
-use crate::{hybrid::*, key::*, rig::*};
+use super::{hybrid::*, key::*};
+use crate::rig::*;
 use quorate_ceremony::*;
 use quorate_crypto::{
     EncodedPoint, SecretScalar,

@@ -1,6 +1,7 @@
 //! The key survives the crash of any party, and a restarted party continues.
 
-use crate::{disk::Disk, key::*, rig::*};
+use super::key::*;
+use crate::{disk::Disk, rig::*};
 use quorate_ceremony::*;
 use quorate_types::Format;
 

@@ -1,6 +1,7 @@
 //! Scheduled versions: created when due, under the newest schedule, and beside manual orders.
 
-use crate::{key::*, rig::*};
+use super::key::*;
+use crate::rig::*;
 use quorate_ceremony::{
     chain::{Heads, follow},
     *,

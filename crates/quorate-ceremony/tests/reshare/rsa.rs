@@ -1,6 +1,7 @@
 //! The pieces of an RSA key in imports and reshares, with dealers that lie about them.
 
-use crate::{key::*, owner::*, rig::*};
+use super::key::*;
+use crate::{owner::*, rig::*};
 use quorate_ceremony::*;
 use quorate_crypto::{
     dealing::{Annex, deal_owned_annexed},

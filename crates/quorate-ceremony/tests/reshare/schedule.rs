@@ -1,6 +1,7 @@
 //! Scheduled reshares, which are limited in frequency and in duration.
 
-use crate::{key::*, rig::*};
+use super::key::*;
+use crate::rig::*;
 use quorate_ceremony::*;
 use quorate_types::*;
 use std::sync::Arc;

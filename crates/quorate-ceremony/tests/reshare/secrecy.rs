@@ -1,6 +1,7 @@
 //! Old shares are worthless, even to an adversary who has recorded all traffic.
 
-use crate::{adversary::Adversary, key::*, rig::*};
+use super::{adversary::Adversary, key::*};
+use crate::rig::*;
 use quorate_ceremony::*;
 use quorate_crypto::{
     SecretBytes, SecretScalar,

@@ -9,13 +9,13 @@
 
 #![allow(clippy::unwrap_used)] // clippy.toml spares test functions, not their fixtures
 
-#[path = "../genesis/disk.rs"]
+#[path = "../disk.rs"]
 #[allow(dead_code)]
 mod disk;
-#[path = "../genesis/owner.rs"]
+#[path = "../owner.rs"]
 #[allow(dead_code)]
 mod owner;
-#[path = "../genesis/rig.rs"]
+#[path = "../rig.rs"]
 #[allow(dead_code)]
 mod rig;
 

@@ -1,6 +1,6 @@
 //! Keys that are refused.
 
-use crate::{committee::KEY, openssl};
+use super::{committee::KEY, openssl};
 use quorate_crypto::rsa::{KeyError, PrivateKey, PublicKey};
 
 /// Returns version, `N`, `e`, `d`, `p`, `q`, `d mod p−1`, `d mod q−1` and `1/q mod p`, as in DER.

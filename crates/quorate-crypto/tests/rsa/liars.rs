@@ -1,6 +1,6 @@
 //! Dealers and signers that send wrong numbers.
 
-use crate::{
+use super::{
     committee::{Committee, KEY, layout, seats},
     keys, openssl,
 };

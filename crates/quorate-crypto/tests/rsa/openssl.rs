@@ -1,6 +1,6 @@
 //! The program `openssl` makes keys, and verifies threshold signatures.
 
-use crate::committee::{Committee, KEY, layout};
+use super::committee::{Committee, KEY, layout};
 use quorate_crypto::rsa::{Hash, Message, Padding, PrivateKey, Seats};
 use std::{env, fs, path::Path, process::Command};
 

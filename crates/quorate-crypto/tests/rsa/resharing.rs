@@ -1,6 +1,6 @@
 //! Honest dealers.
 
-use crate::committee::{Committee, KEY, layout, seats};
+use super::committee::{Committee, KEY, layout, seats};
 use quorate_crypto::rsa::{self, Pieces, Seats, ShareError};
 use rand::{rng, seq::IteratorRandom};
 use std::env;

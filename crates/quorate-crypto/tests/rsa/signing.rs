@@ -1,6 +1,6 @@
 //! Honest signers.
 
-use crate::committee::{Committee, KEY, layout, seats};
+use super::committee::{Committee, KEY, layout, seats};
 use quorate_crypto::rsa::{self, Hash, Item, Message, MessageError, Padding, ShareError};
 use rand::rng;
 

@@ -1,7 +1,7 @@
 //! The slow, obviously right model: no batching, no tables, no shared code with the crate
 //! but the group, the hash and the cipher. It writes the vectors, and it is the
 //! malicious dealer of the tests: it deals whatever it is told.
-#![allow(dead_code, unreachable_pub)] // each test binary uses a part
+#![allow(unreachable_pub)] // a fixture
 
 use chacha20poly1305::{
     ChaCha20Poly1305, KeyInit,

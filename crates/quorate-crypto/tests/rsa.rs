@@ -1,5 +1,4 @@
 //! Threshold RSA through its public interface, with OpenSSL and Wycheproof as references.
-#![allow(clippy::unwrap_used)] // a test
 
 mod committee;
 mod keys;

@@ -1,8 +1,7 @@
 //! A committee and its dealers, honest and lying, for the tests of dealings.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)] // each test binary uses a part
+#![allow(unreachable_pub)] // a fixture
 
-#[path = "../model/lib.rs"]
-pub mod model;
+pub(crate) use crate::model;
 
 use curve25519_dalek::scalar::Scalar;
 use model::Deal;
