@@ -14,6 +14,8 @@ pub mod proof;
 pub mod query;
 pub mod seal;
 pub mod value;
+#[doc(hidden)]
+pub mod verdict;
 
 pub use lineage::{Effect, Lineage};
 pub use query::{About, Acknowledgement, Holds, Query};

@@ -37,10 +37,13 @@ impl<'a> Belief<'a> {
         self.seal.nonce() == self.cluster.sealing_roster().nonce && self.seal.contains(entry)
     }
 
-    /// Returns whether an order is believed.
+    /// Returns whether an order is believed. A sealed mandate stands for its signers, since its holder
+    /// goes on working while a roster is signed and cools off.
     #[must_use]
     pub fn order(&self, order: &VerifiedOrder) -> bool {
-        self.is_sealed(&order.hash()) || stands_without_seal(self.cluster, order)
+        self.is_sealed(&order.hash())
+            || stands_without_seal(self.cluster, order)
+            || order.warrant().is_some_and(|warrant| self.is_sealed(&warrant.posting_hash()))
     }
 
     /// Returns whether the first epoch of a key version is believed.
@@ -78,8 +81,8 @@ pub fn is_by_newest_operators(cluster: &Cluster, order: &VerifiedOrder) -> bool 
     !order.is_mandated() && (names_newest || order.is_signed_under(cluster.roster()))
 }
 
-/// Returns whether an order would be believed if the newest seal did not have it. Only such an order
-/// destroys a key.
+/// Returns whether an order would be believed if the newest seal did not have it. No other order of
+/// operators destroys a key.
 #[must_use]
 pub fn stands_without_seal(cluster: &Cluster, order: &VerifiedOrder) -> bool {
     let sealing = cluster.sealing_roster();

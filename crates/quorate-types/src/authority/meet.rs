@@ -3,13 +3,16 @@
 use super::Effect;
 use crate::{
     orders::{
-        access::{KeyGrant, Limits, MAX_REQUIRED, SetAccess},
+        access::{KeyGrant, Limits, MAX_REQUIRED, Required, SetAccess},
         action::Action,
         demands::Demands,
         group::{Issuer, SetGroup},
         key_state::{Disabled, SetKeyState},
     },
-    requests::{claims::MAX_CLAIMS, suite::Operation},
+    requests::{
+        claims::{MAX_CLAIMS, RequiredClaim},
+        suite::Operation,
+    },
 };
 
 /// Narrows `value` to what `other` allows too. Its revision, names and tags stay. An action about
@@ -86,22 +89,46 @@ fn grant(a: &KeyGrant, b: &KeyGrant) -> Option<KeyGrant> {
     let (listed, other) = if a.operations.is_empty() { (b, a) } else { (a, b) };
     let mut operations = listed.operations.clone();
     operations.retain(|operation| allows(&other.operations, operation));
-    let mut required = [&a.required[..], &b.required].concat();
+    let mut required = a.required.clone();
+    // A name with a value implies the name alone.
+    let is_implied = |entry: &Required| {
+        entry.value.is_none() && a.required.iter().any(|own| own.name == entry.name)
+    };
+    required.extend(b.required.iter().filter(|entry| !is_implied(entry)).cloned());
     required.sort();
     required.dedup();
-    let mut claims = [&a.claims[..], &b.claims].concat();
-    claims.sort_by(|x, y| x.name().cmp(y.name()));
-    claims.dedup();
+    let claims = claims(&a.claims, &b.claims)?;
     let is_stated = (!operations.is_empty() || listed.operations.is_empty())
         && required.len() <= MAX_REQUIRED
-        && claims.len() <= MAX_CLAIMS
-        && claims.windows(2).all(|pair| pair[0].name() != pair[1].name());
+        && claims.len() <= MAX_CLAIMS;
     let limits = Limits {
         per_minute: least(a.limits.per_minute, b.limits.per_minute),
         per_day: least(a.limits.per_day, b.limits.per_day),
     };
     let until = least(a.until, b.until);
     is_stated.then(|| KeyGrant { to: a.to.clone(), until, operations, required, limits, claims })
+}
+
+/// Requires the names of both lists, with the values that both accept; `None` if a name has none.
+fn claims(a: &[RequiredClaim], b: &[RequiredClaim]) -> Option<Vec<RequiredClaim>> {
+    let mut both = a.to_vec();
+    for other in b {
+        // A claim without values accepts any.
+        match both.iter_mut().find(|own| own.name() == other.name()) {
+            None => both.push(other.clone()),
+            Some(_) if other.values().is_empty() => {}
+            Some(own) if own.values().is_empty() => own.clone_from(other),
+            Some(own) => {
+                let shared = other.values().iter().filter(|value| own.values().contains(value));
+                let shared: Vec<&str> = shared.map(String::as_str).collect();
+                *own = RequiredClaim::new(other.name(), &shared)
+                    .ok()
+                    .filter(|_| !shared.is_empty())?;
+            }
+        }
+    }
+    both.sort();
+    Some(both)
 }
 
 /// Returns the lower of two bounds, where `None` is no bound.

@@ -12,6 +12,7 @@ use crate::{
     orders::{
         order::{Action, NUMBERS_PER_ORDER, Order, VerifiedOrder},
         reshare::{MAX_SCHEDULE, REPEAT_EVERY, Repeat},
+        rotate::RotateKey,
         terms::Terms,
     },
 };
@@ -73,6 +74,54 @@ pub fn retired(order: &Order, roster: &Roster) -> Vec<NodeIndex> {
         .filter(|member| roster.node(member.index).is_none_or(|n| n.identity != member.identity))
         .map(|member| member.index)
         .collect()
+}
+
+/// Returns whether two committees have the same indices and threshold. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn is_same_place(a: &Committee, b: &Committee) -> bool {
+    a.threshold() == b.threshold() && a.indices().eq(b.indices())
+}
+
+/// Returns whether `next` has a node that a move has left, or lacks the threshold that it has raised.
+/// Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn undoes([before, after]: [&Committee; 2], next: &Committee) -> bool {
+    let mut left = before.members().iter().filter(|member| after.member(member.index).is_none());
+    left.any(|member| next.members().contains(member))
+        || after.threshold() > before.threshold().max(next.threshold())
+}
+
+/// Returns the order that has put a key elsewhere since its schedule of versions was drafted. While
+/// there is one, the schedule waits. `chain` has the key's orders, newest first, and `birth` returns
+/// the first committee of a version. Not a stable interface.
+#[doc(hidden)]
+pub fn moved_since(
+    rotate: &RotateKey,
+    mut chain: impl Iterator<Item = Order>,
+    birth: impl FnOnce(KeyVersion) -> Option<Committee>,
+) -> Option<Order> {
+    // A schedule's epoch numbers lie above those of all orders that its author knew. Times of issue
+    // would miss a move that was still cooling off.
+    let is_known = |terms: Terms<'_>| terms.first_number < rotate.create.first_number;
+    let last = chain.find(|order| {
+        Terms::from_action(&order.action).is_some_and(|t| is_known(t) || t.version == t.newest)
+    })?;
+    let now = Terms::from_action(&last.action)?;
+    if is_known(now) || is_same_place(now.committee, &rotate.create.committee) {
+        return None;
+    }
+    if now.version >= rotate.create.version {
+        return Some(last);
+    }
+    // Operators may have meant the new versions for other nodes, and only refreshed an old one.
+    let then = chain.find_map(|order| {
+        let terms = Terms::from_action(&order.action)?;
+        (is_known(terms) && terms.version == now.version).then(|| terms.committee.clone())
+    });
+    let then = then.or_else(|| birth(now.version));
+    then.is_none_or(|then| !is_same_place(&then, now.committee)).then_some(last)
 }
 
 /// The kind and the version with which a nonce begins if it states a refresh schedule.

@@ -63,7 +63,7 @@ impl Part for Repeat {
 
 /// The action that moves the shares of a key version to a committee.
 ///
-/// The public key stays the same, and the old shares become worthless.
+/// The public key stays the same, and old shares do not combine with new ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reshare {
     /// The name of the key.

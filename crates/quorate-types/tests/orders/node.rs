@@ -6,7 +6,8 @@ use quorate_types::{
     authority::{
         Holds, Link, Value,
         proof::{Admission, admission},
-        value::{Outcome, descends},
+        value::descends,
+        verdict::{Standing, Verdict, judge},
     },
 };
 
@@ -159,14 +160,17 @@ impl Rules {
             let lookup = |start: &[u8]| Some(self.entry(history.find(known, start)?).link.clone());
             let (link, initial) =
                 (&self.entry(order).link, history.action(0, history.content(None)));
-            let mut value = self.value(&node);
+            let value = self.value(&node);
             let before = value.base.clone();
-            let outcome = value.take(link, may_give, &initial, &lookup);
+            let admission = if may_give { Admission::Whole } else { Admission::Withdrawals };
+            let (mut value, verdict) =
+                judge(&value, link, Standing::new(admission), &initial, &lookup);
+            let narrows = matches!(verdict, Verdict::Narrows { .. });
             let is_lost = self.is(Mutant::CancellationsDoNotNarrow) && history.cancels(order);
-            match outcome {
-                Outcome::Refused => return node,
-                Outcome::Narrows if is_lost => return node,
-                Outcome::Applied if self.is(Mutant::HighestRevisionWins) => value.narrowing.clear(),
+            match verdict {
+                Verdict::Refused => return node,
+                Verdict::Narrows { .. } if is_lost => return node,
+                Verdict::Applies if self.is(Mutant::HighestRevisionWins) => value.narrowing.clear(),
                 _ => {}
             }
             if self.is(Mutant::FormerBaseAlwaysNarrows) {
@@ -180,7 +184,7 @@ impl Rules {
                 base: value.base.as_ref().map(|link| self.position(link)),
                 narrowing: set_of(value.narrowing.iter().map(|link| self.position(link))),
                 stored: node.stored | 1 << order,
-                applied: node.applied | u16::from(outcome != Outcome::Narrows) << order,
+                applied: node.applied | u16::from(!narrows) << order,
             }
         })
     }

@@ -115,14 +115,14 @@ fn any_grant() -> impl Strategy<Value = KeyGrant> {
     )
 }
 
-fn any_access() -> impl Strategy<Value = Action> {
+pub(crate) fn any_access() -> impl Strategy<Value = Action> {
     prop::option::weighted(0.9, any_grant()).prop_map(|grant| {
         let grants = grant.into_iter().collect();
         Action::SetAccess(SetAccess { name: create_key().name, revision: 1, grants })
     })
 }
 
-fn any_group() -> impl Strategy<Value = Action> {
+pub(crate) fn any_group() -> impl Strategy<Value = Action> {
     (subsequence(vec![51, 52], 0..=2), prop::option::of(60..62_u32)).prop_map(|(clients, life)| {
         let mut group = group();
         let member = |n| GroupMember { client: public(n), name: "web".parse().unwrap() };
@@ -134,7 +134,7 @@ fn any_group() -> impl Strategy<Value = Action> {
     })
 }
 
-fn any_state() -> impl Strategy<Value = Action> {
+pub(crate) fn any_state() -> impl Strategy<Value = Action> {
     let versions = prop::option::weighted(0.8, subsequence(vec![1, 2], 0..=2));
     (versions, 0..3_u16, any::<[bool; 2]>()).prop_map(|(versions, count, [canaries, deletes])| {
         let versions = versions.map(|v| v.into_iter().filter_map(KeyVersion::new));
@@ -156,7 +156,7 @@ fn any_pair() -> impl Strategy<Value = (Action, Action)> {
 }
 
 /// Returns which of a fixed list of requests a value permits.
-fn permitted(value: &Action) -> Vec<bool> {
+pub(crate) fn permitted(value: &Action) -> Vec<bool> {
     let mut verdicts = Vec::new();
     match value {
         Action::SetAccess(access) => {
@@ -198,7 +198,7 @@ fn permitted(value: &Action) -> Vec<bool> {
     verdicts
 }
 
-fn is_within(narrow: &Action, wide: &Action) -> bool {
+pub(crate) fn is_within(narrow: &Action, wide: &Action) -> bool {
     permitted(narrow).into_iter().zip(permitted(wide)).all(|(narrow, wide)| wide || !narrow)
 }
 
@@ -212,6 +212,12 @@ proptest! {
         // Commands sign a meet, so it must be canonical.
         let order = Order { action: both, ..link(0, None, &[]).order };
         prop_assert_eq!(Order::from_bytes(&order.to_bytes()), Ok(order));
+    }
+
+    #[test]
+    fn a_meet_permits_all_that_both_permit((a, b) in any_pair()) {
+        let both: Vec<_> = permitted(&a).iter().zip(permitted(&b)).map(|(a, b)| *a && b).collect();
+        prop_assert_eq!(permitted(&meet(&a, &b)), both);
     }
 
     #[test]
@@ -236,7 +242,7 @@ proptest! {
 }
 
 /// An order that leaves these groups with access. Before the first order, group `a` has it.
-fn link(revision: u64, parent: Option<&Link>, groups: &[&str]) -> Link {
+pub(crate) fn link(revision: u64, parent: Option<&Link>, groups: &[&str]) -> Link {
     static BLANK: std::sync::LazyLock<Order> =
         std::sync::LazyLock::new(|| order(&cluster(), granting(0, &[])));
     let action = granting(revision, groups);
@@ -314,6 +320,20 @@ fn an_order_that_names_both_ends_a_fork() {
     assert_eq!(node.take(&joint, true), Outcome::Applied);
     assert_eq!(node.take(&withdrawal, true), Outcome::Ancestor);
     assert_eq!(node.allowed(), joint.order.action);
+}
+
+#[test]
+fn a_further_caller_withdraws_nothing() {
+    let accepting = |users: &[&str]| {
+        let claims = vec![RequiredClaim::new("user", users).unwrap()];
+        let grants = vec![KeyGrant { claims, ..KeyGrant::new(Grantee::Group(group().name)) }];
+        Action::SetAccess(SetAccess { name: create_key().name, revision: 1, grants })
+    };
+    let one = accepting(&["ada"]);
+    for wider in [accepting(&["ada", "bob"]), accepting(&[])] {
+        assert_eq!(effect(&one, &wider), Effect { gives: true, ..Effect::default() });
+        assert_eq!(effect(&wider, &one), Effect { withdraws: true, ..Effect::default() });
+    }
 }
 
 #[test]

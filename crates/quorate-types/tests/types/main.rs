@@ -22,3 +22,4 @@ mod roster_fork;
 mod rotate;
 mod signed;
 mod snapshots;
+mod verdict;
