@@ -4,6 +4,7 @@ use crate::{
     notice::{Section, unknown},
     posting::{SignedPosting, hash_of},
     sheet::MAX_POSTINGS,
+    vetoed::Vetoed,
 };
 use quorate_crypto::PublicKey;
 use quorate_types::{
@@ -29,6 +30,16 @@ pub enum Call {
     Post(Query, SignedPosting, Vec<Attested<Listing>>),
     /// Asks for [`Reply::Digests`].
     Digests,
+    /// Asks for a [`Reply::Listing`] of the postings that have left the board. It is signed over this
+    /// call's bytes, so that it never passes for a listing of live postings.
+    ListEnded(Query),
+    /// Asks for the postings with these hashes, among those that have left the board.
+    FetchEnded(Query, Vec<Hash>),
+    /// Shows peers' statements, if any, and asks for the node's own [`Reply::Vetoed`].
+    Vetoed(Vec<Attested<Vetoed>>),
+    /// Makes the node name freezes and waits in its policy as a dealer, for good. A receiver of
+    /// release 0.1.1 would take them for orders that it lacks. The reply is [`Reply::Digests`].
+    ExtendPolicy,
     /// Asks for a [`Reply::Report`] about a key under a mandate, and about a holder's order for it.
     Inspect(Query, quorate_types::KeyName, Option<quorate_types::SignedOrder>),
 }
@@ -41,8 +52,10 @@ impl Call {
             Self::List(query)
             | Self::Inspect(query, ..)
             | Self::Fetch(query, _)
+            | Self::ListEnded(query)
+            | Self::FetchEnded(query, _)
             | Self::Post(query, ..) => query.viewer.as_ref(),
-            Self::Digests => None,
+            Self::Digests | Self::Vetoed(_) | Self::ExtendPolicy => None,
         }
     }
 }
@@ -66,6 +79,20 @@ impl Part for Call {
                 w.list(vouchers);
             }
             Self::Digests => w.u8(4),
+            Self::ListEnded(query) => {
+                w.u8(5);
+                query.write(w);
+            }
+            Self::FetchEnded(query, hashes) => {
+                w.u8(6);
+                query.write(w);
+                w.list(hashes);
+            }
+            Self::Vetoed(statements) => {
+                w.u8(16);
+                w.list(statements);
+            }
+            Self::ExtendPolicy => w.u8(17),
             Self::Inspect(query, key, order) => {
                 w.u8(48);
                 query.write(w);
@@ -80,6 +107,10 @@ impl Part for Call {
             2 => Self::Fetch(Part::read(r)?, r.list(MAX_FETCHED, "hashes")?),
             3 => Self::Post(Part::read(r)?, Part::read(r)?, r.list(MAX_NODES, "vouchers")?),
             4 => Self::Digests,
+            5 => Self::ListEnded(Part::read(r)?),
+            6 => Self::FetchEnded(Part::read(r)?, r.list(MAX_FETCHED, "hashes")?),
+            16 => Self::Vetoed(r.list(MAX_NODES, "statements")?),
+            17 => Self::ExtendPolicy,
             48 => Self::Inspect(Part::read(r)?, Part::read(r)?, r.option("order")?),
             other => return Err(unknown("call", other)),
         })
@@ -169,8 +200,11 @@ pub enum Reply {
     Listing(Attested<Listing>),
     /// Postings.
     Postings(Vec<SignedPosting>),
-    /// The [`digest`] of each section. Unsigned, since it only tells a coordinator where to look.
+    /// The [`digest`] of each section, and then the hash of [`Vetoed`]. Unsigned, since it only
+    /// tells a coordinator where to look.
     Digests(Vec<Hash>),
+    /// What vetoes have ended at the node.
+    Vetoed(Attested<Vetoed>),
     /// The answer to [`Call::Inspect`], signed over that call's bytes.
     Report(Box<Attested<crate::mandate::Report>>),
 }
@@ -190,6 +224,10 @@ impl Part for Reply {
                 w.u8(3);
                 w.list(digests);
             }
+            Self::Vetoed(statement) => {
+                w.u8(16);
+                statement.write(w);
+            }
             Self::Report(report) => {
                 w.u8(48);
                 report.write(w);
@@ -201,6 +239,7 @@ impl Part for Reply {
             1 => Self::Listing(Part::read(r)?),
             2 => Self::Postings(r.list(MAX_FETCHED, "postings")?),
             3 => Self::Digests(r.list(u8::MAX.into(), "digests")?),
+            16 => Self::Vetoed(Part::read(r)?),
             48 => Self::Report(Box::new(Part::read(r)?)),
             other => return Err(unknown("reply", other)),
         })

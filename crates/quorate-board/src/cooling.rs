@@ -10,8 +10,8 @@ use quorate_crypto::{
     hash::{Label, hash32},
 };
 use quorate_types::{
-    CodecError, Fingerprint, Format, Hash, KeyName, Millis, Part, Reader, Signed, SignedOrder,
-    SignedRoster, Writer,
+    CodecError, Fingerprint, Format, Hash, KeyName, Millis, Order, Part, Reader, Signed,
+    SignedOrder, SignedRoster, Writer,
     order::order_hash,
     roster::{MAX_CHAIN, roster_hash},
 };
@@ -184,6 +184,40 @@ pub fn subject(posting: &crate::VerifiedPosting) -> Hash {
         Notice::Announcement(announced) => announced.subject(&posting.posting().fingerprint),
         _ => posting.hash(),
     }
+}
+
+/// Returns whether a posting can give something, or end a restriction, once it has passed.
+#[must_use]
+pub fn can_give(notice: &Notice) -> bool {
+    match notice {
+        // Whether a rule shortens a wait depends on the rules that a node has.
+        Notice::Rule(_) | Notice::Mandate(_) => true,
+        Notice::HybridRule(rule) => !rule.is_required,
+        Notice::ApprovalRule(rule) => !rule.replaces.is_empty(),
+        _ => false,
+    }
+}
+
+/// Returns whether a confirmed posting only restricts, at least until it has passed.
+#[must_use]
+pub fn restricts(notice: &Notice) -> bool {
+    matches!(
+        notice,
+        Notice::Freeze(_)
+            | Notice::Rule(_)
+            | Notice::HybridRule(_)
+            | Notice::ApprovalRule(_)
+            | Notice::Mandate(_)
+            | Notice::EndMandate(_)
+    )
+}
+
+/// Returns the order that a posting announces. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn announced_order(posting: &crate::VerifiedPosting) -> Option<Order> {
+    let Notice::Announcement(Announcement::Order(signed)) = posting.notice() else { return None };
+    Order::from_bytes(&signed.0.body).ok()
 }
 
 /// The waits in force, in milliseconds.

@@ -1,13 +1,13 @@
-//! The lasting postings that backups and old disks carry into a recovery
+//! The postings that backups and old disks carry into a recovery
 //! (`docs/protocol/recovery.md`).
 
 use crate::{
-    cooling::{replaced_rules, rules},
+    cooling::{latest_vetoes, replaced_rules, rules},
     freeze::Freezes,
     hybrid,
     mandate::{self, Mandates},
     notice::{Notice, Section},
-    posting::{SignedPosting, VerifiedPosting},
+    posting::{Posting, SignedPosting, VerifiedPosting},
     sheet::{Held, Sheet},
 };
 use quorate_types::{Cluster, CodecError, Format, Hash, Millis, Part, Reader, Writer};
@@ -16,6 +16,9 @@ use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 /// The sections that have lasting postings.
 pub const SECTIONS: [Section; 4] =
     [Section::Freezes, Section::Mandates, Section::Approvers, Section::Cooling];
+
+/// The name under which a node lists its own freeze while its recovery is not confirmed.
+pub const BY_RECOVERY: &str = "a recovery";
 
 /// A confirmed posting that lasts, as a frame of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +49,8 @@ impl Format for Lasting {
 #[must_use]
 pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<VerifiedPosting>> {
     let (mut sheet, mut passed) = (Sheet::default(), BTreeSet::new());
+    let waited: BTreeSet<Hash> =
+        frames.iter().filter(|frame| frame.has_passed).map(|frame| frame.signed.hash()).collect();
     for frame in frames {
         let Ok(posting) = VerifiedPosting::verify(cluster, &frame.signed) else { continue };
         let (hash, at) = (posting.hash(), posting.posting().issued_at);
@@ -66,7 +71,7 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
         Notice::HybridRule(_) => hybrid == Some(*hash),
         Notice::ApprovalRule(rule) => rule.needed > 0 && !approvals.contains(hash),
         Notice::Mandate(given) => {
-            let is_due = |_: &Held| Ok::<_, Infallible>(true);
+            let is_due = |held: &Held| Ok::<_, Infallible>(waited.contains(&held.posting.hash()));
             let Ok(last) = mandate::in_force(mandates.of_prefix(&given.prefix), now, is_due);
             last.is_some_and(|(last, _)| last.posting.hash() == *hash)
         }
@@ -76,6 +81,65 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
     let mut acting: Vec<_> = acting.map(|(_, held)| Arc::clone(&held.posting)).collect();
     acting.sort_by_key(|posting| (posting.notice().section(), posting.posting().issued_at));
     acting
+}
+
+/// Returns whether any frame is a freeze or a rule, in force or not. New nodes and operators must agree
+/// on this, whatever their clocks and further sources say.
+#[must_use]
+pub fn any_restricts(frames: &[Lasting]) -> bool {
+    let mut postings = frames.iter().filter_map(|f| Posting::from_bytes(&f.signed.0.body).ok());
+    postings
+        .any(|p| p.notice.section() != Section::Mandates && !matches!(p.notice, Notice::Thaw(_)))
+}
+
+/// Returns the roster version of the newest recovery whose confirmation is among the frames, or 0.
+/// That confirmation has given again, or dropped, all earlier restrictions.
+#[must_use]
+pub fn confirmed_recovery(
+    cluster: &Cluster,
+    frames: &[Lasting],
+    is_recovery: impl Fn(u32) -> bool,
+) -> u32 {
+    let mut lifted: BTreeSet<Hash> = BTreeSet::new();
+    for posting in frames.iter().filter_map(|f| VerifiedPosting::verify(cluster, &f.signed).ok()) {
+        if let (Notice::Thaw(thaw), true) = (posting.notice(), posting.has_quorum()) {
+            lifted.extend(&thaw.lifts);
+        }
+    }
+    let is_lifted = |at: u32| cluster.roster_at(at).is_some_and(|(_, hash)| lifted.contains(&hash));
+    (1..=cluster.roster().version).rfind(|at| is_lifted(*at) && is_recovery(*at)).unwrap_or(0)
+}
+
+/// Returns whether a notice counts with one operator's signature, so that a recovery carries it even
+/// if no quorum has confirmed it.
+#[must_use]
+pub fn acts_alone(notice: &Notice) -> bool {
+    matches!(notice, Notice::Freeze(_) | Notice::Thaw(_) | Notice::Veto(_))
+}
+
+/// Returns the freezes and vetoes among `postings` that still act, and have not become lasting.
+#[must_use]
+pub fn unexpired(
+    cluster: &Cluster,
+    postings: impl Iterator<Item = SignedPosting>,
+    frames: &[Lasting],
+    now: Millis,
+) -> Vec<VerifiedPosting> {
+    let mut sheet = Sheet::default();
+    let lasting = frames.iter().map(|frame| (frame.signed.clone(), true));
+    for (signed, lasts) in postings.map(|signed| (signed, false)).chain(lasting) {
+        let Ok(posting) = VerifiedPosting::verify(cluster, &signed) else { continue };
+        let known = sheet.0.get(&posting.hash()).map(|held| &held.posting);
+        let posting = known.and_then(|known| posting.merged(cluster, known)).unwrap_or(posting);
+        let at = posting.posting().issued_at;
+        let confirmed = (lasts && posting.has_quorum()).then_some(at);
+        sheet.0.insert(posting.hash(), Held { posting: Arc::new(posting), arrived: at, confirmed });
+    }
+    let freezes = Freezes::new(&sheet);
+    let vetoes = latest_vetoes(&sheet).into_values().map(|(held, _)| held);
+    let acting = freezes.in_force(now).filter(|held| held.ends().is_some()).chain(vetoes);
+    let fresh = acting.filter(|held| held.posting.posting().check_fresh(now).is_ok());
+    fresh.map(|held| VerifiedPosting::clone(&held.posting)).collect()
 }
 
 /// Returns the rule that sets each wait. Of several that are given anew, only the last would count.

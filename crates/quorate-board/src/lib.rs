@@ -19,6 +19,10 @@ pub mod cooling;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod ended;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod freeze;
 
 /// Not a stable interface.
@@ -48,6 +52,10 @@ pub mod posting;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod sheet;
+
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod vetoed;
 
 /// Not a stable interface.
 #[doc(hidden)]

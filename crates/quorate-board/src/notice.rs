@@ -46,6 +46,16 @@ macro_rules! notices {
         #[allow(missing_docs, clippy::large_enum_variant, reason = "each kind documents itself")]
         pub enum Notice { $($name($kind),)* }
 
+        /// The variants of [`Notice`], for a test that must know them all. Not a stable interface.
+        #[doc(hidden)]
+        #[derive(Clone, Copy, Debug)]
+        pub enum NoticeKind { $($name,)* }
+
+        impl NoticeKind {
+            /// Every variant.
+            pub const ALL: &[Self] = &[$(Self::$name,)*];
+        }
+
         impl Notice {
             /// Returns [`Kind::SECTION`].
             #[must_use]

@@ -14,6 +14,11 @@ pub const MAX_POSTINGS: usize = 16 * 1024;
 /// The most unconfirmed postings of one signer in a section, so that nobody fills it alone.
 pub const MAX_PER_SIGNER: usize = 256;
 
+/// The same in the inbox and among announcements, where one decision can take many postings.
+/// Not a stable interface.
+#[doc(hidden)]
+pub const MAX_ORDERS_PER_SIGNER: usize = 1024;
+
 /// A posting at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Held {
@@ -84,9 +89,10 @@ impl Sheet {
             return Err(format!("a node keeps at most {MAX_POSTINGS} postings of this kind"));
         }
         let open = || self.live(now).filter(|held| held.confirmed.is_none());
-        // Finished proposals and their replies stay until they expire.
-        let is_inbox = new.posting.notice().section() == Section::Inbox;
-        let most = if is_inbox { 4 * MAX_PER_SIGNER } else { MAX_PER_SIGNER };
+        let most = match new.posting.notice().section() {
+            Section::Inbox | Section::Waiting => MAX_ORDERS_PER_SIGNER,
+            _ => MAX_PER_SIGNER,
+        };
         let has_room =
             |signer| open().filter(|held| held.posting.signers().contains(signer)).count() < most;
         if new.confirmed.is_some() || new.posting.sponsors().iter().any(has_room) {

@@ -4,10 +4,10 @@
 
 use quorate_board::{
     Notice, Posting, SignedPosting,
-    cooling::Rule,
+    cooling::{Rule, Veto},
     freeze::{Freeze, Target, Thaw},
     hybrid,
-    lasting::{Lasting, in_force},
+    lasting::{Lasting, in_force, unexpired},
     notice::Remark,
 };
 use quorate_crypto::{IdentityKey, hash::Label};
@@ -66,6 +66,24 @@ fn only_a_quorum_lifts_a_freeze() {
     let thaw = |signers| frame(2, Notice::Thaw(thaw.clone()), signers, true);
     assert_eq!(acting(&[&freeze, &thaw(&QUORUM[..1])]), [freeze.signed.hash()]);
     assert_eq!(acting(&[&freeze, &thaw(QUORUM)]), []);
+}
+
+#[test]
+fn one_signature_acts_until_expired_or_lifted() {
+    let (reason, by) = (Remark::default(), IdentityKey::from_seed(&[QUORUM[0]; 32]).public());
+    let alone = |notice| frame(1, notice, &QUORUM[..1], false).signed;
+    let veto =
+        alone(Notice::Veto(Veto { by, order: None, until: Millis(2), reason: reason.clone() }));
+    let freeze =
+        alone(Notice::Freeze(Freeze { target: Target::Everything, reason, may_last: true }));
+    let thaw = Notice::Thaw(Thaw { lifts: vec![freeze.hash()], bars: None, by_quorum: true });
+    let acting = |frames: &[Lasting], now| -> Vec<Hash> {
+        let postings = [freeze.clone(), veto.clone()].into_iter();
+        unexpired(&cluster(), postings, frames, Millis(now)).iter().map(|p| p.hash()).collect()
+    };
+    assert_eq!(acting(&[], 2), [freeze.hash(), veto.hash()]);
+    assert_eq!(acting(&[frame(1, thaw, QUORUM, true)], 2), [veto.hash()]);
+    assert_eq!(acting(&[], 3), []);
 }
 
 #[test]

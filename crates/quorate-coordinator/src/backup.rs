@@ -2,6 +2,7 @@
 //!
 //! The coordinator only carries: nodes decide whether they deal, and seal each value to a custodian.
 
+mod acknowledgements;
 mod births;
 mod calls;
 mod dealing;

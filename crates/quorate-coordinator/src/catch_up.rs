@@ -3,10 +3,12 @@
 mod behind;
 pub(crate) mod board;
 mod chains;
+mod inheritance;
 mod missed;
 mod superseded;
 pub(crate) mod visits;
 pub(crate) mod watch;
+mod withdrawals;
 
 use crate::{key::KeyDirectory, nodes::Nodes, order::NodeOrders};
 use quorate_host::sync::lock;
@@ -23,6 +25,7 @@ pub(crate) struct CatchUp {
     orders: Arc<NodeOrders>,
     directory: Arc<KeyDirectory>,
     pub(crate) board: board::Spreader,
+    briefed: inheritance::Briefed,
     /// Nodes that wait for the next comparison of all epochs.
     unswept: Mutex<BTreeSet<NodeIndex>>,
     /// Nodes whose catch-up is running in a background task.
@@ -41,6 +44,7 @@ impl CatchUp {
             orders,
             directory,
             board,
+            briefed: inheritance::Briefed::default(),
             unswept: Mutex::default(),
             catching_up: Mutex::default(),
         }

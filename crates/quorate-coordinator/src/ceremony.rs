@@ -6,7 +6,9 @@ mod imports;
 pub(crate) mod progress;
 mod refusals;
 
-use crate::{backup::Backups, key::KeyDirectory, nodes::Nodes, order::NodeOrders};
+use crate::{
+    backup::Backups, catch_up::CatchUp, key::KeyDirectory, nodes::Nodes, order::NodeOrders,
+};
 use imports::Imports;
 use std::{sync::Arc, time::Duration};
 
@@ -17,6 +19,7 @@ pub(crate) struct Ceremonies {
     orders: Arc<NodeOrders>,
     directory: Arc<KeyDirectory>,
     backups: Arc<Backups>,
+    catch_up: Arc<CatchUp>,
     /// The time for which a step waits for a silent node.
     step_patience: Duration,
     /// The dealings that imports wait for.
@@ -29,8 +32,17 @@ impl Ceremonies {
         orders: Arc<NodeOrders>,
         directory: Arc<KeyDirectory>,
         backups: Arc<Backups>,
+        catch_up: Arc<CatchUp>,
         step_patience: Duration,
     ) -> Self {
-        Self { nodes, orders, directory, backups, step_patience, imports: Imports::default() }
+        Self {
+            nodes,
+            orders,
+            directory,
+            backups,
+            catch_up,
+            step_patience,
+            imports: Imports::default(),
+        }
     }
 }

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use quorate_board::{
     Notice, Section,
     call::{Call, Query},
-    cooling::{Announcement, MUST_WAIT, Stage},
+    cooling::{Announcement, MUST_WAIT, Stage, announced_order},
 };
 use quorate_quorum::{
     board::{Reading, parse},
@@ -15,55 +15,142 @@ use quorate_quorum::{
 };
 use quorate_recovery::{Paper, SignedDecree};
 use quorate_rpc::{Deadline, Fault, FaultKind};
-use quorate_types::{Format, Hash, NodeIndex, VerifiedOrder};
-use std::{collections::BTreeMap, sync::Arc};
+use quorate_types::{Format, Hash, NodeIndex, Terms, VerifiedOrder, history::Topic};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
-    task::JoinSet,
+    task::{AbortHandle, JoinSet},
     time::{Instant, sleep},
 };
 
 /// The most due orders that are carried out at once.
 const MAX_RUNNING: usize = 64;
 
+/// The attempts at an order that has waited.
+struct Attempts {
+    seen: Instant,
+    next: Instant,
+    pause: Duration,
+    task: Option<AbortHandle>,
+}
+
+impl Attempts {
+    fn is_running(&self) -> bool {
+        self.task.as_ref().is_some_and(|task| !task.is_finished())
+    }
+}
+
 /// Looks for due orders, for as long as the coordinator runs.
 pub(crate) async fn run(executor: Arc<Executor>) {
     let catch_up = &*executor.catch_up;
-    // For each due order, when it was first seen so, and when it may be tried next.
-    let mut due: BTreeMap<Hash, (Instant, Instant)> = BTreeMap::new();
+    let mut due: BTreeMap<Hash, Attempts> = BTreeMap::new();
+    let mut finished: BTreeSet<Hash> = BTreeSet::new();
     let mut running = JoinSet::new();
     loop {
         sleep(timing::COOLING_INTERVAL).await;
-        while running.try_join_next().is_some() {}
+        while let Some(result) = running.try_join_next() {
+            finished.extend(result.unwrap_or(None));
+        }
         vouch_for_postings(catch_up).await;
         let Some(reading) = read(catch_up, Section::Waiting).await else { continue };
-        let mut courses = courses(&reading, &[]);
-        courses.retain(|_, course| is_due(course, reading.by.len()));
-        due.retain(|order, _| courses.contains_key(order));
+        let (mut courses, nodes) = (courses(&reading, &[]), reading.by.len());
+        finished.retain(|hash| courses.contains_key(hash));
+        courses.retain(|hash, course| course.posting.is_some() && !finished.contains(hash));
+        due.retain(|hash, _| courses.contains_key(hash));
         let now = Instant::now();
-        for (order, course) in courses {
-            let (seen, next) = due.entry(order).or_insert((now, now + turn(catch_up)));
+        let under_way = due.iter().filter(|(_, attempts)| attempts.is_running());
+        let mut taken: BTreeSet<_> =
+            under_way.filter_map(|(hash, _)| place(&courses[hash])).collect();
+        for (hash, course) in courses.iter().filter(|(_, course)| course.has_waited(nodes)) {
+            if awaits_predecessor(course, &courses) {
+                continue;
+            }
+            let (next, pause) = (now + turn(catch_up), timing::COOLING_RETRY);
+            let attempts =
+                due.entry(*hash).or_insert(Attempts { seen: now, next, pause, task: None });
             // A ceremony should find all members ready, but a liar must not hold it up.
             let others_wait = course.stages.values().any(|stage| matches!(stage, Stage::Waits(_)));
-            if now < *next
-                || (others_wait && now < *seen + timing::COOLING_RETRY)
+            if now < attempts.next
+                || attempts.is_running()
+                || (others_wait && now < attempts.seen + timing::COOLING_RETRY)
                 || running.len() >= MAX_RUNNING
+                || place(course).is_some_and(|place| !taken.insert(place))
             {
                 continue;
             }
-            *next = now + timing::COOLING_RETRY;
-            running.spawn(submit(Arc::clone(&executor), course));
+            let passed = course.stages.values().filter(|stage| **stage == Stage::Passed).count();
+            let step = match (2 * passed > nodes, &attempts.task) {
+                (false, _) => Step::Submit,
+                (true, None) => Step::Look,
+                (true, Some(_)) => Step::Finish,
+            };
+            attempts.next = now + attempts.pause;
+            if step == Step::Finish {
+                attempts.pause = (2 * attempts.pause).min(timing::COOLING_LONGEST_RETRY);
+            }
+            let (executor, course, hash) = (Arc::clone(&executor), course.clone(), *hash);
+            let task = async move { attempt(executor, course, step).await.then_some(hash) };
+            attempts.task = Some(running.spawn(task));
         }
     }
 }
 
-/// Once most nodes have an order, the others get it like any that they have missed.
-fn is_due(course: &Course, nodes: usize) -> bool {
-    let passed = course.stages.values().filter(|stage| **stage == Stage::Passed).count();
-    course.has_waited(nodes) && 2 * passed <= nodes
+/// Returns whether an order follows the unfinished move of an earlier version. It would supersede
+/// that move, and leave the version behind. A new attempt at the whole key begins with no later one.
+fn awaits_predecessor(course: &Course, unfinished: &BTreeMap<Hash, Course>) -> bool {
+    let link = |course: &Course| {
+        let order = announced_order(course.posting.as_deref()?)?;
+        Some((Terms::from_action(&order.action)?.version, order.predecessor))
+    };
+    link(course).is_some_and(|(version, predecessor)| {
+        unfinished.get(&predecessor).and_then(link).is_some_and(|(earlier, _)| earlier < version)
+    })
+}
+
+/// Returns an order's subject and predecessor. Two orders with the same are rivals: sent together, each
+/// would reach other nodes first, and both would be lost in a fork.
+fn place(course: &Course) -> Option<(Topic, Hash)> {
+    let order = announced_order(course.posting.as_deref()?)?;
+    Some((Topic::subject(&order.action)?, order.predecessor))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Submit,
+    /// Most nodes have the order from somebody else, who may still be conducting its ceremony.
+    Look,
+    /// Most nodes have the order, and its ceremony may have failed.
+    Finish,
+}
+
+/// Returns whether the order is known to need nothing more. Once most nodes have one, the others get
+/// it like any that they have missed.
+async fn attempt(executor: Arc<Executor>, course: Course, step: Step) -> bool {
+    let order = course.posting.as_deref().and_then(announced_order);
+    let Some(terms) = order.as_ref().and_then(|order| Terms::from_action(&order.action)) else {
+        if step == Step::Submit {
+            submit(executor, course).await;
+        }
+        return step != Step::Submit;
+    };
+    if step == Step::Submit || (step == Step::Finish && !has_epoch(&executor, terms).await) {
+        submit(Arc::clone(&executor), course).await;
+    }
+    has_epoch(&executor, terms).await
+}
+
+/// Returns whether a version has the epoch of these terms, or a later one.
+async fn has_epoch(executor: &Executor, terms: Terms<'_>) -> bool {
+    let deadline = Deadline::after(timing::ORDER_TIMEOUT);
+    let known = executor.directory.fresh_record(terms.name, terms.version.get(), deadline).await;
+    known.is_ok_and(|known| terms.is_birth() || known.public().epoch.number >= terms.first_number)
 }
 
 /// Returns the time that the coordinators before this one get, so that one conducts at a time.
-fn turn(catch_up: &CatchUp) -> std::time::Duration {
+fn turn(catch_up: &CatchUp) -> Duration {
     let cluster = catch_up.nodes.cluster();
     let before = cluster.roster().coordinators.iter();
     let before = before.take_while(|other| other.tls_key != catch_up.nodes.identity);
@@ -81,7 +168,7 @@ async fn submit(executor: Arc<Executor>, course: Course) {
             let Ok(order) = VerifiedOrder::verify(&nodes.cluster(), signed) else { return };
             if order.import().is_none() && !quorate_recovery::is_move(order.order()) {
                 let grace = order.terms().map_or(0, |terms| terms.grace);
-                let time = timing::CEREMONY_TIMEOUT + std::time::Duration::from_secs(grace.into());
+                let time = timing::CEREMONY_TIMEOUT + Duration::from_secs(grace.into());
                 tracing::info!(order = %order.hash().short(), "an order has waited, and is submitted");
                 executor.execute(order, Deadline::after(time), Reporter::nobody()).await;
             }
@@ -101,7 +188,13 @@ async fn submit(executor: Arc<Executor>, course: Course) {
 
 /// Shows the nodes at which a posting has not passed that it has at their peers.
 async fn vouch_for_postings(catch_up: &CatchUp) {
-    let Some(reading) = read(catch_up, Section::Cooling).await else { return };
+    let is_used = |section| catch_up.board.reading(section).is_some_and(|r| !r.postings.is_empty());
+    if ![Section::Cooling, Section::Mandates, Section::Approvers].into_iter().any(is_used) {
+        return;
+    }
+    // The stages of all three come with the rules.
+    let last = catch_up.board.reading(Section::Cooling).unwrap_or_default();
+    let reading = read_now(catch_up, Section::Cooling, &last).await;
     let mut lagging: BTreeMap<NodeIndex, Vec<Hash>> = BTreeMap::new();
     for (hash, course) in courses(&reading, &[]) {
         let open = course.stages.iter().filter(|(_, stage)| **stage != Stage::Passed);
@@ -119,7 +212,7 @@ async fn vouch_for_postings(catch_up: &CatchUp) {
 pub(crate) async fn check_roster(catch_up: &CatchUp, roster: &Hash) -> Result<(), Fault> {
     let Some(rules) = read(catch_up, Section::Cooling).await else { return Ok(()) };
     let ruled = waits(&rules).values().filter(|waits| waits.longest() > 0).count();
-    if 2 * ruled <= rules.by.len() {
+    if 2 * ruled <= rules.by.len() && !catch_up.board.is_vetoed(roster) {
         return Ok(());
     }
     let waiting = read_now(catch_up, Section::Waiting, &Reading::default()).await;

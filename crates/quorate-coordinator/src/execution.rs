@@ -17,8 +17,9 @@ use crate::{
     schedule::Schedules,
     timing,
 };
+use quorate_quorum::cooling::must_wait;
 use quorate_rpc::{Deadline, Fault, FaultKind, v1::OrderProgress};
-use quorate_types::{Format, NodeIndex, VerifiedOrder};
+use quorate_types::{Format, NodeIndex, VerifiedOrder, schedule};
 use reservations::Reservations;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
@@ -73,6 +74,7 @@ impl Executor {
             self.reservations.release(order);
             return Err(delivery.most_useful_fault());
         }
+        delivery.check_no_wait(order)?;
         self.backups.note_order();
         if order.rotation().is_some() {
             // The schedule is tried at once, which computes when its next version is due.
@@ -242,6 +244,16 @@ impl Delivery {
             fault.message
         );
         Err(Fault::new(FaultKind::AlreadyExists, text))
+    }
+
+    /// Fails if half of an order's committee makes it wait, so that its operator announces it. A node
+    /// that lacks the key's newest version judges by an older one, and may have taken the order.
+    fn check_no_wait(&self, order: &VerifiedOrder) -> Result<(), Fault> {
+        let Some(committee) = schedule::committee(order.order()) else { return Ok(()) };
+        let faults = committee.indices().filter_map(|member| self.failed.get(&member));
+        let waits: Vec<&Fault> = faults.filter(|fault| must_wait(fault)).collect();
+        let fault = waits.first().filter(|_| 2 * waits.len() >= committee.size());
+        fault.map_or(Ok(()), |fault| Err((*fault).clone()))
     }
 
     fn most_useful_fault(&self) -> Fault {

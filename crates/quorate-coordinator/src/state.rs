@@ -103,6 +103,7 @@ impl State {
             orders.clone(),
             directory.clone(),
             backups.clone(),
+            catch_up.clone(),
             step_patience,
         ));
         let scheduler = Arc::new(Scheduler::new(

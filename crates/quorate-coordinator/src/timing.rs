@@ -222,6 +222,12 @@ pub(crate) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// The pause before a member is shown a dealer's policy again. An order reaches all nodes within it.
 pub(crate) const POLICY_RETRY: Duration = Duration::from_millis(300);
 
+/// The time for bringing a member orders or postings while its ceremony waits.
+pub(crate) const BRIEFING_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The least time between two such deliveries to one member.
+pub(crate) const BRIEFING_PAUSE: Duration = Duration::from_secs(1);
+
 /// The time between two comparisons of the nodes' boards. A relayed posting ends it early.
 pub(crate) const BOARD_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -245,6 +251,10 @@ pub(crate) const COOLING_TURN: Duration = Duration::from_secs(10);
 
 /// The time between two submissions of a due order, and the longest wait for the last nodes.
 pub(crate) const COOLING_RETRY: Duration = Duration::from_secs(60);
+
+/// The longest pause before a due order's failed ceremony is tried again. Each attempt can use up one
+/// of the order's 1,024 epoch numbers, which must last for 30 days.
+pub(crate) const COOLING_LONGEST_RETRY: Duration = Duration::from_secs(3600);
 
 /// The interval at which nodes are asked for their pairs, which they lose at a restart.
 pub(crate) const PAIRING_CHECK: Duration = Duration::from_secs(15);

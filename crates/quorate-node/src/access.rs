@@ -3,6 +3,7 @@
 //! [`Access`] owns the known clients, the members of groups, and the counts of uses under limits.
 //! Grants stay in the store. This file reads and writes them, and finds those that cover a request.
 
+pub(crate) mod announced;
 mod authentic;
 pub(crate) mod clients;
 mod denial;

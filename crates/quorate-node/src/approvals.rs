@@ -1,7 +1,7 @@
 //! Enforces the rules that demand approvals for each use (`docs/protocol/board.md#approvals`).
 
 use crate::{
-    access::{Access, Authentic, Denial, groups::Vouched},
+    access::{Access, Authentic, Denial, freezes, groups},
     cooling,
     keys::ReadyKey,
     local::{Local, board::Derived},
@@ -16,7 +16,7 @@ use quorate_board::{
 use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
 use quorate_types::{
-    Grantee, GroupName, Hash, KeyName, Millis, Operation, RefusalReason, Unapproved, Why,
+    Grantee, Hash, KeyName, Millis, Operation, RefusalReason, SignedMembership, Unapproved, Why,
 };
 use std::collections::{BTreeSet, HashMap};
 
@@ -68,17 +68,17 @@ impl Rules {
     }
 }
 
-/// Returns whether a rule is about a client. `groups` are those of its issuers' statements.
+/// Returns whether a rule is about a client that shows these statements of issuers.
 pub(crate) fn applies(
     access: &Access,
     rule: &Rule,
     client: &PublicKey,
-    groups: &[GroupName],
-) -> bool {
+    statements: &[SignedMembership],
+) -> Result<bool, Fault> {
     match &rule.grantee {
-        None => true,
-        Some(Grantee::Client { client: named, .. }) => named == client,
-        Some(Grantee::Group(group)) => groups.contains(group) || access.groups.has(group, client),
+        None => Ok(true),
+        Some(Grantee::Client { client: named, .. }) => Ok(named == client),
+        Some(Grantee::Group(group)) => groups::binds(access, group, client, statements),
     }
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn check(
     access: &Access,
     request: &Authentic,
     key: &ReadyKey,
-    vouched: &[Vouched],
+    statements: &[Vec<u8>],
     items: &[Vec<u8>],
 ) -> Result<(), Denial> {
     let (local, head, claims) = (&*access.local, &request.head, request.claims.pairs());
@@ -105,10 +105,12 @@ pub(crate) fn check(
     if in_force.is_empty() && !is_claimed {
         return Ok(());
     }
-    let groups: Vec<GroupName> = vouched.iter().map(|vouched| vouched.group.clone()).collect();
-    let demanding = in_force.into_iter().map(|(_, rule)| rule);
-    let demanding = demanding.filter(|rule| applies(access, rule, &head.client, &groups));
-    let demanding: Vec<&Rule> = demanding.collect();
+    let (mut demanding, statements) = (Vec::new(), groups::shown(statements));
+    for (_, rule) in in_force {
+        if applies(access, rule, &head.client, &statements).map_err(unreadable)? {
+            demanding.push(rule);
+        }
+    }
     if demanding.is_empty() && !is_claimed {
         return Ok(());
     }
@@ -174,6 +176,7 @@ fn check_signers(
         has_signed(approver)
             && names.contains(approver.name.as_str())
             && access.clients.status(&approver.key) != Some(ClientStatus::Revoked)
+            && freezes::check(access, None, &approver.key).is_ok()
     };
     let is_met =
         |rule: &&Rule| rule.approvers.iter().filter(counts).count() >= usize::from(rule.needed);

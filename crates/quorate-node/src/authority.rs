@@ -11,7 +11,9 @@ pub(crate) mod hybrid;
 pub(crate) mod inheritance;
 mod inventory;
 pub(crate) mod mandated;
+pub(crate) mod moves;
 pub(crate) mod peers;
+pub(crate) mod restrictions;
 pub(crate) mod seals;
 pub(crate) mod steps;
 pub(crate) mod values;
@@ -30,8 +32,11 @@ pub(crate) struct Authority {
     keys: Arc<Keys>,
     pub(crate) seal: NewestSeal,
     pub(crate) vouched: Vouched,
-    highest: peers::Highest,
+    /// The peers at which only the withdrawals of an order act.
+    narrowed: Vouched,
+    thresholds: peers::Known,
     inherited: Inherited,
+    pub(crate) superseded: restrictions::Superseded,
     quotas: mandated::Quotas,
 }
 
@@ -43,8 +48,10 @@ impl Authority {
             keys: Arc::clone(keys),
             seal: NewestSeal::new(local.cluster().seal()),
             vouched: Vouched::default(),
-            highest: peers::Highest::default(),
+            narrowed: Vouched::default(),
+            thresholds: peers::Known::default(),
             inherited: Inherited::default(),
+            superseded: restrictions::Superseded::default(),
             quotas: mandated::Quotas::default(),
         }
     }

@@ -7,7 +7,7 @@ use crate::{
     clock::Now,
     local::{
         Local,
-        counts::{Counts, Mark},
+        counts::{Counts, MAX_CHANGES, Mark},
     },
     records::Read,
     sync,
@@ -29,9 +29,6 @@ use tokio_util::sync::CancellationToken;
 /// The sections whose postings can wait. The first has the rules and the vetoes.
 pub(crate) const SECTIONS: [Section; 4] =
     [Section::Cooling, Section::Waiting, Section::Mandates, Section::Approvers];
-
-/// The most marks in one commit.
-const MAX_CHANGES: usize = 256;
 
 /// Returns whether a confirmed posting has waited without a veto, or needed no wait. Once a stored
 /// posting is due, it stays so. `key` is the only key that it concerns.
@@ -59,6 +56,22 @@ pub(crate) fn waits(local: &Local) -> Result<Arc<Waits>, Fault> {
     settled(local, |counts, _| Arc::clone(&counts.waits))
 }
 
+/// Returns whether nothing can be held back here, by a wait or by an earlier veto.
+pub(crate) fn is_off(local: &Local) -> Result<bool, Fault> {
+    // The last rule stays on the board, also if it sets no wait.
+    Ok(local.sheet(Section::Cooling)?.0.is_empty()
+        || settled(local, |counts, _| counts.waits.longest() == 0 && counts.vetoed.is_empty())?)
+}
+
+/// Returns `wait`, or an endless one for what is vetoed. So a veto outlasts the cooling-off itself.
+pub(crate) fn unless_vetoed(local: &Local, subject: &Hash, wait: u64) -> Result<u64, Fault> {
+    Ok(if is_vetoed(local, subject)? { u64::MAX } else { wait })
+}
+
+fn is_vetoed(local: &Local, subject: &Hash) -> Result<bool, Fault> {
+    Ok(!is_off(local)? && settled(local, |counts, _| counts.vetoed.contains(subject))?)
+}
+
 /// Refuses something that has to wait, unless its announcement has done so here.
 pub(crate) fn check(local: &Local, subject: &Hash, wait: u64) -> Result<(), Fault> {
     if wait == 0 {
@@ -78,11 +91,15 @@ pub(crate) fn check(local: &Local, subject: &Hash, wait: u64) -> Result<(), Faul
     });
     let state = match left.min() {
         Some(seconds) => format!("it waits for {seconds} more seconds"),
-        None if stages.is_empty() => "no operator has announced it here".into(),
+        None if stages.is_empty() && !is_vetoed(local, subject)? => {
+            "no operator has announced it here".into()
+        }
         None => "an operator has vetoed it".into(),
     };
     let text = format!("{MUST_WAIT} to order {}, and {state}", subject.short());
-    Err(Fault::new(FaultKind::FailedPrecondition, text))
+    // The pause tells this refusal from other preconditions; earlier callers look for the words.
+    let retry_after = Some(std::time::Duration::from_millis(wait));
+    Err(Fault { retry_after, ..Fault::new(FaultKind::FailedPrecondition, text) })
 }
 
 /// Returns how far a posting has come that has to wait so long; `None` if it has no mark.
@@ -90,8 +107,9 @@ pub(crate) fn stage(counts: &Counts, held: &Held, wait: u64, now: Now) -> Option
     Some(match counts.marks.get(&held.posting.hash())? {
         Mark::Passed => Stage::Passed,
         Mark::Vetoed => Stage::Vetoed,
+        mark if *mark == Mark::FOLLOWS_PEERS => Stage::Waits(wait.max(1)),
         Mark::Counting { since, is_doubled } => {
-            let end = since.saturating_add(if *is_doubled { 2 * wait } else { wait });
+            let end = since.saturating_add(if *is_doubled { wait.saturating_mul(2) } else { wait });
             match end.saturating_sub(counts.running_time(now.steady)) {
                 _ if wait == 0 => Stage::Due,
                 0 => Stage::Due,
@@ -107,10 +125,27 @@ pub(crate) fn has_passed(local: &Local, posting: &Hash) -> bool {
     counts.as_ref().is_some_and(|counts| counts.marks.get(posting) == Some(&Mark::Passed))
 }
 
+/// Returns whether a veto has ended the wait of a stored posting.
+pub(crate) fn has_met_veto(local: &Local, posting: &Hash) -> bool {
+    let counts = sync::read(&local.counts);
+    counts.as_ref().is_some_and(|counts| counts.marks.get(posting) == Some(&Mark::Vetoed))
+}
+
 /// Returns whether a posting has a mark, and has not passed.
 pub(crate) fn is_open(local: &Local, posting: &Hash) -> bool {
     let counts = sync::read(&local.counts);
     counts.as_ref().and_then(|c| c.marks.get(posting)).is_some_and(|mark| *mark != Mark::Passed)
+}
+
+/// Returns the only key that a rule on the board concerns.
+pub(crate) fn key_of(local: &Local, posting: &Hash) -> Result<Option<KeyName>, Fault> {
+    let sheets = [local.sheet(Section::Cooling)?, local.sheet(Section::Approvers)?];
+    let held = sheets.iter().find_map(|sheet| sheet.0.get(posting));
+    Ok(match held.map(|held| held.posting.notice()) {
+        Some(Notice::Rule(rule)) => rule.key.clone(),
+        Some(Notice::ApprovalRule(rule)) => Some(rule.key.clone()),
+        _ => None,
+    })
 }
 
 /// Lets a posting pass that has waited at an honest peer.
@@ -194,19 +229,29 @@ fn next_mark(
     now: Now,
 ) -> Mark {
     let running = counts.running_time(now.steady);
-    let (since, is_doubled) = match counts.marks.get(&held.posting.hash()) {
-        Some(Mark::Counting { since, is_doubled }) => (*since, *is_doubled),
-        Some(ended) => return *ended,
-        None => (running, false),
-    };
-    let notice = held.posting.notice();
+    let (notice, subject) = (held.posting.notice(), cooling::subject(&held.posting));
+    let mark = counts.marks.get(&held.posting.hash()).copied().unwrap_or_else(|| {
+        let follows = cooling::can_give(notice) && is_late(local, held);
+        if follows {
+            Mark::FOLLOWS_PEERS
+        } else {
+            Mark::Counting { since: running, is_doubled: false }
+        }
+    });
+    let Mark::Counting { since, .. } = mark else { return mark };
+    if counts.vetoed.contains(&subject) {
+        return Mark::Vetoed;
+    }
+    if mark == Mark::FOLLOWS_PEERS {
+        // It may have passed years before today's veto of everything.
+        return if vetoes.contains_key(&Some(subject)) { Mark::Vetoed } else { mark };
+    }
     // An announcement never passes by itself, so a veto counts until the order is applied.
     let wait =
         (!matches!(notice, Notice::Announcement(_))).then(|| counts.waits.for_posting(notice));
     let mut against = Vec::new();
-    if !vetoes.is_empty() && wait != Some(0) {
-        let targets = [None, Some(cooling::subject(&held.posting))];
-        against.extend(targets.iter().filter_map(|target| vetoes.get(target)).flatten());
+    if wait != Some(0) {
+        against.extend([None, Some(subject)].iter().filter_map(|on| vetoes.get(on)).flatten());
     }
     if !against.is_empty() {
         let removed = only_removes(local.cluster().roster(), notice);
@@ -216,7 +261,16 @@ fn next_mark(
     if wait.is_some_and(|wait| running.saturating_sub(since) >= wait) {
         return Mark::Passed;
     }
-    Mark::Counting { since, is_doubled }
+    mark
+}
+
+/// Returns whether a posting that has just been confirmed may have met its fate without this node.
+/// A second wait would give it a second chance, when its veto has expired or the author has left.
+fn is_late(local: &Local, held: &Held) -> bool {
+    let posting = held.posting.posting();
+    !held.posting.has_quorum()
+        || held.confirmed.is_some_and(|at| at > posting.expires_at)
+        || local.has_joined_after(posting.roster_version)
 }
 
 /// Returns the operators that an announced roster removes, if it changes nothing else but the quorum.

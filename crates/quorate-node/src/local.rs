@@ -90,6 +90,11 @@ impl Local {
         Attested::sign(self.index(), question, answer, &self.fingerprint, &self.identity)
     }
 
+    /// Returns whether the first roster that names this node is newer than this version.
+    pub(crate) fn has_joined_after(&self, version: u32) -> bool {
+        self.cluster().joined_at(&self.me.identity).is_some_and(|joined| joined > version)
+    }
+
     /// Returns a snapshot of the current roster chain.
     pub(crate) fn cluster(&self) -> Arc<Cluster> {
         Arc::clone(&sync::read(&self.cluster))

@@ -236,6 +236,9 @@ fn prepare(
         damaged => StartError::Load(Fault::new(FaultKind::DataLoss, damaged.to_string())),
     })?;
     core.receiving = receiving;
+    if crate::setup::restrictions::exist(home) {
+        crate::access::freezes::await_confirmation(&core.access);
+    }
     own_freezes::load(&core.access, home);
     // Rosters come before orders, which are verified against them.
     match rosters::load(&core.orders) {

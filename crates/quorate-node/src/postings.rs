@@ -3,14 +3,18 @@
 mod approvals;
 pub(crate) mod cooling;
 
+mod ended;
 mod mandates;
 mod sections;
 mod take;
+mod unfinished;
+mod vetoes;
 
-use crate::{core::Core, views::readers::Reader};
+use crate::{authority::restrictions, core::Core, views::readers::Reader};
 use quorate_board::{
     Held, Section, Sheet,
     call::{self, Call, Listing, Query, Reply},
+    posting::hash_of,
 };
 use quorate_rpc::Fault;
 use quorate_types::{Format, Millis};
@@ -30,7 +34,10 @@ pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
         Call::Fetch(query, hashes) => {
             let sheet = core.local.sheet(query.section)?;
             let held = hashes.iter().filter_map(|hash| sheet.0.get(hash));
-            let shown = held.filter(|held| is_shown(core, held, &reader, now));
+            let shown = held.filter(|held| {
+                is_shown(core, query, held, &reader, now)
+                    || (reader == Reader::Party && unfinished::is_remembered(held, now))
+            });
             Ok(Reply::Postings(shown.map(|held| held.posting.signed().clone()).collect()))
         }
         Call::Post(query, posting, vouchers) => {
@@ -42,15 +49,32 @@ pub(crate) fn call(core: &Core, call: &Call) -> Result<Reply, Fault> {
             let report = mandates::report(core, &reader, key, order.as_ref())?;
             Ok(Reply::Report(Box::new(core.local.attest(&call.to_bytes(), report))))
         }
-        Call::Digests => {
-            let digest = |section| {
-                core.local
-                    .sheet(section)
-                    .map(|sheet| call::digest(sheet.live(now).map(Held::entry)))
-            };
-            Section::ALL.into_iter().map(digest).collect::<Result<_, _>>().map(Reply::Digests)
+        Call::ListEnded(_) | Call::FetchEnded(..) if reader != Reader::Party => {
+            Err(Fault::denied("only operators read the postings that have ended"))
+        }
+        Call::ListEnded(query) => {
+            let listing = ended::list(&core.local, query, now)?;
+            Ok(Reply::Listing(core.local.attest(&call.to_bytes(), listing)))
+        }
+        Call::FetchEnded(query, hashes) => {
+            ended::fetch(&core.local, query.section, hashes).map(Reply::Postings)
+        }
+        Call::Digests => digests(core, now),
+        Call::Vetoed(statements) => vetoes::exchange(core, statements).map(Reply::Vetoed),
+        Call::ExtendPolicy => {
+            restrictions::extend_policy(&core.local)?;
+            digests(core, now)
         }
     }
+}
+
+fn digests(core: &Core, now: Millis) -> Result<Reply, Fault> {
+    let mut digests = Vec::new();
+    for section in Section::ALL {
+        digests.push(call::digest(core.local.sheet(section)?.live(now).map(Held::entry)));
+    }
+    digests.push(hash_of(&vetoes::remember(core)?.to_bytes()));
+    Ok(Reply::Digests(digests))
 }
 
 fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Reply, Fault> {
@@ -61,7 +85,8 @@ fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Repl
         // An earlier program takes a listed posting that it cannot parse for a withheld one.
         None => sheet.0.values().filter(|held| !sections::is_hybrid(held)).collect(),
     };
-    let held: Vec<&Held> = held.into_iter().filter(|h| is_shown(core, h, reader, now)).collect();
+    let held: Vec<&Held> =
+        held.into_iter().filter(|h| is_shown(core, query, h, reader, now)).collect();
     let listing = Listing {
         roster: core.local.cluster().roster_hash(),
         now,
@@ -71,10 +96,13 @@ fn list(core: &Core, query: &Query, reader: &Reader, now: Millis) -> Result<Repl
     Ok(Reply::Listing(core.local.attest(&query.to_bytes(), listing)))
 }
 
-fn is_shown(core: &Core, held: &Held, reader: &Reader, now: Millis) -> bool {
+fn is_shown(core: &Core, query: &Query, held: &Held, reader: &Reader, now: Millis) -> bool {
+    let statements = query.viewer.as_ref().map_or(&[][..], |viewer| &viewer.statements);
     held.is_live(now)
         && match reader {
             Reader::Party => true,
-            Reader::Client(client, groups) => sections::concerns(core, held, client, groups),
+            Reader::Client(client, groups) => {
+                sections::concerns(core, held, client, groups, statements)
+            }
         }
 }

@@ -15,3 +15,4 @@ pub mod kek_command;
 pub mod own_freezes;
 pub mod probe;
 pub(crate) mod receiving;
+pub(crate) mod restrictions;

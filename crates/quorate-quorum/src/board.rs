@@ -50,10 +50,19 @@ pub fn listing(
     query: &Query,
     reply: Reply,
 ) -> Result<Attested<Listing>, Fault> {
+    listing_for(cluster, node, &query.to_bytes(), reply)
+}
+
+fn listing_for(
+    cluster: &Cluster,
+    node: NodeIndex,
+    question: &[u8],
+    reply: Reply,
+) -> Result<Attested<Listing>, Fault> {
     match reply {
         Reply::Listing(listing)
             if listing.node == node
-                && listing.answers(&query.to_bytes(), cluster.fingerprint(), cluster.roster()) =>
+                && listing.answers(question, cluster.fingerprint(), cluster.roster()) =>
         {
             Ok(listing)
         }
@@ -107,12 +116,44 @@ impl Reading {
     where
         F: Future<Output = Result<Reply, Fault>>,
     {
+        Self::gather(cluster, query, &query.to_bytes(), last, ask).await
+    }
+
+    /// Like [`Self::read`], for the postings that have left the board. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn read_ended<F>(
+        cluster: &Cluster,
+        query: &Query,
+        last: &Self,
+        ask: impl Fn(NodeIndex, Call) -> F,
+    ) -> Self
+    where
+        F: Future<Output = Result<Reply, Fault>>,
+    {
+        let list = Call::ListEnded(query.clone());
+        let ask = |node, call| match call {
+            Call::Fetch(query, hashes) => ask(node, Call::FetchEnded(query, hashes)),
+            _ => ask(node, list.clone()),
+        };
+        Self::gather(cluster, query, &list.to_bytes(), last, ask).await
+    }
+
+    async fn gather<F>(
+        cluster: &Cluster,
+        query: &Query,
+        question: &[u8],
+        last: &Self,
+        ask: impl Fn(NodeIndex, Call) -> F,
+    ) -> Self
+    where
+        F: Future<Output = Result<Reply, Fault>>,
+    {
         let nodes: Vec<_> = cluster.roster().nodes.iter().map(|node| node.index).collect();
         let replies =
             join_all(nodes.iter().map(|node| ask(*node, Call::List(query.clone())))).await;
         let mut reading = Self::default();
         for (node, reply) in nodes.into_iter().zip(replies) {
-            match reply.and_then(|reply| listing(cluster, node, query, reply)) {
+            match reply.and_then(|reply| listing_for(cluster, node, question, reply)) {
                 Ok(listing) => drop(reading.by.insert(node, listing)),
                 Err(fault) => drop(reading.silent.insert(node, fault)),
             }
@@ -139,6 +180,40 @@ impl Reading {
         let hashes = listed.iter().flat_map(|(_, entries)| entries).map(|entry| entry.hash);
         reading.withheld = hashes.filter(|hash| !reading.postings.contains_key(hash)).collect();
         reading
+    }
+
+    /// Adds the announcements that have left the board, and of which nodes still state a stage. Their
+    /// signers may have left too. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn add_lapsed<F>(
+        &mut self,
+        cluster: &Cluster,
+        query: &Query,
+        ask: impl Fn(NodeIndex, Call) -> F,
+    ) where
+        F: Future<Output = Result<Reply, Fault>>,
+    {
+        let stated: Vec<_> = crate::cooling::stages(self).collect();
+        for (node, stages) in &stated {
+            // No signature of today's operators vouches for these, so one node's word is too little.
+            let is_seconded = |hash: &Hash| {
+                stated.iter().any(|(other, stages)| other != node && stages.0.contains_key(hash))
+            };
+            let mut lacking: Vec<Hash> = stages.0.keys().copied().collect();
+            lacking.retain(|hash| !self.postings.contains_key(hash) && is_seconded(hash));
+            for hashes in lacking.chunks(MAX_FETCHED) {
+                let reply = ask(*node, Call::Fetch(query.clone(), hashes.to_vec())).await;
+                let Ok(Reply::Postings(copies)) = reply else { break };
+                let asked = copies.iter().filter(|copy| hashes.contains(&copy.hash()));
+                let valid = asked.filter_map(|copy| VerifiedPosting::verify(cluster, copy).ok());
+                let valid = valid.filter(|posting| posting.notice().section() == query.section);
+                let before = self.postings.len();
+                self.postings.extend(valid.map(|posting| (posting.hash(), Arc::new(posting))));
+                if self.postings.len() == before {
+                    break;
+                }
+            }
+        }
     }
 
     /// Adds fetched copies. Returns whether any was valid.

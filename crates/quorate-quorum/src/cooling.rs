@@ -3,10 +3,20 @@
 use crate::board::Reading;
 use quorate_board::{
     VerifiedPosting,
-    cooling::{Stage, Stages, Waits, subject},
+    cooling::{MUST_WAIT, Stage, Stages, Waits, subject},
 };
+use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{Format, Hash, NodeIndex};
 use std::{collections::BTreeMap, sync::Arc};
+
+/// Returns whether a party refuses something for its cooling-off: the only unmet precondition that
+/// comes with a pause. Nodes up to 0.1.1 say so only in words. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn must_wait(fault: &Fault) -> bool {
+    let is_stated = fault.kind == FaultKind::FailedPrecondition && fault.retry_after.is_some();
+    is_stated || fault.message.contains(MUST_WAIT)
+}
 
 /// One order, roster or posting on its way through the cooling-off.
 #[derive(Clone, Debug)]

@@ -82,7 +82,8 @@ impl Backups {
         self.shelf.inspect(self.nodes.cluster()).await?;
         self.copy_foundation(view).await?;
         self.copy_orders().await?;
-        self.copy_postings().await
+        self.copy_postings().await?;
+        self.copy_acknowledgements().await
     }
 
     /// Enters the living versions into the tally, and returns those that need work.

@@ -83,7 +83,8 @@ async fn follow_orders(backups: Arc<Backups>) {
         let copy = async {
             backups.copy_foundation(&view).await?;
             backups.copy_orders().await?;
-            backups.copy_postings().await
+            backups.copy_postings().await?;
+            backups.copy_acknowledgements().await
         };
         if let Err(fault) = copy.await {
             // The next pass meets the same fault, and reports it.

@@ -1,16 +1,21 @@
 //! Brings each node the postings and signatures that its peers hold (`docs/protocol/board.md`).
 
+mod vetoes;
+
 use super::CatchUp;
 use crate::{nodes::Nodes, timing};
 use futures_util::future::join_all;
 use quorate_board::{
     Section, VerifiedPosting,
     call::{Call, Query, Reply},
+    cooling::can_give,
+    lasting::SECTIONS,
+    vetoed::Vetoed,
 };
 use quorate_host::sync::lock;
 use quorate_quorum::board::{Reading, listing, parse};
 use quorate_rpc::{Deadline, Fault};
-use quorate_types::{Cluster, Format, Hash, NodeIndex};
+use quorate_types::{Attested, Cluster, Format, Hash, NodeIndex};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
@@ -25,6 +30,9 @@ use tokio::{
 pub(crate) struct Spreader {
     nodes: Arc<Nodes>,
     last: Mutex<BTreeMap<Section, Last>>,
+    vetoed: Mutex<BTreeMap<NodeIndex, Attested<Vetoed>>>,
+    /// The roster under which each node has answered [`Call::ExtendPolicy`].
+    extended: Mutex<BTreeMap<NodeIndex, Hash>>,
     posted: Notify,
 }
 
@@ -51,7 +59,13 @@ pub(crate) async fn run(catch_up: Arc<CatchUp>) {
 
 impl Spreader {
     pub(crate) fn new(nodes: Arc<Nodes>) -> Self {
-        Self { nodes, last: Mutex::default(), posted: Notify::new() }
+        Self {
+            nodes,
+            last: Mutex::default(),
+            vetoed: Mutex::default(),
+            extended: Mutex::default(),
+            posted: Notify::new(),
+        }
     }
 
     /// Makes the next comparison come soon.
@@ -62,6 +76,21 @@ impl Spreader {
     /// Returns the newest reading of a section, which is some seconds old.
     pub(crate) fn reading(&self, section: Section) -> Option<Arc<Reading>> {
         lock(&self.last).get(&section).map(|last| Arc::clone(&last.reading))
+    }
+
+    /// Returns whether a node lacked a freeze or a rule at the last reading, or was not part of it.
+    pub(super) fn may_lack_rules(&self, node: NodeIndex) -> bool {
+        let (roster, all) = (self.nodes.cluster().roster_hash(), lock(&self.last));
+        SECTIONS.iter().any(|section| {
+            let Some(last) = all.get(section).filter(|last| last.roster == roster) else {
+                return true;
+            };
+            let own = last.reading.by.get(&node);
+            last.reading.postings.iter().any(|(hash, posting)| {
+                let entry = own.and_then(|own| own.body.entry(hash));
+                entry.is_none_or(|entry| entry.copy != posting.copy_hash())
+            })
+        })
     }
 
     /// Brings these nodes what they lack. Returns whether the time sufficed.
@@ -76,17 +105,35 @@ impl Spreader {
             _ => None,
         });
         let answered: BTreeMap<NodeIndex, Vec<Hash>> = answered.collect();
+        let digests = |at: usize| -> BTreeMap<NodeIndex, Hash> {
+            answered.iter().filter_map(|(node, all)| Some((*node, *all.get(at)?))).collect()
+        };
+        let vetoed = digests(Section::ALL.len());
+        // Only nodes of release 0.1.1 lack that digest.
+        let is_upgraded = vetoed.len() == answered.len();
+        // Vetoes go before what they have ended.
+        self.spread_vetoes(vetoed, to, deadline).await;
         for section in Section::ALL {
-            let digests =
-                answered.iter().filter_map(|(n, d)| Some((*n, *d.get(section as usize)?)));
             if let Some(reading) =
-                self.read(&cluster, section, digests.collect(), to, deadline).await
+                self.read(&cluster, section, digests(section as usize), to, deadline).await
             {
                 let bring = |node: &NodeIndex| self.bring(&cluster, &reading, *node, deadline);
                 join_all(to.iter().map(bring)).await;
             }
         }
+        if is_upgraded && 2 * answered.len() > cluster.roster().nodes.len() {
+            let roster = cluster.roster_hash();
+            join_all(answered.keys().map(|node| self.extend_policy(*node, roster, deadline))).await;
+        }
         Instant::now() < deadline.instant()
+    }
+
+    async fn extend_policy(&self, node: NodeIndex, roster: Hash, deadline: Deadline) {
+        let is_done = lock(&self.extended).get(&node) == Some(&roster);
+        let soon = deadline.within(timing::BOARD_DIGEST_TIMEOUT);
+        if !is_done && self.call(node, Call::ExtendPolicy, soon).await.is_ok() {
+            lock(&self.extended).insert(node, roster);
+        }
     }
 
     /// Reads a section, unless nothing has changed and no node can gain from it.
@@ -133,6 +180,7 @@ impl Spreader {
         let mut postings: Vec<&Arc<VerifiedPosting>> = reading.postings.values().collect();
         // A posting can refer to an earlier one.
         postings.sort_by_key(|posting| posting.posting().issued_at);
+        let mut giving = Vec::new();
         for posting in postings {
             let entry = own.body.entry(&posting.hash());
             let confirmers = reading.holders(posting.hash()).filter(|(_, e)| e.confirmed.is_some());
@@ -145,6 +193,9 @@ impl Spreader {
                 continue;
             }
             match self.post(cluster, node, posting, &confirmers, until).await {
+                Ok(_) if can_give(posting.notice()) && !confirmers.is_empty() => {
+                    giving.push(posting.hash())
+                }
                 Ok(_) => {}
                 Err(fault) if fault.kind.is_decision() => {
                     let posting = posting.hash().short();
@@ -153,6 +204,8 @@ impl Spreader {
                 Err(_) => return,
             }
         }
+        // A node that comes late counts no wait of its own.
+        self.nodes.vouch(node, &giving, until.within(timing::BOARD_DIGEST_TIMEOUT)).await;
     }
 
     /// Posts at one node, with the word of the peers that have confirmed the posting.

@@ -120,7 +120,11 @@ fn is_chained(bytes: &[u8]) -> bool {
 }
 
 /// Brings one order to one node.
-async fn bring(channel: Channel, order: Vec<u8>, deadline: Deadline) -> Result<(), Fault> {
+pub(super) async fn bring(
+    channel: Channel,
+    order: Vec<u8>,
+    deadline: Deadline,
+) -> Result<(), Fault> {
     let mut node = bounded!(OrdersClient::new(channel), MAX_REQUEST_BYTES);
     let request = deadline.request(SubmitOrderRequest { order, deals: false })?;
     let mut progress = node.submit(request).await?.into_inner();

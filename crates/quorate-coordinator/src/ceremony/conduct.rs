@@ -11,7 +11,7 @@ use crate::{
     },
     clock::millis,
     key::records::Known,
-    nodes::{authority::hand_over, postman::StepAnswer},
+    nodes::postman::StepAnswer,
     timing,
 };
 use quorate_ceremony::{
@@ -277,7 +277,7 @@ impl Ceremonies {
     ) -> impl Future<Output = (Ticket, StepAnswer)> + use<> {
         // The future owns all it needs (`use<>`), so it can outlive this borrow.
         let postman = self.nodes.postman.clone();
-        let pool = Arc::clone(&self.nodes.pool);
+        let catch_up = Arc::clone(&self.catch_up);
         let unmatched = Arc::clone(unmatched);
         async move {
             let Send { ticket, request } = send;
@@ -285,13 +285,16 @@ impl Ceremonies {
                 let fault = Fault::unavailable("members cannot get the policy that it states");
                 return (ticket, StepAnswer::Unreachable(fault));
             }
+            if ticket.step == StepKind::Receive {
+                catch_up.brief(ticket.node, deadline).await;
+            }
             let deadline = deadline.within(timing::STEP_CALL_TIMEOUT);
             let send = || postman.send(ticket.node, ticket.step, request.to_vec(), deadline);
             let answer = send().await;
             if !matches!(answer, StepAnswer::Fault { code: AWAITS_POLICY, .. }) {
                 return (ticket, answer);
             }
-            let dealers = hand_over(&pool, ticket.node, &request, deadline).await;
+            let dealers = catch_up.hand_over(ticket.node, &request, deadline).await;
             let Some((_, fault)) = dealers.first() else { return (ticket, send().await) };
             // The member has missed orders, or the dealer holds some that do not spread.
             let answer = StepAnswer::Fault { code: CHAIN, message: fault.message.clone() };

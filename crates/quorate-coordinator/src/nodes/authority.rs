@@ -3,11 +3,8 @@
 //! Nodes and clients check all of it themselves. A coordinator applies the same rules, so that an
 //! order of former operators at one node does not hide the valid one that the others hold.
 
-mod inheritance;
 mod seals;
 mod vouch;
-
-pub(crate) use inheritance::hand_over;
 
 use super::Nodes;
 use quorate_host::sync::lock;

@@ -3,9 +3,9 @@
 
 use super::Nodes;
 use crate::{paging::MAX_PAGE_BYTES, timing};
-use quorate_board::cooling::MUST_WAIT;
 use quorate_host::sync::{self, lock};
 use quorate_quorum::Pool;
+use quorate_quorum::cooling::must_wait;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{PutRosterRequest, RosterRequest, RosterResponse, orders_client::OrdersClient},
@@ -197,7 +197,7 @@ impl Nodes {
             };
             let mut outcome = send().await;
             // A node that has missed a roster's cooling-off takes its peers' word for it.
-            if outcome.failures.iter().any(|(_, fault)| fault.message.contains(MUST_WAIT)) {
+            if outcome.failures.iter().any(|(_, fault)| must_wait(fault)) {
                 let hashes = (reached + 1..=upto).filter_map(|v| Some(cluster.roster_at(v)?.1));
                 self.vouch_through(pool, node, &hashes.collect::<Vec<_>>(), deadline).await;
                 outcome = send().await;

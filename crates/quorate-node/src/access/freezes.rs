@@ -1,21 +1,28 @@
 //! Finds the freeze that stops a use: an operator's, or that of the node's own administrator.
 
-use super::{Access, Denial};
+use super::{Access, Denial, groups::Vouched};
 use crate::{local::board::Derived, sync};
 use quorate_board::{
     Held, Notice, Section,
-    freeze::{Freezes, OwnFreeze, OwnFreezes, Target},
+    freeze::{Freezes, MAX_OWN, OwnFreeze, OwnFreezes, Target},
+    lasting::BY_RECOVERY,
+    notice::Remark,
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
 use quorate_types::{KeyName, Millis, RefusalReason, Why, refusal_detail::Frozen};
 use std::sync::{Arc, RwLock};
 
+const UNCONFIRMED: &str =
+    "keys stay disabled until `quorate recovery confirm` gives the earlier freezes and rules again";
+
 /// The freezes that a node obeys.
 #[derive(Default)]
 pub(crate) struct Frost {
     posted: Derived<Freezes>,
     own: RwLock<Arc<Vec<OwnFreeze>>>,
+    /// The roster of the recovery that brought this node. All is frozen until a quorum lifts that hash.
+    recovery: std::sync::OnceLock<quorate_types::Hash>,
 }
 
 impl Frost {
@@ -41,8 +48,28 @@ pub(crate) fn denial(
     key: &KeyName,
     client: &PublicKey,
 ) -> Result<Option<Denial>, Fault> {
-    let why = find(access, Some(key), Some(client))?.map(|frozen| Why::Frozen(Box::new(frozen)));
-    Ok(why.map(|why| Denial { why: Some(why), ..RefusalReason::Disabled.into() }))
+    Ok(find(access, Some(key), Some(client))?.map(refusal))
+}
+
+/// Clients that do not read the detail see "disabled".
+pub(crate) fn refusal(frozen: Frozen) -> Denial {
+    Denial { why: Some(Why::Frozen(Box::new(frozen))), ..RefusalReason::Disabled.into() }
+}
+
+/// Drops the memberships whose issuers are frozen, and returns one such freeze. An issuer dates its
+/// statements itself, so those from before the freeze go too.
+pub(crate) fn drop_frozen_issuers(
+    access: &Access,
+    vouched: &mut Vec<Vouched>,
+) -> Result<Option<Frozen>, Fault> {
+    let mut found = None;
+    for membership in std::mem::take(vouched) {
+        match find(access, None, Some(&membership.issuer))? {
+            Some(frozen) => found = Some(frozen),
+            None => vouched.push(membership),
+        }
+    }
+    Ok(found.map(|f| Frozen::new("this client's issuer", &f.by, &f.reason, f.until)))
 }
 
 /// Refuses a client's order if a freeze covers the client or the key.
@@ -60,16 +87,51 @@ pub(crate) fn check_export(access: &Access, key: &KeyName) -> Result<(), Fault> 
 }
 
 /// Refuses to deal a key to others than its committee while the administrator has frozen it. One
-/// operator's freeze does not, so that it blocks no repair.
+/// operator's freeze does not, so that it blocks no repair. An unconfirmed recovery does: its
+/// restrictions are not on the board yet, so they could not travel with the share.
 pub(crate) fn check_dealing(access: &Access, key: &KeyName) -> Result<(), Fault> {
-    refuse(own(access, Some(key), None))
+    refuse(own(access, Some(key), None).or(unconfirmed(access)?))
+}
+
+/// Freezes everything until operators have confirmed the recovery that brought this node.
+pub(crate) fn await_confirmation(access: &Access) {
+    let cluster = access.local.cluster();
+    let joined = cluster.joined_at(&access.local.me.identity).and_then(|at| cluster.roster_at(at));
+    if let Some((_, roster)) = joined {
+        access.freezes.recovery.get_or_init(|| roster);
+    }
+}
+
+/// Returns the freezes in force that are not on the board: a recovery's, and the administrator's.
+pub(crate) fn unposted(access: &Access) -> Result<OwnFreezes, Fault> {
+    let now = access.local.now().wall;
+    let remark = |text| Remark::new(text).unwrap_or_default();
+    // Readers derive its ID from all its fields, so none may follow the clock.
+    let cluster = access.local.cluster();
+    let joined = cluster.joined_at(&access.local.me.identity).and_then(|at| cluster.roster_at(at));
+    let since = joined.map_or(now, |(roster, _)| roster.written_at);
+    let recovery = unconfirmed(access)?.map(|_| OwnFreeze {
+        target: Target::Everything,
+        since,
+        until: None,
+        by: remark(BY_RECOVERY),
+        reason: remark(UNCONFIRMED),
+    });
+    Ok(OwnFreezes(access.freezes.own(now).0.into_iter().chain(recovery).take(MAX_OWN).collect()))
+}
+
+fn unconfirmed(access: &Access) -> Result<Option<Frozen>, Fault> {
+    let Some(roster) = access.freezes.recovery.get() else { return Ok(None) };
+    let is_lifted = posted(access)?.is_some_and(|index| index.is_lifted(roster));
+    Ok((!is_lifted).then(|| Frozen::new(Target::Everything.noun(), BY_RECOVERY, UNCONFIRMED, None)))
 }
 
 /// Returns the number of freezes in force.
 pub(crate) fn count(access: &Access) -> u64 {
     let now = access.local.now().wall;
     let posted = posted(access).ok().flatten().map_or(0, |index| index.in_force(now).count());
-    (posted + access.freezes.own(now).0.len()) as u64
+    let recovery = usize::from(matches!(unconfirmed(access), Ok(Some(_))));
+    (posted + recovery + access.freezes.own(now).0.len()) as u64
 }
 
 fn refuse(frozen: Option<Frozen>) -> Result<(), Fault> {
@@ -85,7 +147,7 @@ fn find(
     key: Option<&KeyName>,
     client: Option<&PublicKey>,
 ) -> Result<Option<Frozen>, Fault> {
-    if let Some(frozen) = own(access, key, client) {
+    if let Some(frozen) = own(access, key, client).or(unconfirmed(access)?) {
         return Ok(Some(frozen));
     }
     let Some(index) = posted(access)? else { return Ok(None) };

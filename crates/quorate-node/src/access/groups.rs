@@ -1,13 +1,17 @@
 //! Group membership, which comes from an order or from an issuer's statement in a request.
 
-use super::Access;
+use super::{Access, announced::Announced};
 use crate::{
-    records::ClientStatus,
+    local::board::Derived,
+    records::{ClientStatus, Read, RecordError, values},
     sync::{self, lock},
 };
+use quorate_board::Section;
 use quorate_crypto::PublicKey;
+use quorate_rpc::Fault;
+use quorate_store::Store;
 use quorate_types::{
-    Format, GroupName, PartyName, SetGroup, SignedMembership,
+    Action, Format, GroupName, PartyName, Revised, SetGroup, SignedMembership,
     group::{MAX_STATEMENT, MAX_STATEMENTS, MembershipError},
 };
 use std::{
@@ -19,8 +23,9 @@ use std::{
 const REMEMBERED: usize = 65_536;
 
 /// The groups, and the issuers' statements that this process has verified.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Groups {
+    announced: Derived<Announced>,
     groups: RwLock<HashMap<GroupName, SetGroup>>,
     /// The newest verified and logged statement for each client and group.
     verified: Mutex<HashMap<(PublicKey, GroupName), Vec<u8>>>,
@@ -88,6 +93,43 @@ impl Groups {
     }
 }
 
+/// Returns a group as the newest order states it that has taken effect whole.
+pub(crate) fn applied(store: &dyn Store, name: &GroupName) -> Read<SetGroup> {
+    match values::read(store, &Revised::Group(name.clone()))?.base.map(|base| base.order.action) {
+        Some(Action::SetGroup(group)) => Ok(group),
+        Some(_) => Err(RecordError::Damaged("group")),
+        None => Ok(SetGroup::initial(name.clone())),
+    }
+}
+
+/// Returns whether a group's rules bind a client. While an order waits, the group's grants serve
+/// those who are members before and after it, and its rules bind those who are before or after.
+pub(crate) fn binds(
+    access: &Access,
+    name: &GroupName,
+    client: &PublicKey,
+    statements: &[SignedMembership],
+) -> Result<bool, Fault> {
+    let (local, store) = (&*access.local, &*access.local.store);
+    // Here a statement only restricts its bearer. So it needs no valid signature, and also counts
+    // if its issuer is frozen or revoked, neither of which waits.
+    let includes = |group: &SetGroup| {
+        group.contains(client)
+            || statements.iter().any(|s| s.check(group, client, local.now().wall).is_ok())
+    };
+    let revision = match sync::read(&access.groups.groups).get(name) {
+        Some(group) if includes(group) => return Ok(true),
+        group => group.map_or(0, |group| group.revision),
+    };
+    let failed = |e: RecordError| e.fault(local);
+    let narrowing = values::narrowing(store, &Revised::Group(name.clone())).map_err(failed)?;
+    if !narrowing.is_empty() && includes(&applied(store, name).map_err(failed)?) {
+        return Ok(true);
+    }
+    let announced = access.groups.announced.get(local, Section::Waiting, Announced::new)?;
+    Ok(announced.is_some_and(|all| all.groups(local, name, revision).into_iter().any(includes)))
+}
+
 /// Returns the memberships that the statements prove now, and the error of the last invalid
 /// statement.
 pub(crate) fn vouched(
@@ -113,9 +155,7 @@ fn verify_statement(
     client: PublicKey,
     bytes: &[u8],
 ) -> Result<Vouched, MembershipError> {
-    let statement = Some(bytes).filter(|bytes| bytes.len() <= MAX_STATEMENT);
-    let statement = statement.and_then(|bytes| SignedMembership::from_bytes(bytes).ok());
-    let statement = statement.ok_or(MembershipError::Other)?;
+    let statement = parse(bytes).ok_or(MembershipError::Other)?;
     let group = statement.membership.group.clone();
     // A revoked issuer vouches for nobody, even if the group's order still names it.
     if access.clients.status(&statement.issuer) == Some(ClientStatus::Revoked) {
@@ -133,4 +173,13 @@ fn verify_statement(
     }
     statement.verify(access.local.fingerprint())?;
     Ok(Vouched { group, issuer: statement.issuer, unlogged: Some(bytes.to_vec()) })
+}
+
+/// Decodes the statements of a request, and verifies none.
+pub(crate) fn shown(statements: &[Vec<u8>]) -> Vec<SignedMembership> {
+    statements.iter().take(MAX_STATEMENTS).filter_map(|bytes| parse(bytes)).collect()
+}
+
+fn parse(statement: &[u8]) -> Option<SignedMembership> {
+    (statement.len() <= MAX_STATEMENT).then(|| SignedMembership::from_bytes(statement).ok())?
 }

@@ -2,7 +2,7 @@
 
 use super::Access;
 use crate::{
-    local::board::Derived,
+    local::{Local, board::Derived},
     records::{self, Read},
 };
 use quorate_board::{
@@ -32,6 +32,35 @@ pub(crate) fn over(access: &Access, name: &KeyName) -> Result<Option<InForce>, F
 /// Returns the mandate in force for a prefix.
 pub(crate) fn of_prefix(access: &Access, prefix: &KeyName) -> Result<Option<InForce>, Fault> {
     index(access)?.map_or(Ok(None), |index| in_force(access, index.of_prefix(prefix)))
+}
+
+/// Returns the mandates that wait to replace the one in force.
+pub(crate) fn successors(
+    access: &Access,
+    prefix: &KeyName,
+    in_force: Hash,
+) -> Result<Vec<Mandate>, Fault> {
+    let Some(index) = index(access)? else { return Ok(Vec::new()) };
+    let later = index.of_prefix(prefix).iter().skip_while(|h| h.posting.hash() != in_force).skip(1);
+    let open = later.filter(|h| !crate::cooling::has_met_veto(&access.local, &h.posting.hash()));
+    Ok(open.filter_map(mandate::given).cloned().collect())
+}
+
+/// Narrows a mandate's terms to what its successor allows too. Holder and committees stay.
+pub(crate) fn narrow(mandate: &mut Mandate, next: &Mandate) {
+    mandate.suites.retain(|suite| next.suites.contains(suite));
+    mandate.quota = mandate.quota.min(next.quota);
+    mandate.grant_within.take_if(|group| next.grant_within.as_ref() != Some(&*group));
+    mandate.quick_deletion &= next.quick_deletion;
+}
+
+/// Returns whether the mandate in force for a prefix has the holder of an earlier one; false in doubt.
+pub(crate) fn has_same_holder(local: &Local, earlier: &Mandate) -> bool {
+    let Ok(sheet) = local.sheet(Section::Mandates) else { return false };
+    let (index, is_due) =
+        (Mandates::new(&sheet), |held: &Held| crate::cooling::is_due(local, None, held));
+    let found = mandate::in_force(index.of_prefix(&earlier.prefix), local.now().wall, is_due);
+    matches!(found, Ok(Some((_, mandate))) if mandate.holder.matches(&earlier.holder))
 }
 
 fn index(access: &Access) -> Result<Option<Arc<Mandates>>, Fault> {

@@ -8,9 +8,10 @@ use crate::{
     records::{self, Read},
     sync::lock,
 };
+use quorate_recovery::last_recovery;
 use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
 use quorate_types::{
-    Attested, Format, Hash, KeyName, OrderError, VerifiedOrder,
+    Attested, Format, Hash, KeyName, KeyVersion, OrderError, VerifiedOrder,
     authority::{
         About, Acknowledgement, Holds, Query,
         belief::{Belief, is_by_newest_operators},
@@ -68,21 +69,32 @@ pub(crate) fn vouch(authority: &Authority, request: &VouchRequest) -> Result<(),
     };
     let cluster = authority.local.cluster();
     let mut signers = BTreeSet::new();
-    let mut counts = vec![0; orders.len()];
+    let mut counts = vec![(0, 0); orders.len()];
     for bytes in request.answers.iter().take(MAX_NODES) {
         let Ok(answer) = Attested::<Acknowledgement>::from_bytes(bytes) else { continue };
         if answer.answers(&request.query, authority.local.fingerprint(), cluster.roster())
             && signers.insert(answer.node)
         {
-            for (count, holds) in counts.iter_mut().zip(&answer.body.holds) {
-                *count += usize::from(*holds == Holds::Whole);
+            for ((whole, narrowed), holds) in counts.iter_mut().zip(&answer.body.holds) {
+                *whole += usize::from(*holds == Holds::Whole);
+                *narrowed += usize::from(*holds == Holds::Withdrawals);
             }
         }
     }
-    for (order, peers) in orders.into_iter().zip(counts).filter(|(_, peers)| *peers > 0) {
+    for (order, (peers, narrowed)) in orders.into_iter().zip(counts) {
+        if narrowed > 0 {
+            authority.narrowed.note(order, cluster.roster_hash(), narrowed);
+        }
+        if peers == 0 {
+            continue;
+        }
         authority.vouched.note(order, cluster.roster_hash(), peers);
         if cooling::is_open(&authority.local, &order)
-            && super::peers::has_waited(authority, &order, None)?
+            && super::peers::has_waited(
+                authority,
+                &order,
+                cooling::key_of(&authority.local, &order)?.as_ref(),
+            )?
         {
             cooling::pass(&authority.local, &order)?;
         }
@@ -97,17 +109,51 @@ pub(crate) fn decide(authority: &Authority, order: &VerifiedOrder) -> Result<Adm
     let is_acknowledged = is_vouched(authority, &order.hash(), order.order().action.key())?;
     // Earlier releases acknowledge nothing, and a node that joins among them needs their orders.
     let precedes_node = !cluster.has_seal()
-        && cluster.joined_at(&local.me.identity).is_some_and(|v| order.order().roster_version < v)
+        && local.has_joined_after(order.order().roster_version)
         && is_by_newest_operators(&cluster, order);
     let seal = authority.seal.get();
     let belief = Belief::new(&cluster, &seal);
+    if !is_acknowledged
+        && is_about_namesake(local, order).map_err(|e| e.fault(local))?
+        && !belief.is_sealed(&order.hash())
+    {
+        return Ok(Admission::Unproven);
+    }
     let admission =
         admission(&cluster, belief, order, local.now().wall, is_acknowledged || precedes_node);
     if admission == Admission::Whole && order.is_mandated() {
         let is_proven = is_acknowledged || belief.is_sealed(&order.hash());
         super::mandated::admit(authority, order, is_proven)?;
     }
+    // No seal has a vetoed order, but its withdrawals outlast its signers.
+    if matches!(admission, Admission::Unbelieved | Admission::Unproven)
+        && order.order().action.revises().is_some()
+        && !order.is_mandated()
+        && local.has_joined_after(order.order().roster_version)
+        && super::peers::could_deal(
+            authority,
+            authority.narrowed.peers(&order.hash(), &cluster.roster_hash()),
+        )?
+    {
+        return Ok(Admission::Withdrawals);
+    }
     Ok(admission)
+}
+
+/// Returns whether an order names a key from before the recovery that freed the name for today's key.
+fn is_about_namesake(local: &Local, order: &VerifiedOrder) -> Read<bool> {
+    let (stated, cluster, store) = (order.order(), local.cluster(), &*local.store);
+    let is_late = stated.roster_version < cluster.sealing_roster().version;
+    let Some(name) = stated.action.key().filter(|_| is_late) else { return Ok(false) };
+    let founding = match records::record(store, name, KeyVersion::FIRST)? {
+        Some(birth) => Some(birth.order),
+        // A node outside the committee may have the order alone.
+        None => records::newest_order(store, name, None)?,
+    };
+    let Some(founding) = founding else { return Ok(false) };
+    let founding = records::parse_order(&founding)?;
+    Ok(founding.action.create_key().is_some_and(|create| create.version == KeyVersion::FIRST)
+        && stated.roster_version < last_recovery(&cluster, founding.roster_version))
 }
 
 /// Returns whether so many peers have acknowledged a hash that one of them is honest.

@@ -4,13 +4,14 @@
 //! member signs one or the other, so no deletion has both.
 
 use crate::{
+    access::mandates,
     lifecycle::{due, states, target::Target, versions},
     local::Local,
     records::{self, Read, RecordError, named, tag, values, version_key},
 };
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::{
-    Action, Cluster, Hash, KeyName, Millis, NodeIndex, Order, Revised, SetKeyState, VerifiedOrder,
+    Action, Hash, KeyName, Millis, NodeIndex, Order, Revised, SetKeyState, VerifiedOrder,
     authority::{Lineage, belief::stands_without_seal, lineage::is_marked, proof::Claim},
     order::ORDER_CLOCK_SLACK,
     version_deletion::question,
@@ -41,7 +42,7 @@ pub(crate) fn give_for_versions(
     let destroyed = versions::tombstones(store, name)?;
     let mut given: Vec<Hash> = destroyed.keys().copied().filter_map(asked).collect();
     // In a fork the other side may keep the version.
-    if states::is_forked(store, name)? || !is_still_ordered(store, &local.cluster(), name)? {
+    if states::is_forked(store, name)? || !is_still_ordered(local, name)? {
         return Ok(given);
     }
     let latest = local.now().wall.plus(ORDER_CLOCK_SLACK);
@@ -93,11 +94,17 @@ pub(super) fn contradicts(store: &dyn Store, hash: &Hash, order: &Order) -> Read
             || keeps_a_version(store, state, order.issued_at)?))
 }
 
-/// Returns whether a key's deletion is carried out already, or has signers who are still operators.
-pub(crate) fn is_still_ordered(store: &dyn Store, cluster: &Cluster, name: &KeyName) -> Read<bool> {
-    let order = states::held(store, name)?.map(|held| VerifiedOrder::verify(cluster, &held.signed));
-    Ok(states::tombstone(store, name)?.is_some()
-        || matches!(order, Some(Ok(order)) if stands_without_seal(cluster, &order)))
+/// Returns whether a key's deletion is carried out already, or its authors still have their authority:
+/// as operators, or as the holder of the key's mandate, whoever has signed that.
+pub(crate) fn is_still_ordered(local: &Local, name: &KeyName) -> Read<bool> {
+    let (store, cluster) = (&*local.store, local.cluster());
+    let order =
+        states::held(store, name)?.map(|held| VerifiedOrder::verify(&cluster, &held.signed));
+    let stands = |order: &VerifiedOrder| {
+        stands_without_seal(&cluster, order)
+            || order.warrant().is_some_and(|w| mandates::has_same_holder(local, w.mandate()))
+    };
+    Ok(states::tombstone(store, name)?.is_some() || matches!(order, Some(Ok(o)) if stands(&o)))
 }
 
 /// Returns whether a deletion has the consents that it needs, given those of these peers.
@@ -124,7 +131,7 @@ pub(crate) fn suffices(local: &Local, target: &Target, peers: &BTreeSet<NodeInde
         return Ok(true);
     }
     let cluster = local.cluster();
-    if !is_still_ordered(store, &cluster, name)? {
+    if !is_still_ordered(local, name)? {
         return Ok(false);
     }
     // Released commands order a deletion that outlasts missing members.

@@ -4,20 +4,18 @@
 //! Otherwise a coordinator could keep withdrawals from the new members, and they would serve the
 //! clients of the key's first day.
 
-use super::{Authority, answers::holds};
+use super::{Authority, answers::holds, peers, restrictions};
 use crate::{
     access::Access,
-    local::Local,
     records::{self, Read, RecordError, Scan, is_held, tag, values},
     sync::lock,
 };
-use quorate_board::{Notice, Section};
-use quorate_ceremony::{Request, VersionState};
+use quorate_ceremony::{Request, VersionState, message::ReceiveRequest};
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    Action, Attested, Format, Grantee, Hash, KeyName, NodeIndex, Revised, Terms,
+    Action, Attested, Format, Grantee, Hash, KeyName, KeyVersion, NodeIndex, Revised, Terms,
     authority::{
         About, Holds, Query,
         lineage::is_marked,
@@ -52,10 +50,9 @@ pub(super) fn policy(access: &Access, name: &KeyName, nonce: &[u8; 32]) -> Read<
             }
         }
     }
-    for order in approval_rules(&access.local, name)? {
-        // No order has this revision, so a receiver of an earlier release takes no share either.
-        orders.push(Stated { subject: Revised::Access(name.clone()), revision: u64::MAX, order });
-    }
+    orders.extend(
+        restrictions::state(&access.local, name).map_err(|_| RecordError::Damaged("posting"))?,
+    );
     let unbelieved = held_revocations(&*access.local.store)?;
     let revoked =
         access.clients.revoked().into_iter().filter(|client| !unbelieved.contains(client));
@@ -64,16 +61,6 @@ pub(super) fn policy(access: &Access, name: &KeyName, nonce: &[u8; 32]) -> Read<
         return Err(RecordError::Damaged("list of revoked clients: it is too long"));
     }
     Ok(Policy { orders, revoked })
-}
-
-/// Returns the confirmed rules that demand approvals for a key, or once did.
-fn approval_rules(local: &Local, name: &KeyName) -> Read<Vec<Hash>> {
-    let sheet = local.sheet(Section::Approvers).map_err(|_| RecordError::Damaged("posting"))?;
-    let rules = sheet.0.iter().filter(|(_, held)| {
-        held.confirmed.is_some()
-            && matches!(held.posting.notice(), Notice::ApprovalRule(r) if r.key == *name && r.needed > 0)
-    });
-    Ok(rules.map(|(hash, _)| *hash).collect())
 }
 
 fn held_revocations(store: &dyn Store) -> Read<Vec<PublicKey>> {
@@ -108,11 +95,15 @@ pub(super) fn inherit(
         let text = format!("this node lacks {what} that dealer {} holds", answer.node);
         Err(Fault::new(FaultKind::FailedPrecondition, text))
     };
-    let rules = approval_rules(local, key).map_err(|e| e.fault(local))?;
-    for stated in answer.body.orders.iter().filter(|stated| !rules.contains(&stated.order)) {
-        if !obeys(&*local.store, stated).map_err(|e| e.fault(local))? {
+    for stated in &answer.body.orders {
+        if !restrictions::obeys(authority, stated)?
+            && !obeys(&*local.store, stated).map_err(|e| e.fault(local))?
+        {
             let order = stated.order.short();
-            return lacks(format!("order {order} (a new order about its subject replaces it)"));
+            return lacks(match restrictions::is_posting(stated) {
+                true => format!("the freeze or rule {order}"),
+                false => format!("order {order} (a new order about its subject replaces it)"),
+            });
         }
     }
     let own: HashSet<Tag> =
@@ -151,20 +142,10 @@ pub(crate) fn is_awaited(
     state: &VersionState,
 ) -> Read<bool> {
     let Request::Receive(receive) = request else { return Ok(false) };
-    // Before the first seal, dealers and coordinators may run a release that states no policy.
-    let Some(parent) = receive.parent.as_ref().filter(|_| authority.local.cluster().has_seal())
-    else {
-        return Ok(false);
-    };
-    let parent = &parent.certificate.public;
-    let order = state.order.as_ref().map(records::parse_order).transpose()?;
-    let terms = order.as_ref().and_then(|order| Terms::stated(&order.action));
-    // A refresh leaves every acknowledgement in the committee in which it was counted.
-    let is_refresh = state.standing.holds_active(parent.epoch)
-        && terms.is_some_and(|terms| *terms.committee == parent.committee);
     let has_received =
         state.standing.live(receive.subject.number).is_some_and(|l| l.epoch.is_some());
-    if is_refresh || has_received {
+    // Before the first seal, dealers and coordinators may run a release that states no policy.
+    if has_received || !authority.local.cluster().has_seal() || !joins(authority, receive, state)? {
         return Ok(false);
     }
     let inherited = lock(&authority.inherited.0);
@@ -175,6 +156,24 @@ pub(crate) fn is_awaited(
     Ok(!receive
         .bundle
         .iter()
-        .filter(|dealing| dealing.dealer != authority.local.index())
+        .filter(|dealing| ![authority.local.index(), NodeIndex::OWNER].contains(&dealing.dealer))
         .all(is_known))
+}
+
+/// Returns whether a share would put this node among others than those who were told of its rules.
+fn joins(authority: &Authority, receive: &ReceiveRequest, state: &VersionState) -> Read<bool> {
+    let Some(parent) = &receive.parent else {
+        if receive.subject.version == KeyVersion::FIRST {
+            return Ok(peers::is_newcomer(authority));
+        }
+        let served = records::versions_prefix(tag::SERVING, &receive.subject.key);
+        return Ok(authority.local.store.scan(Tree::Records, &served, None, 1)?.is_empty());
+    };
+    let parent = &parent.certificate.public;
+    let order = state.order.as_ref().map(records::parse_order).transpose()?;
+    let terms = order.as_ref().and_then(|order| Terms::stated(&order.action));
+    // A refresh leaves every acknowledgement in the committee in which it was counted.
+    let is_refresh = state.standing.holds_active(parent.epoch)
+        && terms.is_some_and(|terms| *terms.committee == parent.committee);
+    Ok(!is_refresh)
 }

@@ -9,7 +9,7 @@ mod values;
 pub(crate) use quota::{Quotas, used};
 pub(crate) use values::revision;
 
-use super::Authority;
+use super::{Authority, moves};
 use crate::{
     access::{Access, freezes, groups, mandates},
     lifecycle::states,
@@ -99,9 +99,15 @@ pub(crate) fn may_prepare(authority: &Authority, order: &VerifiedOrder) -> Resul
     }
     let is_member = create.committee.members().iter().any(|m| m.identity == local.me.identity);
     let count = if is_member { Count::Share } else { Count::Nothing };
+    if is_member && moves::is_drained(authority, &warrant).map_err(|e| e.fault(local))? {
+        let prefix = &warrant.mandate().prefix;
+        return Err(Fault::denied(format!(
+            "operators have drained this node since they gave the mandate: quorate mandate give {prefix}"
+        )));
+    }
     // Peers' word proves an order, but begins nothing under a mandate that has ended or is full.
     check_holder(&authority.access, &warrant, &create.name)
-        .and_then(|()| quota::check(authority, &warrant, create, count))
+        .and_then(|terms| quota::check(authority, &warrant, &terms, create, count))
         .map_err(|e| e.into_fault(authority))
 }
 
@@ -139,12 +145,12 @@ fn judge(
     warrant: &Warrant,
     count: Count,
 ) -> Result<(), Objection> {
-    let (access, mandate) = (&*authority.access, warrant.mandate());
+    let access = &*authority.access;
     let store = &*authority.local.store;
     let Some(name) = order.order().action.key() else {
         return rule(Ruling::Outside, "the order is about no key");
     };
-    check_holder(access, warrant, name)?;
+    let mandate = &check_holder(access, warrant, name)?;
     match super::widening::check(authority, order) {
         Err(waits) if waits.kind == FaultKind::FailedPrecondition => {
             let text = format!("key {name} has a cooling-off of its own, so operators order this");
@@ -157,17 +163,22 @@ fn judge(
         check_room(store, name, order.order())?;
         return values::judge(access, mandate, order.order());
     };
+    if !mandate.suites.contains(&create.suite) {
+        return rule(Ruling::Outside, format!("the next mandate drops the suite {}", create.suite));
+    }
     check_creation(store, mandate, create, &order.order().predecessor)?;
     check_room(store, name, order.order())?;
+    check_moves(authority, mandate, create)?;
     if create.first_number > first_number(store, name)? {
         return rule(Ruling::Behind, format!("the order skips epoch numbers of key {name}"));
     }
     // Last, so that no refused order uses up the quota.
-    quota::check(authority, warrant, create, count)
+    quota::check(authority, warrant, mandate, create, count)
 }
 
 /// Checks by this node's clock that the mandate is in force, and that the signer may act under it.
-fn check_holder(access: &Access, warrant: &Warrant, name: &KeyName) -> Result<(), Objection> {
+/// Returns its terms, less what a successor withdraws that still waits for its cooling-off.
+fn check_holder(access: &Access, warrant: &Warrant, name: &KeyName) -> Result<Mandate, Objection> {
     let (mandate, signer) = (warrant.mandate(), warrant.signer);
     let prefix = &mandate.prefix;
     if mandates::over(access, name)?.is_none_or(|(hash, _)| hash != warrant.posting_hash()) {
@@ -177,20 +188,55 @@ fn check_holder(access: &Access, warrant: &Warrant, name: &KeyName) -> Result<()
     if access.clients.status(&signer) == Some(ClientStatus::Revoked) {
         return rule(Ruling::Barred, "the order's signer is revoked");
     }
+    match freezes::check(access, Some(name), &signer) {
+        Err(frozen) if frozen.kind == FaultKind::FailedPrecondition => {
+            return rule(Ruling::Barred, frozen.message);
+        }
+        other => other?,
+    }
     let statements = Vec::from_iter(warrant.statement.as_ref().map(Format::to_bytes));
-    let (vouched, fault) = groups::vouched(access, signer, &statements);
+    let (mut vouched, fault) = groups::vouched(access, signer, &statements);
+    let frozen = freezes::drop_frozen_issuers(access, &mut vouched)?;
     let vouched: Vec<_> = vouched.into_iter().map(|vouched| vouched.group).collect();
     if !mandates::holds(access, mandate, &signer, &vouched) {
         let why = fault.map(|fault| format!(", and its statement fails: {fault}"));
+        let why = why.or(frozen.map(|frozen| format!(" while {frozen}")));
         let (holder, why) = (&mandate.holder, why.unwrap_or_default());
         return rule(Ruling::Barred, format!("the order's signer is not in {holder}{why}"));
     }
-    match freezes::check(access, Some(name), &signer) {
-        Err(frozen) if frozen.kind == FaultKind::FailedPrecondition => {
-            rule(Ruling::Barred, frozen.message)
+    let mut terms = mandate.clone();
+    for next in mandates::successors(access, prefix, warrant.posting_hash())? {
+        let has_ended = next.until.is_some_and(|until| until < access.local.now().wall);
+        if has_ended || !mandates::holds(access, &next, &signer, &vouched) {
+            let text = format!("operators have taken the mandate for {prefix} from this client");
+            return rule(Ruling::Barred, text);
         }
-        other => Ok(other?),
+        mandates::narrow(&mut terms, &next);
     }
+    Ok(terms)
+}
+
+/// Refuses a further version that would undo or overtake the operators' move of its key.
+fn check_moves(
+    authority: &Authority,
+    mandate: &Mandate,
+    create: &CreateKey,
+) -> Result<(), Objection> {
+    let (local, name, prefix) = (&*authority.local, &create.name, &mandate.prefix);
+    if create.version == KeyVersion::FIRST {
+        return Ok(());
+    }
+    if moves::is_undone_by(&*local.store, create)? {
+        let text = format!(
+            "operators have moved {name}, and a version on the mandate's committee would undo that: \
+             quorate mandate give {prefix}"
+        );
+        return rule(Ruling::Outside, text);
+    }
+    if moves::is_about_to_move(local, name)? {
+        return rule(Ruling::Outside, format!("a move of {name} cools off; rotate it afterwards"));
+    }
+    Ok(())
 }
 
 fn check_owner(store: &dyn Store, mandate: &Mandate, name: &KeyName) -> Result<(), Objection> {

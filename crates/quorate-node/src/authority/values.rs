@@ -6,15 +6,19 @@ use crate::records::{
 };
 use quorate_store::{Batch, Store};
 use quorate_types::{
-    Action, Hash, Revised, SetAccess, SetGroup, SetKeyState, VerifiedOrder,
-    authority::{Lineage, Link, Value, value::Outcome},
+    Action, Hash, KeyName, Revised, SetAccess, SetGroup, SetKeyState, VerifiedOrder,
+    authority::{
+        Lineage, Link, Value,
+        proof::Admission,
+        verdict::{self, Standing, Verdict},
+    },
 };
 use std::cell::RefCell;
 
 /// Adds to a batch the orders that still narrow a value once `order` is its base.
 pub(crate) fn put_base(store: &dyn Store, batch: Batch, order: &VerifiedOrder) -> Read<Batch> {
     let Some((subject, _)) = order.order().action.revises() else { return Ok(batch) };
-    let (value, _) = with_link(store, &subject, &link(order), true)?;
+    let (value, _) = judge(store, &subject, &link(order), Standing::new(Admission::Whole))?;
     Ok(put_narrowing(batch, &subject, &value.narrowing))
 }
 
@@ -39,25 +43,27 @@ pub(crate) fn restore_replaced(store: &dyn Store, held: &Hash) -> Read<()> {
         if records::is_held(store, &parent.hash)? {
             continue;
         }
-        if let (value, Outcome::Narrows) = with_link(store, &subject, &parent, false)? {
+        let standing = Standing::new(Admission::Withdrawals);
+        if let (value, Verdict::Narrows { .. }) = judge(store, &subject, &parent, standing)? {
             store.commit(put_narrowing(Batch::new(), &subject, &value.narrowing))?;
         }
     }
     Ok(())
 }
 
-pub(crate) fn with_link(
+/// Calls [`verdict::judge`] with the stored value and orders.
+pub(crate) fn judge(
     store: &dyn Store,
     subject: &Revised,
     order: &Link,
-    may_give: bool,
-) -> Read<(Value, Outcome)> {
-    let mut value = read(store, subject)?;
+    standing: Standing,
+) -> Read<(Value, Verdict)> {
+    let (before, initial) = (read(store, subject)?, initial(store, subject)?);
     // A failed read must not pass for an ancestor that is missing.
     let failure = RefCell::new(None);
     let lookup = |start: &[u8]| stored(store, start).map_err(|e| failure.replace(Some(e))).ok()?;
-    let outcome = value.take(order, may_give, &initial(store, subject)?, &lookup);
-    failure.into_inner().map_or(Ok((value, outcome)), Err)
+    let judged = verdict::judge(&before, order, standing, &initial, &lookup);
+    failure.into_inner().map_or(Ok(judged), Err)
 }
 
 /// Returns a subject's value before its first order. For access that is what any version grants.
@@ -67,15 +73,22 @@ pub(super) fn initial(store: &dyn Store, subject: &Revised) -> Read<Action> {
         Revised::Group(name) => Action::SetGroup(SetGroup::initial(name.clone())),
         Revised::Access(name) => {
             let mut access = SetAccess { name: name.clone(), revision: 0, grants: Vec::new() };
-            for birth in records::births(store, name)? {
-                let order = records::parse_order(&birth.order)?;
-                let create = order.action.create_key_of(birth.certificate.public.version);
-                let granted = create.map(|create| SetAccess::initial(&create, order.issued_at));
-                granted.into_iter().flat_map(|granted| granted.grants).for_each(|g| access.put(g));
-            }
+            let versions = grants_at_birth(store, name)?;
+            versions.into_iter().flat_map(|granted| granted.grants).for_each(|g| access.put(g));
             Action::SetAccess(access)
         }
     })
+}
+
+/// Returns the grants with which each version of a key was created.
+pub(super) fn grants_at_birth(store: &dyn Store, name: &KeyName) -> Read<Vec<SetAccess>> {
+    let mut versions = Vec::new();
+    for birth in records::births(store, name)? {
+        let order = records::parse_order(&birth.order)?;
+        let create = order.action.create_key_of(birth.certificate.public.version);
+        versions.extend(create.map(|create| SetAccess::initial(&create, order.issued_at)));
+    }
+    Ok(versions)
 }
 
 pub(crate) fn link(order: &VerifiedOrder) -> Link {

@@ -4,22 +4,26 @@
 //! The node compares an order with its own state. What the order states about itself does not count,
 //! and neither does a seal, since a quorum's signatures make both.
 
-use super::{Authority, answers::holds, peers, values::initial};
+mod groups;
+
+use super::{
+    Authority,
+    answers::holds,
+    peers,
+    values::{grants_at_birth, initial},
+};
 use crate::{
     access, cooling,
     local::Local,
     records::{self, Read, values},
 };
-use quorate_board::{
-    Notice, Section,
-    cooling::{Announcement, Waits},
-};
+use quorate_board::cooling::Waits;
 use quorate_ceremony::{Change, Request, Step};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::Store;
 use quorate_types::{
-    Action, Committee, CreateKey, ExportStep, Format, Grantee, GroupName, Hash, KeyName,
-    KeyVersion, Order, Revised, SetAccess, SetKeyState, Terms, VerifiedOrder,
+    Action, Committee, CreateKey, ExportStep, Grantee, Hash, KeyName, KeyVersion, Order, Revised,
+    SetAccess, SetKeyState, Terms, VerifiedOrder,
     authority::{Holds, meet::effect},
     order::MAX_VERSIONS,
 };
@@ -29,7 +33,7 @@ use std::collections::BTreeSet;
 pub(crate) fn check(authority: &Authority, order: &VerifiedOrder) -> Result<(), Fault> {
     let local = &*authority.local;
     let stated = order.order();
-    let wait = wait(local, stated)?;
+    let wait = unless_vetoed(local, order, wait(local, stated)?)?;
     // A mandate has waited for its holder's orders, unless their key has a rule of its own.
     if wait > 0
         && cooling::waits(local)?.own(stated.action.key()) == 0
@@ -64,7 +68,7 @@ pub(crate) fn check_chain<'a>(
     authority: &Authority,
     orders: impl Iterator<Item = &'a VerifiedOrder>,
 ) -> Result<Option<Hash>, Fault> {
-    if cooling::waits(&authority.local)?.longest() == 0 {
+    if cooling::is_off(&authority.local)? {
         return Ok(None);
     }
     for order in orders {
@@ -84,7 +88,7 @@ pub(crate) fn check_step(
     step: &Step,
 ) -> Result<(), Fault> {
     let local = &*authority.local;
-    if cooling::waits(local)?.longest() == 0 {
+    if cooling::is_off(local)? {
         return Ok(());
     }
     let failed = |e: records::RecordError| e.fault(local);
@@ -115,7 +119,17 @@ pub(crate) fn check_step(
 }
 
 fn is_acknowledged(authority: &Authority, order: &VerifiedOrder) -> Result<bool, Fault> {
-    peers::has_waited(authority, &order.hash(), order.order().action.key())
+    Ok(peers::is_inherited(authority, order)
+        || peers::has_waited(authority, &order.hash(), order.order().action.key())?)
+}
+
+/// No veto stops a revocation, or an order that the node has taken on its peers' word since.
+fn unless_vetoed(local: &Local, order: &VerifiedOrder, wait: u64) -> Result<u64, Fault> {
+    let longer = cooling::unless_vetoed(local, &order.hash(), wait)?;
+    let is_free = longer == wait
+        || matches!(order.order().action, Action::RevokeClient { .. })
+        || holds(&*local.store, &order.hash()).map_err(|e| e.fault(local))? == Holds::Whole;
+    Ok(if is_free { wait } else { longer })
 }
 
 /// Returns the milliseconds for which an order has to wait at this node.
@@ -123,7 +137,7 @@ pub(crate) fn wait(local: &Local, order: &Order) -> Result<u64, Fault> {
     let waits = cooling::waits(local)?;
     let wait = match &order.action {
         _ if waits.longest() == 0 => 0,
-        Action::SetGroup(group) => group_wait(local, &waits, &group.name)?,
+        Action::SetGroup(group) => groups::wait(local, &waits, order, group)?,
         // It can take back any order of its chain.
         Action::ResolveFork(fork) if fork.chain.key().is_none() => waits.longest(),
         action => waits.of(action.key()),
@@ -132,38 +146,13 @@ pub(crate) fn wait(local: &Local, order: &Order) -> Result<u64, Fault> {
     Ok(if widens { wait } else { 0 })
 }
 
-/// Returns the longest wait of the keys that are granted to a group, or are about to be.
-fn group_wait(local: &Local, waits: &Waits, group: &GroupName) -> Result<u64, Fault> {
-    let names = |access: &SetAccess| {
-        access.grants.iter().any(|grant| matches!(&grant.to, Grantee::Group(g) if g == group))
-    };
-    let mut keys = BTreeSet::new();
-    for key in waits.0.keys().flatten() {
-        let access = access::held(&*local.store, key).map_err(|e| e.fault(local))?;
-        keys.extend(access.filter(names).map(|access| access.name));
-    }
-    for held in local.sheet(Section::Waiting)?.live(local.now().wall) {
-        if let Notice::Announcement(Announcement::Order(signed)) = held.posting.notice()
-            && let Ok(Order { action: Action::SetAccess(access), .. }) =
-                Order::from_bytes(&signed.0.body)
-            && names(&access)
-        {
-            keys.insert(access.name);
-        }
-    }
-    Ok(waits.among(|key| keys.contains(key)))
-}
-
 fn widens(store: &dyn Store, waits: &Waits, order: &Order) -> Read<bool> {
     Ok(match &order.action {
         // A client can use nothing until a grant or a group names it.
         Action::AddClient { .. } | Action::RevokeClient { .. } => false,
-        Action::SetAccess(access) => {
-            effect(&allowed(store, &Revised::Access(access.name.clone()))?, &order.action).gives
-        }
-        Action::SetGroup(group) => {
-            effect(&allowed(store, &Revised::Group(group.name.clone()))?, &order.action).gives
-        }
+        Action::SetAccess(access) => grants_more(store, &access.name, &order.action)?,
+        // Its wait is that of its gains.
+        Action::SetGroup(_) => true,
         Action::SetKeyState(after) => match allowed(store, &Revised::KeyState(after.name.clone()))?
         {
             Action::SetKeyState(before) => loosens(&before, after),
@@ -190,6 +179,16 @@ fn widens(store: &dyn Store, waits: &Waits, order: &Order) -> Read<bool> {
     })
 }
 
+/// Until a key's first order about access, each version has grants of its own. That order opens
+/// every version to all whom it names.
+fn grants_more(store: &dyn Store, name: &KeyName, after: &Action) -> Read<bool> {
+    let before = allowed(store, &Revised::Access(name.clone()))?;
+    let is_first = before.revises().is_some_and(|(_, revision)| revision == 0);
+    let versions = if is_first { grants_at_birth(store, name)? } else { Vec::new() };
+    let mut lists = versions.into_iter().map(Action::SetAccess).chain([before]);
+    Ok(lists.any(|before| effect(&before, after).gives))
+}
+
 fn allowed(store: &dyn Store, subject: &Revised) -> Read<Action> {
     Ok(values::read(store, subject)?.allowed(&initial(store, subject)?))
 }
@@ -202,6 +201,7 @@ fn loosens(before: &SetKeyState, after: &SetKeyState) -> bool {
         || new.cosignatures < old.cosignatures
         || (old.canaries && !new.canaries)
         || (old.no_presignatures && !new.no_presignatures)
+        || (old.no_first_engine && !new.no_first_engine)
 }
 
 /// Identities do not count: the roster that replaced a node has waited, and its repair must not.

@@ -2,10 +2,14 @@
 //! rules.
 
 use crate::records::{Read, RecordError, Scan, tag, tagged};
-use quorate_board::{Sheet, cooling::Waits};
+use quorate_board::{Sheet, cooling::Waits, vetoed::MAX_VETOED};
 use quorate_store::{Batch, Store, Tree};
 use quorate_types::Hash;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 /// How far a posting has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,9 +23,19 @@ pub(crate) enum Mark {
     Vetoed,
 }
 
+impl Mark {
+    /// A wait that never begins, so that only peers' word ends it.
+    pub(crate) const FOLLOWS_PEERS: Self = Self::Counting { since: u64::MAX, is_doubled: false };
+}
+
+/// The most marks or vetoed hashes in one commit.
+pub(crate) const MAX_CHANGES: usize = 256;
+
 /// The marks of postings, and the clock by which they are counted.
 pub(crate) struct Counts {
     pub(crate) marks: BTreeMap<Hash, Mark>,
+    /// What vetoes have ended. A mark leaves with its posting, and these stay.
+    pub(crate) vetoed: BTreeSet<Hash>,
     /// The waits that follow from the marks.
     pub(crate) waits: Arc<Waits>,
     /// The sheets from which the marks were made.
@@ -47,9 +61,19 @@ impl Counts {
             };
             marks.insert(Hash(key[1..].try_into().map_err(|_| DAMAGED)?), mark);
         }
+        let mut vetoed = BTreeSet::new();
+        for record in Scan::new(store, Tree::Orders, tag::VETOED) {
+            vetoed.insert(Hash(record?.0[1..].try_into().map_err(|_| DAMAGED)?));
+        }
         let time = store.get(Tree::Orders, &[tag::RUNNING_TIME])?;
         let time = time.map_or(Ok(0), |bytes| number(&bytes))?;
-        Ok(Self { marks, waits: Arc::default(), sheets: Vec::new(), stored: (time, steady) })
+        Ok(Self {
+            marks,
+            vetoed,
+            waits: Arc::default(),
+            sheets: Vec::new(),
+            stored: (time, steady),
+        })
     }
 
     /// Returns the milliseconds for which the node's processes have run. The wall clock has no part
@@ -64,7 +88,25 @@ impl Counts {
     }
 
     pub(crate) fn is_counting(&self) -> bool {
-        self.marks.values().any(|mark| matches!(mark, Mark::Counting { .. }))
+        self.marks
+            .values()
+            .any(|mark| matches!(mark, Mark::Counting { .. }) && *mark != Mark::FOLLOWS_PEERS)
+    }
+
+    /// Commits vetoed hashes, as far as there is room.
+    pub(crate) fn add_vetoed(&mut self, store: &dyn Store, hashes: &BTreeSet<Hash>) -> Read<()> {
+        let room = MAX_VETOED.saturating_sub(self.vetoed.len());
+        let new: Vec<Hash> = hashes.difference(&self.vetoed).take(room).copied().collect();
+        for hashes in new.chunks(MAX_CHANGES) {
+            let keys = hashes.iter().map(|hash| tagged(tag::VETOED, hash.as_bytes()));
+            store.commit(
+                keys.fold(Batch::new(), |b, key| b.put(Tree::Orders, key, Vec::<u8>::new())),
+            )?;
+            self.vetoed.extend(hashes);
+            // The marks are made again.
+            self.sheets.clear();
+        }
+        Ok(())
     }
 
     /// Commits the running time with changed marks; `None` removes one.

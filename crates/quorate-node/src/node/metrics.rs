@@ -77,6 +77,16 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
         ),
         ("waiting_orders", "Orders in their cooling-off", crate::postings::cooling::count(core)),
         ("freezes", "Freezes that the node obeys", crate::access::freezes::count(&core.access)),
+        (
+            "operators_version",
+            "The roster version that last changed the operators or their quorum",
+            operators_version(&local.cluster()),
+        ),
+        (
+            "backup_order_seconds",
+            "The issue time of the newest backup order",
+            backup_ordered(core).unwrap_or(0),
+        ),
         ("presignatures", "Unused ECDSA presignatures", core.keys.ecdsa.count_presignatures()),
         (
             "open_rounds",
@@ -160,6 +170,17 @@ fn log_alarms(cosigner: &Cosigner) -> Family<PeerLabels, Gauge> {
         }
     }
     alarms
+}
+
+fn operators_version(cluster: &quorate_types::Cluster) -> u64 {
+    let signers = |version| cluster.roster_at(version).map(|(r, _)| (&r.operators, r.quorum));
+    let changed = (2..=cluster.roster().version).rfind(|at| signers(*at) != signers(at - 1));
+    changed.unwrap_or(1).into()
+}
+
+fn backup_ordered(core: &Core) -> Option<u64> {
+    let kept = core.papers.get(&core.local).ok()?;
+    Some(kept.papers.newest_backup()?.decree().issued_at.0 / 1000)
 }
 
 fn quarantine_reasons(status: &QuarantineStatus) -> Family<ReasonLabel, Gauge> {

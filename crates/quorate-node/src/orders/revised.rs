@@ -4,7 +4,7 @@ use super::{Applied, Orders};
 use crate::{
     authority::{
         admission,
-        values::{link, with_link},
+        values::{judge, link},
         widening,
     },
     log::unlogged,
@@ -18,10 +18,9 @@ use quorate_store::{Batch, Tree};
 use quorate_types::{
     Event, Format, Revised, VerifiedOrder,
     authority::{
-        Link, Value,
-        lineage::is_marked,
+        Value,
         proof::Admission,
-        value::{MAX_NARROWING, Outcome},
+        verdict::{Fit, Standing, Verdict},
     },
 };
 
@@ -62,77 +61,51 @@ pub(super) fn is_first(
 ) -> Result<bool, Fault> {
     let local = &*orders.local;
     let failed = |e: RecordError| e.fault(local);
-    Ok(read(&*local.store, subject).map_err(failed)? == Value::default()
-        && admission::decide(&orders.authority, order)? == Admission::Whole
-        && widening::check(&orders.authority, order).is_ok()
-        && with_link(&*local.store, subject, &link(order), true).map_err(failed)?.1
-            == Outcome::Applied
-        && matches!(super::fits(&orders.authority, order), Ok(false)))
+    if read(&*local.store, subject).map_err(failed)? != Value::default() {
+        return Ok(false);
+    }
+    let (standing, _) = standing(orders, order)?;
+    let (_, verdict) = judge(&*local.store, subject, &link(order), standing).map_err(failed)?;
+    Ok(verdict == Verdict::Applies)
 }
 
+/// Stores as much of an order as its verdict says.
 fn take(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<Applied, Fault> {
     let local = &*orders.local;
     let failed = |e: RecordError| e.fault(local);
-    let admission = admission::decide(&orders.authority, order)?;
-    if matches!(admission, Admission::Unbelieved | Admission::Unproven) {
-        return Err(admission::refusal(local, order, admission));
-    }
-    if let Err(fault) = widening::check(&orders.authority, order) {
-        return hold_back(orders, subject, order).and(Err(fault));
-    }
-    let before = read(&*local.store, subject).map_err(failed)?;
-    let (value, outcome) =
-        with_link(&*local.store, subject, &link(order), admission == Admission::Whole)
-            .map_err(failed)?;
-    if outcome == Outcome::Ancestor && is_marked(order.order()) {
-        keep(orders, subject, &value, order, true)?;
-        return Ok(Applied::Before);
-    }
-    // This names a conflict of revisions, a missing key and a taken alias.
-    let fits = super::fits(&orders.authority, order);
-    match (outcome, fits) {
-        (_, Ok(true)) => Ok(Applied::Before),
-        (Outcome::Applied, Ok(false)) => super::apply(orders, &[order]).map(|()| Applied::Now),
-        (Outcome::Applied, Err(fault)) => Err(fault),
-        (Outcome::Ancestor, _) => {
-            keep(orders, subject, &value, order, true).map(|()| Applied::Before)
-        }
-        (outcome, fits) => {
-            if outcome == Outcome::Narrows && value != before {
-                // An order that could still become the base stays unlisted, so that coordinators
-                // bring it again once enough peers have acknowledged it.
-                let revision = |link: &Link| link.rank().revision;
-                let has_lost = before.base.is_some_and(|b| revision(&b) >= revision(&link(order)));
+    let (standing, refusal) = standing(orders, order)?;
+    let (value, verdict) = judge(&*local.store, subject, &link(order), standing).map_err(failed)?;
+    match verdict {
+        Verdict::Applies => super::apply(orders, &[order]).map(|()| Applied::Now),
+        Verdict::Repeats => Ok(Applied::Before),
+        Verdict::Precedes => keep(orders, subject, &value, order, true).map(|()| Applied::Before),
+        Verdict::Narrows { has_lost } => {
+            // An order that is delivered again is not logged again.
+            if value != read(&*local.store, subject).map_err(failed)? {
                 keep(orders, subject, &value, order, has_lost)?;
             }
-            Err(fits.err().unwrap_or_else(|| admission::refusal(local, order, admission)))
+            Err(refusal)
         }
+        Verdict::Refused => Err(refusal),
     }
 }
 
-/// Lets the withdrawals of an order act that has to wait. It stays unlisted, since peers would take
-/// this node's acknowledgement for the end of its wait.
-fn hold_back(orders: &Orders, subject: &Revised, order: &VerifiedOrder) -> Result<(), Fault> {
-    let local = &*orders.local;
-    let failed = |e: RecordError| e.fault(local);
-    let before = read(&*local.store, subject).map_err(failed)?;
-    let (value, outcome) =
-        with_link(&*local.store, subject, &link(order), false).map_err(failed)?;
-    let mut narrowed = before.clone();
-    match outcome {
-        Outcome::Narrows => narrowed = value,
-        // It gives nothing that could expire, but something that has to wait.
-        Outcome::Applied if before.narrowing.len() < MAX_NARROWING && withdraws(order) => {
-            narrowed.narrowing.retain(|known| known.hash != order.hash());
-            narrowed.narrowing.push(link(order));
-        }
-        _ => {}
+/// Returns what the node knows about an order, and its answer unless the order applies.
+fn standing(orders: &Orders, order: &VerifiedOrder) -> Result<(Standing, Fault), Fault> {
+    let admission = admission::decide(&orders.authority, order)?;
+    let standing = Standing::new(admission);
+    let unadmitted = admission::refusal(&orders.local, order, admission);
+    if matches!(admission, Admission::Unbelieved | Admission::Unproven) {
+        return Ok((standing, unadmitted));
     }
-    if narrowed == before { Ok(()) } else { keep(orders, subject, &narrowed, order, false) }
-}
-
-fn withdraws(order: &VerifiedOrder) -> bool {
-    quorate_types::authority::proof::stated_effect(order.order()).withdraws
+    if let Err(waits) = widening::check(&orders.authority, order) {
+        return Ok((Standing { must_wait: true, ..standing }, waits));
+    }
+    Ok(match super::fits(&orders.authority, order) {
+        Ok(false) => (standing, unadmitted),
+        Ok(true) => (Standing { fit: Fit::Fulfilled, ..standing }, unadmitted),
+        Err(conflict) => (Standing { fit: Fit::Conflict, ..standing }, conflict),
+    })
 }
 
 /// Stores and logs an order that is not the base, with the value that results.

@@ -79,7 +79,8 @@ pub(crate) fn put(orders: &Orders, rosters: &[Vec<u8>]) -> Result<u32, Fault> {
     let known = local.cluster();
     if let Some(longer) = known.extended(&parsed).map_err(|e| invalid(&e))? {
         // Every roster waits, since even an address can cut an operator off from the nodes.
-        let (hash, wait) = (longer.roster_hash(), cooling::waits(local)?.longest());
+        let hash = longer.roster_hash();
+        let wait = cooling::unless_vetoed(local, &hash, cooling::waits(local)?.longest())?;
         if wait > 0 && !peers::has_waited(&orders.authority, &hash, None)? {
             cooling::check(local, &hash, wait)?;
         }

@@ -5,7 +5,7 @@ use super::{
     room::{self, Room},
 };
 use crate::{
-    authority::{Authority, peers::include_honest},
+    authority::{Authority, peers},
     local::Local,
     log::{AuditLog, unlogged},
     records::{tag, tagged},
@@ -18,7 +18,7 @@ use quorate_recovery::{
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Tree};
 use quorate_types::{Attested, Cluster, Event, Format, Hash, Signed, authority::belief::Belief};
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 /// Peers' registers, which answer `Call::Read(nonce)`. Nothing is verified yet.
 pub(crate) struct Vouchers<'a> {
@@ -34,16 +34,11 @@ impl Vouchers<'_> {
         cluster: &Cluster,
         is_stated: impl Fn(&Register) -> bool,
     ) -> Result<bool, Fault> {
-        let local = &*authority.local;
         let question = Call::Read(self.nonce).to_bytes();
-        let counts = |register: &&Attested<Register>| {
-            register.node != local.index()
-                && register.body.roster == cluster.roster_hash()
-                && is_stated(&register.body)
-                && register.answers(&question, cluster.fingerprint(), cluster.roster())
-        };
-        let peers: BTreeSet<_> = self.registers.iter().filter(counts).map(|r| r.node).collect();
-        include_honest(authority, peers.len(), None)
+        let mut registers = peers::statements(&authority.local, &question, self.registers);
+        registers
+            .retain(|register| register.roster == cluster.roster_hash() && is_stated(register));
+        peers::include_honest(authority, registers.len(), None)
     }
 }
 
@@ -112,6 +107,7 @@ impl Update {
             None => {
                 check_belief(authority, &cluster, &decree, vouchers)?;
                 let wait = self.kept.wait(&authority.local, &stated)?;
+                let wait = crate::cooling::unless_vetoed(&authority.local, &hash, wait)?;
                 if wait > 0 && !vouchers.state(authority, &cluster, |p| p.papers.contains(&hash))? {
                     crate::cooling::check(&authority.local, &hash, wait)?;
                 }

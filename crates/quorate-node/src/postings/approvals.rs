@@ -15,7 +15,9 @@ use quorate_board::{
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{Attested, Format, GroupName, Hash, KeyName, Unapproved, history::Topic};
+use quorate_types::{
+    Attested, Format, GroupName, Hash, KeyName, SignedMembership, Unapproved, history::Topic,
+};
 use std::collections::BTreeSet;
 
 /// Decides about a rule, a use, a binding or a rejection.
@@ -144,7 +146,13 @@ pub(super) fn is_bound(
 }
 
 /// Shows a client the rules about its own uses, and the uses that it asks for or approves.
-pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[GroupName]) -> bool {
+pub(super) fn concerns(
+    core: &Core,
+    held: &Held,
+    client: &PublicKey,
+    groups: &[GroupName],
+    statements: &[SignedMembership],
+) -> bool {
     let is_party_of = |of: &Hash| {
         core.local.sheet(Section::Uses).is_ok_and(|sheet| {
             sheet.0.get(of).is_some_and(|held| held.posting.notice().parties().contains(client))
@@ -153,7 +161,7 @@ pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[G
     match held.posting.notice() {
         Notice::ApprovalRule(rule) => {
             held.confirmed.is_some()
-                && applies(&core.access, rule, client, groups)
+                && applies(&core.access, rule, client, statements).unwrap_or(false)
                 && may_read(core, &Reader::Client(*client, groups.to_vec()), &rule.key)
         }
         Notice::Use(_) => held.posting.notice().parties().contains(client),

@@ -1,5 +1,6 @@
 //! Admits rules, vetoes and announcements, and reports how far each wait has come.
 
+use super::unfinished;
 use crate::{
     authority::{answers::holds, widening},
     cooling::{self, SECTIONS},
@@ -11,7 +12,7 @@ use quorate_board::{
     Held, Notice, Section, Sheet,
     cooling::{Announcement, Stage, Stages, latest_vetoes, replaced_rules, rules, subject, vetoes},
     hybrid,
-    sheet::MAX_PER_SIGNER,
+    sheet::{MAX_ORDERS_PER_SIGNER, MAX_PER_SIGNER},
 };
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
 use quorate_rpc::{Fault, FaultKind};
@@ -25,6 +26,7 @@ const MAX_RULES: usize = 4096;
 const RESERVED: usize = 16;
 
 /// The announcements that stay on the board although they are finished, so that logs can be read.
+/// As many older ones stay if they were not carried out.
 const KEPT: usize = 128;
 
 pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) -> Result<(), Fault> {
@@ -50,7 +52,7 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
             let is_own =
                 |h: &&Held| h.posting.operators().iter().any(|o| posting.operators().contains(o));
             let open = sheet.live(now).filter(is_own).filter(|h| !is_finished(core, h));
-            room(open.count(), MAX_PER_SIGNER, "waiting orders of one operator")?;
+            room(open.count(), MAX_ORDERS_PER_SIGNER, "waiting orders of one operator")?;
             verify(core, announced, held)
         }
         _ => Ok(()),
@@ -102,7 +104,7 @@ fn verify(core: &Core, announced: &Announcement, held: &Held) -> Result<(), Faul
 }
 
 /// Returns the wait of what is announced, and its stage if no wait can change that any more.
-fn judge(
+pub(super) fn judge(
     core: &Core,
     announced: &Announcement,
     hash: &Hash,
@@ -135,6 +137,14 @@ fn judge(
     Ok((wait, has_passed.then_some(Stage::Passed).or(is_overtaken.then_some(Stage::Overtaken))))
 }
 
+/// Returns whether a veto of a posting counts. One operator can announce, and then veto, an order that
+/// needs no wait or is applied already.
+pub(super) fn can_be_stopped(core: &Core, held: &Held) -> Result<bool, Fault> {
+    let Notice::Announcement(announced) = held.posting.notice() else { return Ok(true) };
+    let (wait, stage) = judge(core, announced, &subject(&held.posting))?;
+    Ok(wait > 0 && stage != Some(Stage::Passed))
+}
+
 fn is_finished(core: &Core, held: &Held) -> bool {
     let Notice::Announcement(announced) = held.posting.notice() else { return false };
     matches!(judge(core, announced, &subject(&held.posting)), Ok((_, Some(_))))
@@ -145,7 +155,10 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
         let mut all: Vec<&Held> = sheet.0.values().collect();
         all.sort_by_key(|held| std::cmp::Reverse(held.arrived));
         let old = all.into_iter().skip(KEPT).filter(|held| is_finished(core, held));
-        return old.map(|held| held.posting.hash()).collect();
+        let (done, dropped): (Vec<&Held>, Vec<&Held>) =
+            old.partition(|held| unfinished::is_carried_out(core, held).unwrap_or(false));
+        let removed = done.into_iter().chain(dropped.into_iter().skip(KEPT));
+        return removed.map(|held| held.posting.hash()).collect();
     }
     let latest: BTreeSet<Hash> =
         latest_vetoes(sheet).values().map(|(h, _)| h.posting.hash()).collect();
@@ -161,7 +174,7 @@ pub(super) fn follow(core: &Core, section: Section, hash: &Hash) -> Result<(), F
     if !SECTIONS.contains(&section) {
         return Ok(());
     }
-    cooling::settled(&core.local, |_, _| ())?;
+    super::vetoes::remember(core)?;
     let sheet = core.local.sheet(section)?;
     if let Some(Notice::Announcement(Announcement::Order(signed))) =
         sheet.0.get(hash).map(|held| held.posting.notice())
@@ -202,9 +215,7 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
             (wait, None) => open.push((*held, wait, true)),
         }
     }
-    // A client sees no rule, and so nothing of the others.
-    let others =
-        if section == Section::Cooling && !listed.is_empty() { &SECTIONS[2..] } else { &[] };
+    let others = if section == Section::Cooling { &SECTIONS[2..] } else { &[] };
     let others: Vec<_> =
         others.iter().map(|other| local.sheet(*other)).collect::<Result<_, _>>()?;
     for held in others.iter().flat_map(|sheet| sheet.live(local.now().wall)) {
@@ -217,5 +228,8 @@ pub(super) fn annex(core: &Core, section: Section, listed: &[&Held]) -> Result<V
             stages.0.extend(stage.map(|stage| (held.posting.hash(), stage)));
         }
     })?;
+    if section == Section::Waiting {
+        unfinished::complete(core, &mut stages)?;
+    }
     Ok(stages.to_bytes())
 }

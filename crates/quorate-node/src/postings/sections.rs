@@ -1,10 +1,10 @@
 //! The rules that each section adds to those of the board.
 
 use crate::{core::Core, views::readers::Reader};
-use quorate_board::{Held, Notice, Section, Sheet, freeze::Freezes, inbox::Form};
+use quorate_board::{Held, Notice, Section, Sheet, cooling::Stages, freeze::Freezes, inbox::Form};
 use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
-use quorate_types::{Format, GroupName, Hash, Order, Terms};
+use quorate_types::{Format, GroupName, Hash, Order, SignedMembership, Terms};
 
 /// Decides about a posting that is new, has more signatures, or becomes confirmed. `sheet` is the
 /// section before the change. Runs under the section's lock.
@@ -19,12 +19,18 @@ pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) ->
     }
 }
 
-/// Returns whether a client may see a posting. `groups` are those of its issuers' statements.
-pub(super) fn concerns(core: &Core, held: &Held, client: &PublicKey, groups: &[GroupName]) -> bool {
+/// Returns whether a client may see a posting. `groups` are those that its `statements` prove.
+pub(super) fn concerns(
+    core: &Core,
+    held: &Held,
+    client: &PublicKey,
+    groups: &[GroupName],
+    statements: &[SignedMembership],
+) -> bool {
     match held.posting.notice().section() {
         Section::Mandates => super::mandates::concerns(core, held, client, groups),
         Section::Approvers | Section::Uses => {
-            super::approvals::concerns(core, held, client, groups)
+            super::approvals::concerns(core, held, client, groups, statements)
         }
         // All else is for operators.
         _ => false,
@@ -65,7 +71,11 @@ pub(super) fn annex(
     match section {
         // The administrator's freezes can name the keys of other tenants.
         Section::Freezes if *reader != Reader::Party => Ok(Vec::new()),
-        Section::Freezes => Ok(core.access.freezes.own(core.local.now().wall).to_bytes()),
+        Section::Freezes => Ok(crate::access::freezes::unposted(&core.access)?.to_bytes()),
+        // A client sees no rule, and so nothing of what waits in other sections.
+        Section::Cooling | Section::Waiting if *reader != Reader::Party => {
+            Ok(Stages::default().to_bytes())
+        }
         Section::Cooling | Section::Waiting => super::cooling::annex(core, section, listed),
         Section::Mandates => super::mandates::annex(core, listed),
         Section::Approvers => super::approvals::annex(core, listed),

@@ -2,16 +2,16 @@
 
 use super::sections;
 use crate::{
-    authority::peers::include_honest, core::Core, local::board::place, log::unlogged,
-    views::readers::Reader,
+    authority::peers, core::Core, local::board::place, log::unlogged, views::readers::Reader,
 };
 use quorate_board::{
     Held, PostingError, Section, Sheet, SignedPosting, VerifiedPosting,
     call::{Listing, Query},
+    cooling::restricts,
 };
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Tree};
-use quorate_types::{Attested, Cluster, Event, Format, Hash, Millis};
+use quorate_types::{Attested, Event, Format, Hash, Millis};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The most postings that one commit removes, so that it remains below the store's limit.
@@ -49,7 +49,7 @@ pub(super) fn take(
             super::approvals::is_bound(core, &sheet, &held.posting, query, vouchers)
         } else {
             (freshness.is_ok() && held.posting.has_quorum())
-                || is_vouched(core, &cluster, query, vouchers)?
+                || is_vouched(core, &held.posting, query, vouchers)?
         }
     {
         held.confirmed = Some(now);
@@ -76,24 +76,29 @@ pub(super) fn take(
     store(core, section, &sheet, held, is_news, now)
 }
 
-/// Returns whether `t` peers under the same newest roster have confirmed the posting, so one honest
-/// peer.
+/// Returns whether enough peers under the same newest roster have confirmed the posting.
+///
+/// A restriction needs fewer than include an honest one, since it must get wherever a share can. What
+/// it would also give still waits for that many ([`crate::cooling`]).
 fn is_vouched(
     core: &Core,
-    cluster: &Cluster,
+    posting: &VerifiedPosting,
     query: &Query,
     vouchers: &[Attested<Listing>],
 ) -> Result<bool, Fault> {
-    let question = query.to_bytes();
-    let counts = |voucher: &&Attested<Listing>| {
-        let entry = query.only.and_then(|hash| voucher.body.entry(&hash));
-        voucher.node != core.local.index()
-            && voucher.body.roster == cluster.roster_hash()
-            && entry.is_some_and(|entry| entry.confirmed.is_some())
-            && voucher.answers(&question, cluster.fingerprint(), cluster.roster())
-    };
-    let peers: BTreeSet<_> = vouchers.iter().filter(counts).map(|voucher| voucher.node).collect();
-    include_honest(&core.authority, peers.len(), None)
+    let (local, authority) = (&*core.local, &*core.authority);
+    let mut listings = peers::statements(local, &query.to_bytes(), vouchers);
+    listings.retain(|listing| {
+        listing.roster == local.cluster().roster_hash()
+            && listing.entry(&posting.hash()).is_some_and(|entry| entry.confirmed.is_some())
+    });
+    let count = listings.len();
+    let is_restriction =
+        restricts(posting.notice()) && posting.posting().issued_at <= local.now().wall;
+    // Former operators can sign at any time, so one liar must not be enough for them.
+    Ok((is_restriction && posting.has_quorum() && count > 0)
+        || (is_restriction && posting.had_quorum() && peers::could_deal(authority, count)?)
+        || peers::include_honest(authority, count, None)?)
 }
 
 /// Commits a posting, and removes those that are over or superseded.
@@ -111,11 +116,14 @@ fn store(
     after.0.insert(hash, held);
     let superseded = sections::superseded(core, section, &after);
     if superseded.contains(&hash) {
+        core.authority.superseded.note(hash);
         let text = "a later order has already lifted or replaced this one";
         return Err(Fault::new(FaultKind::FailedPrecondition, text));
     }
-    let over = after.0.iter().filter(|(_, held)| held.is_over(now)).map(|(hash, _)| *hash);
+    let is_gone = |held: &Held| held.is_over(now) && !super::unfinished::is_remembered(held, now);
+    let over = after.0.iter().filter(|(_, held)| is_gone(held)).map(|(hash, _)| *hash);
     let removed: BTreeSet<Hash> = superseded.into_iter().chain(over).take(MAX_REMOVED).collect();
+    batch = batch.and(super::ended::keep(&*local.store, section, before, &removed));
     for hash in &removed {
         after.0.remove(hash);
         batch = batch.delete(Tree::Orders, place(section, hash));

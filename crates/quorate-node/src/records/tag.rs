@@ -63,6 +63,10 @@ tags! {
     // The board
     /// `section u8 ‖ posting hash` → the `Stored` posting.
     POSTING = 56,
+    /// As [`POSTING`], for one that has left the board.
+    ENDED_POSTING = 128,
+    /// `section u8` → `Ended`, the index of those.
+    ENDED_INDEX = 129,
 
     // Forks
     /// `order hash` → a `SignedOrder` whose place another order has, as evidence.
@@ -97,8 +101,12 @@ tags! {
     /// The tag alone → the milliseconds u64 for which the node has run, as last saved.
     RUNNING_TIME = 58,
     /// `posting hash` → 0, or 1 for a doubled wait, ‖ the running time u64 at which its wait began; 2 once
-    /// it has passed; 3 once it is vetoed.
+    /// it has passed; 3 once it is vetoed. A wait that never begins has the greatest time.
     COOLING_MARK = 59,
+    /// `hash` → nothing: a veto has ended this order, roster, backup order or posting.
+    VETOED = 90,
+    /// → nothing: as a dealer, the node names freezes and waits in its policy.
+    EXTENDED_POLICY = 91,
 
     // Key states and exports
     /// `key name` → the hash of the state order with the highest revision.

@@ -8,8 +8,9 @@ use crate::setup::{
     config::Config,
     home::{self, HomeError},
     kek::{self, Membership},
-    own_freezes, receiving,
+    own_freezes, receiving, restrictions,
 };
+use quorate_board::lasting::Lasting;
 use quorate_host::tree;
 use quorate_recovery::{
     Choices, Consent, ConsentError, Remains, Signatures, SignedBerth, SignedInventory, epoch_id,
@@ -30,6 +31,9 @@ const MAX_VOLUME: u64 = 8 << 30;
 /// A verified recovery with this machine's homes. Nothing is written before [`Self::deal`].
 pub struct Dealing {
     dir: PathBuf,
+    home: PathBuf,
+    /// The lasting postings in the plan.
+    postings: Vec<Lasting>,
     consent: Consent,
     node: NodeEntry,
     /// The new home's roster file, unless that has the recovery's roster already.
@@ -109,7 +113,8 @@ impl Dealing {
         let expects_disk = files.all().any(|disk: SignedInventory| {
             consent.cluster().entry_of(disk.author()).is_some_and(|old| old.index == node.index)
         });
-        Ok(Self { dir: dir.to_owned(), consent, node, roster_file, old, expects_disk })
+        let (dir, home, postings) = (dir.to_owned(), home.to_owned(), files.all().collect());
+        Ok(Self { dir, home, postings, consent, node, roster_file, old, expects_disk })
     }
 
     /// Returns the recovery, which says what is at stake.
@@ -146,6 +151,8 @@ impl Dealing {
             disks.push(dealt);
         }
         if let Some(file) = &self.roster_file {
+            // These come first: after a crash here, the node has no roster and does not start.
+            restrictions::write(&self.home, &self.postings)?;
             let chain = RosterChain(self.consent.cluster().chain().to_vec());
             home::replace(file, chain.to_text().as_bytes(), 0o644)?;
         }

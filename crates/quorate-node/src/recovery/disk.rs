@@ -3,19 +3,24 @@
 //! Nothing here is trusted: shares are checked against their commitments, and a survey verifies the rest.
 
 use crate::{
+    authority::answers,
     local::counts::{Counts, Mark},
     records::{self, tag},
 };
-use quorate_board::{Posting, lasting::Lasting, sheet::Stored};
+use quorate_board::{
+    Posting,
+    lasting::{self, Lasting},
+    sheet::Stored,
+};
 use quorate_ceremony::Attempt;
 use quorate_crypto::IdentityKey;
 use quorate_recovery::{
-    Inventory, MAX_LISTED, Paper, Remains, SealPart, Share, SignedInventory, epoch_id,
+    Acknowledged, Inventory, MAX_LISTED, Paper, Remains, SealPart, Share, SignedInventory, epoch_id,
 };
 use quorate_store::{MAX_KEY, Store, StoreError, Tree};
 use quorate_types::{
     AuditEntry, Cluster, EpochPublic, Format, Hash, KeyRecord, Millis, RosterChain, SignedOrder,
-    SignedRoster, order::order_hash,
+    SignedRoster, authority::Holds, order::order_hash,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -65,10 +70,14 @@ pub fn list(
     let mut remains = Remains::default();
     remains.add(&RosterChain(cluster.chain().to_vec()));
     seal_parts(store, cluster).for_each(|part| remains.add(&part));
-    orders(store, cluster).for_each(|order| remains.add(&order));
+    let mut holds = add_orders(store, cluster, &mut remains);
+    holds.extend(add_postings(store, &mut remains));
+    if let Some(node) = cluster.entry_of(&identity.public()) {
+        let pages = Acknowledged::sign(cluster, node.index, identity, &holds);
+        pages.iter().for_each(|page| remains.add(page));
+    }
     key_records(store).for_each(|record| remains.add(&record));
     values::<Paper>(store, Tree::Orders, tag::PAPER).for_each(|paper| remains.add(&paper));
-    postings(store).for_each(|posting| remains.add(&posting));
     shares.iter().for_each(|share| remains.add(&share.public));
     let node = identity.public();
     let held: Vec<_> = shares.iter().filter_map(|share| share.prove(&node)).collect();
@@ -88,28 +97,39 @@ fn logged_at(store: &dyn Store, length: u64) -> Millis {
     entry.map(|entry| entry.at).unwrap_or_default()
 }
 
-/// Iterates over the orders, except those that were cut from a chain. Other orders that do not hold
-/// here may still withdraw something.
-fn orders<'a>(
-    store: &'a dyn Store,
-    cluster: &'a Cluster,
-) -> impl Iterator<Item = SignedOrder> + 'a {
-    values(store, Tree::Orders, tag::ORDER).filter(move |signed: &SignedOrder| {
+/// Adds the orders, except those that were cut from a chain, and returns how the node holds them. Other
+/// orders that do not hold here may still withdraw something.
+fn add_orders(store: &dyn Store, cluster: &Cluster, remains: &mut Remains) -> Vec<(Hash, Holds)> {
+    let mut held = Vec::new();
+    for signed in values::<SignedOrder>(store, Tree::Orders, tag::ORDER) {
+        let Ok(order) = records::parse_order(&signed) else { continue };
         let hash = order_hash(cluster.fingerprint(), &signed.0.body);
-        let is_chained = records::parse_order(signed).is_ok_and(|order| order.chain().is_some());
-        !(is_chained && records::is_cut(store, &hash).unwrap_or(false))
-    })
+        if order.chain().is_some() && records::is_cut(store, &hash).unwrap_or(false) {
+            continue;
+        }
+        remains.add(&signed);
+        if Acknowledged::is_wanted(&order) {
+            held.extend(answers::holds(store, &hash).ok().map(|holds| (hash, holds)));
+        }
+    }
+    held
 }
 
-/// Iterates over the confirmed lasting postings. Without its mark, a posting ends no restriction.
-fn postings(store: &dyn Store) -> impl Iterator<Item = Lasting> + use<> {
+/// Adds the postings that restrict or last, and returns those that have passed their cooling-off.
+fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Hash, Holds)> {
     let marks = Counts::load(store, Duration::ZERO).map(|counts| counts.marks).unwrap_or_default();
-    values(store, Tree::Orders, tag::POSTING).filter_map(move |stored: Stored| {
-        let lasts = Posting::from_bytes(&stored.signed.0.body).ok()?.notice.lasts();
-        let has_passed = marks.get(&stored.signed.hash()) == Some(&Mark::Passed);
-        (lasts && stored.confirmed.is_some())
-            .then_some(Lasting { signed: stored.signed, has_passed })
-    })
+    let mut passed = Vec::new();
+    for Stored { signed, confirmed, .. } in values(store, Tree::Orders, tag::POSTING) {
+        let Ok(Posting { notice, .. }) = Posting::from_bytes(&signed.0.body) else { continue };
+        if notice.lasts() && confirmed.is_some() {
+            let has_passed = marks.get(&signed.hash()) == Some(&Mark::Passed);
+            passed.extend(has_passed.then(|| (signed.hash(), Holds::Whole)));
+            remains.add(&Lasting { signed, has_passed });
+        } else if lasting::acts_alone(&notice) {
+            remains.add(&signed);
+        }
+    }
+    passed
 }
 
 fn key_records(store: &dyn Store) -> impl Iterator<Item = KeyRecord> + '_ {

@@ -7,7 +7,7 @@ use crate::setup::{
     home::{self, HomeError},
     init::{CARD, InitOptions, init},
     kek::{self, Membership},
-    receiving,
+    receiving, restrictions,
 };
 use quorate_recovery::{Berth, Remains, SignedBerth};
 use quorate_types::{
@@ -99,6 +99,7 @@ pub fn prepare(
         let shares = old.shares();
         remains.append(disk::list(&old.store, &old.identity, &old.cluster, &shares));
         offer.warnings.extend(old.warnings());
+        offer.warnings.extend(restrictions::offer(&old.path, &mut remains));
         offer.disks.push(old.summary(shares.len()));
     }
     home::replace(out, &remains.to_volume(), 0o644)?;

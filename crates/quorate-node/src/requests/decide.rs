@@ -87,7 +87,7 @@ fn check(
     let now = local.now();
     let (statements, card) = ReplyCard::split(statements);
     // The grants are looked up first, since a grant or a group can make a client known.
-    let (vouched, fault) = groups::vouched(&requests.access, head.client, statements);
+    let (mut vouched, fault) = groups::vouched(&requests.access, head.client, statements);
     request.issuer = vouched.first().map(|vouched| vouched.issuer);
     let grants = match &key {
         Some(key) => access::grants(&requests.access, key.access(), head, &vouched),
@@ -125,6 +125,7 @@ fn check(
     // Check the grant before purpose and state, so that other clients learn neither.
     let covering = access::covering(&grants, head, &request.claims, key.is_rsa(), local)?;
     frozen.map_or(Ok(()), Err)?;
+    let covering = without_frozen_issuers(requests, key, head, covering, &mut vouched)?;
     if !key.allows(head.operation) {
         return Err(RefusalReason::WrongPurpose.into());
     }
@@ -147,7 +148,7 @@ fn check(
     if request.inner.is_none() && key.create().scheme().is_hybrid() {
         return Err(RefusalReason::ItemsMismatch.into());
     }
-    approvals::check(&requests.approval_rules, &requests.access, request, key, &vouched, items)?;
+    approvals::check(&requests.approval_rules, &requests.access, request, key, statements, items)?;
     // The purpose has fixed the operation. If a ciphertext's point could pass as a blinded element,
     // the node would decrypt it without checking its proof.
     let task = match head.operation {
@@ -177,6 +178,22 @@ fn check(
     let seat = seat::check(head.operation, items, key)?;
     let covering = covering.into_iter().cloned().collect();
     Ok(Examined { key: Arc::clone(key), task, seat, covering, vouched })
+}
+
+/// Keeps the covering grants that rest on no statement of a frozen issuer.
+fn without_frozen_issuers<'a>(
+    requests: &Requests,
+    key: &ReadyKey,
+    head: &RequestHead,
+    mut covering: Vec<&'a KeyGrant>,
+    vouched: &mut Vec<Vouched>,
+) -> Result<Vec<&'a KeyGrant>, Denial> {
+    let frozen = access::freezes::drop_frozen_issuers(&requests.access, vouched)
+        .map_err(|_| Denial::unlogged(RefusalReason::Busy))?;
+    let Some(frozen) = frozen else { return Ok(covering) };
+    let left = access::grants(&requests.access, key.access(), head, vouched);
+    covering.retain(|grant| left.contains(grant));
+    if covering.is_empty() { Err(access::freezes::refusal(frozen)) } else { Ok(covering) }
 }
 
 /// Grants or refuses an examined request, once the proofs are verified.

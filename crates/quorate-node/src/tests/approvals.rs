@@ -1,5 +1,6 @@
 //! Approvals for a single use: who must sign, what they cover, and that they are spent once.
 
+mod groups;
 mod simulation;
 
 use super::{

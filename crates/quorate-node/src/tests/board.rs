@@ -1,16 +1,21 @@
 //! What a node takes onto its board, and keeps there.
 
 use super::fixture::*;
-use crate::{core::Core, orders::rosters, postings};
+use crate::{
+    authority::{admission, answers},
+    core::Core,
+    orders::rosters,
+    postings,
+};
 use quorate_board::{
     Notice, Posting, SignedPosting,
     call::{Call, Entry, Listing, Query, Reply, Viewer},
-    freeze::{Freeze, Target},
+    freeze::{Freeze, Target, Thaw},
     notice::Remark,
     sheet::MAX_PER_SIGNER,
 };
 use quorate_crypto::hash::Label;
-use quorate_rpc::{Fault, FaultKind};
+use quorate_rpc::{Fault, FaultKind, v1::VouchRequest};
 use quorate_types::*;
 
 pub(super) const HOUR: u64 = 3_600_000;
@@ -46,6 +51,13 @@ fn listing(core: &Core, call: &Call) -> Result<Attested<Listing>, Fault> {
 
 fn list(core: &Core, posting: &Posting) -> Attested<Listing> {
     listing(core, &Call::List(query(posting))).unwrap()
+}
+
+/// Posts with these peers' word, as a coordinator does for a node that comes late.
+pub(super) fn bring(core: &Core, posting: &Posting, peers: &[&Core]) -> Result<Entry, Fault> {
+    let words = peers.iter().map(|peer| list(peer, posting)).collect();
+    let call = Call::Post(query(posting), signed(posting, &[101, 102]), words);
+    Ok(listing(core, &call)?.body.entries[0])
 }
 
 /// Replaces the first two operators at every node.
@@ -129,4 +141,100 @@ fn one_operator_cannot_fill_a_section() {
     post(core, &nth(999), &[101]).unwrap();
     let kept = core.local.sheet(quorate_board::Section::Freezes).unwrap().0.len();
     assert!(kept < MAX_PER_SIGNER, "expired postings leave the store: {kept}");
+}
+
+#[test]
+fn late_freeze_needs_fewer_peers_than_its_thaw() {
+    let world = World::with_key();
+    let [first, second, late] = [0, 1, 2].map(|i| &*world.nodes[i].core);
+    let frozen = draft(&world, freeze(Target::Everything, "why"), HOUR);
+    let thaw = Thaw { lifts: vec![Hash([1; 32])], bars: None, by_quorum: true };
+    let thaw = draft(&world, Notice::Thaw(thaw), HOUR);
+    for (core, posting) in [(first, &frozen), (first, &thaw), (second, &thaw)] {
+        post(core, posting, &[101, 102]).unwrap();
+    }
+    world.clock.pass(2 * HOUR);
+    assert!(bring(late, &frozen, &[second]).is_err(), "signed is not in effect");
+    assert!(bring(late, &frozen, &[first]).unwrap().confirmed.is_some());
+    assert!(bring(late, &thaw, &[first]).is_err());
+    assert!(bring(late, &thaw, &[first, second]).unwrap().confirmed.is_some());
+}
+
+/// Shows the third node the first one's policy.
+fn hand_over(world: &World) -> Result<(), Fault> {
+    let about = authority::About::Policy(KEY.parse().unwrap());
+    let query = authority::Query { nonce: [1; 32], about }.to_bytes();
+    let answers = answers::answer(&world.nodes[0].core.authority, &query).unwrap().answers;
+    admission::vouch(&world.nodes[2].core.authority, &VouchRequest { query, answers })
+}
+
+fn wait(key: Option<&str>, wait: u64) -> Notice {
+    Notice::Rule(quorate_board::cooling::Rule { key: key.map(|key| key.parse().unwrap()), wait })
+}
+
+#[test]
+fn receiver_needs_its_dealers_freezes_and_rules() {
+    for (notice, guards) in [
+        (freeze(Target::Everything, "why"), true),
+        (freeze(Target::Key(KEY.parse().unwrap()), "why"), true),
+        (freeze(Target::Client(public(50)), "why"), true),
+        (wait(None, HOUR), true),
+        (wait(Some(KEY), HOUR), true),
+        (Notice::HybridRule(quorate_board::hybrid::Rule { is_required: true }), true),
+        (freeze(Target::Key("other".parse().unwrap()), "why"), false),
+        (wait(Some("other"), HOUR), false),
+    ] {
+        let mut world = World::empty();
+        let posting = draft(&world, notice, HOUR);
+        post(&world.nodes[0].core, &posting, &[101, 102]).unwrap();
+        hand_over(&world).expect("during an upgrade, a dealer names what 0.1.1 knows");
+        postings::call(&world.nodes[0].core, &Call::ExtendPolicy).unwrap();
+        world.restart(0, LIMITS);
+        // With a signature stripped, the posting would end within the hour.
+        for signer in [101, 102] {
+            assert_eq!(hand_over(&world).is_err(), guards, "{posting:?}");
+            post(&world.nodes[2].core, &posting, &[signer]).unwrap();
+        }
+        hand_over(&world).unwrap();
+    }
+}
+
+#[test]
+fn lagging_dealers_ended_rules_block_no_repair() {
+    let world = World::empty();
+    let (dealer, receiver) = (&*world.nodes[0].core, &*world.nodes[2].core);
+    postings::call(dealer, &Call::ExtendPolicy).unwrap();
+    let old = [freeze(Target::Everything, "why"), wait(None, 1)].map(|n| draft(&world, n, HOUR));
+    world.clock.pass(1);
+    let thaw = Notice::Thaw(Thaw { lifts: vec![old[0].hash()], bars: None, by_quorum: true });
+    for (old, later) in old.iter().zip([thaw, wait(None, 2)]) {
+        post(dealer, old, &[101, 102]).unwrap();
+        assert!(hand_over(&world).is_err());
+        post(receiver, &draft(&world, later, HOUR), &[101, 102]).unwrap();
+        assert!(bring(receiver, old, &[dealer]).is_err());
+        hand_over(&world).unwrap();
+    }
+}
+
+#[test]
+fn ended_posting_is_kept_and_vouches_for_nothing() {
+    let mut world = World::with_key();
+    let brief = draft(&world, freeze(Target::Everything, "brief"), HOUR);
+    let (entry, query) = (post(&world.nodes[0].core, &brief, &[101]).unwrap(), query(&brief));
+    let ended =
+        |world: &World| listing(&world.nodes[0].core, &Call::ListEnded(query.clone())).unwrap();
+    assert_eq!(ended(&world).body.entries, []);
+    world.clock.pass(2 * HOUR);
+    assert_eq!(ended(&world).body.entries, [entry]);
+
+    let next = draft(&world, freeze(Target::Everything, "next"), HOUR);
+    post(&world.nodes[0].core, &next, &[101]).unwrap();
+    world.restart(0, LIMITS);
+    let (core, cluster, kept) = (&world.nodes[0].core, &world.cluster, ended(&world));
+    assert_eq!((&kept.body.entries, list(core, &brief).body.entries.len()), (&vec![entry], 0));
+    assert!(!kept.answers(&query.to_bytes(), cluster.fingerprint(), cluster.roster()));
+    let fetch = |query| postings::call(core, &Call::FetchEnded(query, vec![brief.hash()]));
+    assert_eq!(fetch(query.clone()).unwrap(), Reply::Postings(vec![signed(&brief, &[101])]));
+    let viewer = Some(Viewer { key: public(50), statements: Vec::new() });
+    assert_eq!(fetch(Query { viewer, ..query }).unwrap_err().kind, FaultKind::PermissionDenied);
 }

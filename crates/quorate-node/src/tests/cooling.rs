@@ -1,5 +1,6 @@
 //! What waits for its cooling-off at a node, and what thieves with a quorum's keys try against it.
 
+mod lasting;
 mod liars;
 mod simulation;
 
@@ -232,6 +233,29 @@ fn only_what_widens_has_to_wait() {
         order(&world, Action::SetAccess(SetAccess { name, revision: 1, grants }), Hash::default());
     announce(&world, 0, Announcement::Order(grant)).unwrap();
     assert_eq!(wait(group("staff", 1, &[51])), WAIT);
+}
+
+#[test]
+fn opening_a_further_version_or_engine_waits() {
+    let world = World::with_key();
+    let second = world.create(KEY, 2, hash(&world, &world.record().order));
+    let mut second = Order::from_bytes(&second.0.body).unwrap();
+    let Action::CreateKey(create) = &mut second.action else { panic!() };
+    create.first_number += order::NUMBERS_PER_ORDER;
+    create.grants[0].client = public(51);
+    world.give_birth(&world.signed(second, &THIEVES));
+    rule(&world, &[0], None, WAIT);
+    waits(submit(&world, 0, &order(&world, access(1, &[50, 51]), Hash::default())), "announced");
+
+    let state = |revision, no_first_engine| {
+        let mut state = SetKeyState { revision, ..SetKeyState::initial(KEY.parse().unwrap()) };
+        let mut demands = state.demands();
+        demands.no_first_engine = no_first_engine;
+        state.set_demands(demands);
+        order(&world, Action::SetKeyState(state), Hash::default())
+    };
+    submit(&world, 0, &state(1, true)).unwrap();
+    waits(submit(&world, 0, &state(2, false)), "announced");
 }
 
 #[test]

@@ -125,6 +125,9 @@ fn no_quorum_lifts_the_administrators_freeze() {
     assert!(freezes::check_dealing(access, &name).is_err());
     world.clock.pass(HOUR + 1);
     assert_eq!(refusal(&world), None);
+    assert!(freezes::check_dealing(access, &name).is_ok());
+    freezes::await_confirmation(access);
+    assert!(freezes::check_dealing(access, &name).is_err(), "a recovery is not confirmed");
 }
 
 /// A hostile operator and coordinator replay, lift and bar at will. The honest operator's newest freeze

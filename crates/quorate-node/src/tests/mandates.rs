@@ -259,6 +259,34 @@ fn wider_mandate_waits_and_narrower_acts_at_once() {
 }
 
 #[test]
+fn losses_by_a_waiting_mandate_act_at_once() {
+    let (world, first) = shop_with_key();
+    give(&world, Notice::Rule(Rule { key: None, wait: HOUR }));
+    let mixed = Mandate { revision: 2, quick_deletion: true, grant_within: None, ..shop(2) };
+    give(&world, Notice::Mandate(mixed));
+    assert_eq!(submit(&world, &first.create(&world, "shop/b")), Ruling::Held);
+    assert_eq!(submit(&world, &first.create(&world, "shop/c")), Ruling::Quota);
+    let grant = first.access(&world, |access| access.put(KeyGrant::new(group("readers"))));
+    assert_eq!(submit(&world, &grant), Ruling::Outside);
+    give(&world, Notice::Mandate(Mandate { revision: 3, holder: client(51), ..shop(9) }));
+    let disable = first.state(&world, |state| state.disabled = Disabled::All);
+    assert_eq!(submit(&world, &disable), Ruling::Barred);
+}
+
+#[test]
+fn joining_a_mandates_group_waits_like_the_mandate() {
+    let (world, _) = shop_with_key();
+    give(&world, Notice::Rule(Rule { key: Some(name("shop/a")), wait: HOUR }));
+    let waits = ["readers", "others"].map(|text| {
+        let members = vec![GroupMember { client: public(61), name: "new".parse().unwrap() }];
+        let group = SetGroup { revision: 2, members, ..SetGroup::initial(text.parse().unwrap()) };
+        let order = world.order(Action::SetGroup(group), Hash::default());
+        crate::authority::widening::wait(&world.nodes[0].core.local, &order).unwrap()
+    });
+    assert_eq!(waits, [HOUR, 0]);
+}
+
+#[test]
 fn mandates_share_no_names_or_operators_keys() {
     let (world, holder) = shop_with_key();
     let inner =

@@ -84,7 +84,7 @@ impl Rescue {
     }
 
     fn submit_all(&self) {
-        let own = self.recovery.holds().iter().chain(self.recovery.moves());
+        let own = self.recovery.own_orders();
         self.submit(self.recovery.carried().iter().chain(own.map(VerifiedOrder::signed)));
     }
 

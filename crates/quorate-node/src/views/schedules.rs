@@ -2,6 +2,7 @@
 //! those that run out.
 
 use crate::{
+    authority::moves,
     lifecycle::states,
     local::Local,
     records::{self, Read},
@@ -104,7 +105,7 @@ fn fill(
     let mut bytes = 0;
     for (at, name) in names.iter().enumerate() {
         let mut entries = entries_of(name)?;
-        if request.gaps && !entries.iter().any(is_gap) {
+        if request.gaps && !entries.iter().any(is_gap) && !has_moved(&*local.store, &entries)? {
             entries.clear();
         }
         for (version, stored) in entries {
@@ -123,6 +124,16 @@ fn fill(
         }
     }
     Ok(page)
+}
+
+/// Returns whether a key has left the committee of its running schedule of versions.
+fn has_moved(store: &dyn Store, entries: &[Entry]) -> Read<bool> {
+    match entries.last() {
+        Some((0, Some((_, Order { action: Action::RotateKey(rotate), .. })))) => {
+            moves::is_left_behind(store, rotate)
+        }
+        _ => Ok(false),
+    }
 }
 
 /// Returns the refresh schedule of a version, if one is running.

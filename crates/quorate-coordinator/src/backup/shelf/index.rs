@@ -1,13 +1,14 @@
 //! What the intact files of the backup folder contain.
 
 use super::folder::Stamp;
-use quorate_board::lasting::Lasting;
+use quorate_board::{SignedPosting, lasting::Lasting};
+use quorate_crypto::PublicKey;
 use quorate_recovery::{
-    Agreement, Paper, Piece, SealPart, ShareId, VersionId, epoch_id, identifier,
+    Acknowledged, Agreement, Paper, Piece, SealPart, ShareId, VersionId, epoch_id, identifier,
 };
 use quorate_types::{
-    EpochPublic, Fingerprint, Format, Hash, NodeIndex, RosterChain, Signed, SignedOrder,
-    VerifiedEpoch, order::order_hash,
+    EpochPublic, Fingerprint, Format, Hash, NodeIndex, Order, RosterChain, Signed, SignedOrder,
+    VerifiedEpoch, authority::Holds, order::order_hash,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -20,6 +21,10 @@ pub(crate) enum Entry {
     Record(Box<VerifiedEpoch>),
     Paper(Paper),
     Posting(Lasting),
+    /// A freeze, thaw or veto that ends by itself.
+    Unconfirmed(SignedPosting),
+    /// A page, with its verified signer.
+    Acknowledged(PublicKey, Acknowledged),
 }
 
 impl Entry {
@@ -35,6 +40,8 @@ impl Entry {
             Self::Order(order) => order_hash(fingerprint, &order.0.body),
             Self::Record(epoch) => epoch_id(epoch.public()),
             Self::Paper(paper) => paper.hash().unwrap_or_else(|_| identifier(paper)),
+            Self::Unconfirmed(posting) => posting.hash(),
+            Self::Acknowledged(_, page) => identifier(page),
             Self::Posting(posting) => {
                 let mut bare = posting.clone();
                 bare.signed.0 = Signed::unsigned(posting.signed.0.body.clone());
@@ -51,6 +58,8 @@ impl Entry {
             Self::Record(epoch) => epoch.record().to_bytes(),
             Self::Paper(paper) => paper.to_bytes(),
             Self::Posting(posting) => posting.to_bytes(),
+            Self::Unconfirmed(posting) => posting.to_bytes(),
+            Self::Acknowledged(_, page) => page.to_bytes(),
         }
     }
 }
@@ -63,10 +72,22 @@ pub(crate) struct Index {
     /// Those of them that count as absent.
     pub(super) damaged: BTreeSet<String>,
     entries: HashSet<Hash>,
+    /// The orders and rules about which a recovery needs the nodes' word, as they were added.
+    to_prove: Vec<Hash>,
+    acknowledged: BTreeMap<PublicKey, Stated>,
     /// The epochs that have a record here, by [`epoch_id`].
     epochs: HashMap<Hash, Epoch>,
     /// Their identifiers, for each version.
     versions: HashMap<VersionId, Vec<Hash>>,
+}
+
+/// What one node has acknowledged in the folder.
+#[derive(Debug, Default)]
+struct Stated {
+    holds: HashMap<Hash, Holds>,
+    /// The hashes among the first `seen` of [`Index::to_prove`] that it may not hold whole.
+    open: BTreeSet<Hash>,
+    seen: usize,
 }
 
 #[derive(Debug)]
@@ -158,6 +179,22 @@ impl Index {
         newest.epoch < public.epoch && newest.committee != public.committee
     }
 
+    /// Returns the orders and rules that a node has not acknowledged whole.
+    pub(crate) fn unacknowledged(&mut self, node: &PublicKey) -> Vec<Hash> {
+        let Stated { holds, open, seen } = self.acknowledged.entry(*node).or_default();
+        open.extend(&self.to_prove[*seen..]);
+        *seen = self.to_prove.len();
+        open.retain(|hash| holds.get(hash) != Some(&Holds::Whole));
+        open.iter().copied().collect()
+    }
+
+    /// Returns the hashes of which a node's page states more than the folder has.
+    pub(crate) fn news(&self, node: &PublicKey, page: &Acknowledged) -> Vec<Hash> {
+        let known = |hash: &Hash| self.acknowledged.get(node)?.holds.get(hash).copied();
+        let news = page.entries().filter(|(hash, holds)| *holds > known(hash).unwrap_or(Holds::No));
+        news.map(|(hash, _)| hash).collect()
+    }
+
     pub(super) fn epoch(&self, id: &Hash) -> Option<&EpochPublic> {
         self.epochs.get(id).map(|epoch| &epoch.public)
     }
@@ -172,7 +209,30 @@ impl Index {
     }
 
     pub(super) fn add_entry(&mut self, id: Hash, entry: &Entry) {
-        let (true, Entry::Record(epoch)) = (self.entries.insert(id), entry) else { return };
+        if !self.entries.insert(id) {
+            return;
+        }
+        match entry {
+            Entry::Record(epoch) => self.add_epoch(id, epoch),
+            Entry::Order(signed) => {
+                let order = Order::from_bytes(&signed.0.body).ok();
+                self.to_prove.extend(order.filter(Acknowledged::is_wanted).map(|_| id));
+            }
+            Entry::Posting(posting) => self.to_prove.push(posting.signed.hash()),
+            Entry::Acknowledged(node, page) => {
+                let stated = &mut self.acknowledged.entry(*node).or_default().holds;
+                for (hash, holds) in page.entries() {
+                    stated
+                        .entry(hash)
+                        .and_modify(|known| *known = holds.max(*known))
+                        .or_insert(holds);
+                }
+            }
+            Entry::Chain(_) | Entry::Seal(_) | Entry::Paper(_) | Entry::Unconfirmed(_) => {}
+        }
+    }
+
+    fn add_epoch(&mut self, id: Hash, epoch: &VerifiedEpoch) {
         let (public, q) = (epoch.public().clone(), epoch.terms().q.into());
         self.versions.entry((public.key.clone(), public.version)).or_default().push(id);
         self.epochs.insert(id, Epoch { public, q, dealers: BTreeMap::new() });

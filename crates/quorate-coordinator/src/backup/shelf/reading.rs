@@ -5,8 +5,10 @@ use super::{
     index::{Entry, Index},
 };
 use crate::backup::pieces::good_shares;
-use quorate_board::lasting::Lasting;
-use quorate_recovery::{Generation, Paper, Parcel, SealPart, VerifiedDecree, names::twin, volume};
+use quorate_board::{SignedPosting, lasting::Lasting};
+use quorate_recovery::{
+    Acknowledged, Generation, Paper, Parcel, SealPart, VerifiedDecree, names::twin, volume,
+};
 use quorate_types::{Cluster, Format, Hash, KeyRecord, RosterChain, SignedOrder};
 use std::{collections::HashMap, io};
 
@@ -69,9 +71,13 @@ impl<'a> Reading<'a> {
         if let Ok(record) = KeyRecord::from_bytes(frame) {
             return Some(Entry::Record(Box::new(record.verify_epoch(self.cluster).ok()?)));
         }
+        if let Ok(page) = Acknowledged::from_bytes(frame) {
+            return Some(Entry::Acknowledged(page.signer(self.cluster)?.identity, page));
+        }
         (SignedOrder::from_bytes(frame).map(Entry::Order))
             .or_else(|_| Paper::from_bytes(frame).map(Entry::Paper))
             .or_else(|_| Lasting::from_bytes(frame).map(Entry::Posting))
+            .or_else(|_| SignedPosting::from_bytes(frame).map(Entry::Unconfirmed))
             .or_else(|_| SealPart::from_bytes(frame).map(Entry::Seal))
             .or_else(|_| RosterChain::from_bytes(frame).map(Entry::Chain))
             .ok()

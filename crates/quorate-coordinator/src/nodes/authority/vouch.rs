@@ -30,7 +30,8 @@ impl Nodes {
         for orders in orders.chunks(MAX_ORDERS) {
             let about = About::Orders(orders.to_vec(), Committees::None);
             let query = Query { nonce: rand::random(), about }.to_bytes();
-            let soon = deadline.within(timing::LOOKUP_TIMEOUT);
+            // A peer that hangs must leave time for the delivery.
+            let soon = deadline.within(timing::LOOKUP_TIMEOUT.min(deadline.remaining() / 2));
             let mut answers = self.pool.ask_authority(&peers, &query, soon).await.answers;
             // An honest answer has a byte for each order, a signature and a few hashes.
             answers.retain(|answer| answer.len() <= 2 * MAX_ORDERS);

@@ -61,10 +61,11 @@ impl Quotas {
 pub(super) fn check(
     authority: &Authority,
     warrant: &Warrant,
+    mandate: &Mandate,
     create: &CreateKey,
     count: Count,
 ) -> Result<(), Objection> {
-    let (mandate, name) = (warrant.mandate(), &create.name);
+    let name = &create.name;
     // A holder can skip the ceremony of version 1, so any version can be a name's first.
     if create.version != KeyVersion::FIRST
         && (count != Count::Share
@@ -110,6 +111,8 @@ fn with_tally<T>(
         Entry::Occupied(known) if known.get().posting == posting => known.into_mut(),
         entry => entry.insert_entry(Tally::read(store, posting, mandate, now)?).into_mut(),
     };
+    // A successor that waits can lower it.
+    tally.mandate.quota = mandate.quota;
     // Only a full quota needs the room that deletions have made, so a creation reads no other key.
     if tally.is_full() && now >= tally.swept + SWEEP_INTERVAL {
         tally.sweep(store, now)?;

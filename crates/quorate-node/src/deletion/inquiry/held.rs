@@ -71,7 +71,7 @@ pub(crate) fn report(
             continue;
         }
         if let Some(deletion) = held.as_ref().filter(|_| deletes) {
-            let is_ordered = consent::is_still_ordered(&*local.store, &local.cluster(), &key);
+            let is_ordered = consent::is_still_ordered(local, &key);
             if !is_ordered.map_err(|e| e.fault(local))? {
                 continue;
             }

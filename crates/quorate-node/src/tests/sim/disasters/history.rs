@@ -24,7 +24,7 @@ use std::{collections::BTreeMap, sync::Arc};
 const REVOKED: u8 = 51;
 const WITHDRAWN: u8 = 52;
 /// A client that may get a grant later.
-const GRANTED: u8 = 53;
+pub(super) const GRANTED: u8 = 53;
 
 /// Snapshots of all nodes at one time.
 pub(super) struct Moment {

@@ -74,7 +74,7 @@ impl Run<'_> {
         for paper in std::iter::once(own).chain(earlier.map(|(_, paper)| paper)) {
             self.call_all(&Call::Keep { paper, nonce: [0; 32], vouchers: Vec::new() })?;
         }
-        let own = recovery.holds().iter().chain(recovery.moves()).map(VerifiedOrder::signed);
+        let own = recovery.own_orders().map(VerifiedOrder::signed);
         self.call_all(&Call::Orders(recovery.carried().iter().chain(own).cloned().collect()))
     }
 

@@ -1,7 +1,9 @@
 //! Operators who prepare, plan, sign, deal, run and confirm, until nothing more can be saved.
 
 use super::{
-    Broken, Scene, mistakes,
+    Broken, Scene,
+    history::GRANTED,
+    mistakes,
     oracle::check_no_harm,
     require, ruin,
     run::{Endings, Run, Stop, repeat_a_call},
@@ -16,6 +18,7 @@ use quorate_recovery::{
     Berth, Call, Choices, Consent, ConsentError, Ending, Parcel, Plan, PlanError, Pool, Recovery,
     Remains, SignedBerth, Survey,
 };
+use quorate_types::Grantee;
 use quorate_types::*;
 use rand::{RngExt, seq::SliceRandom};
 
@@ -136,6 +139,7 @@ impl Operators {
             Err(PlanError::Nothing) => return Ok(None),
             other => other.map_err(|error| refused("plan", error))?,
         };
+        self.expect_only_proven_grants(&plan);
         files.add(&plan.sign(&key(101)));
         mistakes::in_signing(scene, &self.known, &mut files, &plan)?;
         let second = Plan::read(&self.known, &files).map_err(|error| refused("sign", error))?;
@@ -146,6 +150,23 @@ impl Operators {
         check_no_harm(scene)?;
         let (dealt, is_started) = (Vec::new(), false);
         Ok(Some(Folder { recovery, files, identities, disks, dealt, is_started }))
+    }
+
+    /// Nodes must refuse a grant if the plan lists all its orders as unproven, and else serve it.
+    fn expect_only_proven_grants(&mut self, plan: &Plan) {
+        let survey = plan.survey();
+        let granted = key(GRANTED).public();
+        let is_granted =
+            |to: &Grantee| matches!(to, Grantee::Client { client, .. } if *client == granted);
+        for ruling in self.rulings.iter_mut().filter(|ruling| ruling.client == GRANTED) {
+            let name = ruling.key.unwrap().parse().unwrap();
+            let giving = survey.orders_of(&name).filter(|order| {
+                order.access().is_some_and(|access| access.grants.iter().any(|g| is_granted(&g.to)))
+            });
+            let proven =
+                giving.map(|order| !survey.doubts().unproven_orders.contains(&order.hash()));
+            ruling.may = proven.reduce(|one, other| one || other).unwrap_or(ruling.may);
+        }
     }
 
     /// Reads the sources that operators think of. Also returns the positions of those disks.

@@ -1,0 +1,50 @@
+//! Remembers what vetoes have ended, and learns that from peers.
+//!
+//! A veto's posting expires, and leaves with its author. The hash of its subject stays.
+
+use crate::{authority::peers, cooling, core::Core, local::counts::Mark};
+use quorate_board::{Held, cooling::subject, vetoed::Vetoed};
+use quorate_rpc::Fault;
+use quorate_types::{Attested, Hash};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Stores the subjects of the postings that are marked as vetoed, and returns all. After a crash
+/// before the commit, the marks are still there for the next call.
+pub(super) fn remember(core: &Core) -> Result<Vetoed, Fault> {
+    let marked: Vec<Held> = cooling::settled(&core.local, |counts, _| {
+        let vetoed = counts.marks.iter().filter(|(_, mark)| **mark == Mark::Vetoed);
+        let held = vetoed.filter_map(|(hash, _)| counts.sheets.iter().find_map(|s| s.0.get(hash)));
+        held.filter(|held| !counts.vetoed.contains(&subject(&held.posting))).cloned().collect()
+    })?;
+    let mut ended = BTreeSet::new();
+    for held in marked {
+        if super::cooling::can_be_stopped(core, &held)? {
+            ended.insert(subject(&held.posting));
+        }
+    }
+    add(core, &ended)
+}
+
+/// Takes the hashes that an honest peer states, and returns the node's own statement.
+pub(super) fn exchange(core: &Core, shown: &[Attested<Vetoed>]) -> Result<Attested<Vetoed>, Fault> {
+    let own = remember(core)?;
+    let statements = peers::statements(&core.local, Vetoed::QUESTION, shown);
+    let mut counts: BTreeMap<Hash, usize> = BTreeMap::new();
+    for hash in statements.iter().flat_map(|vetoed| &vetoed.0).filter(|h| !own.contains(h)) {
+        *counts.entry(*hash).or_default() += 1;
+    }
+    let mut needed = 1;
+    while needed <= statements.len() && !peers::include_honest(&core.authority, needed, None)? {
+        needed += 1;
+    }
+    counts.retain(|_, count| *count >= needed);
+    Ok(core.local.attest(Vetoed::QUESTION, add(core, &counts.into_keys().collect())?))
+}
+
+fn add(core: &Core, hashes: &BTreeSet<Hash>) -> Result<Vetoed, Fault> {
+    let local = &*core.local;
+    cooling::settled(local, |counts, _| {
+        counts.add_vetoed(&*local.store, hashes).map_err(|e| e.fault(local))?;
+        Ok(Vetoed(counts.vetoed.iter().copied().collect()))
+    })?
+}
