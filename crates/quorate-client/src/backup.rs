@@ -32,7 +32,7 @@
 //! | check, deal or give up a seed | [`custodian`], [`Backups::submit_note`] |
 
 mod arrangement;
-mod copy;
+pub(crate) mod copy;
 pub mod custodian;
 mod draft;
 mod error;
@@ -55,6 +55,7 @@ pub use folder::{Expected, Folder};
 pub use inspection::{Damaged, GenerationContents, Inspection, ShortVersion};
 pub use proposal::Proposal;
 pub use review::Review;
+pub(crate) use review::withdraws;
 
 // Types of other crates that appear in signatures, so that programs need no second dependency.
 pub use quorate_recovery::{

@@ -24,6 +24,7 @@ mod proposal;
 mod run;
 mod sources;
 mod survivors;
+mod unexpired;
 
 pub use crate::disk::volumes::DamagedFile;
 #[doc(hidden)]

@@ -56,6 +56,23 @@ pub enum Decreed {
     Recovery(RecoveryOrder),
 }
 
+/// The variants of [`Decreed`], for a test that must know them all. Not a stable interface.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum DecreeKind {
+    Backup,
+    Recovery,
+}
+
+impl From<&Decreed> for DecreeKind {
+    fn from(decreed: &Decreed) -> Self {
+        match decreed {
+            Decreed::Backup(_) => Self::Backup,
+            Decreed::Recovery(_) => Self::Recovery,
+        }
+    }
+}
+
 /// What dealers need to know of a recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryOrder {

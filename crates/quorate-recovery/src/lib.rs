@@ -16,6 +16,7 @@
 //! | deal | old disks, custodians | [`Consent`] |
 //! | take the shares | new nodes | [`Conductor`], [`Delivery::open`] |
 
+mod acknowledged;
 mod authored;
 mod backup;
 mod call;
@@ -29,6 +30,9 @@ mod survey;
 #[doc(hidden)]
 pub mod volume;
 
+/// Not a stable interface.
+#[doc(hidden)]
+pub use acknowledged::Acknowledged;
 /// Not a stable interface.
 #[doc(hidden)]
 pub use authored::{Authored, identifier};
@@ -46,6 +50,8 @@ pub use call::{
 };
 /// Not a stable interface.
 #[doc(hidden)]
+#[doc(hidden)]
+pub use decree::DecreeKind;
 pub use decree::{Decree, DecreeError, Decreed, RecoveryOrder, SignedDecree, VerifiedDecree};
 /// Not a stable interface.
 #[doc(hidden)]
@@ -69,4 +75,4 @@ pub use restore::{
 };
 /// Not a stable interface.
 #[doc(hidden)]
-pub use survey::{Check, Doubts, Source, Survey, Version, VersionId};
+pub use survey::{Check, Doubts, Source, Survey, Version, VersionId, last_recovery};

@@ -28,7 +28,7 @@ use quorate_types::{
     RosterChain, RosterError, SignedOrder, VerifiedOrder, Writer, authority::Seal,
     order::MAX_ORDER_LIFE,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use thiserror::Error;
 
 /// The reason for which there is no plan, or no signed one.
@@ -100,7 +100,8 @@ pub enum Fate {
     Saved,
     /// No epoch has `t` shares in the sources, or the roster cannot fill the seats of its layer.
     Lost,
-    /// Its deletion or its key's was due at this time, and nobody has asked to revive it.
+    /// Its deletion or its key's was due at this time, and nobody has asked to revive it. If it
+    /// could come back, enough nodes have acknowledged that deletion.
     Deleted(Millis),
 }
 
@@ -108,15 +109,8 @@ impl Survey {
     /// Returns what a recovery with these choices would do with each version.
     #[must_use]
     pub fn fates(&self, choices: &Choices) -> BTreeMap<VersionId, Fate> {
-        let keys: BTreeSet<&KeyName> = self.versions().keys().map(|(key, _)| key).collect();
-        let ordered: BTreeMap<&KeyName, _> = (keys.into_iter())
-            .filter(|key| !choices.revived.contains(key))
-            .map(|key| (key, self.state(key)))
-            .map(|(key, state)| (key, (state.deletion, state.version_deletions())))
-            .collect();
-        let deleted = |(key, version): &VersionId| {
-            let (of_key, of_versions) = ordered.get(key)?;
-            of_key.iter().chain(of_versions.get(version)).find(|at| **at <= choices.now)
+        let deleted = |id: &VersionId| {
+            self.deleted_at(id, choices.now).filter(|_| !choices.revived.contains(&id.0))
         };
         // A recovery adds no node. One key that needs more must not hold back the other keys.
         let nodes = &self.cluster().roster().nodes;
@@ -126,7 +120,7 @@ impl Survey {
                 && version.seats().is_none_or(|seats| seats.successors(nodes).is_ok())
         };
         let fates = self.versions().iter().map(|(id, version)| match deleted(id) {
-            Some(at) => (id.clone(), Fate::Deleted(*at)),
+            Some(at) => (id.clone(), Fate::Deleted(at)),
             None if version.is_recoverable() && has_seats(version) => (id.clone(), Fate::Saved),
             None => (id.clone(), Fate::Lost),
         });
@@ -155,6 +149,8 @@ pub struct Plan {
     holds: Vec<Order>,
     /// One for each version, by key and version.
     moves: Vec<Order>,
+    /// One for each access or group that an unproven order narrows.
+    restatements: Vec<Order>,
     decree: Decree,
 }
 
@@ -287,6 +283,7 @@ impl Plan {
         for ((key, versions), hold) in saved.iter().zip(&holds) {
             moves.extend(drafter.moves(versions, &heads[key], hold)?);
         }
+        let restatements = drafter.restatements(|key| saved.contains_key(key));
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let order = RecoveryOrder {
             berths: berth::digest(&berths),
@@ -301,7 +298,19 @@ impl Plan {
             ..Decree::new(survey.cluster(), choices.now, MAX_ORDER_LIFE, Decreed::Recovery(order))
         };
         let carried = carried.into_iter().map(VerifiedOrder::signed).cloned().collect();
-        Ok(Self { survey, choices, fates, carried, seal, berths, roster, holds, moves, decree })
+        Ok(Self {
+            survey,
+            choices,
+            fates,
+            carried,
+            seal,
+            berths,
+            roster,
+            holds,
+            moves,
+            restatements,
+            decree,
+        })
     }
 
     fn draft(&self) -> Draft {

@@ -18,7 +18,7 @@ pub const MAX_LISTED: usize = 4096;
 /// A set of frames. Each proves itself or is ignored, so sources can be mixed freely.
 ///
 /// A [`crate::Survey`] reads these formats: `RosterChain`, [`SealPart`], `SignedOrder`, `KeyRecord`,
-/// `EpochPublic`, [`crate::Paper`], [`crate::Parcel`] and [`SignedInventory`].
+/// `EpochPublic`, [`crate::Paper`], [`crate::Parcel`], [`crate::Acknowledged`] and [`SignedInventory`].
 #[derive(Clone, Debug, Default)]
 pub struct Remains(BTreeSet<Vec<u8>>);
 

@@ -3,11 +3,15 @@
 mod check;
 mod judge;
 mod mandated;
+mod names;
+mod proof;
 mod seats;
 mod shares;
+mod values;
 mod version;
 
 pub use check::Check;
+pub use names::last_recovery;
 pub use version::{Source, Version, VersionId};
 
 use crate::{
@@ -17,13 +21,15 @@ use crate::{
     remains::{Disk, Remains},
 };
 use judge::Judge;
+use proof::{Evidence, Tally};
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, Cluster, EpochPublic, Hash, KeyName, KeyRecord, SetKeyState, SignedOrder,
-    VerifiedOrder,
-    authority::{Link, Value},
+    Cluster, EpochPublic, Hash, KeyName, KeyRecord, KeyVersion, Revised, SignedOrder, VerifiedOrder,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 /// The verified content of [`Remains`].
 #[derive(Debug)]
@@ -33,6 +39,11 @@ pub struct Survey {
     /// The hashes of each key's orders.
     by_key: BTreeMap<KeyName, Vec<Hash>>,
     versions: BTreeMap<VersionId, Version>,
+    tally: Tally,
+    evidence: BTreeMap<Hash, Evidence>,
+    /// After a recovery, the roster versions under which each name meant its present key.
+    lives: BTreeMap<KeyName, RangeInclusive<u32>>,
+    values: BTreeMap<Revised, values::Settled>,
     papers: Papers,
     /// The parcels of backups.
     parcels: Vec<Parcel>,
@@ -60,6 +71,10 @@ pub struct Doubts {
     pub faulty_dealers: BTreeSet<PublicKey>,
     /// Hybrid versions whose members have backed up different parts of one secret.
     pub disputed: BTreeSet<VersionId>,
+    /// Orders that too few nodes acknowledge. They take away, but give and delete nothing.
+    pub unproven_orders: BTreeSet<Hash>,
+    /// Keys whose state or access the sources do not prove. A confirmation leaves them disabled.
+    pub unproven_keys: BTreeSet<KeyName>,
 }
 
 impl Survey {
@@ -73,6 +88,10 @@ impl Survey {
             orders: BTreeMap::new(),
             by_key: BTreeMap::new(),
             versions: BTreeMap::new(),
+            tally: Tally::default(),
+            evidence: BTreeMap::new(),
+            lives: BTreeMap::new(),
+            values: BTreeMap::new(),
             papers: Papers::default(),
             parcels: Vec::new(),
             disks: BTreeSet::new(),
@@ -82,11 +101,21 @@ impl Survey {
         let (births, later): (Vec<KeyRecord>, Vec<KeyRecord>) = remains
             .all()
             .partition(|record: &KeyRecord| record.certificate.public.parent.is_none());
-        births.iter().for_each(|record| survey.add_birth(&judge, record));
+        let unbelieved: Vec<_> =
+            births.iter().filter_map(|record| survey.add_birth(&judge, record)).collect();
         survey.versions.retain(|id, _| !survey.doubts.ambiguous.contains(id));
         later.iter().for_each(|record| survey.add_epoch(&judge, record));
+        let committees = survey.versions.values().map(|v| &v.newest().public().committee);
+        let highest = committees.map(|committee| committee.threshold().as_usize()).max();
+        survey.tally = Tally::new(&survey.cluster, remains, highest);
         remains.all().for_each(|signed: SignedOrder| survey.add_order(&judge, &signed));
+        survey.weigh_orders(|hash| judge.is_sealed(hash));
+        survey.drop_orders_about_namesakes();
         survey.drop_exceeding_orders();
+        survey.settle_values();
+        // The recovery that freed a name has accounted for its earlier key.
+        let unbelieved = unbelieved.into_iter().filter(|(key, at)| !survey.was_namesake(key, *at));
+        survey.doubts.unbelieved_keys = unbelieved.map(|(key, _)| key).collect();
         remains.all().for_each(|public: EpochPublic| survey.add_public(public));
         survey.unite_seatings();
         survey.add_papers(remains);
@@ -136,23 +165,19 @@ impl Survey {
         &self.doubts
     }
 
-    /// Returns the state that a node with all believed orders would give a key.
-    #[must_use]
-    pub fn state(&self, key: &KeyName) -> SetKeyState {
-        let initial = SetKeyState::initial(key.clone());
-        let states = self.orders_of(key).filter(|order| order.key_state().is_some());
-        let mut links: Vec<Link> =
-            states.map(|order| Link { hash: order.hash(), order: order.order().clone() }).collect();
-        links.sort_by_key(|link| (link.rank(), link.hash));
-        let lookup = |start: &[u8]| links.iter().find(|l| l.hash.0.starts_with(start)).cloned();
-        let (mut value, before) = (Value::default(), Action::SetKeyState(initial.clone()));
-        for link in &links {
-            value.take(link, true, &before, &lookup);
-        }
-        match value.allowed(&before) {
-            Action::SetKeyState(state) => state,
-            _ => initial,
-        }
+    /// Iterates over the versions of one key, oldest first.
+    fn versions_of(&self, key: &KeyName) -> impl Iterator<Item = &Version> {
+        let versions = self.versions.range((key.clone(), KeyVersion::FIRST)..);
+        versions.take_while(move |((name, _), _)| name == key).map(|(_, version)| version)
+    }
+
+    /// Removes orders, and returns their number.
+    fn drop_orders(&mut self, is_dropped: impl Fn(&Self, &VerifiedOrder) -> bool) -> usize {
+        let dropped = self.orders().filter(|order| is_dropped(self, order));
+        let dropped: BTreeSet<Hash> = dropped.map(VerifiedOrder::hash).collect();
+        self.orders.retain(|hash, _| !dropped.contains(hash));
+        self.by_key.values_mut().for_each(|hashes| hashes.retain(|h| !dropped.contains(h)));
+        dropped.len()
     }
 
     fn compare_chains(&mut self, remains: &Remains) {
@@ -165,23 +190,26 @@ impl Survey {
         }
     }
 
-    fn add_birth(&mut self, judge: &Judge, record: &KeyRecord) {
+    /// Returns the key and the roster version of a birth that is not believed.
+    fn add_birth(&mut self, judge: &Judge, record: &KeyRecord) -> Option<(KeyName, u32)> {
         let public = &record.certificate.public;
         let id = (public.key.clone(), public.version);
         let known = self.versions.get(&id).map(|version| version.birth().public());
         // Most copies differ only in their signatures.
         if known == Some(public) {
-            return;
+            return None;
         }
-        let Ok(birth) = record.verify(&self.cluster) else { return };
+        let birth = record.verify(&self.cluster).ok()?;
         if !judge.birth(&birth) {
-            self.doubts.unbelieved_keys.insert(id.0);
-        } else if known.is_some() {
+            return Some((id.0, birth.order().order().roster_version));
+        }
+        if known.is_some() {
             self.doubts.ambiguous.insert(id);
         } else {
             self.insert_order(birth.order().clone());
             self.versions.insert(id, Version::new(birth));
         }
+        None
     }
 
     /// Takes a later record as a source. The newest believed one also decides the new committee.
@@ -234,7 +262,10 @@ impl Survey {
             return;
         }
         match VerifiedOrder::verify(&self.cluster, signed) {
-            Ok(order) if judge.order(&order) => self.insert_order(order),
+            // A withdrawal goes on acting at the nodes after its signers have left.
+            Ok(order) if judge.order(&order) || self.only_narrows(&order) => {
+                self.insert_order(order)
+            }
             Ok(_) => self.doubts.unbelieved_orders += 1,
             Err(_) => {}
         }

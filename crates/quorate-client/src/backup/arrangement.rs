@@ -61,6 +61,13 @@ impl Backups<'_> {
         }
     }
 
+    /// Returns whether a recovery has paused the backups, so that a new key version gets into none.
+    /// It asks the nodes only after a recovery, and returns false if too few answer.
+    pub async fn are_paused_by_recovery(&self) -> bool {
+        let is_paused = |known: Arrangement| known.state() == BackupState::Paused(Pause::Recovery);
+        self.operator.client().has_recovered() && self.arrangement().await.is_ok_and(is_paused)
+    }
+
     /// Reads the registers of however many nodes answer.
     pub(super) async fn partial_arrangement(&self) -> Result<Arrangement, Error> {
         let registers = self.operator.registers().await?;

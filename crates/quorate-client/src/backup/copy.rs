@@ -18,6 +18,8 @@ const MAX_FILES: usize = 1_000_000;
 const MAX_FILE: u64 = 128 << 20;
 /// The most bytes that one fetch takes from one coordinator, which could otherwise fill the disk.
 const MAX_TOTAL: u64 = 64 << 30;
+/// The most bytes that a plan takes from one coordinator.
+const MAX_IN_MEMORY: u64 = 256 << 20;
 /// The longest name, in bytes.
 const MAX_NAME: usize = 128;
 /// The most refused files of one coordinator that are named.
@@ -161,6 +163,36 @@ impl<'a> Copier<'a> {
         self.copied.bytes += bytes.len() as u64;
         Ok(())
     }
+}
+
+/// Reads a coordinator's volumes into memory, except those with a `known` file name. Returns whether
+/// it has read them all.
+pub(crate) async fn read_new(
+    coordinator: &CoordinatorTransport,
+    known: &BTreeSet<String>,
+    remains: &mut quorate_recovery::Remains,
+) -> Result<bool, Error> {
+    let (mut read, mut taken, mut is_whole) = (BTreeSet::new(), 0, true);
+    // In this direction the state comes first, and then the parcels that need it.
+    for (name, length) in list(coordinator).await?.into_iter().rev() {
+        let is_known = name.rsplit('/').next().is_some_and(|file| known.contains(file))
+            || names::twin(&name).is_some_and(|twin| read.contains(&twin));
+        if is_known || !names::is_volume(&name) {
+            continue;
+        }
+        if length > MAX_FILE || taken + length > MAX_IN_MEMORY {
+            return Ok(false);
+        }
+        taken += length;
+        let bytes = download(coordinator, &name, length).await?;
+        if fault(&name, &bytes).is_some() {
+            is_whole = false;
+            continue;
+        }
+        remains.add_volume(&bytes);
+        read.insert(name);
+    }
+    Ok(is_whole)
 }
 
 async fn list(coordinator: &CoordinatorTransport) -> Result<Vec<(String, u64)>, Error> {

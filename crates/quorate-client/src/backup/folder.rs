@@ -6,7 +6,7 @@ use crate::disk::{
     volumes::{DamagedFile, read_volumes},
 };
 use quorate_crypto::PublicKey;
-use quorate_recovery::{Parcel, Remains, Survey, VersionId};
+use quorate_recovery::{Parcel, Remains, Survey, VersionId, names};
 use quorate_types::{Cluster, Fingerprint, Hash, RosterChain, armor};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,13 +45,21 @@ impl Folder {
     /// [`BackupError::SeveralClusters`].
     pub fn open(dir: &Path, expected: Expected<'_>) -> Result<Self, BackupError> {
         let mut remains = Remains::default();
-        let damaged = read_volumes(dir, &mut remains).map_err(BackupError::at(dir))?;
+        let mut damaged = read_volumes(dir, &mut remains).map_err(BackupError::at(dir))?;
         stored_chain(dir).iter().for_each(|chain| remains.add(chain));
         let empty = BackupError::NoBackup(dir.to_owned(), damaged.len());
         let Some(cluster) = choose(&remains, expected)? else { return Err(empty) };
         let survey = Survey::new(cluster, &remains, &[]);
         if survey.papers().generations().is_empty() {
             return Err(empty);
+        }
+        let stored = stored_chain(dir).and_then(|chain| Cluster::from_genesis(&chain.0).ok());
+        let is_usable =
+            stored.is_some_and(|stored| stored.fingerprint() == survey.cluster().fingerprint());
+        if !is_usable && dir.join(names::STATE).is_dir() {
+            let reason = "it is missing or no roster of this cluster (`quorate backup fetch` writes it \
+                          again, and --roster also takes the folder)";
+            damaged.push(DamagedFile { path: dir.join(ROSTER), reason: reason.into() });
         }
         Ok(Self { unrecorded: unrecorded(&survey, &remains), survey, damaged })
     }
@@ -69,7 +77,7 @@ impl Folder {
     }
 }
 
-/// Reads a folder's roster file. Its volumes have the chain too, so a damaged one costs nothing.
+/// Reads a folder's roster file. Its volumes have the chain too, so a damaged one costs no key.
 pub(super) fn stored_chain(dir: &Path) -> Option<RosterChain> {
     RosterChain::from_text(&file::read_text(&dir.join(ROSTER), armor::MAX_TEXT as u64).ok()?).ok()
 }

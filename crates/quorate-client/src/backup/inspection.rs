@@ -117,11 +117,14 @@ impl Folder {
     }
 
     pub(super) fn is_living(&self, (key, version): &VersionId, now: Millis) -> bool {
-        let state = self.survey.state(key);
+        let state = self.survey.claimed_state(key);
         state.deletion.iter().chain(state.version_deletions().get(version)).all(|at| *at > now)
     }
 
     fn is_loss(&self, path: &Path, generations: &[GenerationContents]) -> bool {
+        if path.ends_with(super::folder::ROSTER) {
+            return false;
+        }
         // Nothing shows which orders a file of the state had, so only its twin can vouch for it.
         if let Some(twin) = twin(path) {
             return !twin.is_file() || self.damaged.iter().any(|file| file.path == twin);

@@ -134,7 +134,7 @@ fn unmatched(coverage: &Coverage, keys: &[ListedKey]) -> Vec<String> {
 }
 
 /// Returns whether an order ends the dealing of some key to the custodians of an earlier one.
-pub(super) fn withdraws(before: &BackupOrder, after: &BackupOrder) -> bool {
+pub(crate) fn withdraws(before: &BackupOrder, after: &BackupOrder) -> bool {
     let is_kept = |old: &Pattern| match old {
         Pattern::Key(name) => after.coverage.includes(name),
         _ => after.coverage.patterns().iter().any(|new| match (old, new) {

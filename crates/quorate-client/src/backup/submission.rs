@@ -3,7 +3,8 @@
 use super::{Arrangement, BackupError, Backups, Proposal, review::withdraws};
 use crate::error::Missing;
 use futures_util::future::join_all;
-use quorate_board::cooling::{Announcement, MUST_WAIT};
+use quorate_board::cooling::Announcement;
+use quorate_quorum::cooling::must_wait;
 use quorate_recovery::{Call, CustodianCard, Paper, SignedNote, VerifiedDecree, identifier};
 use quorate_rpc::Fault;
 use quorate_types::{NodeIndex, order::ORDER_CLOCK_SLACK};
@@ -29,7 +30,7 @@ impl Backups<'_> {
         if missing.is_empty() {
             return Ok(());
         }
-        if obeying.is_empty() && faults.values().any(|fault| fault.message.contains(MUST_WAIT)) {
+        if obeying.is_empty() && faults.values().any(must_wait) {
             let announced = Announcement::Decree(order, proposal.signed().0.clone());
             let expires_at = proposal.decree().expires_at;
             return Err(Box::pin(self.operator.announce(announced, expires_at)).await.into());

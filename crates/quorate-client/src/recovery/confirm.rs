@@ -3,6 +3,7 @@
 mod access;
 mod earlier;
 mod late;
+mod release;
 mod restrictions;
 mod seen;
 mod untouched;
@@ -12,7 +13,7 @@ pub use restrictions::Restrictions;
 
 use super::{
     Folder, Outlook, PartlySigned, RecoveryError, Sources, Step, new_nodes::NewNodes,
-    partly_signed, progress::Observer, run::Holdings,
+    partly_signed, progress::Observer, run::Holdings, unexpired::Unexpired,
 };
 use crate::{
     admin::BatchProgress,
@@ -22,7 +23,7 @@ use crate::{
 use access::Values;
 use earlier::Earlier;
 use late::LateFinds;
-use quorate_board::lasting::Lasting;
+use quorate_board::{VerifiedPosting, lasting::Lasting};
 use quorate_crypto::hash::Label;
 use quorate_recovery::{Recovery, VersionId, volume::Volume};
 use quorate_types::{
@@ -43,6 +44,8 @@ pub struct ConfirmOptions {
     pub finish: bool,
     /// Freezes and rules that this operator does not give again, each by 8 or more digits of its hash.
     pub dropped: Vec<String>,
+    /// Also enable the keys whose access or state the sources do not prove.
+    pub accept_doubts: bool,
 }
 
 /// The reason for which a confirmation leaves a key disabled.
@@ -63,6 +66,8 @@ pub enum KeptDisabled {
     NotBack,
     /// An earlier recovery has disabled it, and is not among the sources.
     EarlierRecovery,
+    /// The sources do not prove what some order about it did.
+    InDoubt,
 }
 
 /// What an operator sees before confirming. Its values are signed by the nodes.
@@ -85,6 +90,11 @@ pub struct Review {
     pub partly_signed: Vec<PartlySigned>,
     /// The keys of which the plan has left a version out: [`Outlook::left_out`].
     pub left_out: BTreeSet<KeyName>,
+    /// The keys for which old disks, backups and seeds must stay: [`Outlook::unsettled`], and those
+    /// with a version that is not back.
+    pub unsettled: BTreeSet<KeyName>,
+    /// The orders that only take away: [`Outlook::unproven`].
+    pub unproven: Vec<VerifiedOrder>,
     /// The time at which the plan's disks and backups end: [`Outlook::known_until`].
     pub known_until: Millis,
     /// The versions that are not back.
@@ -94,6 +104,7 @@ pub struct Review {
     pub restrictions: Restrictions,
     /// The postings that the plan lacks.
     late_postings: Vec<Lasting>,
+    unexpired: Unexpired,
     values: Values,
     /// The state that each key gets, where that differs from its hold.
     wanted: BTreeMap<KeyName, SetKeyState>,
@@ -112,12 +123,28 @@ pub struct Confirmed {
     pub unproven: BTreeMap<KeyName, String>,
     /// The earlier freezes and rules that do not bind the new nodes yet. Until then no key is enabled.
     pub unrenewed: Vec<Hash>,
+    /// Whether the earlier freezes and rules need further operators.
+    pub awaits_operators: bool,
     /// The operators whose confirmation is still of use.
     pub others: Vec<PartyName>,
     /// The operators who must confirm again, because access has widened since they signed.
     pub outdated: BTreeSet<PartyName>,
     /// The nodes that have not signed that their receiving key is erased; `None` while it is needed.
     pub receiving: Option<BTreeSet<NodeIndex>>,
+}
+
+impl Confirmed {
+    /// Returns whether further operators have to confirm.
+    #[must_use]
+    pub fn lacks_signatures(&self) -> bool {
+        self.awaits_operators || !self.unsigned.is_empty()
+    }
+
+    /// Returns whether all that this confirmation signs is in effect.
+    #[must_use]
+    pub fn is_in_effect(&self) -> bool {
+        !self.lacks_signatures() && self.unproven.is_empty() && self.unrenewed.is_empty()
+    }
 }
 
 impl Review {
@@ -147,13 +174,19 @@ impl Review {
 
         let (plan, mut found) = (recovery.plan(), sources.remains);
         // Confirmations lack signatures by design, so they are not searched.
-        let partly_signed =
+        let mut partly_signed =
             partly_signed::find(&operator.cluster(), &found, plan.survey().orders());
+        partly_signed.retain(|found| !plan.survey().is_about_namesake(&found.order));
         folder.confirmations().into_iter().for_each(|frames| found.append(frames));
-        let mut postings: Vec<Lasting> = folder.plan_file()?.all().collect();
+        let mut file = folder.plan_file()?;
+        let postings: Vec<Lasting> = file.all().collect();
         let late_postings: Vec<Lasting> = found.all().filter(|p| !postings.contains(p)).collect();
-        postings.extend(late_postings.iter().cloned());
-        let restrictions = Restrictions::new(&operator.cluster(), &postings, &options.dropped)?;
+        let (frames, lifted) =
+            ([&postings[..], &late_postings], release::lifted(operator, recovery).await?);
+        let restrictions =
+            Restrictions::new(&operator.cluster(), recovery, frames, &lifted, &options.dropped)?;
+        file.append(found.clone());
+        let unexpired = Unexpired::new(recovery, &file);
         let late = LateFinds::new(&operator.cluster(), recovery, &found);
         let earlier = Earlier::read(&operator.cluster(), recovery, &sources.recoveries, found);
         let delivered = late.deliver(operator, recovery, &mut progress).await?;
@@ -161,6 +194,9 @@ impl Review {
         let back: BTreeSet<KeyName> = back.into_iter().map(|to| to.name.clone()).collect();
         let mut whole = back.clone();
         awaited.iter().for_each(|to| _ = whole.remove(&to.name));
+        // No inventory lists an order of which nodes take only the withdrawals.
+        let narrowed = delivered.doubtful.iter().filter_map(|order| order.order().action.key());
+        narrowed.for_each(|key| _ = whole.remove(key));
         let known = untouched::read(operator, recovery, &whole).await?;
         let values = Values::read(operator, back, known, delivered.revoked, &mut progress).await?;
         let values = values.with_births(recovery);
@@ -176,10 +212,17 @@ impl Review {
             untaken,
             partly_signed: Vec::new(),
             left_out: outlook.left_out(),
+            unsettled: awaited
+                .iter()
+                .map(|to| to.name.clone())
+                .chain(outlook.unsettled())
+                .collect(),
+            unproven: outlook.unproven,
             known_until: outlook.known_until,
             awaited: awaited.into_iter().map(|to| (to.name.clone(), to.version)).collect(),
             restrictions,
             late_postings,
+            unexpired,
             values,
             wanted: BTreeMap::new(),
             finish: options.finish,
@@ -187,10 +230,11 @@ impl Review {
         let states_before = |key: &KeyName| earlier.states(recovery, &late, key);
         let is_lacking = |found: &PartlySigned| review.lacks(&found.order.action, states_before);
         review.partly_signed = partly_signed.into_iter().filter(is_lacking).collect();
-        recovery.holds().iter().for_each(|hold| review.decide(hold, states_before, options));
-        if review.keys.is_empty() && review.enabled > 0 {
-            // The confirmation is over, and operators may have lifted a restriction since.
-            review.restrictions.renewed.clear();
+        let weakened = review.restrictions.weakened_by(&review.unproven);
+        let is_in_doubt =
+            |key: &KeyName| weakened.contains(key) || earlier.doubts(recovery, &late, key);
+        for hold in recovery.holds() {
+            review.decide(hold, states_before, is_in_doubt, options);
         }
         review.access = review.values.list(&review.keys, now());
         Ok(review)
@@ -209,16 +253,35 @@ impl Review {
         recovery: &Recovery,
         mut progress: impl FnMut(Step, BatchProgress) + Send,
     ) -> Result<Confirmed, RecoveryError> {
-        let unrenewed = self.restrictions.renew(operator, recovery).await?;
-        let mut result = Confirmed { unrenewed, ..Confirmed::default() };
-        let mut complete = self.sign(operator, folder, recovery, &mut result)?;
-        complete.retain(|_| result.unrenewed.is_empty());
+        let mut unrenewed = self.unexpired.post(operator, recovery).await?;
+        unrenewed.extend(self.restrictions.renew(operator, recovery).await?);
+        let thaw = match &self.restrictions.to_lift[..] {
+            [] => None,
+            hashes => Some(release::sign(operator, folder, hashes).await?),
+        };
+        let awaits_operators = thaw.as_ref().is_some_and(|thaw| !thaw.has_quorum());
+        let mut result = Confirmed { unrenewed, awaits_operators, ..Confirmed::default() };
+        let mut complete = self.sign(operator, folder, recovery, thaw.as_ref(), &mut result)?;
+        if let Some(thaw) = thaw.filter(|_| result.unrenewed.is_empty() && !awaits_operators)
+            && !release::post(operator, recovery, &thaw).await?
+        {
+            result.unrenewed.push(thaw.hash());
+        }
+        complete.retain(|_| result.unrenewed.is_empty() && !awaits_operators);
         let nodes = NewNodes::new(operator, BTreeMap::new());
         self.submit(&nodes, &complete, &mut result, &mut progress).await?;
         if self.awaited.is_empty() || self.finish {
             result.receiving = Some(nodes.finish(recovery).await?);
         }
         Ok(result)
+    }
+
+    /// Returns whether every version is back, and only the operators' own decisions keep a key disabled.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        use KeptDisabled::{AsBefore, Changed, Deletion, Excepted};
+        (self.awaited.is_empty() || self.finish)
+            && self.kept.values().all(|why| [AsBefore, Changed, Deletion, Excepted].contains(why))
     }
 
     /// Returns whether a confirmation would allow anything that a withdrawal takes away.
@@ -251,6 +314,7 @@ impl Review {
         &mut self,
         hold: &VerifiedOrder,
         states_before: impl Fn(&KeyName) -> Option<[SetKeyState; 2]>,
+        is_in_doubt: impl Fn(&KeyName) -> bool,
         options: &ConfirmOptions,
     ) {
         let Some(key) = hold.key_state().map(|state| state.name.clone()) else { return };
@@ -274,14 +338,20 @@ impl Review {
             _ if before.iter().any(|state| state.deletion.is_some()) => {
                 Some(KeptDisabled::Deletion)
             }
+            Disabled::All if is_in_doubt(&key) => Some(KeptDisabled::InDoubt),
             Disabled::All => Some(KeptDisabled::AsBefore),
             _ if options.except.contains(&key) => Some(KeptDisabled::Excepted),
             _ if self.awaits_withdrawal(&key) => Some(KeptDisabled::Withdrawal),
+            _ if is_in_doubt(&key) && !options.accept_doubts => Some(KeptDisabled::InDoubt),
             Disabled::Versions(_) => None,
         };
         match kept {
             Some(reason) => {
                 state.disabled = Disabled::All;
+                self.unsettled.extend(
+                    matches!(reason, KeptDisabled::InDoubt | KeptDisabled::EarlierRecovery)
+                        .then(|| key.clone()),
+                );
                 self.kept.insert(key.clone(), reason);
             }
             None => self.keys.push(key.clone()),
@@ -298,6 +368,7 @@ impl Review {
         operator: &Operator,
         folder: &Folder,
         recovery: &Recovery,
+        thaw: Option<&VerifiedPosting>,
         result: &mut Confirmed,
     ) -> Result<Vec<VerifiedOrder>, RecoveryError> {
         let (cluster, identity) = (operator.cluster(), operator.identity());
@@ -325,6 +396,11 @@ impl Review {
             result.unsigned.push(key.clone());
             let lacks = |key| signed.0.signers().iter().all(|signer| signer.key != key);
             missed.extend(others.iter().map(|entry| entry.key).filter(|key| lacks(*key)));
+        }
+        if let Some(thaw) = thaw {
+            volume.push(thaw.signed());
+            let keys = others.iter().map(|entry| entry.key).filter(|_| !thaw.has_quorum());
+            missed.extend(keys.filter(|key| !thaw.operators().contains(key)));
         }
         result.outdated.remove(&own.plain_name());
         others.retain(|entry| missed.contains(&entry.key));

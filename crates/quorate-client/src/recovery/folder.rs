@@ -24,7 +24,7 @@ use std::{
 };
 
 pub(super) const PLAN: &str = "plan.qvol";
-const ROSTER: &str = "roster.json";
+pub(super) const ROSTER: &str = "roster.json";
 const CONFIRMATIONS: &str = "confirm";
 
 /// The folder of a recovery. None of its files has a secret in the clear.

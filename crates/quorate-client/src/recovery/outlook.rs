@@ -2,7 +2,7 @@
 
 use quorate_crypto::PublicKey;
 use quorate_recovery::{Choices, Disk, Doubts, Fate, Generation, Survey, Version, VersionId};
-use quorate_types::{Cluster, Hash, KeyName, Millis, NodeIndex};
+use quorate_types::{Cluster, Hash, KeyName, Millis, NodeIndex, VerifiedOrder};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is at stake in a recovery. Shares on disks count by their nodes' word.
@@ -25,6 +25,10 @@ pub struct Outlook {
     pub doomed_versions: BTreeMap<VersionId, Millis>,
     /// The keys that orders name, and of which no source has a version.
     pub only_ordered: BTreeSet<KeyName>,
+    /// The orders of [`Doubts::unproven_orders`] about groups and saved keys.
+    pub unproven: Vec<VerifiedOrder>,
+    /// The keys with a version that stays out as deleted, although the sources could bring it back.
+    pub revivable: BTreeSet<KeyName>,
     /// What was left out, or could not be judged.
     pub doubts: Doubts,
     /// The time of the newest known order. It may be a single one from a home, after a gap.
@@ -69,13 +73,20 @@ impl Outlook {
             deleted_versions: BTreeMap::new(),
             doomed_versions: BTreeMap::new(),
             only_ordered: BTreeSet::new(),
+            unproven: Vec::new(),
+            revivable: BTreeSet::new(),
             doubts: survey.doubts().clone(),
             state_at: survey.state_at(),
             known_until: known_until(survey),
             disks: survey.disks().iter().copied().collect(),
             custodians: needed_generations(survey, fates),
         };
+        let saved = fates.iter().filter(|(_, fate)| **fate == Fate::Saved);
+        let saved: BTreeSet<&KeyName> = saved.map(|((key, _), _)| key).collect();
         for (id, fate) in fates {
+            if matches!(fate, Fate::Deleted(_)) && survey.versions()[id].is_recoverable() {
+                outlook.revivable.insert(id.0.clone());
+            }
             let shares = || VersionShares::new(id, &survey.versions()[id]);
             match fate {
                 Fate::Saved => {
@@ -83,15 +94,22 @@ impl Outlook {
                     let deletion = survey.state(&id.0).version_deletions().remove(&id.1);
                     outlook.doomed_versions.extend(deletion.map(|at| (id.clone(), at)));
                 }
-                Fate::Deleted(at) if survey.state(&id.0).deletion != Some(*at) => {
+                Fate::Deleted(at)
+                    if saved.contains(&id.0)
+                        || survey.claimed_state(&id.0).deletion != Some(*at) =>
+                {
                     outlook.deleted_versions.insert(id.clone(), *at);
                 }
                 Fate::Deleted(at) => drop(outlook.deleted.insert(id.0.clone(), *at)),
                 _ => outlook.lost.push(shares()),
             }
         }
-        let saved: BTreeSet<&KeyName> = outlook.saved.iter().map(|shares| &shares.id.0).collect();
-        let deletion = |key: &KeyName| Some((key.clone(), survey.state(key).deletion?));
+        let is_unproven = |order: &&VerifiedOrder| {
+            survey.doubts().unproven_orders.contains(&order.hash())
+                && order.order().action.key().is_none_or(|key| saved.contains(key))
+        };
+        outlook.unproven = survey.orders().filter(is_unproven).cloned().collect();
+        let deletion = |key: &KeyName| Some((key.clone(), survey.claimed_state(key).deletion?));
         outlook.undeleted = saved.into_iter().filter_map(deletion).collect();
 
         let born: BTreeSet<&KeyName> = fates.keys().map(|(key, _)| key).collect();
@@ -104,6 +122,16 @@ impl Outlook {
             }
         }
         outlook
+    }
+
+    /// Returns the keys for which old disks, backups and seeds must stay: those of which something is
+    /// left out or in doubt.
+    #[must_use]
+    pub fn unsettled(&self) -> BTreeSet<KeyName> {
+        let Doubts { lacks_seal, has_fork, unproven_keys, disputed, .. } = &self.doubts;
+        let all = self.saved.iter().map(|shares| &shares.id).filter(|_| *lacks_seal || *has_fork);
+        let keys = all.chain(disputed).map(|(key, _)| key).chain(unproven_keys);
+        keys.chain(&self.revivable).cloned().chain(self.left_out()).collect()
     }
 
     /// Returns the keys that were not deleted, and of which some version does not come back.

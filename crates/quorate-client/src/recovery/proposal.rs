@@ -108,6 +108,7 @@ impl Proposal {
         let orders = own.remains.all::<SignedOrder>();
         let orders =
             orders.filter_map(|order| VerifiedOrder::verify(survey.cluster(), &order).ok());
+        let orders = orders.filter(|order| !survey.is_about_namesake(order.order()));
         let withdrawals = orders.filter(|o| is_withdrawal(o.order()) && !known.contains(&o.hash()));
         let is_omitted = |record: &KeyRecord| {
             let public = &record.certificate.public;

@@ -5,11 +5,13 @@ mod holdings;
 mod setup;
 
 pub(super) use holdings::Holdings;
+pub(super) use setup::carried;
 
 use super::{
     DamagedFile, Folder, RecoveryError, Step,
     new_nodes::NewNodes,
     outlook::{dealer_name, needed_generations},
+    unexpired::Unexpired,
 };
 use crate::{admin::BatchProgress, operator::Operator};
 use quorate_recovery::{Ending, Generation, Parcel, Pool, Recovery, Unusable, VersionId};
@@ -24,6 +26,7 @@ use std::{
 pub struct Dealings {
     dealt: Arc<Dealt>,
     readiness: Readiness,
+    unexpired: Unexpired,
 }
 
 #[derive(Debug)]
@@ -85,9 +88,10 @@ impl Dealings {
         {
             tracing::warn!(%error, "the recovery's folder gets no roster");
         }
+        let unexpired = Unexpired::new(&recovery, &folder.plan_file()?);
         let (files, damaged) = folder.dealings();
         let dealt = Dealt { recovery, parcels: files.all().collect() };
-        Ok(Self { readiness: dealt.readiness(damaged), dealt: Arc::new(dealt) })
+        Ok(Self { readiness: dealt.readiness(damaged), dealt: Arc::new(dealt), unexpired })
     }
 
     /// Returns the recovery.
@@ -125,6 +129,10 @@ impl Dealings {
         let nodes = Arc::new(NewNodes::new(operator, absent));
         let mut warnings = setup::bring_papers(&nodes, recovery).await?;
         warnings.extend(setup::bring_orders(&nodes, recovery, allow_absent, &mut progress).await?);
+        if let Some(posting) = self.unexpired.post(operator, recovery).await?.first() {
+            let text = format!("too few nodes take the earlier freeze or veto {}", posting.short());
+            return Err(RecoveryError::Refused(text));
+        }
 
         let mut holdings = Holdings::prove(operator, recovery).await?;
         let open = holdings.unfinished(recovery, &nodes.present());

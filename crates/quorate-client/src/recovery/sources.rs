@@ -1,6 +1,10 @@
 //! Collects what is left of a cluster from files, folders and homes.
 
-use super::{Folder, Outlook, PartlySigned, RecoveryError, folder::PLAN, partly_signed};
+use super::{
+    Folder, Outlook, PartlySigned, RecoveryError,
+    folder::{PLAN, ROSTER},
+    partly_signed,
+};
 use crate::disk::{
     file,
     home::Home,
@@ -22,6 +26,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+const ONLY_SIGNED: &str = "its roster may never have taken effect, so it counts only from a disk, a \
+    backup, or a file named roster.json";
+
 /// The unverified input of a plan or a confirmation. It never contains a secret.
 #[derive(Debug)]
 pub struct Sources {
@@ -30,6 +37,8 @@ pub struct Sources {
     pub(super) remains: Remains,
     /// The folders of earlier recoveries that have their quorum.
     pub(super) recoveries: Vec<Folder>,
+    /// The file names of the intact volumes. In a backup, a name has the hash of the content.
+    pub(super) volumes: BTreeSet<String>,
     cards: Vec<CoordinatorEntry>,
     damaged: Vec<DamagedFile>,
 }
@@ -42,6 +51,7 @@ impl Sources {
             known,
             remains: Remains::default(),
             recoveries: Vec::new(),
+            volumes: BTreeSet::new(),
             cards: Vec::new(),
             damaged: Vec::new(),
         }
@@ -60,7 +70,8 @@ impl Sources {
     }
 
     /// Adds a file, or the files below a folder: volumes, and armored rosters, orders, backup orders,
-    /// custodians' notes, coordinators' cards and pins. A damaged file costs only itself.
+    /// custodians' notes, coordinators' cards and pins. A damaged file costs only itself. A roster that
+    /// is new to the reader counts only from a volume, or from a file named `roster.json`.
     ///
     /// # Errors
     /// [`RecoveryError::File`] if `path` itself cannot be read.
@@ -139,6 +150,7 @@ impl Sources {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         if is_volume(file) {
             let damaged = read_volumes(file, &mut self.remains).map_err(|e| e.to_string())?;
+            self.volumes.extend(damaged.is_empty().then(|| name.to_string()));
             self.damaged.extend(damaged);
             if name == PLAN {
                 self.add_earlier_recovery(file);
@@ -156,12 +168,21 @@ impl Sources {
         let (mut parts, mut is_used) = (0, false);
         for part in armor::parts(&text) {
             parts += 1;
+            // Homes and folders have only rosters that took effect. Another file may have a vetoed one.
+            if part.title == Title::ROSTER.0 && name != ROSTER && self.has_new_roster(part.text) {
+                return Err(ONLY_SIGNED.into());
+            }
             is_used |= self.add_part(&name, &part).map_err(|error| error.to_string())?;
         }
         if text.matches("-----BEGIN QUORATE ").count() > parts {
             return Err("it is cut short".into());
         }
         Ok(is_used)
+    }
+
+    fn has_new_roster(&self, text: &str) -> bool {
+        RosterChain::from_text(text)
+            .is_ok_and(|chain| matches!(self.known.extended(&chain.0), Ok(Some(_))))
     }
 
     /// Takes only these titles, so a private key under any name stays out.

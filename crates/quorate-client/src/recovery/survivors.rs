@@ -4,6 +4,7 @@
 use super::Sources;
 use crate::{
     admin::hint,
+    backup::copy::read_new,
     error::Error,
     network::{
         api::{CoordinatorTransport, NodesTransport, OrdersApi},
@@ -12,19 +13,23 @@ use crate::{
     timing::{CALL_TIMEOUT, PROBE_TIMEOUT, SHARE_PROOF_TIMEOUT, SURVIVORS_TIMEOUT},
 };
 use futures_util::{StreamExt, future::join_all, stream};
+use quorate_board::lasting::Lasting;
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_quorum::{
     holders::{Holders, Obstacles},
     recovery::{Registers, parse},
     share_audit::{Carrier, ShareAudit, ShareAuditor},
 };
-use quorate_recovery::{Call, Papers, Remains, VersionId};
+use quorate_recovery::{
+    Acknowledged, Call, Papers, Remains, SignedBerth, SignedInventory, VersionId,
+};
 use quorate_rpc::{
     Deadline, DialOptions, Dialer, Fault,
-    v1::{RecoveryRequest, SealRequest},
+    v1::{AskNodesRequest, RecoveryRequest, SealRequest},
 };
 use quorate_types::{
-    Cluster, Endpoint, Format, KeyRecord, NodeIndex, RosterChain, SignedOrder, SignedRoster,
+    Cluster, Endpoint, Format, KeyRecord, NodeIndex, Order, RosterChain, SignedOrder, SignedRoster,
+    authority::query::MAX_ORDERS, order::order_hash,
 };
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::time::timeout;
@@ -48,12 +53,16 @@ pub struct Survivors {
     pub short: Vec<VersionId>,
     /// Whether the time ran out before everything was read.
     pub is_partial: bool,
+    /// The coordinators with a backup that the sources lack, or lack in part.
+    pub unread_backups: Vec<String>,
 }
 
 impl Sources {
     /// Adds the rosters, seal, orders, key records and papers of the parties that answer, and has the
     /// nodes prove their shares. `coordinators` are addresses beside the roster's. A silent or faulty
     /// party costs only time, and that is limited.
+    ///
+    /// If the sources have a backup, it also adds what the coordinators have backed up since.
     pub async fn ask_cluster(
         &mut self,
         identity: &IdentityKey,
@@ -68,11 +77,36 @@ impl Sources {
         let answering = parties.0.iter().map(|party| party.orders.party.clone()).collect();
         let mut survivors = Survivors { answering, ..Survivors::default() };
         if !parties.0.is_empty() {
+            for party in parties.0.iter().filter(|party| party.node.is_none()) {
+                if !self.complete_backup(&party.keys).await {
+                    survivors.unread_backups.push(party.orders.party.clone());
+                }
+            }
             let (parties, remains) = (Arc::new(parties), &mut self.remains);
             let read = read_all(&parties, identity, &cluster, remains, &mut survivors);
             survivors.is_partial = timeout(SURVIVORS_TIMEOUT, read).await.is_err();
         }
         survivors
+    }
+
+    /// Returns whether the sources now have all of a coordinator's backup. Without any backup they get
+    /// none, since operators leave it out when the custodians have lost their seeds.
+    async fn complete_backup(&mut self, coordinator: &CoordinatorTransport) -> bool {
+        let files = coordinator.backup_files("", Deadline::after(CALL_TIMEOUT)).await;
+        if !files.is_ok_and(|files| !files.is_empty()) {
+            return true;
+        }
+        if !self.volumes.iter().any(|file| quorate_recovery::names::twin(file).is_some()) {
+            return false;
+        }
+        let mut newer = Remains::default();
+        let read =
+            timeout(SURVIVORS_TIMEOUT, read_new(coordinator, &self.volumes, &mut newer)).await;
+        // Only the operator's own files may name new nodes and old disks.
+        newer.remove::<SignedBerth>();
+        newer.remove::<SignedInventory>();
+        self.remains.append(newer);
+        matches!(read, Ok(Ok(true)))
     }
 }
 
@@ -91,6 +125,7 @@ async fn read_all(
         let orders = page.iter().filter_map(|bytes| SignedOrder::from_bytes(bytes).ok());
         orders.for_each(|order| remains.add(&order));
     }
+    parties.read_acknowledgements(cluster, remains).await;
     let call = |node, call| parties.call(node, call);
     let registers = Registers::read(cluster, Papers::default(), rand::random(), call).await;
     registers.papers.to_list().iter().for_each(|(_, paper)| remains.add(paper));
@@ -214,6 +249,39 @@ impl Parties {
             }
         }
         remains.add_seal(&seal);
+    }
+
+    /// Asks the nodes what the orders and rules of all sources did.
+    async fn read_acknowledgements(&self, cluster: &Cluster, remains: &mut Remains) {
+        let orders = remains.all::<SignedOrder>().map(|signed| signed.0.body);
+        let orders = orders
+            .filter(|body| Order::from_bytes(body).is_ok_and(|o| Acknowledged::is_wanted(&o)));
+        let mut hashes: Vec<_> =
+            orders.map(|body| order_hash(cluster.fingerprint(), &body)).collect();
+        hashes.extend(remains.all::<Lasting>().map(|frame| frame.signed.hash()));
+        let nodes = cluster.roster().nodes.iter();
+        let reads: Vec<_> =
+            nodes.map(|node| self.acknowledgements_of(node.index, &hashes)).collect();
+        join_all(reads).await.iter().flatten().for_each(|page| remains.add(page));
+    }
+
+    async fn acknowledgements_of(
+        &self,
+        node: NodeIndex,
+        hashes: &[quorate_types::Hash],
+    ) -> Vec<Acknowledged> {
+        let Ok(party) = self.towards(node) else { return Vec::new() };
+        let node = if party.node.is_some() { 0 } else { node.get().into() };
+        let mut pages = Vec::new();
+        for hashes in hashes.chunks(MAX_ORDERS) {
+            let request = AskNodesRequest { query: Acknowledged::query(hashes), node };
+            let response = party.orders.ask_nodes(request, Deadline::after(PROBE_TIMEOUT)).await;
+            let Some(answer) = response.ok().and_then(|mut response| response.answers.pop()) else {
+                break;
+            };
+            pages.extend(Acknowledged::from_answer(hashes, &answer));
+        }
+        pages
     }
 
     /// Returns what keeps nodes from serving, by a coordinator's word or their own.

@@ -38,6 +38,8 @@ pub(super) fn select<'a>(
         others.extend(survey.orders_of(key).filter(|order| is_unchained(order)));
         heads.extend(head.map(|head| (key, head)));
     }
+    // New nodes take all of a sealed order.
+    others.retain(|order| survey.is_carried(order));
     // A node takes the revisions of a value best in their sequence.
     others.sort_by_key(|order| {
         let revision = order.order().action.revises().map(|(_, revision)| revision);

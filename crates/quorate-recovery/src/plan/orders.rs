@@ -113,6 +113,15 @@ impl<'a> Drafter<'a> {
         states.iter().map(hold).collect()
     }
 
+    /// Drafts the orders that state what is left of an access or a group after unproven withdrawals.
+    /// Like holds, they replace every lower revision.
+    pub(super) fn restatements(&self, is_saved: impl Fn(&KeyName) -> bool) -> Vec<Order> {
+        let mut nonce = hash32(Label::RECOVERY_NONCE, &[&self.choices.seed]);
+        nonce[0] = 0;
+        let values = self.survey.restatements().filter(|value| value.key().is_none_or(&is_saved));
+        values.map(|value| self.order(nonce, Hash::default(), value)).collect()
+    }
+
     /// Drafts the moves of one key's versions, each after the one before.
     pub(super) fn moves(
         &self,

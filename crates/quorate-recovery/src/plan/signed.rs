@@ -22,8 +22,8 @@ pub type Signatures = Authored<Approval>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Approval {
     recovery: Hash,
-    /// On the roster, the decree, the holds and the moves. Each takes one place, or three if the
-    /// operator has an SSH key ([`OperatorEntry::signer_keys`]).
+    /// On the roster, the decree, the holds, the moves and the restatements. Each takes one place,
+    /// or three if the operator has an SSH key ([`OperatorEntry::signer_keys`]).
     signatures: Vec<Signature>,
 }
 
@@ -115,18 +115,28 @@ impl Plan {
         let (draft, before) = (self.draft(), self.survey.cluster());
         let signatures = draft.signatures(before, files);
         let (cluster, decree) = draft.verify(before, &signatures)?;
+        // Whoever carries the file could otherwise drop the last restatement with its withdrawal.
+        let signs_more = |(key, all): (&PublicKey, &Approval)| {
+            let each = before.roster().operator(key).map_or(1, |own| own.signer_keys().len());
+            all.signatures.len() > each * (ORDERS + self.orders().count())
+        };
+        let exact = signatures.len() - signatures.iter().filter(|all| signs_more(*all)).count();
+        if exact < usize::from(before.roster().quorum) {
+            return Err(PlanError::Differs);
+        }
         let verify = |(at, order): (usize, &Order)| {
             let signed = join(order, ORDERS + at, before.roster(), &signatures);
             VerifiedOrder::verify(&cluster, &SignedOrder(signed))
                 .map_err(|error| PlanError::Rule(error.to_string()))
         };
         let mut holds: Vec<_> = self.orders().enumerate().map(verify).collect::<Result<_, _>>()?;
-        let moves = holds.split_off(self.holds.len());
-        Ok(Recovery { plan: self, cluster, decree, holds, moves })
+        let mut moves = holds.split_off(self.holds.len());
+        let restatements = moves.split_off(self.moves.len());
+        Ok(Recovery { plan: self, cluster, decree, holds, moves, restatements })
     }
 
     fn orders(&self) -> impl Iterator<Item = &Order> {
-        self.holds.iter().chain(&self.moves)
+        self.holds.iter().chain(&self.moves).chain(&self.restatements)
     }
 }
 
@@ -198,6 +208,7 @@ pub struct Recovery {
     decree: VerifiedDecree,
     holds: Vec<VerifiedOrder>,
     moves: Vec<VerifiedOrder>,
+    restatements: Vec<VerifiedOrder>,
 }
 
 impl Recovery {
@@ -231,9 +242,20 @@ impl Recovery {
         &self.holds
     }
 
-    /// Returns the orders that move the versions, by key and version. Nodes get them last.
+    /// Returns the orders that move the versions, by key and version.
     #[must_use]
     pub fn moves(&self) -> &[VerifiedOrder] {
         &self.moves
+    }
+
+    /// Returns the orders that put unproven withdrawals into effect, without what those would give.
+    #[must_use]
+    pub fn restatements(&self) -> &[VerifiedOrder] {
+        &self.restatements
+    }
+
+    /// Iterates over holds, moves and restatements, in the sequence in which nodes get them.
+    pub fn own_orders(&self) -> impl Iterator<Item = &VerifiedOrder> {
+        self.holds.iter().chain(&self.moves).chain(&self.restatements)
     }
 }

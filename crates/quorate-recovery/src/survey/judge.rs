@@ -2,7 +2,7 @@
 
 use crate::remains::Remains;
 use quorate_types::{
-    Cluster, KeyName, VerifiedEpoch, VerifiedKey, VerifiedOrder,
+    Cluster, Hash, KeyName, VerifiedEpoch, VerifiedKey, VerifiedOrder,
     authority::{Seal, belief::Belief},
 };
 
@@ -28,6 +28,10 @@ impl Judge {
 
     pub(super) fn lacks_seal(&self) -> bool {
         self.chains.len() > 1
+    }
+
+    pub(super) fn is_sealed(&self, entry: &Hash) -> bool {
+        self.any(|belief| belief.is_sealed(entry))
     }
 
     pub(super) fn order(&self, order: &VerifiedOrder) -> bool {

@@ -1,11 +1,12 @@
 //! Drops the holders' orders that no node can have taken.
 //!
 //! Nodes judge such an order by more than its signatures, and they are gone. Whoever wrote the backup
-//! folder could add one, so a recovery repeats the checks that the other orders allow.
+//! folder could add one, so a recovery repeats the checks that the other orders allow, unless the
+//! nodes have acknowledged it.
 
-use super::Survey;
+use super::{Survey, proof::Evidence};
 use quorate_types::{
-    Action, Grantee, GroupName, Hash, KeyName, KeyVersion, SetAccess, VerifiedOrder,
+    Action, Grantee, GroupName, Hash, KeyName, SetAccess, VerifiedOrder,
     authority::{
         meet::{effect, meet},
         proof::stated_effect,
@@ -18,17 +19,15 @@ impl Survey {
     pub(super) fn drop_exceeding_orders(&mut self) {
         let born: BTreeSet<Hash> =
             self.versions.values().map(|version| version.birth().order().hash()).collect();
-        let groups: Vec<_> = self.orders().filter_map(VerifiedOrder::group).collect();
+        let groups: Vec<_> = self.orders().filter_map(VerifiedOrder::group).cloned().collect();
         let was_member = |group: &GroupName, client: &quorate_crypto::PublicKey| {
             groups.iter().any(|known| known.name == *group && known.contains(client))
         };
-        let exceeding = self.orders().filter(|order| {
-            !born.contains(&order.hash()) && self.exceeds(order, &was_member).unwrap_or(false)
+        self.doubts.unbelieved_orders += self.drop_orders(|survey, order| {
+            !born.contains(&order.hash())
+                && survey.evidence(order) != Evidence::Proven
+                && survey.exceeds(order, &was_member).unwrap_or(false)
         });
-        let exceeding: BTreeSet<Hash> = exceeding.map(VerifiedOrder::hash).collect();
-        self.doubts.unbelieved_orders += exceeding.len();
-        self.orders.retain(|hash, _| !exceeding.contains(hash));
-        self.by_key.values_mut().for_each(|hashes| hashes.retain(|h| !exceeding.contains(h)));
     }
 
     /// Returns `None` for an operators' order, and for one about a key that is not recovered.
@@ -39,9 +38,15 @@ impl Survey {
     ) -> Option<bool> {
         let (warrant, action) = (order.warrant()?, &order.order().action);
         let (mandate, name) = (warrant.mandate(), action.key()?);
-        let mut versions = self.versions.range((name.clone(), KeyVersion::FIRST)..);
-        let (_, first) = versions.next().filter(|((key, _), _)| key == name)?;
-        if first.birth().order().warrant().is_none_or(|w| w.mandate().prefix != mandate.prefix) {
+        let oldest = self.versions_of(name).next()?.birth().order();
+        // Operators may have ordered every version that is left of a holder's key.
+        let mut foundings = self.foundings(name);
+        foundings.retain(|founding| self.evidence(founding) != Evidence::Unapplied);
+        foundings.extend(foundings.is_empty().then_some(oldest));
+        let is_own = |founding: &&VerifiedOrder| {
+            founding.warrant().is_some_and(|warrant| warrant.mandate().prefix == mandate.prefix)
+        };
+        if !foundings.iter().all(is_own) {
             return Some(true);
         }
         let Some((subject, revision)) = action.revises() else { return Some(false) };

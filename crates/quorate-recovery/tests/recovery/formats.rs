@@ -39,7 +39,9 @@ fn backup_samples(world: &World, generation: &Generation, payroll: &Epoch) -> Ve
     let note = Paper::Note(destroyed(world, generation, 1));
     let share = payroll.share(1).prove(&key(1).public()).unwrap();
     let parcel = world.parcel(generation, 1, &[payroll]);
+    let held = [(hash, authority::Holds::Withdrawals)];
     vec![
+        sample("acknowledged", &Acknowledged::sign(&world.cluster, index(1), &key(1), &held)[0]),
         sample("custodian-card", &card(1, "CH")),
         sample("generation", generation),
         sample("decree-backup", &Decree::from_bytes(&world.decree(order).0.body).unwrap()),

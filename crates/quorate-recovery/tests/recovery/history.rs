@@ -12,7 +12,8 @@ fn add_client(world: &mut World, predecessor: Hash, client: u8) -> Hash {
 fn set_state(world: &mut World, key: &str, change: impl FnOnce(&mut SetKeyState)) {
     let mut state = SetKeyState { revision: 1, ..SetKeyState::initial(name(key)) };
     change(&mut state);
-    world.order(Hash::default(), Action::SetKeyState(state));
+    let order = world.order(Hash::default(), Action::SetKeyState(state));
+    world.acknowledge(ALL, order.hash(), authority::Holds::Whole);
 }
 
 fn carried(ordered: &Ordered) -> Vec<Hash> {

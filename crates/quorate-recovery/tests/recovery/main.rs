@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // clippy.toml spares test functions, not their fixtures
 
 mod backups;
+mod effects;
 mod formats;
 mod history;
 mod hybrid;

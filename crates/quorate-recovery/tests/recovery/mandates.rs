@@ -104,3 +104,14 @@ fn folder_adds_nothing_beyond_a_mandate() {
     }
     assert_eq!(survey.doubts().unbelieved_orders, 4);
 }
+
+#[test]
+fn holder_keeps_key_whose_first_version_is_gone() {
+    let mut world = World::new();
+    let (key, kind) = (name("shop/a"), (Purpose::Decrypt.suite(), Purpose::Decrypt));
+    let create = warrant(&world).mandate().creation(&key, KeyVersion::FIRST, kind, 1, world.clock);
+    let created = as_holder(&mut world, Action::CreateKey(create));
+    world.create_as(created.hash(), world.terms("shop/a", SUITE, 2));
+    as_holder(&mut world, access("shop/a", 1, "pods"));
+    assert_eq!(world.survey().orders().count(), 3);
+}

@@ -11,7 +11,11 @@ use quorate_crypto::{
     subsets::{self, SeatSecret, dealing::Contributions},
 };
 use quorate_recovery::*;
-use quorate_types::{authority::Seal, order::NUMBERS_PER_ORDER, *};
+use quorate_types::{
+    authority::{Effect, Holds, Lineage, Seal},
+    order::NUMBERS_PER_ORDER,
+    *,
+};
 use rand_core::{TryCryptoRng, TryRng};
 use std::{collections::BTreeMap, convert::Infallible, sync::LazyLock};
 
@@ -19,6 +23,7 @@ use std::{collections::BTreeMap, convert::Infallible, sync::LazyLock};
 pub(crate) const START: Millis = Millis(1_760_000_000_000);
 /// The time of plans and dealings.
 pub(crate) const NOW: Millis = Millis(START.0 + Millis::DAY);
+pub(crate) const ALL: &[u8] = &[1, 2, 3, 4, 5];
 pub(crate) const SUITE: Suite = Suite::Tdh2Ristretto255;
 /// The secret of every imported key. Its order states the public key, so it cannot depend on that.
 const IMPORTED: [u8; 32] = [1; 32];
@@ -289,6 +294,24 @@ impl World {
         let order = self.sign(predecessor, action);
         self.files.add(order.signed());
         order
+    }
+
+    /// Adds an order about a value that states its effect, as commands write it.
+    pub(crate) fn change(&mut self, predecessor: Hash, action: Action, effect: Effect) -> Hash {
+        let nonce = Lineage { effect, merges: Vec::new() }.to_nonce([9; 6]);
+        let order = Order { nonce, ..self.sign(predecessor, action).order().clone() };
+        let signed = SignedOrder(self.signed(Label::SIG_ORDER, &order));
+        self.files.add(&signed);
+        VerifiedOrder::verify(&self.cluster, &signed).unwrap().hash()
+    }
+
+    /// Adds the statements of the first roster's nodes about an order.
+    pub(crate) fn acknowledge(&mut self, nodes: &[u8], order: Hash, holds: Holds) {
+        for node in nodes {
+            let pages =
+                Acknowledged::sign(&self.cluster, index(*node), &key(*node), &[(order, holds)]);
+            self.files.add(&pages[0]);
+        }
     }
 
     pub(crate) fn terms(&self, key: &str, suite: Suite, version: u32) -> CreateKey {

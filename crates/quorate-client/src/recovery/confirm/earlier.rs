@@ -45,6 +45,22 @@ impl Earlier {
         late: &LateFinds,
         key: &KeyName,
     ) -> Option<[SetKeyState; 2]> {
+        self.origin(recovery, late, key).map(|(recovery, late)| late.states(recovery, key))
+    }
+
+    /// Returns whether this plan doubts a key, or the plan of its oldest unconfirmed hold did.
+    pub(super) fn doubts(&self, recovery: &Recovery, late: &LateFinds, key: &KeyName) -> bool {
+        let doubts =
+            |recovery: &Recovery| recovery.plan().survey().doubts().unproven_keys.contains(key);
+        doubts(recovery) || self.origin(recovery, late, key).is_some_and(|(first, _)| doubts(first))
+    }
+
+    fn origin<'a>(
+        &'a self,
+        recovery: &'a Recovery,
+        late: &'a LateFinds,
+        key: &KeyName,
+    ) -> Option<(&'a Recovery, &'a LateFinds)> {
         let survey = recovery.plan().survey();
         let revision = |order: &&VerifiedOrder| order.key_state().map(|state| state.revision);
         let newest = survey.orders_of(key).max_by_key(revision);
@@ -54,10 +70,10 @@ impl Earlier {
                 && !late.has_state_since(key, hold.order().roster_version)
         };
         let Some(hold) = newest.filter(is_unconfirmed) else {
-            return Some(late.states(recovery, key));
+            return Some((recovery, late));
         };
         // A plan has only orders of lower roster versions than its own, so this ends.
         let layer = self.0.iter().find(|layer| layer.holds.contains(&hold.hash()))?;
-        self.states(&layer.recovery, &layer.late, key)
+        self.origin(&layer.recovery, &layer.late, key)
     }
 }

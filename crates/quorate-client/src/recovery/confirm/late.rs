@@ -3,11 +3,14 @@
 use crate::{
     disk::withdrawals::is_withdrawal,
     operator::{AccessOrders, Operator},
-    recovery::{RecoveryError, new_nodes::NewNodes, progress::Observer},
+    recovery::{RecoveryError, new_nodes::NewNodes, progress::Observer, run::carried},
 };
 use quorate_crypto::PublicKey;
-use quorate_recovery::{Recovery, Remains, Survey};
-use quorate_types::{Action, Cluster, Hash, KeyName, SetKeyState, SignedOrder, VerifiedOrder};
+use quorate_recovery::{Recovery, Remains};
+use quorate_types::{
+    Action, Cluster, Hash, KeyName, SetKeyState, SignedOrder, VerifiedOrder,
+    authority::proof::stated_effect,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The withdrawals about clients, groups and recovered keys that the plan lacks.
@@ -16,8 +19,6 @@ pub(super) struct LateFinds {
     access: Vec<VerifiedOrder>,
     /// Orders about states. The holds replace them, so they act through the confirmation alone.
     states: Vec<VerifiedOrder>,
-    /// Those, with the plan's orders about the states of the same keys.
-    survey: Survey,
 }
 
 /// What the nodes have signed about the withdrawals.
@@ -35,7 +36,12 @@ impl LateFinds {
         let orders =
             found.all::<SignedOrder>().filter_map(|o| VerifiedOrder::verify(cluster, &o).ok());
         let late = orders.filter(|order| {
+            // The new nodes would take all of an order under their roster, submitted or not.
+            let could_give = order.order().roster_version >= plan.roster().version
+                && stated_effect(order.order()).gives;
             is_withdrawal(order.order())
+                && !could_give
+                && !plan.survey().is_about_namesake(order.order())
                 && order.order().action.key().is_none_or(|key| saved.contains(key))
                 && seen.insert(order.hash())
         });
@@ -44,19 +50,7 @@ impl LateFinds {
         // The holds and whatever follows them are no states from before the recovery.
         states.retain(|order| order.order().roster_version < plan.roster().version);
         access.sort_by_key(|o| (o.order().action.revises().map(|(_, r)| r), o.order().issued_at));
-
-        let mut frames = Remains::default();
-        for order in &states {
-            frames.add(order.signed());
-            let known =
-                order.order().action.key().into_iter().flat_map(|k| plan.survey().orders_of(k));
-            known.filter(|o| o.key_state().is_some()).for_each(|o| frames.add(o.signed()));
-        }
-        // A late find can only narrow, so it counts whichever operators have signed it.
-        let keys = states.iter().filter_map(|order| order.order().action.key().cloned());
-        let survey =
-            Survey::new(plan.survey().cluster().clone(), &frames, &keys.collect::<Vec<_>>());
-        Self { access, states, survey }
+        Self { access, states }
     }
 
     pub(super) fn orders(&self) -> impl Iterator<Item = &VerifiedOrder> {
@@ -65,7 +59,11 @@ impl LateFinds {
 
     /// Returns a key's state by the plan, and with the late finds.
     pub(super) fn states(&self, recovery: &Recovery, key: &KeyName) -> [SetKeyState; 2] {
-        [recovery.plan().survey().state(key), self.survey.state(key)]
+        let survey = recovery.plan().survey();
+        // A late find can only narrow, so it counts whichever operators have signed it.
+        let late: Vec<_> =
+            self.states.iter().filter(|o| o.order().action.key() == Some(key)).collect();
+        [survey.state(key), survey.state_with(key, &late)]
     }
 
     /// Returns whether a late find has changed a key's state under this roster version or a later one.
@@ -119,7 +117,7 @@ fn planned(recovery: &Recovery) -> Vec<VerifiedOrder> {
         Action::SetGroup(_) | Action::RevokeClient { .. } => true,
         _ => false,
     };
-    recovery.plan().survey().orders().filter(decides).cloned().collect()
+    carried(recovery).into_iter().chain(recovery.restatements()).filter(decides).cloned().collect()
 }
 
 fn saved_keys(recovery: &Recovery) -> BTreeSet<&KeyName> {

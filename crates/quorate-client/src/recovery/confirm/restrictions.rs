@@ -2,16 +2,19 @@
 
 use crate::{
     operator::Operator,
-    recovery::RecoveryError,
+    recovery::{
+        RecoveryError,
+        unexpired::{blocking, has_lapsed, key_of},
+    },
     timing::{ORDER_LIFE, now},
 };
 use quorate_board::{
-    Notice, VerifiedPosting, approvals,
+    Notice, Posting, VerifiedPosting, approvals,
     lasting::{self, Lasting},
 };
-use quorate_recovery::Recovery;
-use quorate_types::{Cluster, Hash, VerifiedOrder};
-use std::{sync::Arc, time::Duration};
+use quorate_recovery::{Recovery, last_recovery};
+use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, VerifiedOrder};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// The fewest digits that name a restriction to drop.
 const MIN_DIGITS: usize = 8;
@@ -26,34 +29,73 @@ pub struct Restrictions {
     pub dropped: Vec<Arc<VerifiedPosting>>,
     /// The mandates. They name the old nodes, so operators must give new ones.
     pub mandates: Vec<Arc<VerifiedPosting>>,
+    /// Those that an earlier confirmation of this recovery has given again or dropped.
+    pub settled: Vec<Arc<VerifiedPosting>>,
+    /// Those about keys that do not come back, also if a new key has the name by now.
+    pub lapsed: Vec<Arc<VerifiedPosting>>,
+    /// What the thaw has to name that ends this confirmation; empty if it needs none.
+    pub(super) to_lift: Vec<Hash>,
 }
 
 impl Restrictions {
-    /// Sorts what was in force. `dropped` has the first digits of hashes.
+    /// Returns whether a confirmation has anything to sign about them.
+    #[must_use]
+    pub fn are_open(&self) -> bool {
+        !self.to_lift.is_empty()
+    }
+
+    /// Sorts what was in force, by the frames of the plan and of later finds. `lifted` has what thaws
+    /// on the new board name, and `dropped` the first digits of hashes.
     pub(super) fn new(
         cluster: &Cluster,
-        frames: &[Lasting],
+        recovery: &Recovery,
+        [planned, late]: [&[Lasting]; 2],
+        lifted: &BTreeSet<Hash>,
         dropped: &[String],
     ) -> Result<Self, RecoveryError> {
         let names = |digits: &String, posting: &VerifiedPosting| {
             digits.len() >= MIN_DIGITS && posting.hash().to_string().starts_with(digits.as_str())
         };
         let mut sorted = Self::default();
-        for posting in lasting::in_force(cluster, frames, now()) {
+        let roster = recovery.cluster().roster_hash();
+        let is_awaited = lasting::any_restricts(planned) && !lifted.contains(&roster);
+        sorted.to_lift.extend(is_awaited.then_some(roster));
+        let in_plan: BTreeSet<Hash> = planned.iter().map(|frame| frame.signed.hash()).collect();
+        let acting = in_force(cluster, recovery, [planned, late].concat());
+        for posting in acting.iter().cloned() {
+            let name = if in_plan.contains(&posting.hash()) { roster } else { posting.hash() };
             if matches!(posting.notice(), Notice::Mandate(_)) {
                 sorted.mandates.push(posting);
-            } else if dropped.iter().any(|digits| names(digits, &posting)) {
-                sorted.dropped.push(posting);
+            } else if has_lapsed(recovery, &posting) {
+                sorted.lapsed.push(posting);
+            } else if lifted.contains(&name) {
+                sorted.settled.push(posting);
             } else {
-                sorted.renewed.push(posting);
+                sorted.to_lift.extend((name != roster).then_some(name));
+                let is_dropped = dropped.iter().any(|digits| names(digits, &posting));
+                if is_dropped { &mut sorted.dropped } else { &mut sorted.renewed }.push(posting);
             }
         }
-        let is_unknown = |digits: &&String| !sorted.dropped.iter().any(|p| names(digits, p));
+        let is_unknown = |digits: &&String| {
+            !acting.iter().any(|p| names(digits, p) && !sorted.mandates.contains(p))
+        };
         if let Some(digits) = dropped.iter().find(is_unknown) {
             let text = format!("the sources have no restriction {digits:?} to drop");
             return Err(crate::error::Error::Invalid(text).into());
         }
         Ok(sorted)
+    }
+
+    /// Returns the keys with an approval rule for a group that an unproven order changes. A member that
+    /// it removes would need no approvals any more.
+    pub(super) fn weakened_by(&self, unproven: &[VerifiedOrder]) -> BTreeSet<KeyName> {
+        let groups = unproven.iter().filter_map(VerifiedOrder::group);
+        let groups: Vec<_> = groups.map(|group| Some(Grantee::Group(group.name.clone()))).collect();
+        let keys = self.renewed.iter().chain(&self.settled).filter_map(|p| match p.notice() {
+            Notice::ApprovalRule(rule) if groups.contains(&rule.grantee) => Some(rule.key.clone()),
+            _ => None,
+        });
+        keys.collect()
     }
 
     /// Proposes or signs each restriction. Returns those that do not bind the new nodes yet.
@@ -62,10 +104,7 @@ impl Restrictions {
         operator: &Operator,
         recovery: &Recovery,
     ) -> Result<Vec<Hash>, RecoveryError> {
-        let moves = recovery.moves().iter().filter_map(VerifiedOrder::reshare);
-        let threshold = moves.map(|to| to.committee.threshold().as_usize()).min().unwrap_or(1);
-        // The nodes without a restriction must be too few to use any key.
-        let needed = (operator.cluster().roster().nodes.len() + 1).saturating_sub(threshold);
+        let needed = blocking(operator, recovery);
         let mut open = Vec::new();
         for old in &self.renewed {
             if !renew(operator, anew(old.notice()), needed).await? {
@@ -74,6 +113,35 @@ impl Restrictions {
         }
         Ok(open)
     }
+}
+
+/// Returns what was in force before a recovery. A rule ends another only with the nodes' proof.
+fn in_force(
+    cluster: &Cluster,
+    recovery: &Recovery,
+    mut frames: Vec<Lasting>,
+) -> Vec<Arc<VerifiedPosting>> {
+    let plan = recovery.plan();
+    for frame in &mut frames {
+        // A mandate is only listed, so a source's word will do.
+        let is_mandate = Posting::from_bytes(&frame.signed.0.body)
+            .is_ok_and(|posting| matches!(posting.notice, Notice::Mandate(_)));
+        frame.has_passed = is_mandate && frame.has_passed
+            || plan.survey().has_passed(&frame.signed.hash()).unwrap_or(frame.has_passed);
+    }
+    let is_earlier = |at: u32| at < plan.roster().version && last_recovery(cluster, at) == at;
+    let confirmed = lasting::confirmed_recovery(cluster, &frames, is_earlier);
+    // That confirmation has passed over the keys that it left out.
+    let is_adopted =
+        |notice: &Notice| key_of(notice).is_some_and(|key| plan.choices().adopted.contains(key));
+    frames.retain(|frame| {
+        Posting::from_bytes(&frame.signed.0.body).is_ok_and(|posting| {
+            posting.roster_version >= confirmed
+                || matches!(posting.notice, Notice::Thaw(_))
+                || is_adopted(&posting.notice)
+        })
+    });
+    lasting::in_force(cluster, &frames, now())
 }
 
 /// Returns whether `needed` nodes have confirmed the notice.

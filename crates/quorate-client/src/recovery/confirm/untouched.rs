@@ -26,7 +26,7 @@ pub(super) async fn read(
     keys: &BTreeSet<KeyName>,
 ) -> Result<Untouched, Error> {
     let (nodes, listed) = operator.inventoried_orders().await?;
-    let own = recovery.holds().iter().chain(recovery.moves());
+    let own = recovery.own_orders();
     let known: BTreeMap<Hash, _> =
         recovery.plan().survey().orders().chain(own).map(|order| (order.hash(), order)).collect();
     let unknown: Vec<&Hash> = listed.keys().filter(|hash| !known.contains_key(hash)).collect();

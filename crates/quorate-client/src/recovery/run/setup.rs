@@ -122,7 +122,7 @@ pub(super) async fn bring_papers(
     Ok(warnings)
 }
 
-/// Delivers the carried orders, then the holds, then the moves. Returns warnings.
+/// Delivers the carried orders, and then those of the recovery. Returns warnings.
 pub(super) async fn bring_orders(
     nodes: &NewNodes,
     recovery: &Recovery,
@@ -131,9 +131,8 @@ pub(super) async fn bring_orders(
 ) -> Result<Vec<String>, RecoveryError> {
     let mut orders = carried(recovery);
     let mut essential = deciding_access(&orders);
-    let own = || recovery.holds().iter().chain(recovery.moves());
-    essential.extend(own().map(VerifiedOrder::hash));
-    orders.extend(own());
+    essential.extend(recovery.own_orders().map(VerifiedOrder::hash));
+    orders.extend(recovery.own_orders());
     let refusals = nodes.deliver(&orders, observer).await?;
     let absent = nodes.absent();
     if absent.len() > allow_absent {
@@ -154,7 +153,7 @@ pub(super) async fn bring_orders(
 }
 
 /// Returns the earlier orders that the new nodes take over, in their sequence.
-fn carried(recovery: &Recovery) -> Vec<&VerifiedOrder> {
+pub(in crate::recovery) fn carried(recovery: &Recovery) -> Vec<&VerifiedOrder> {
     let survey = recovery.plan().survey();
     let verified: BTreeMap<Hash, _> = survey.orders().map(|order| (order.hash(), order)).collect();
     let hashes =
