@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -29,7 +30,7 @@ from quorate.board import Board, NodeReport, Ruling, read_attested
 from quorate.conditions import read_unmet
 from quorate.errand import Office
 from quorate.errors import UnknownKeyError
-from quorate.hashing import Identity
+from quorate.hashing import H32, Identity
 from quorate.holder import Mandated
 from quorate.mandates import HolderOrder, verify_creation
 from quorate.orders import Front, verify_order
@@ -110,6 +111,15 @@ def test_belief_rests_on_the_mandates_signers() -> None:
     assert Belief(CLUSTER, sealing, Seal(ZEROS))._is_signed_under(order, sealing)
     others = replace(sealing, operators=sealing.operators[1:])
     assert not Belief(CLUSTER, others, Seal(ZEROS))._is_signed_under(order, others)
+
+
+def test_sealed_mandate_outlasts_its_signers() -> None:
+    order = parse("create")
+    roster = replace(CLUSTER.roster, version=2, operators=CLUSTER.roster.operators[1:])
+    cluster: Any = SimpleNamespace(roster=roster, fingerprint=CLUSTER.fingerprint)
+    seal: Any = {H32("board/hash.", order.warrant.posting.body)}
+    assert Belief(cluster, roster, seal).believes(order.signed)
+    assert not Belief(cluster, roster, Seal(ZEROS)).believes(order.signed)
 
 
 def test_report_verifies_only_for_its_call() -> None:

@@ -37,7 +37,7 @@
 //! | end a fork | [`Admin::resolve_fork`], [`Admin::resolve_roster_fork`] |
 //! | follow a new roster | [`Admin::plan`], [`Admin::schedule_gaps`] |
 //! | find what needs attention | [`Admin::health`] |
-//! | sign with several operators | [`Admin::sign`], [`Admin::cosign`], [`Admin::submit`]; [`Inbox`](crate::board::Inbox) |
+//! | sign with several operators | [`Admin::sign`], then [`ordering`](crate::ordering) |
 //!
 //! Options are structs with public fields, which later releases may extend. Create one with its
 //! constructor or `default`, and then set fields.
@@ -119,6 +119,7 @@ pub mod internal {
         refreshes::{cannot_list, is_gap},
         rosters::{CheckedRoster, hash_prefix},
         rotations::next_rotation,
+        submission::outdated,
         values::{refuse_pending_deletion, sort_group, sort_state},
     };
     pub use crate::{
@@ -163,18 +164,18 @@ impl<'a> Admin<'a> {
     }
 
     /// Fetches the newest roster, unless no party answers: operators can sign offline.
-    async fn catch_up(&self) -> Result<(), Error> {
+    pub(crate) async fn catch_up(&self) -> Result<(), Error> {
         match self.operator.client().refresh_roster().await {
             Ok(()) | Err(Error::Party { .. }) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    fn notice(&self, notice: Notice) {
+    pub(crate) fn notice(&self, notice: Notice) {
         (self.notify)(&notice);
     }
 
-    fn now(&self) -> Millis {
+    pub(crate) fn now(&self) -> Millis {
         (self.operator.client().0.clock)()
     }
 }

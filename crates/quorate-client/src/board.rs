@@ -10,6 +10,7 @@ mod freezes;
 mod hybrid;
 mod inbox;
 mod mandates;
+mod overtaken;
 mod pending;
 
 pub use hybrid::HybridRule;
@@ -21,9 +22,11 @@ pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::cooling::Stage as CoolingStage;
 pub use quorate_board::freeze::Target as FreezeTarget;
 
+pub(crate) use mandates::giving_command;
 pub use mandates::{MandateError, MandateStage, MandateStatus, Mandated, NewMandate};
 
 pub use approvals::ApprovalRule;
+pub(crate) use approvals::replacing_command;
 #[doc(hidden)]
 pub use exchange::Posted;
 

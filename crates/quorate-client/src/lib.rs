@@ -21,6 +21,7 @@
 //! | start with an OIDC token in place of a secret | [`Workload`] |
 //! | react to failures | [`Error::kind`], [`Error::is_retryable`] |
 //! | create, rotate, grant and reshare keys | [`admin`] |
+//! | review, sign and submit with several operators | [`ordering`] |
 //! | back up keys to offline custodians | [`backup`] |
 //! | bring keys back from old disks or custodians | [`recovery`] |
 //! | inspect a cluster as an operator | [`Operator`] |
@@ -34,6 +35,7 @@ pub mod board;
 mod ciphertext;
 mod client;
 mod compat;
+mod consequences;
 pub mod crypto;
 mod disk;
 mod error;
@@ -43,6 +45,7 @@ mod key;
 mod network;
 mod operation;
 pub mod operator;
+pub mod ordering;
 pub mod recovery;
 mod request;
 pub mod ssh_agent;
@@ -53,6 +56,7 @@ mod workload;
 
 pub use board::{MandateError, Mandated};
 pub use client::{Client, builder::ClientBuilder};
+pub use consequences::{Consequence, Onset};
 #[doc(hidden)] // the command reads and writes these files too
 pub use disk::volumes;
 pub use disk::{

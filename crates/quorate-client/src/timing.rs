@@ -254,6 +254,29 @@ pub(crate) const BINDING_GRACE: Duration = Duration::from_secs(1);
 /// The time for a direct question about cooling-off to a node for which no coordinator answers.
 pub(crate) const COOLING_DETOUR: Duration = Duration::from_secs(2);
 
+/// The time for a look at the rules about cooling-off, which only a warning needs.
+pub(crate) const COOLING_LOOKUP: Duration = Duration::from_secs(1);
+
+/// The wait for a node while a veto looks for its order. One node that hangs must not delay a veto.
+pub(crate) const VETO_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Limit on reading earlier orders to explain one that awaits signatures. Without them it is still
+/// shown completely.
+pub(crate) const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The longest that a signer waits to learn who loses what. It outlasts the wait for a node that
+/// hangs, [`BOARD_TIMEOUT`] and [`COOLING_DETOUR`], so that one such node hides nothing.
+pub(crate) const CONSEQUENCE_LOOKUP: Duration = Duration::from_secs(8);
+
+/// The time for which a watch waits for the board, so that a node that hangs delays no use for long.
+pub(crate) const FEED_PATIENCE: Duration = Duration::from_millis(300);
+
+/// The least time between a watch's readings of the board, also in a flood of uses.
+pub(crate) const FEED_PAUSE: Duration = Duration::from_secs(1);
+
+/// The time after which a watch lists ended postings again: one can come and go between two readings.
+pub(crate) const FEED_ENDED_PAUSE: Duration = Duration::from_secs(30);
+
 /// The longest that a draft waits to learn whether the cluster requires hybrid keys.
 pub(crate) const RULE_LOOKUP: Duration = Duration::from_secs(3);
 

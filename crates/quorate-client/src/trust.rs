@@ -272,8 +272,19 @@ impl Inner {
         let Some(pin) = self.pins.get(name, version)? else { return Ok(None) };
         let party = "the pin file";
         let newest = pin.newest.as_ref();
-        let key = Key::verify(&self.cluster(), &pin.record, newest, name, Some(version), party)
-            .map_err(|e| e.into_error(party, name))?;
+        let verify =
+            || Key::verify(&self.cluster(), &pin.record, newest, name, Some(version), party);
+        let verified = match (verify(), &self.home) {
+            // Another process of this home has written the pin, and before it the newer roster.
+            (Err(error), Some(home)) if error.is_unknown_roster() => {
+                for written in home.written_rosters() {
+                    self.adopt(written.chain(), Error::Roster)?;
+                }
+                verify()
+            }
+            (verified, _) => verified,
+        };
+        let key = verified.map_err(|e| e.into_error(party, name))?;
         // No signature covers `pin.public`, and later records are compared with it.
         if pin.public != *key.public_key() {
             return Err(Error::coordinator(party, format!("of {name} disagrees with itself")));
@@ -382,7 +393,7 @@ impl Inner {
         bad: impl FnOnce(RosterError) -> Error,
     ) -> Result<(), Error> {
         // Comparing and storing are one step, or a concurrent call could store a shorter chain.
-        let _turn = self.trusted.lock();
+        let _turn = sync::lock(&self.trusted.roster_turn);
         let Some(newer) = self.cluster().extended(chain).map_err(bad)? else { return Ok(()) };
         // Store first: pins that depend on the new roster must still verify after a restart.
         if let Some(home) = &self.home {

@@ -40,9 +40,9 @@ class Belief:
     def entries(self, judged: Judged) -> list[bytes]:
         """Returns the entries of a seal on which the belief may depend."""
         if isinstance(judged, Signed):
-            return [self._order_hash(judged)]
+            return [self._order_hash(judged), *_mandate_hashes(judged)]
         if isinstance(judged, KeyRecord):
-            return [certificate_hash(judged.public), judged.public.order]
+            return [certificate_hash(judged.public), judged.public.order, *_mandate_hashes(judged.order)]
         if judged.newest is None:
             return self.entries(judged.birth)
         return [*self.entries(judged.birth), *self.entries(judged.newest), lineup(judged.newest.public)]
@@ -51,7 +51,7 @@ class Belief:
         # A roster without a seal voids nothing, so the sealing roster's operators still count.
         return (
             Front.from_order(order).roster_version >= self.sealing.version
-            or self._order_hash(order) in self.seal
+            or any(entry in self.seal for entry in self.entries(order))
             or self._is_signed_under(order, self.sealing)
             or self._is_signed_under(order, self.cluster.roster)
         )
@@ -91,6 +91,11 @@ class Belief:
 
     def _order_hash(self, order: Signed) -> bytes:
         return H32("order/hash.", self.cluster.fingerprint, order.body)
+
+
+def _mandate_hashes(order: Signed) -> list[bytes]:
+    """Returns the entry of a seal that covers all orders under this order's mandate, if it has one."""
+    return [H32("board/hash.", HolderOrder.parse(order).warrant.posting.body)] if is_mandated(order) else []
 
 
 def certificate_hash(public: EpochPublic) -> bytes:

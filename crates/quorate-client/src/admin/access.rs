@@ -25,6 +25,9 @@ pub struct NewGrant {
     pub context: Vec<Required>,
     /// The claims that a request must state, each name once.
     pub claims: Vec<RequiredClaim>,
+    /// Further callers: an existing grant accepts these values beside its own, and nobody loses
+    /// anything. A new grant requires them.
+    pub added_claims: Vec<RequiredClaim>,
     /// The most uses in a minute and in a day.
     pub limits: Limits,
     /// Whether to drop everything that an existing grant states.
@@ -45,14 +48,40 @@ impl NewGrant {
     }
 
     fn states_terms(&self) -> bool {
-        !(self.operations.is_empty() && self.context.is_empty() && self.claims.is_empty())
+        !(self.operations.is_empty()
+            && self.context.is_empty()
+            && self.claims.is_empty()
+            && self.added_claims.is_empty())
             || self.limits.any()
     }
 
-    /// Returns the grant that replaces `before`. Not a stable interface.
+    /// Returns the next grant of a client or group. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`AdminError::Invalid`] if a claim would accept too many values.
     #[doc(hidden)]
-    #[must_use]
-    pub fn renew(&self, before: KeyGrant, now: Millis) -> KeyGrant {
+    pub fn next_grant(
+        &self,
+        access: &SetAccess,
+        to: Grantee,
+        now: Millis,
+    ) -> Result<KeyGrant, AdminError> {
+        let known = access.grants.iter().find(|g| g.to.matches(&to)).filter(|_| !self.afresh);
+        let before = known.cloned().unwrap_or_else(|| KeyGrant::new(to.clone()));
+        let mut grant = KeyGrant { to, ..self.renew(before, now) };
+        for added in &self.added_claims {
+            match grant.claims.iter_mut().find(|own| own.name() == added.name()) {
+                Some(own) => *own = either(own, added)?,
+                // The grant accepts this caller already, and a new condition would shut others out.
+                None if known.is_some() => {}
+                None => grant.claims.push(added.clone()),
+            }
+        }
+        grant.claims.sort();
+        Ok(grant)
+    }
+
+    fn renew(&self, before: KeyGrant, now: Millis) -> KeyGrant {
         let kept_end = before.until.filter(|until| *until >= now || self.states_terms());
         KeyGrant {
             to: before.to,
@@ -66,6 +95,14 @@ impl NewGrant {
             },
         }
     }
+}
+
+/// Accepts the values of both claims. One without values accepts any.
+fn either(a: &RequiredClaim, b: &RequiredClaim) -> Result<RequiredClaim, AdminError> {
+    let accepts_any = a.values().is_empty() || b.values().is_empty();
+    let values = a.values().iter().chain(b.values()).filter(|_| !accepts_any);
+    let values: Vec<&str> = values.map(String::as_str).collect();
+    RequiredClaim::new(a.name(), &values).map_err(AdminError::invalid)
 }
 
 fn sorted_or<T: Clone + Ord>(stated: &[T], before: Vec<T>) -> Vec<T> {
@@ -84,11 +121,7 @@ impl Admin<'_> {
     /// operation that the key cannot perform.
     pub async fn grant(&self, key: &KeyName, grant: &NewGrant) -> Result<Order, AdminError> {
         let grantees = self.grantees(key.as_str(), grant).await?;
-        self.change_access(key, |access| {
-            self.put_grants(access, grantees, grant);
-            Ok(())
-        })
-        .await
+        self.change_access(key, |access| self.put_grants(access, grantees, grant)).await
     }
 
     /// Drafts the order that withdraws the grants of clients, by name or public key, and of groups.
@@ -174,18 +207,25 @@ impl Admin<'_> {
     }
 
     /// Adds or changes the grants of `grantees`. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`NewGrant::next_grant`].
     #[doc(hidden)]
-    pub fn put_grants(&self, access: &mut SetAccess, grantees: Vec<Grantee>, grant: &NewGrant) {
+    pub fn put_grants(
+        &self,
+        access: &mut SetAccess,
+        grantees: Vec<Grantee>,
+        grant: &NewGrant,
+    ) -> Result<(), AdminError> {
         let now = self.now();
         for to in grantees {
-            let known = access.grants.iter().find(|g| g.to.matches(&to)).filter(|_| !grant.afresh);
-            let before = known.cloned().unwrap_or_else(|| KeyGrant::to(to.clone()));
-            let after = KeyGrant { to, ..grant.renew(before, now) };
+            let after = grant.next_grant(access, to, now)?;
             if let Some(end) = after.until.filter(|end| *end < now && grant.until.is_none()) {
                 self.notice(Notice::GrantStaysExpired(after.to.clone(), end));
             }
             access.put(after);
         }
+        Ok(())
     }
 
     /// Gives [`Notice::AccessLost`] before a key's first access order.
@@ -240,6 +280,25 @@ pub fn withdraw<S: AsRef<str>>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_added_caller_shuts_nobody_out() {
+        let to = Grantee::Group(GroupName::new("web").unwrap());
+        let users = |values: &[&str]| vec![RequiredClaim::new("user", values).unwrap()];
+        let adding = NewGrant { added_claims: users(&["bob"]), ..NewGrant::default() };
+        let after = |claims: Option<Vec<RequiredClaim>>| {
+            let grant = claims.map(|claims| KeyGrant { claims, ..KeyGrant::new(to.clone()) });
+            let (name, grants) = (KeyName::new("k").unwrap(), Vec::from_iter(grant));
+            let access = SetAccess { name, revision: 1, grants };
+            adding.next_grant(&access, to.clone(), Millis(0)).ok().map(|grant| grant.claims)
+        };
+        assert_eq!(after(Some(users(&["ada"]))), Some(users(&["ada", "bob"])));
+        assert_eq!(after(Some(users(&[]))), Some(users(&[])));
+        assert_eq!(after(Some(Vec::new())), Some(Vec::new()));
+        assert_eq!(after(None), Some(users(&["bob"])));
+        let full: Vec<String> = (0..32).map(|n| n.to_string()).collect();
+        assert_eq!(after(Some(users(&full.iter().map(String::as_str).collect::<Vec<_>>()))), None);
+    }
 
     #[test]
     fn only_a_plain_grant_renews_without_end() {

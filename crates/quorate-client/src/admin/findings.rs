@@ -1,9 +1,10 @@
 //! Finds a cluster's problems and single points of failure, each with the command that fixes it.
-//! Only `age` and `seal` ask the cluster itself.
+//! Only `age`, `drains` and `seal` ask the cluster itself.
 
 pub mod age;
 pub(super) mod backups;
 pub(super) mod canaries;
+pub(super) mod drains;
 pub(super) mod ends;
 pub(super) mod generations;
 mod keys;

@@ -3,7 +3,7 @@
 use super::{
     Admin, Finding,
     backups::Backups,
-    findings::{Known, age, backups, canaries, ends, findings, logs, out_of_reach, seal},
+    findings::{Known, age, backups, canaries, drains, ends, findings, logs, out_of_reach, seal},
     hint,
     refreshes::cannot_list,
 };
@@ -50,6 +50,13 @@ impl Health {
         // Its report is about nodes that are gone, and no present one must be replaced for that.
         self.findings.retain(|finding| !finding.mend.contains("cluster replace"));
         self.findings.insert(0, found);
+    }
+
+    /// Adds findings, and keeps the gravest first. Not a stable interface.
+    #[doc(hidden)]
+    pub fn add_findings(&mut self, found: Vec<Finding>) {
+        self.findings.extend(found);
+        self.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     }
 }
 
@@ -147,6 +154,15 @@ impl Admin<'_> {
         found.extend(freezes.findings());
         // They cannot be read only if most nodes are away, which has its own findings.
         found.extend(mandates.iter().flatten().filter_map(|mandate| mandate.finding()));
+        for mandate in mandates.as_deref().unwrap_or_default() {
+            found.extend(Box::pin(self.left_behind(mandate, &keys)).await);
+        }
+        match Box::pin(self.dropped_findings(&cooling, &keys)).await {
+            Ok(dropped) => found.extend(dropped),
+            Err(error) => unchecked.push(format!("could not check for dropped orders: {error}")),
+        }
+        let reach: Vec<_> = mandates.iter().flatten().filter_map(|m| m.reach()).collect();
+        found.extend(Box::pin(drains::findings(operator, &keys, &reach)).await);
         found.extend(approvals);
         found.extend(cooling.findings());
         found.extend(seal::findings(&cluster, &standings));

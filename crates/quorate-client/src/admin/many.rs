@@ -7,7 +7,7 @@ use super::{
     Admin, AdminError, Change, NewShares, RefreshSchedule,
     batch::{Batch, BatchProgress, run_batch},
 };
-use crate::key::Key;
+use crate::{error::Error, key::Key};
 use quorate_rpc::MAX_STREAMS;
 use quorate_types::{KeyName, KeyVersion, Millis, NodeIndex, SignedOrder};
 use std::{collections::BTreeSet, io, sync::Arc};
@@ -24,6 +24,9 @@ pub struct ManyMoves {
     pub pace: Option<u16>,
     /// Skips versions that have moved since this time. See [`ManyMoves::resume_point`].
     pub skip_moved_since: Option<Millis>,
+    /// Whether a drain or a move takes each key's schedule of versions along, by one more order under
+    /// the number of its next version. Otherwise that schedule waits for [`Admin::renew_rotation`].
+    pub with_rotations: bool,
 }
 
 /// The result for all versions of one key.
@@ -40,6 +43,8 @@ pub struct KeyMoves {
     pub ended: Option<RefreshSchedule>,
     /// The text of [`AdminError::CannotMove`] for each version that the change does not fit.
     pub stuck: Vec<String>,
+    /// The text of the error of each order that cools off.
+    waiting: Vec<String>,
 }
 
 /// An order of [`Admin::draft_moves`].
@@ -72,7 +77,13 @@ impl ManyMoves {
     /// Returns the options that move as many keys at once as a connection allows, and skip none.
     #[must_use]
     pub fn new(change: Change) -> Self {
-        Self { shares: NewShares::new(change), at_once: 64, pace: None, skip_moved_since: None }
+        Self {
+            shares: NewShares::new(change),
+            at_once: 64,
+            pace: None,
+            skip_moved_since: None,
+            with_rotations: false,
+        }
     }
 
     /// Returns the `skip_moved_since` with which another run finishes one that began at this time;
@@ -116,7 +127,7 @@ impl KeyMoves {
 impl Admin<'_> {
     /// Applies a change to these keys, such as [`Admin::existing_keys`], under the newest roster. A
     /// key that fails does not stop the others, and may have moved in part. If few fail, they are
-    /// tried once more. A repeated name counts once.
+    /// tried once more. A repeated name counts once. All orders that must cool off do so together.
     ///
     /// Failed keys include [`AdminError::NoKey`], [`AdminError::NotRepaired`] and
     /// [`AdminError::VersionsStay`]. [`Change::Renew`] does not look up the keys that it does not name.
@@ -191,6 +202,11 @@ impl Admin<'_> {
         let run = Arc::new(Run::new(*self, many, goal));
         let step = |name| Arc::clone(&run).spawn(*self, name);
         let mut batch = run_batch(items, at_once, has_moved, step, progress).await;
+        // After the retry, which would announce rivals.
+        for key in batch.done.extract_if(.., |key| !key.waiting.is_empty()) {
+            let text = [key.waiting, key.stuck].concat().join("\n");
+            batch.failed.push((key.key.to_string(), Error::Invalid(text).into()));
+        }
         // After the retry, which would move the other versions twice.
         let stuck = batch.done.extract_if(.., |key| !key.stuck.is_empty());
         batch.failed.extend(stuck.map(|k| (k.key.to_string(), AdminError::VersionsStay(k.into()))));

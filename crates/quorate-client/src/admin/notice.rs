@@ -78,6 +78,20 @@ pub enum Notice {
     Blamed(NodeIndex, String),
     /// The effect of an order is a coordinator's word, since the nodes were not asked.
     Unproven,
+    /// An order that was submitted to one node has not spread yet.
+    #[non_exhaustive]
+    HeldOnlyAt {
+        /// The order.
+        order: Hash,
+        /// The nodes that hold it.
+        nodes: Vec<PartyName>,
+    },
+    /// A submitted order could not be taken off the inbox's list.
+    #[non_exhaustive]
+    StillListed {
+        /// The reason, for people.
+        reason: String,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -150,6 +164,13 @@ impl fmt::Display for Notice {
                 f,
                 "the coordinator says that node {node} broke the ceremony's rules: {offence}"
             ),
+            Self::HeldOnlyAt { order, nodes } => {
+                let (order, nodes) = (order.short(), list(nodes));
+                write!(f, "order {order} holds at {nodes} only; a coordinator spreads it")
+            }
+            Self::StillListed { reason } => {
+                write!(f, "the order is submitted, and still listed as pending: {reason}")
+            }
             Self::Unproven => {
                 f.write_str("that the order took effect is the coordinator's word, and not proven")
             }

@@ -182,12 +182,22 @@ impl Admin<'_> {
         let listed = self.operator.schedules(ScheduleScope::Gaps).await?;
         let cluster = self.operator.cluster();
         let roster = cluster.roster();
-        let waiting =
-            listed.iter().filter(|entry| entry.version.is_none() && is_gap(entry, roster));
-        Ok(ScheduleGaps {
-            refreshes: Arc::new(renewals(&listed, roster)),
-            rotations: waiting.map(|entry| entry.key.clone()).collect(),
-        })
+        let mut rotations = Vec::new();
+        for entries in listed.chunk_by(|a, b| a.key == b.key) {
+            let Some(entry) = entries.iter().find(|entry| entry.version.is_none()) else {
+                continue;
+            };
+            let Some(rotate) = entry.order.as_ref().and_then(VerifiedOrder::rotation) else {
+                continue;
+            };
+            if is_gap(entry, roster)
+                || has_moved(entries, roster)
+                || self.move_since(rotate).await?.is_some()
+            {
+                rotations.push(entry.key.clone());
+            }
+        }
+        Ok(ScheduleGaps { refreshes: Arc::new(renewals(&listed, roster)), rotations })
     }
 
     /// Names the keys whose schedules have gaps, for a finding. Not a stable interface.
@@ -198,7 +208,12 @@ impl Admin<'_> {
     pub async fn names_of_gaps(&self, scope: ScheduleScope<'_>) -> Result<Vec<String>, Error> {
         let listed = self.operator.schedules(scope).await?;
         let cluster = self.operator.cluster();
-        let gaps = listed.iter().filter(|listed| is_gap(listed, cluster.roster()));
+        let roster = cluster.roster();
+        let lists_gaps = matches!(scope, ScheduleScope::Gaps | ScheduleScope::FirstGaps);
+        let gaps = listed.chunk_by(|a, b| a.key == b.key).flat_map(|entries| {
+            let has_moved = lists_gaps && has_moved(entries, roster);
+            entries.iter().filter(move |e| is_gap(e, roster) || (has_moved && e.version.is_none()))
+        });
         let mut names: Vec<String> = gaps
             .map(|listed| match listed.version {
                 Some(_) => listed.key.to_string(),
@@ -208,6 +223,12 @@ impl Admin<'_> {
         names.dedup();
         Ok(names)
     }
+}
+
+/// Returns whether nodes list a key among the gaps for the one reason that its entries do not show: it
+/// has left the committee of its schedule of versions.
+fn has_moved(entries: &[ListedSchedule], roster: &Roster) -> bool {
+    !entries.iter().any(|entry| is_gap(entry, roster))
 }
 
 /// A version that waits keeps its own schedule. One that is left out gets that of the newest

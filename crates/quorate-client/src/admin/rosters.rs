@@ -52,6 +52,12 @@ impl RosterDraft {
         &self.follows
     }
 
+    /// The chain that ends in the roster, with the signatures that it has so far.
+    #[must_use]
+    pub fn chain(&self) -> RosterChain {
+        RosterChain(self.chain.clone())
+    }
+
     /// The new roster.
     #[must_use]
     pub fn roster(&self) -> &Roster {

@@ -3,19 +3,22 @@
 //! These orders have a chain of their own, so none of them ends a refresh schedule.
 
 use super::{
-    Admin, AdminError, NewVersion, Tolerance,
-    chain::{Chain, first_number},
+    Admin, AdminError, Change, NewShares, NewVersion, Tolerance,
+    chain::Chain,
     clients::still_valid,
+    committee::committee,
     shares::in_roster,
     versions::{may_be_lost, next_version},
 };
 use crate::network::api::Heads;
 use quorate_types::{
-    Action, CreateKey, Grant, KeyName, KeyVersion, Millis, Order, Repeat, Roster, RotateKey,
+    Action, CreateKey, Grant, KeyName, KeyVersion, Millis, Order, Repeat, Roster, RotateKey, Terms,
     VerifiedOrder,
+    history::Topic,
     order::{MAX_GRANT_LIFE, MAX_VERSIONS},
-    schedule::{for_new_versions, refresh_of_new_versions, state_refresh},
+    schedule::{for_new_versions, moved_since, refresh_of_new_versions, retired, state_refresh},
 };
+use std::{collections::BTreeMap, iter::successors};
 
 /// The options of a schedule of versions.
 #[derive(Clone, Debug)]
@@ -82,7 +85,8 @@ impl Admin<'_> {
     }
 
     /// Drafts a key's schedule of versions again for the newest roster, with its remaining dates,
-    /// nodes and clients.
+    /// nodes and clients. If the key has moved since, the schedule follows it. If a recovery has
+    /// skipped all its remaining versions, the order ends it.
     ///
     /// # Errors
     /// [`AdminError::Invalid`] if no version is left to create, or too few of its nodes are.
@@ -90,25 +94,110 @@ impl Admin<'_> {
         let heads = self.operator.heads(Some(name)).await?;
         let chain = Chain::from_heads(name, &heads)?;
         let over = || AdminError::Invalid(format!("{name} has no schedule of versions to renew"));
-        let order = heads.rotation_order.as_ref().ok_or_else(over)?.order();
-        let before = standing(&heads).filter(|rotate| rotate.times > 0).ok_or_else(over)?;
+        let cluster = self.operator.cluster();
+        let waits = |order: &VerifiedOrder| {
+            order.rotation().is_some_and(|rotate| rotate.times > 0 && self.now() < rotate.until)
+                && !retired(order.order(), cluster.roster()).is_empty()
+        };
+        match Box::pin(self.rotation_again(&heads, &chain, None)).await? {
+            Some(order) => Ok(order),
+            None if may_be_lost(&heads) && heads.rotation_order.as_ref().is_some_and(waits) => {
+                Box::pin(self.end_rotation(name)).await
+            }
+            None => Err(over()),
+        }
+    }
+
+    /// Drafts the order that takes a key's schedule of versions along with a drain or a move, whose
+    /// orders `chain` has passed. `None` if it needs none. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Admin::renew_rotation`].
+    #[doc(hidden)]
+    pub async fn rotation_after(
+        &self,
+        heads: &Heads,
+        chain: &Chain,
+        new: &NewShares,
+    ) -> Result<Option<Order>, AdminError> {
+        let is_move = matches!(new.change, Change::Drain { .. } | Change::To { .. });
+        let is_running = standing(heads).is_some_and(|rotate| self.now() < rotate.until);
+        if !is_move || !is_running || new.version.is_some() {
+            return Ok(None);
+        }
+        match Box::pin(self.rotation_again(heads, chain, Some(new))).await {
+            // A schedule that today's rules forbid must not stop the move. Nodes hold it back, and the
+            // status reports it.
+            Err(AdminError::Invalid(_)) => Ok(None),
+            drafted => drafted,
+        }
+    }
+
+    /// Returns the order for which nodes hold a schedule of versions back. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`AdminError::Call`].
+    #[doc(hidden)]
+    pub async fn move_since(&self, rotate: &RotateKey) -> Result<Option<Order>, AdminError> {
+        let name = rotate.name();
+        let history = self.operator.history(&[Topic::Key(name.clone())]).await?;
+        let versions = self.operator.versions_in_force(name).await?;
+        let head = self.operator.heads(Some(name)).await?.key_order;
+        let by_hash: BTreeMap<_, _> = history.iter().map(|order| (order.hash(), order)).collect();
+        let chain = successors(head.as_ref(), |o| by_hash.get(&o.order().predecessor).copied());
+        let birth = |version| {
+            Some(versions.iter().find(|key| key.version() == version)?.ordered().committee.clone())
+        };
+        Ok(moved_since(rotate, chain.map(|order| order.order().clone()), birth))
+    }
+
+    /// Returns `None` if no version is left to create, or `shares` does not affect the schedule.
+    async fn rotation_again(
+        &self,
+        heads: &Heads,
+        chain: &Chain,
+        shares: Option<&NewShares>,
+    ) -> Result<Option<Order>, AdminError> {
+        let order = heads.rotation_order.as_ref().map(VerifiedOrder::order);
+        let Some((order, before)) = order.zip(standing(heads)) else { return Ok(None) };
+        let name = before.name();
         let newest = self.operator.key_in_force(name).await?;
-        let next = first_version(&heads, &chain, newest.version()).map_err(|_| over())?;
+        let Ok(next) = first_version(heads, chain, newest.version()) else { return Ok(None) };
         // Only the remaining versions are ordered again, so a renewal extends nothing.
-        let last = before.last_in_time().filter(|last| *last >= next).ok_or_else(over)?;
+        let last = before.last_in_time().filter(|last| *last >= next);
         // The old due dates are kept, so that a roster change does not postpone a rotation.
-        let from = before.due(next).ok_or_else(over)?;
+        let Some((last, from)) = last.zip(before.due(next)) else { return Ok(None) };
         let mut wanted = RotationSchedule::new(from, before.every, before.until);
         wanted.times = Some(last.get() - next.get() + 1);
 
         let grants = self.unrevoked(&before.create.grants).await?;
         let grants = still_valid(&grants, order.issued_at, self.now());
         let cluster = self.operator.cluster();
-        let new = self.settled(&as_before(&before.create, cluster.roster())?, &newest).await?;
-        let create = new.action(cluster.roster(), &newest, next, first_number(&heads), grants)?;
+        let moved = self.move_since(before).await?;
+        let Some(terms) = Terms::stated(&moved.as_ref().unwrap_or(order).action) else {
+            return Ok(None);
+        };
+        let mut new = as_before(&before.create, terms, cluster.roster())?;
+        if let Some(shares) = shares {
+            match shares.change.apply(cluster.roster(), terms.committee)? {
+                Some((nodes, threshold)) => (new.nodes, new.threshold) = (nodes, Some(threshold)),
+                None if chain.head == heads.key => return Ok(None),
+                // The key moves, and the schedule must show that its signers know of that.
+                None => {}
+            }
+            new.tolerance.danger_concentrated |= shares.tolerance.danger_concentrated;
+            new.tolerance.acknowledge_fragile |= shares.tolerance.acknowledge_fragile;
+        }
+        // Fewer nodes or a higher threshold can leave less room for absences.
+        let threshold = new.threshold.unwrap_or_default();
+        let least = committee(cluster.roster(), &new.nodes, threshold)?.least_q();
+        let room = u16::try_from(new.nodes.len()).unwrap_or(0).saturating_sub(least);
+        new.tolerance.allow_absent = new.tolerance.allow_absent.min(room);
+        let new = self.settled(&new, &newest).await?;
+        let create = new.action(cluster.roster(), &newest, next, chain.first_number, grants)?;
         let rotate = schedule(create, &wanted, before.last())?;
         let refresh = refresh_of_new_versions(order).filter(|repeat| self.now() < repeat.until);
-        Ok(self.rotation_order(rotate, refresh, &heads))
+        Ok(Some(self.rotation_order(rotate, refresh, heads)))
     }
 
     /// Drafts the order that ends a key's schedule of versions.
@@ -188,17 +277,21 @@ fn extend(rotate: &mut RotateKey, now: Millis) {
     }
 }
 
-/// Returns the old schedule's options, without the nodes that have left.
-fn as_before(create: &CreateKey, roster: &Roster) -> Result<NewVersion, AdminError> {
+/// Returns the old schedule's options on the committee of `terms`, without the nodes that have left.
+fn as_before(
+    create: &CreateKey,
+    terms: Terms<'_>,
+    roster: &Roster,
+) -> Result<NewVersion, AdminError> {
     // The committee may have shrunk, so the number of absences carries over instead of `q`.
     let absent = create.committee.size() - usize::from(create.q);
     Ok(NewVersion {
-        nodes: in_roster(roster, &create.committee),
-        threshold: Some(create.committee.threshold().get()),
+        nodes: in_roster(roster, terms.committee),
+        threshold: Some(terms.committee.threshold().get()),
         tolerance: Tolerance {
             allow_absent: u16::try_from(absent).map_err(AdminError::invalid)?,
-            danger_concentrated: create.danger_concentrated,
-            acknowledge_fragile: create.acknowledge_fragile,
+            danger_concentrated: terms.danger_concentrated,
+            acknowledge_fragile: terms.acknowledge_fragile,
         },
         // A schedule from before the key became hybrid follows the key.
         hybrid: create.scheme().is_hybrid().then_some(true),

@@ -216,7 +216,7 @@ impl Change {
     }
 
     /// Returns the resulting indices and threshold; `None` if the committee is not affected.
-    fn apply(
+    pub(crate) fn apply(
         &self,
         roster: &Roster,
         before: &Committee,

@@ -1,10 +1,15 @@
 //! Signs and submits drafted orders, and holds each against the nodes' own statements.
 
 use super::{Admin, AdminError, Notice};
-use crate::{error::Error, network::api::Progress, operator::CarriedOut};
+use crate::{
+    error::Error,
+    network::api::Progress,
+    operator::{CarriedOut, Proof},
+    transfer::import::OwnedKey,
+};
 use quorate_crypto::hash::Label;
 use quorate_types::{
-    Action, Format, Order, Signed, SignedOrder, VerifiedOrder,
+    Action, Cluster, ExportStep, Format, Order, Signed, SignedOrder, VerifiedOrder,
     authority::{lineage::is_marked, meet::effect, proof::stated_effect},
     order::{check_rules, order_hash},
 };
@@ -67,30 +72,52 @@ impl Admin<'_> {
     /// [`AdminError::Stale`], [`AdminError::Unproven`], [`AdminError::Replaced`];
     /// [`AdminError::Call`] as for [`Operator::submit`](crate::Operator::submit).
     pub async fn submit(&self, signed: &SignedOrder) -> Result<CarriedOut, AdminError> {
-        self.operator.client().0.ask_roster_once().await?;
-        let order = VerifiedOrder::verify(&self.operator.cluster(), signed).map_err(Error::from)?;
+        let order = self.verify(signed).await?;
         self.admit(&order).await?;
-        let mut blames = Vec::new();
-        let keep_blames = |progress: &Progress| blames.clone_from(&progress.blames);
-        let outcome = self.operator.submit(signed, keep_blames).await;
-        // Before the `?`, because culprits matter most when the order fails.
-        blames.into_iter().for_each(|(node, offence)| self.notice(Notice::Blamed(node, offence)));
-        let outcome = outcome?;
+        let outcome = self.deliver(signed, None, &|_| {}).await?;
         if outcome == CarriedOut::Applied {
-            self.confirm(&order).await?;
+            if let Some(cause) = self.proof(&order).await?.and_then(|proof| proof.shortfall) {
+                return Err(AdminError::Unproven(order.hash(), Box::new(cause)));
+            }
+            self.still_stands(&order).await?;
         }
         Ok(outcome)
     }
 
-    async fn confirm(&self, order: &VerifiedOrder) -> Result<(), AdminError> {
+    pub(crate) async fn verify(&self, signed: &SignedOrder) -> Result<VerifiedOrder, Error> {
+        self.operator.client().0.ask_roster_once().await?;
+        Ok(VerifiedOrder::verify(&self.operator.cluster(), signed)?)
+    }
+
+    /// Sends an order, and names the nodes that are blamed. With `imported`, also deals that key.
+    pub(crate) async fn deliver(
+        &self,
+        signed: &SignedOrder,
+        imported: Option<&OwnedKey>,
+        progress: &(dyn Fn(&Progress) + Sync),
+    ) -> Result<CarriedOut, Error> {
+        let mut blames = Vec::new();
+        let follow = |step: &Progress| {
+            blames.clone_from(&step.blames);
+            progress(step);
+        };
+        let outcome = match imported {
+            Some(key) => self.operator.import(signed, key, follow).await,
+            None => self.operator.submit(signed, follow).await,
+        };
+        // Culprits matter most when the order fails.
+        blames.into_iter().for_each(|(node, offence)| self.notice(Notice::Blamed(node, offence)));
+        outcome
+    }
+
+    /// Collects the acknowledgements of a delivered order; `None` if nodes are not asked.
+    pub(crate) async fn proof(&self, order: &VerifiedOrder) -> Result<Option<Proof>, AdminError> {
         if !self.can_prove() {
             self.notice(Notice::Unproven);
-            return Ok(());
+            return Ok(None);
         }
-        match self.operator.prove(order).await.map_or_else(Some, |proof| proof.shortfall) {
-            Some(cause) => Err(AdminError::Unproven(order.hash(), Box::new(cause))),
-            None => self.still_stands(order).await,
-        }
+        let proof = self.operator.prove(order).await;
+        proof.map(Some).map_err(|cause| AdminError::Unproven(order.hash(), Box::new(cause)))
     }
 
     /// Returns whether nodes are asked for proof. Anybody may submit a signed order, but nodes answer
@@ -169,4 +196,17 @@ impl Admin<'_> {
         }
         Ok(())
     }
+}
+
+/// Explains that a newer roster has invalidated an order, if it has.
+#[must_use]
+pub fn outdated(order: &Order, cluster: &Cluster) -> Option<String> {
+    // Nodes still accept an order that only removes access, if its signers remain operators.
+    let outlives_roster = match &order.action {
+        Action::ExportKey(export) => matches!(export.step, ExportStep::Close { .. }),
+        action => matches!(action, Action::RevokeClient { .. }),
+    };
+    let (then, now) = (order.roster_version, cluster.roster().version);
+    (!outlives_roster && order.roster_hash != cluster.roster_hash())
+        .then(|| format!("it was made under roster version {then}, and {now} holds: make it again"))
 }

@@ -39,7 +39,7 @@ pub struct ApprovalRule {
     pub enforced_by: Vec<NodeIndex>,
     /// The nodes that answer, and do not enforce it.
     pub lacking: Vec<NodeIndex>,
-    rule: Rule,
+    pub(crate) rule: Rule,
 }
 
 /// Approvals for single uses.
@@ -99,6 +99,14 @@ impl Operator {
         rule.replaces = replaces;
         Ok(Notice::ApprovalRule(rule))
     }
+}
+
+/// Returns the command that replaces a rule. Without the rule's grantee it would add one for everybody.
+pub(crate) fn replacing_command(rule: &Rule) -> String {
+    let whom = rule.grantee.as_ref().map(|grantee| format!(" --{grantee}")).unwrap_or_default();
+    let needed = (rule.needed > 1).then(|| format!(" --needed {}", rule.needed));
+    let needed = needed.unwrap_or_default();
+    format!("quorate key require-approval {}{whom}{needed} --approver NAME", rule.key)
 }
 
 /// Returns the rules that a quorum has signed and some node enforces.

@@ -1,7 +1,9 @@
 //! Cooling-off: the rules, the orders that wait, and their vetoes (`docs/cooling-off.md`).
 
 mod announce;
+mod dropped;
 mod findings;
+mod redraft;
 mod veto;
 
 use crate::{
@@ -13,7 +15,7 @@ use futures_util::future::try_join_all;
 use quorate_board::{
     Notice, Section, VerifiedPosting,
     call::Call,
-    cooling::{Rule, Stage, latest_vetoes},
+    cooling::{Rule, Stage, announced_order, latest_vetoes},
 };
 use quorate_crypto::PublicKey;
 use quorate_quorum::{
@@ -21,8 +23,8 @@ use quorate_quorum::{
     board::{Reading, parse},
     cooling::{all_courses, courses, waits},
 };
-use quorate_rpc::Deadline;
-use quorate_types::{Cluster, Format, Hash, KeyName, Millis, NodeIndex, text::one_line};
+use quorate_rpc::{Deadline, Fault};
+use quorate_types::{Cluster, Format, Hash, KeyName, Millis, NodeIndex, Order, text::one_line};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// What the nodes have signed about cooling-off.
@@ -31,7 +33,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 pub struct CoolingOff {
     /// The waits in force.
     pub rules: Vec<CoolingRule>,
-    /// What has been announced, oldest first; also what is vetoed or has taken effect.
+    /// What has been announced, oldest first; also what is vetoed, dropped or in effect.
     pub orders: Vec<Waiting>,
     /// The vetoes in force.
     pub vetoes: Vec<Veto>,
@@ -39,6 +41,8 @@ pub struct CoolingOff {
     pub silent: Vec<Missing>,
     /// The nodes that answered.
     pub nodes: Vec<NodeIndex>,
+    /// The rule about hybrid keys, which nodes list with the waits.
+    hybrid: super::HybridRule,
 }
 
 /// A wait that some nodes enforce.
@@ -75,6 +79,10 @@ pub struct Waiting {
 }
 
 impl Waiting {
+    fn announced(&self) -> Option<Order> {
+        announced_order(self.posting.as_deref()?)
+    }
+
     /// Returns whether it can still take effect at some node.
     #[must_use]
     pub fn is_open(&self) -> bool {
@@ -140,35 +148,59 @@ impl Operator {
     /// # Errors
     /// Fails if no node answers, unless the cluster is too old to have a board.
     pub async fn cooling_off(&self) -> Result<CoolingOff, Error> {
+        self.cooling_off_within(None).await
+    }
+
+    /// Like [`Self::cooling_off`]. A node that does not answer a call within `patience` is silent.
+    pub(crate) async fn cooling_off_within(
+        &self,
+        patience: Option<Duration>,
+    ) -> Result<CoolingOff, Error> {
+        let asked = (self.client().0.clock)();
         let (rules, waiting) = tokio::try_join!(
-            self.read_beside(Section::Cooling),
-            self.read_beside(Section::Waiting)
+            self.read_beside(Section::Cooling, patience),
+            self.read_beside(Section::Waiting, patience)
         )?;
         let mut others = Vec::new();
         if courses(&rules, &[]).values().any(|course| course.posting.is_none()) {
             let sections = [Section::Mandates, Section::Approvers];
-            others = try_join_all(sections.map(|section| self.read_beside(section))).await?;
+            others =
+                try_join_all(sections.map(|section| self.read_beside(section, patience))).await?;
         }
         let now = (self.client().0.clock)();
-        Ok(CoolingOff::new(&self.cluster(), &rules, &waiting, &others, now))
+        Ok(CoolingOff::new(&self.cluster(), &rules, &waiting, &others, [asked, now]))
     }
 
     /// Reads a section, and calls directly the nodes that the coordinators keep silent.
-    async fn read_beside(&self, section: Section) -> Result<Reading, Error> {
+    async fn read_beside(
+        &self,
+        section: Section,
+        patience: Option<Duration>,
+    ) -> Result<Reading, Error> {
         let client = self.client();
         let query = client.board_query(section, None).await?;
         let cluster = self.cluster();
         let pool = &Pool::from_roster(cluster.roster(), self.identity())?;
         let is_operator = query.viewer.is_none();
         let ask = |node, call: Call| async move {
-            let relayed = client.call_board(node, &call).await;
+            let relayed = client.call_board(node, &call);
+            let relayed = match patience {
+                Some(patience) => match tokio::time::timeout(patience, relayed).await {
+                    Ok(reply) => reply,
+                    Err(_) => return Err(Fault::unavailable("no answer in time")),
+                },
+                None => relayed.await,
+            };
             if relayed.is_ok() || !is_operator {
                 return relayed;
             }
             let direct = pool.call_board(node, call.to_bytes(), Deadline::after(COOLING_DETOUR));
             direct.await.map_or(relayed, |reply| parse(&reply))
         };
-        let reading = Reading::read(&cluster, &query, &Reading::default(), ask).await;
+        let mut reading = Reading::read(&cluster, &query, &Reading::default(), ask).await;
+        if section == Section::Waiting {
+            Box::pin(reading.add_lapsed(&cluster, &query, ask)).await;
+        }
         if reading.by.is_empty() && !reading.is_unknown() {
             return Err(super::exchange::failure(reading.silent.into_values()));
         }
@@ -182,7 +214,7 @@ impl CoolingOff {
         rules: &Reading,
         waiting: &Reading,
         others: &[Reading],
-        now: Millis,
+        [asked, now]: [Millis; 2],
     ) -> Self {
         let mut enforced: BTreeMap<_, Vec<NodeIndex>> = BTreeMap::new();
         for (node, waits) in waits(rules) {
@@ -192,7 +224,15 @@ impl CoolingOff {
             let (stage, notice) =
                 (course.stage(), course.posting.as_deref().map(VerifiedPosting::notice));
             let (title, needs_operator) = findings::describe(notice);
-            let due_at = if let Stage::Waits(left) = stage { Some(now.plus(left)) } else { None };
+            let reading = if let Some(Notice::Announcement(_)) = notice { waiting } else { rules };
+            // A node counts from its answer, which can be long before the end of the reading. Its clock
+            // only says when within the reading that was.
+            let ends = course.stages.iter().filter_map(|(node, stage)| {
+                let Stage::Waits(left) = stage else { return None };
+                let stated = reading.by.get(node).map_or(asked, |listing| listing.body.now);
+                Some(stated.min(now).max(asked).plus(*left))
+            });
+            let due_at = ends.min().filter(|_| matches!(stage, Stage::Waits(_)));
             Waiting {
                 order,
                 title,
@@ -205,6 +245,7 @@ impl CoolingOff {
         });
         let mut orders: Vec<Waiting> = orders.collect();
         orders.sort_by_key(|order| order.posting.as_ref().map(|p| p.posting().issued_at));
+        dropped::mark_overwritten(&mut orders);
         let sheet = rules.sheet();
         let vetoes = latest_vetoes(&sheet).into_values().filter(|(_, veto)| now <= veto.until);
         let vetoes = vetoes.map(|(_, veto)| Veto {
@@ -223,6 +264,7 @@ impl CoolingOff {
             node: NodeRef::from_roster(cluster.roster(), *node),
             reason: one_line(&fault.message),
         });
+        let hybrid = super::HybridRule::new(rules);
         let rules = enforced.into_iter().map(|((key, wait), nodes)| CoolingRule {
             key,
             wait: Duration::from_millis(wait),
@@ -233,6 +275,7 @@ impl CoolingOff {
             orders,
             vetoes: vetoes.collect(),
             silent: silent.collect(),
+            hybrid,
             nodes,
         }
     }

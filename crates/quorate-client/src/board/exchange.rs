@@ -134,7 +134,7 @@ impl Client {
         Err(weightiest(faults.into_iter()))
     }
 
-    pub(super) async fn board_query(
+    pub(crate) async fn board_query(
         &self,
         section: Section,
         only: Option<Hash>,
@@ -146,7 +146,7 @@ impl Client {
     }
 
     /// Makes one call to one node, through each route in turn. The fault is unsigned.
-    pub(super) async fn call_board(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
+    pub(crate) async fn call_board(&self, node: NodeIndex, call: &Call) -> Result<Reply, Fault> {
         let mut faults = Vec::new();
         for route in self.0.routes.in_order() {
             let deadline = Deadline::after(BOARD_TIMEOUT);

@@ -9,6 +9,7 @@ use crate::{
 use quorate_board::{
     Notice, Section,
     freeze::{Freeze, Freezes, OwnFreezes, Target, Thaw},
+    lasting::BY_RECOVERY,
     notice::Remark,
 };
 use quorate_crypto::PublicKey;
@@ -35,6 +36,8 @@ pub struct Frozen {
     pub until: Option<Millis>,
     /// The nodes that obey it.
     pub nodes: Vec<NodeIndex>,
+    /// The nodes that answer, and do not obey an operator's freeze.
+    pub lacking: Vec<NodeIndex>,
     /// Whether this operator can take it back alone.
     pub is_own: bool,
 }
@@ -102,9 +105,11 @@ impl FreezeList {
                     since: held.posting.posting().issued_at,
                     until: held.ends(),
                     nodes: Vec::new(),
+                    lacking: reading.by.keys().copied().collect(),
                     is_own: held.confirmed.is_none() && index.upholders(held, now).eq([me]),
                 });
                 frozen.nodes.push(*node);
+                frozen.lacking.retain(|other| other != node);
             }
             let own = OwnFreezes::from_bytes(&listing.body.annex).map_or(Vec::new(), |own| own.0);
             let name = NodeRef::from_roster(cluster.roster(), *node).name;
@@ -112,11 +117,15 @@ impl FreezeList {
             freezes.extend(own.into_iter().map(|own| Frozen {
                 order: None,
                 target: own.target,
-                by: vec![format!("{}, administrator of {name}", own.by.as_str())],
+                by: vec![match own.by.as_str() {
+                    BY_RECOVERY => format!("{BY_RECOVERY} at {name}"),
+                    by => format!("{by}, administrator of {name}"),
+                }],
                 reason: own.reason.as_str().into(),
                 since: own.since,
                 until: own.until,
                 nodes: vec![*node],
+                lacking: Vec::new(),
                 is_own: false,
             }));
         }
@@ -131,14 +140,21 @@ impl FreezeList {
     }
 
     /// Returns a finding for each freeze. An operator's stops uses; an administrator's takes one node
-    /// out of the quorums.
+    /// out of the quorums. A freeze that some nodes lack has a second one.
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
-        self.freezes.iter().map(Frozen::finding).collect()
+        let gaps = self.freezes.iter().filter_map(Frozen::gap);
+        self.freezes.iter().map(Frozen::finding).chain(gaps).collect()
     }
 }
 
 impl Frozen {
+    /// Returns whether it is a new node's own, until operators confirm the recovery that brought it.
+    #[must_use]
+    pub fn is_by_recovery(&self) -> bool {
+        self.order.is_none() && self.by.iter().any(|by| by.starts_with(BY_RECOVERY))
+    }
+
     /// Returns the freeze in a sentence.
     #[must_use]
     pub fn line(&self) -> String {
@@ -152,6 +168,9 @@ impl Frozen {
     pub fn finding(&self) -> Finding {
         let (severity, mend) =
             match (self.order.map(|order| order.to_string()[..16].to_owned()), self.until) {
+                (None, _) if self.is_by_recovery() => {
+                    (Severity::Warning, "each operator runs quorate recovery confirm DIR".into())
+                }
                 (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
                 (Some(id), None) => (Severity::Warning, format!("quorate freeze lift {id}")),
                 (Some(id), Some(_)) => (
@@ -160,5 +179,13 @@ impl Frozen {
                 ),
             };
         Finding::new(severity, "freezes", self.line(), mend)
+    }
+
+    fn gap(&self) -> Option<Finding> {
+        let nodes: Vec<String> = self.lacking.iter().map(NodeIndex::to_string).collect();
+        let text = format!("{} is frozen, but not at node {}", self.target, nodes.join(", "));
+        let mend = "run a coordinator, which spreads freezes and their ends; or give either again \
+                    with quorate freeze";
+        (!nodes.is_empty()).then(|| Finding::new(Severity::Critical, "freezes", text, mend.into()))
     }
 }

@@ -1,6 +1,6 @@
 //! The rule that requires hybrid keys (`docs/post-quantum.md`).
 
-use super::Posted;
+use super::{Posted, Reading};
 use crate::{error::Error, operator::Operator};
 use quorate_board::{Notice, Section, cooling::Stage, hybrid};
 use quorate_quorum::cooling::stages;
@@ -18,6 +18,18 @@ pub struct HybridRule {
 }
 
 impl HybridRule {
+    pub(super) fn new(reading: &Reading) -> Self {
+        let mut rule = Self::default();
+        for (node, stages) in stages(reading) {
+            let has_passed = |hash: &Hash| stages.0.get(hash) == Some(&Stage::Passed);
+            match hybrid::in_force(&reading.sheet_of(node), has_passed) {
+                Some(_) => rule.enforced_by.push(node),
+                None => rule.lacking.push(node),
+            }
+        }
+        rule
+    }
+
     /// Returns whether most of the nodes that answered enforce the rule.
     #[must_use]
     pub fn is_in_force(&self) -> bool {
@@ -41,15 +53,6 @@ impl Operator {
     /// # Errors
     /// Fails if no node answers, unless the cluster is too old to have a board.
     pub async fn hybrid_rule(&self) -> Result<HybridRule, Error> {
-        let reading = self.client().read_board(Section::Cooling, None).await?;
-        let mut rule = HybridRule::default();
-        for (node, stages) in stages(&reading) {
-            let has_passed = |hash: &Hash| stages.0.get(hash) == Some(&Stage::Passed);
-            match hybrid::in_force(&reading.sheet_of(node), has_passed) {
-                Some(_) => rule.enforced_by.push(node),
-                None => rule.lacking.push(node),
-            }
-        }
-        Ok(rule)
+        Ok(HybridRule::new(&self.client().read_board(Section::Cooling, None).await?))
     }
 }

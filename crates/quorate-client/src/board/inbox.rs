@@ -1,5 +1,6 @@
 //! Proposes orders to the other operators, and lists, approves and rejects theirs.
 
+mod findings;
 mod listing;
 
 pub use listing::PendingOrders;
@@ -117,7 +118,13 @@ impl<'a> Inbox<'a> {
     /// [`Error::Invalid`] with the reason.
     #[doc(hidden)]
     pub fn check_approvable(&self, pending: &Pending) -> Result<(), Error> {
-        let reason = match &pending.stage {
+        let refuse = |reason| Err(Error::Invalid(format!("nothing is signed: {reason}")));
+        self.obstacle(pending).map_or(Ok(()), refuse)
+    }
+
+    /// Returns the reason for which this identity should not sign an order.
+    pub(crate) fn obstacle<'p>(&self, pending: &'p Pending) -> Option<&'p str> {
+        Some(match &pending.stage {
             _ if !pending.eligible.contains(&self.own_key()) => match pending.is_use() {
                 true => "this home's key is no approver's: `quorate key show` names them",
                 false => "this home's key may not sign it",
@@ -127,9 +134,8 @@ impl<'a> Inbox<'a> {
                 "the use is rejected or spent"
             }
             Stage::Withdrawn => "its author has withdrawn it",
-            _ => return Ok(()),
-        };
-        Err(Error::Invalid(format!("nothing is signed: {reason}")))
+            _ => return None,
+        })
     }
 
     /// Tells the other operators that this one will not sign, and why. Its author withdraws an order so.
@@ -149,7 +155,14 @@ impl<'a> Inbox<'a> {
         if pending.is_use() {
             return self.operator.reject_use(pending, reason).await;
         }
-        self.reply(pending, Verdict::Rejects(reason)).await
+        let rejected = self.reply(pending, Verdict::Rejects(reason)).await?;
+        // While the others can still complete it, a recovery must be reminded of it.
+        if let (Papers::Orders(orders), Stage::Withdrawn | Stage::Rejected) =
+            (&rejected.papers, &rejected.stage)
+        {
+            self.operator.forget_withdrawals(orders);
+        }
+        Ok(rejected)
     }
 
     /// Reports that an order was submitted with success, which takes it off the list.
@@ -162,14 +175,15 @@ impl<'a> Inbox<'a> {
         {
             return Ok(());
         }
-        let notice = Notice::Response(Response { to: pending.id, verdict: Verdict::Closes });
+        let notice =
+            Notice::Response(Response { to: pending.proposal(), verdict: Verdict::Closes });
         self.post(&self.posting(notice, pending.expires_at)).await.map(drop)
     }
 
     /// Posts a reply, and then reads the others. So of two operators who approve at once, at least one
     /// sees both signatures.
     async fn reply(&self, pending: &Pending, verdict: Verdict) -> Result<Pending, Error> {
-        let notice = Notice::Response(Response { to: pending.id, verdict });
+        let notice = Notice::Response(Response { to: pending.proposal(), verdict });
         let mut posting = self.posting(notice, pending.expires_at);
         // An operator's newest reply counts, also if their clock was set back since.
         let last = pending.replies.last_of(&self.own_key());
@@ -177,7 +191,7 @@ impl<'a> Inbox<'a> {
         let posted = self.post(&posting).await?;
         // The reply is durable, so a failed reading must not look like a failed reply.
         let reading = self.operator.client().read_board(Section::Inbox, None).await.ok();
-        let newer = reading.and_then(|r| Replies::index(&r.sheet()).remove(&pending.id));
+        let newer = reading.and_then(|r| Replies::index(&r.sheet()).remove(&pending.proposal()));
         let mut replies = newer.unwrap_or_else(|| pending.replies.clone());
         replies.add(&posted.posting);
         self.entry(&pending.held, replies)

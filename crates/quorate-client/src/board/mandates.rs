@@ -3,6 +3,7 @@
 
 mod error;
 mod holder;
+mod moves;
 mod orders;
 mod values;
 
@@ -21,7 +22,7 @@ use crate::{
     timing::now,
 };
 use quorate_board::{
-    Held, Notice, Section, SignedPosting,
+    Held, Notice, Section, SignedPosting, VerifiedPosting,
     mandate::{self, EndMandate, InForce, Mandates},
 };
 use quorate_quorum::board::Reading;
@@ -32,6 +33,7 @@ use quorate_types::{
     mandate::{Mandate, Seat},
     order::check_rules,
 };
+use std::{collections::BTreeSet, fmt::Display};
 
 /// The options of a mandate.
 #[derive(Clone, Debug)]
@@ -131,9 +133,9 @@ pub struct MandateStatus {
     pub quick_deletion: bool,
     /// The signed order. Not a stable interface.
     #[doc(hidden)]
-    pub posting: std::sync::Arc<quorate_board::VerifiedPosting>,
+    pub posting: std::sync::Arc<VerifiedPosting>,
     /// Whether most nodes state that it is the one in force, whatever keeps its holder from acting.
-    is_current: bool,
+    pub(super) is_current: bool,
 }
 
 impl MandateStatus {
@@ -141,7 +143,7 @@ impl MandateStatus {
     #[must_use]
     pub fn finding(&self) -> Option<Finding> {
         let (prefix, Self { used, quota, .. }) = (&self.prefix, self);
-        let again = format!("quorate mandate give {prefix}");
+        let again = giving_command(prefix, &self.holder, quota, "");
         let (text, mend) = match self.stage {
             MandateStage::Unsigned => (
                 "too few of its signers are operators still".into(),
@@ -149,21 +151,37 @@ impl MandateStatus {
             ),
             MandateStage::Stranded => ("a node of its committees has left".into(), again),
             MandateStage::Expired => {
-                ("it has expired".into(), format!("{again}, or quorate mandate end {prefix}"))
+                ("it has expired".into(), format!("{again}; or quorate mandate end {prefix}"))
             }
             MandateStage::HolderRevoked => (
                 "its holder is revoked".into(),
-                format!("{again}, or quorate mandate end {prefix}"),
+                format!(
+                    "{}; or quorate mandate end {prefix}",
+                    giving_command(prefix, "client NAME", quota, "")
+                ),
             ),
-            MandateStage::InForce if u64::from(*used) * 10 >= u64::from(*quota) * 9 => {
-                (format!("{used} of its {quota} keys are made"), format!("{again} --quota N"))
-            }
+            MandateStage::InForce if u64::from(*used) * 10 >= u64::from(*quota) * 9 => (
+                format!("{used} of its {quota} keys are made"),
+                giving_command(prefix, &self.holder, "N", ""),
+            ),
             _ => return None,
         };
         let is_stuck = matches!(self.stage, MandateStage::Unsigned | MandateStage::Stranded);
         let severity = if is_stuck { Severity::Warning } else { Severity::Notice };
         Some(Finding::new(severity, "mandates", format!("mandate for {prefix}: {text}"), mend))
     }
+}
+
+/// Returns the command that gives a mandate again. It takes no option over from the earlier one.
+pub(crate) fn giving_command(
+    prefix: &KeyName,
+    holder: impl Display,
+    quota: impl Display,
+    place: &str,
+) -> String {
+    format!(
+        "quorate mandate give {prefix} --{holder} --quota {quota}{place}, with its other options"
+    )
 }
 
 impl Client {
@@ -184,6 +202,17 @@ impl Client {
             listed.iter().filter(|l| l.0.is_current).map(|l| (l.0.prefix.clone(), l.1)).collect();
         listed.retain(|(own, at)| !current.iter().any(|(p, later)| *p == own.prefix && later > at));
         Ok(listed.into_iter().map(|(status, _)| status).collect())
+    }
+
+    /// Returns the mandates that so many nodes state to be in force, for a seal. If one is missing, the
+    /// roster's submission finds the orders that it would void.
+    pub(crate) async fn mandates_in_force(&self, nodes: usize) -> Vec<Hash> {
+        let reading = self.read_board(Section::Mandates, None).await.unwrap_or_default();
+        let annexes = reading.by.values().filter_map(|l| InForce::from_bytes(&l.body.annex).ok());
+        let stated: Vec<BTreeSet<Hash>> =
+            annexes.map(|annex| annex.0.iter().map(|used| used.posting).collect()).collect();
+        let is_stated = |hash: &Hash| stated.iter().filter(|by| by.contains(hash)).count() >= nodes;
+        reading.postings.into_keys().filter(is_stated).collect()
     }
 
     async fn read_mandates(&self) -> Result<Reading, Error> {

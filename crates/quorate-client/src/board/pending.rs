@@ -8,9 +8,10 @@ use quorate_board::{
 use quorate_crypto::PublicKey;
 use quorate_recovery::SignedDecree;
 use quorate_types::{
-    Cluster, Format, Hash, Millis, Order, Roster, RosterChain, Signed, SignedOrder, SignedRoster,
+    Cluster, Format, Hash, Millis, Order, PartyName, Roster, RosterChain, Signed, SignedOrder,
+    SignedRoster,
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// What awaits signatures, with those that it has so far.
 #[derive(Clone, Debug)]
@@ -70,7 +71,8 @@ impl Stage {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Pending {
-    /// The hash that names it. It covers every byte of the papers.
+    /// The hash that names it, and covers every byte that is signed: the order's own, as in logs and
+    /// vetoes. A set of orders, and a second proposal of one order, have [`Self::proposal`].
     pub id: Hash,
     /// What is to be signed.
     pub papers: Papers,
@@ -92,6 +94,9 @@ pub struct Pending {
     pub submitted_by: Option<PublicKey>,
     /// How far it has come.
     pub stage: Stage,
+    /// The names of the clients that it revokes, where a listing has found them. Not a stable interface.
+    #[doc(hidden)]
+    pub revoked: BTreeMap<PublicKey, PartyName>,
     pub(super) held: Held,
     pub(super) replies: Replies,
 }
@@ -103,6 +108,12 @@ impl Pending {
         self.id.to_string()[..16].to_owned()
     }
 
+    /// Returns the hash of the proposal itself, which finds it too.
+    #[must_use]
+    pub fn proposal(&self) -> Hash {
+        self.held.posting.hash()
+    }
+
     /// Returns the orders that it has; none for other papers.
     #[must_use]
     pub fn orders(&self) -> Vec<Order> {
@@ -111,7 +122,7 @@ impl Pending {
     }
 
     /// Returns `None` for a posting that asks for no signatures, or whose papers are unreadable.
-    pub(super) fn new(cluster: &Cluster, held: &Held, replies: Replies) -> Option<Self> {
+    pub(crate) fn new(cluster: &Cluster, held: &Held, replies: Replies) -> Option<Self> {
         let (posting, roster) = (&held.posting, cluster.roster());
         let rejections = replies.rejections().map(|(by, why)| (by, why.as_str().to_owned()));
         let mut pending = Self {
@@ -126,6 +137,7 @@ impl Pending {
             rejections: rejections.collect(),
             submitted_by: None,
             stage: Stage::Open,
+            revoked: BTreeMap::new(),
             held: held.clone(),
             replies,
         };
@@ -149,6 +161,9 @@ impl Pending {
         (self.authors, self.signers) = (vec![proposal.author], signers);
         self.submitted_by = self.replies.closed_by.filter(|_| self.signers.len() >= self.needed);
         let (papers, mut known) = decode(cluster, proposal.form, papers).ok()?;
+        if let [hash] = papers.hashes(cluster)[..] {
+            self.id = hash;
+        }
         self.papers = papers;
         // Under a newer roster the signatures may be too few, and nobody can submit it anyway.
         let is_outdated = self.held.posting.posting().roster_version != cluster.roster().version;

@@ -78,6 +78,8 @@ struct ConfigFile {
     renew: Vec<String>,
     workload: Option<WorkloadSettings>,
     #[serde(default)]
+    strict: bool,
+    #[serde(default)]
     coordinators: Vec<CoordinatorAddress>,
 }
 
@@ -115,6 +117,7 @@ pub struct Home {
     config: HomeConfig,
     renew: Vec<String>,
     workload: Option<Workload>,
+    strict: bool,
     cluster: Cluster,
 }
 
@@ -142,6 +145,7 @@ impl Home {
             state: None,
             config,
             renew: Vec::new(),
+            strict: false,
             workload: None,
             cluster: new.cluster.clone(),
         };
@@ -170,6 +174,7 @@ impl Home {
             state: None,
             config,
             renew: Vec::new(),
+            strict: false,
             workload: None,
             cluster: cluster.clone(),
         };
@@ -211,24 +216,37 @@ impl Home {
     ) -> Result<Self, HomeError> {
         let dir = dir.into();
         let path = dir.join(CONFIG);
-        let (config, renew, workload, mut cluster) = match file::read(&path, MAX_CONFIG)? {
+        let (config, renew, strict, workload, mut cluster) = match file::read(&path, MAX_CONFIG)? {
             None => {
                 // Without a configuration the folder may be a home that waits for its bundle.
                 let home = founding::complete(&dir)?;
-                (home.config, home.renew, home.workload, home.cluster)
+                (home.config, home.renew, home.strict, home.workload, home.cluster)
             }
             Some(text) => {
                 let bad = |error: String| HomeError::Config { path: path.clone(), error };
-                let ConfigFile { fingerprint, role, threshold, renew, workload, coordinators } =
-                    toml::from_str(&text)
-                        .map_err(|e| bad(e.to_string().trim_end().replace('\n', " ")))?;
+                let ConfigFile {
+                    fingerprint,
+                    role,
+                    threshold,
+                    renew,
+                    strict,
+                    workload,
+                    coordinators,
+                } = toml::from_str(&text)
+                    .map_err(|e| bad(e.to_string().trim_end().replace('\n', " ")))?;
                 // The configuration pins the fingerprint, against which the roster is verified.
                 let config = HomeConfig { fingerprint, role, threshold, coordinators };
                 let fingerprint: Fingerprint =
                     config.fingerprint.parse().map_err(|e| bad(format!("fingerprint: {e}")))?;
                 let cluster = read_roster(&dir.join(ROSTER), &fingerprint)?;
                 let workload = workload.map(|settings| settings.check(&dir)).transpose();
-                (config, renew, workload.map_err(|e| bad(format!("workload: {e}")))?, cluster)
+                (
+                    config,
+                    renew,
+                    strict,
+                    workload.map_err(|e| bad(format!("workload: {e}")))?,
+                    cluster,
+                )
             }
         };
         let fingerprint = *cluster.fingerprint();
@@ -242,7 +260,7 @@ impl Home {
                 cluster = known;
             }
         }
-        Ok(Self { dir, state, config, renew, workload, cluster })
+        Ok(Self { dir, state, config, renew, strict, workload, cluster })
     }
 
     /// Returns the folder for what the home's commands write. Not a stable interface.
@@ -262,6 +280,12 @@ impl Home {
     #[must_use]
     pub fn config(&self) -> &HomeConfig {
         &self.config
+    }
+
+    /// Returns the setting `strict`: whether commands exit with 0 only for what is in effect.
+    #[must_use]
+    pub fn is_strict(&self) -> bool {
+        self.strict
     }
 
     /// Returns the setting `renew`, which may be empty: a program with its arguments that prints an
@@ -332,6 +356,12 @@ impl Home {
             file::private_dir(dir).and_then(|()| file::replace(&path, text.as_bytes(), 0o644));
         state_folder::unless_read_only(written)?;
         Ok(())
+    }
+
+    /// Reads the rosters that any process has last stored beside pins of this home.
+    pub(crate) fn written_rosters(&self) -> impl Iterator<Item = Cluster> {
+        let dirs = self.state.iter().chain([&self.dir]);
+        dirs.filter_map(|dir| read_roster(&dir.join(ROSTER), self.cluster.fingerprint()).ok())
     }
 
     /// Reads the home's roster file again, which somebody may have replaced since it was opened.

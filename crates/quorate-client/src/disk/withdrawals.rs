@@ -24,9 +24,13 @@ pub(crate) fn is_withdrawal(order: &Order) -> bool {
 pub(crate) fn keep(home: &Path, order: &VerifiedOrder) -> Result<(), FileError> {
     let (dir, hash) = (home.join(FOLDER), order.hash());
     write_once(&dir, &format!("{hash}.order"), order.signed())?;
-    // Beside the whole order, a partly signed copy that stays has no effect.
-    let _ = fs::remove_file(dir.join(format!("{hash}.partial")));
+    forget_partial(home, hash);
     Ok(())
+}
+
+/// Removes the copy of an order that lacks signatures. One that stays causes only a warning.
+pub(crate) fn forget_partial(home: &Path, hash: Hash) {
+    let _ = fs::remove_file(home.join(FOLDER).join(format!("{hash}.partial")));
 }
 
 /// Stores a copy of an order that lacks signatures. It can only remind its signer.

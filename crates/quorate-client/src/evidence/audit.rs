@@ -15,12 +15,13 @@
 //!         println!("{} at {} nodes", used.operation(), used.granted_at());
 //!     }
 //! }
-//! assert!(uses.unread().is_empty(), "the list may be incomplete");
+//! assert!(uses.unread().is_empty() && uses.departed().is_none(), "the list may be incomplete");
 //! # Ok(())
 //! # }
 //! ```
 
 mod coverage;
+mod departed;
 mod find;
 mod logs;
 mod merged;
@@ -31,6 +32,7 @@ mod sought;
 mod stream;
 
 pub use coverage::Coverage;
+pub use departed::Departed;
 pub use find::{Doubt, FoundUses, Match, Trace, Verdict};
 pub use logs::Unread;
 pub use merged::{Outcome, Use, UseEntry};
@@ -82,6 +84,8 @@ pub struct UseList {
     pub uses: Vec<Use>,
     /// The logs that could not be read completely.
     pub unread: Vec<Unread>,
+    /// The logs of the period that have left the cluster.
+    pub departed: Option<Departed>,
 }
 
 /// The uses of keys, from the nodes' logs.
@@ -142,7 +146,10 @@ impl Client {
         }
         // Filter last: one further granting entry turns a refused use into a granted one.
         uses.retain(|used| filter.outcome.is_none_or(|outcome| used.outcome() == outcome));
-        Ok(UseList { uses, unread: logs.unread() })
+        // A full list says nothing about the time before its oldest use.
+        let since = uses.last().filter(|_| uses.len() == count).map(|oldest| oldest.at);
+        let departed = Departed::find(&logs.cluster, since.or(filter.since), filter.until, &[]);
+        Ok(UseList { uses, unread: logs.unread(), departed })
     }
 
     /// Returns the part of a filter that each node can apply alone.

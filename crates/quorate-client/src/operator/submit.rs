@@ -11,7 +11,8 @@ use crate::{
     timing::{CEREMONY_TIMEOUT, now},
     transfer::import::{ImportError, OwnedKey},
 };
-use quorate_board::cooling::{Announcement, MUST_WAIT};
+use quorate_board::cooling::Announcement;
+use quorate_quorum::cooling::must_wait;
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
     Action, Cluster, DealRequest, Format, Hash, KeyRecord, Millis, NodeIndex, Order, Roster,
@@ -125,11 +126,15 @@ impl Operator {
             match ended.inspect(|_| links.detour.note_success(position)) {
                 Ok(last) if last.step != "done" => return Err(self.failure(&last)),
                 Ok(_) if !runs_ceremony => return Ok(CarriedOut::Applied),
-                Ok(last) => return self.carried_out(&verified, &party.party, &last),
+                Ok(last) => return self.carried_out(&verified, &party.party, &last).await,
                 Err(Ended::Fault(fault)) if fault.kind == FaultKind::Unavailable => {
                     failures.add(Error::party(&party.party, fault));
                 }
-                Err(Ended::Fault(fault)) if fault.message.contains(MUST_WAIT) => {
+                Err(Ended::Fault(fault))
+                    if must_wait(&fault)
+                        || (fault.kind == FaultKind::FailedPrecondition
+                            && Box::pin(self.follows_waiting(verified.order())).await) =>
+                {
                     let announced = Announcement::Order(order.clone());
                     return Err(
                         Box::pin(self.announce(announced, verified.order().expires_at)).await
@@ -145,7 +150,7 @@ impl Operator {
     }
 
     /// Verifies the result of a ceremony that `party` reported as done.
-    fn carried_out(
+    async fn carried_out(
         &self,
         order: &VerifiedOrder,
         party: &str,
@@ -180,8 +185,7 @@ impl Operator {
         if key.verified().order().hash() != order.hash() {
             return Err(Error::coordinator(party, "made the key under another order"));
         }
-        // `false`: a repeated order may name a version that is no longer the newest.
-        let created = self.client.0.pin(party, key, false)?.verified().clone();
+        let created = self.client.0.pin_created(party, key).await?.verified().clone();
         Ok(CarriedOut::Born(Box::new(created)))
     }
 

@@ -1,10 +1,21 @@
 //! Copies an operator's withdrawals to its home.
 
 use super::Operator;
-use crate::disk::withdrawals::{is_withdrawal, keep, keep_partial};
+use crate::disk::withdrawals::{forget_partial, is_withdrawal, keep, keep_partial};
 use quorate_types::{Format, Order, SignedOrder, VerifiedOrder, order::order_hash};
 
 impl Operator {
+    /// Removes the home's partly signed copies of orders that this operator has taken back.
+    pub(crate) fn forget_withdrawals(&self, orders: &[SignedOrder]) {
+        let Some(home) = &self.client.0.home else { return };
+        for order in orders {
+            forget_partial(
+                home.written_dir(),
+                order_hash(self.cluster().fingerprint(), &order.0.body),
+            );
+        }
+    }
+
     /// Keeps a copy of an order in the home, if it withdraws something, even if it lacks signatures. A
     /// failure is only logged, since it must not delay the withdrawal. Not a stable interface.
     #[doc(hidden)]

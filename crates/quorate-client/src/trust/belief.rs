@@ -58,11 +58,17 @@ impl Judged<'_> {
     }
 
     fn entries(self) -> Vec<Hash> {
-        match self {
+        let order = match self {
+            Self::Order(order) | Self::Carried(order) => order,
+            Self::Birth(key) | Self::Key(key) => key.verified().order(),
+        };
+        let mut entries = match self {
             Self::Order(order) | Self::Carried(order) => vec![order.hash()],
             Self::Birth(key) => belief::entries(key.verified().epoch()).to_vec(),
             Self::Key(key) => [key.verified().epoch(), key.epoch()].map(belief::entries).concat(),
-        }
+        };
+        entries.extend(order.warrant().map(|warrant| warrant.posting_hash()));
+        entries
     }
 }
 

@@ -11,9 +11,17 @@ use crate::{
     network::transport::{BoxFuture, Transport},
     trust::belief::{Judged, Verdict},
 };
-use quorate_types::{Cluster, KeyName, KeyVersion, Roster, VerifiedOrder};
+use quorate_recovery::last_recovery;
+use quorate_types::{KeyName, KeyVersion, VerifiedOrder};
 
 impl Client {
+    /// Returns whether the rosters that the client knows show a recovery. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_recovered(&self) -> bool {
+        last_recovery(&self.0.cluster(), u32::MAX) > 0
+    }
+
     /// Returns whether the newest seal that the client knows proves a key version void, as it does
     /// one that a recovery could not save. A program that keeps a [`Key`] must then look it up again.
     #[must_use]
@@ -32,6 +40,18 @@ impl Inner {
             }
             Ok(())
         })
+    }
+
+    /// Pins a version that this client has just created. A recovery may have freed its name or its
+    /// number, so the seal first judges an earlier pin.
+    pub(crate) async fn pin_created(&self, party: &str, key: Key) -> Result<Key, Error> {
+        if self.cluster().sealing_roster().version > 1
+            && let Some(pinned) = self.read_pin(key.name(), key.version())?
+        {
+            Box::pin(self.believes_by_any(Judged::Key(&pinned))).await?;
+        }
+        // A repeated order may name a version that is no longer the newest.
+        self.pin(party, key, false)
     }
 
     /// Returns whether a key of this cluster was ordered before its newest seal.
@@ -77,7 +97,7 @@ impl Inner {
 
     /// Returns whether an order was given before the newest recovery.
     pub(super) fn predates_recovery(&self, order: &VerifiedOrder) -> bool {
-        order.order().roster_version < newest_recovery(&self.cluster())
+        order.order().roster_version < last_recovery(&self.cluster(), u32::MAX)
     }
 
     /// Returns whether a recovery has ended the force of a pinned order.
@@ -112,18 +132,4 @@ impl Inner {
         let newest = self.pins.newest(name)?.map_or(0, KeyVersion::get);
         Ok((1..=newest).filter_map(KeyVersion::new))
     }
-}
-
-/// Returns the version of the newest sealed roster that keeps no node of the one before, or 0. Only a
-/// recovery brings keys across such a change.
-fn newest_recovery(cluster: &Cluster) -> u32 {
-    let roster = |version: u32| cluster.roster_at(version).map(|(roster, _)| roster);
-    let replaces = |before: &Roster, after: &Roster| {
-        cluster.seals(after)
-            && after.nodes.iter().all(|node| before.node_by_identity(&node.identity).is_none())
-    };
-    let is_recovery = |version: &u32| {
-        roster(version - 1).zip(roster(*version)).is_some_and(|(a, b)| replaces(a, b))
-    };
-    (2..=cluster.sealing_roster().version).rfind(is_recovery).unwrap_or(0)
 }

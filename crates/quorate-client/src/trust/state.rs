@@ -17,6 +17,8 @@ pub(crate) struct Trusted {
     pub(super) seal: Mutex<Seal>,
     pub(super) roster_asked: AtomicBool,
     pub(super) keys: Mutex<HashMap<(KeyName, KeyVersion), Key>>,
+    /// Like [`Trusted::lock`], for rosters. It may be taken under that one.
+    pub(super) roster_turn: Mutex<()>,
     turn: Mutex<()>,
 }
 
@@ -28,6 +30,7 @@ impl Trusted {
             roster_asked: AtomicBool::new(false),
             keys: Mutex::default(),
             mandates: Mutex::default(),
+            roster_turn: Mutex::default(),
             turn: Mutex::default(),
         }
     }
@@ -40,7 +43,7 @@ impl Trusted {
         sync::lock(&self.keys).get(&(name.clone(), version)).cloned()
     }
 
-    /// Takes the lock under which a received roster, record or order is compared with the known one and
+    /// Takes the lock under which a received record or order is compared with the known one and
     /// stored, so that an older one never replaces a newer one. No network call happens under it.
     pub(crate) fn lock(&self) -> MutexGuard<'_, ()> {
         sync::lock(&self.turn)

@@ -169,6 +169,28 @@ async fn key_under_newer_roster_fetches_that_roster() {
     assert_eq!(client.cluster().roster().version, 2);
 }
 
+#[tokio::test]
+async fn pin_of_another_process_brings_its_roster() {
+    let (old, dir) = (fake(), tempfile::tempdir().unwrap());
+    let home = crate::home::client_home(&old, &dir.path().join("client"));
+    let running = crate::home::client_at(&home, old.coordinator("coordinator"));
+    let with_state = Client::builder().home(&home).state(dir.path().join("state"));
+    let with_state = with_state.transport(old.coordinator("coordinator")).build().unwrap();
+
+    let newer = extend(&old.cluster, |r| r.written_at = Millis(1));
+    let record = material(&newer, "demo", 3).record(0);
+    let mut coordinator = Coordinator::honest("coordinator", &old);
+    coordinator.rosters = chain(&newer);
+    coordinator.record = Some(Box::new(move |r| *r = record.clone()));
+    let key = crate::home::client_at(&home, Arc::new(coordinator)).key("demo").await.unwrap();
+
+    for client in [running, with_state] {
+        let pinned = client.key_version("demo", key.version()).await.unwrap();
+        assert_eq!(pinned.record(), key.record());
+        assert_eq!(client.cluster().roster().version, 2);
+    }
+}
+
 /// A pin file contains the public key, the birth certificate, and an optional newer record.
 #[test]
 fn the_bytes_of_a_pin() {

@@ -3,12 +3,12 @@
 use super::{DraftedMove, KeyMoves, ManyMoves, MovedVersion};
 use crate::{
     admin::{Admin, AdminError, Change, Notice, RefreshSchedule, batch::Pacer, chain::Chain},
-    error::Error,
+    error::{Error, kind::ErrorKind},
     key::Key,
     network::api::{Heads, Progress},
     operator::{CarriedOut, Moved, Operator},
 };
-use quorate_types::{KeyName, KeyVersion, SignedOrder};
+use quorate_types::{Action, KeyName, KeyVersion, Order, SignedOrder, Terms};
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
     runtime::Handle,
@@ -79,6 +79,7 @@ impl Run {
             drafted: Vec::new(),
             ended: None,
             stuck: Vec::new(),
+            waiting: Vec::new(),
         };
         if matches!(&self.many.shares.change, Change::Renew(wanted) if !wanted.contains_key(&name))
         {
@@ -103,7 +104,7 @@ impl Run {
             _ => self.versions(&name).await?,
         };
         versions.retain(|key| !self.many.skips(key));
-        self.move_versions(&versions, chain, &mut result, notices).await?;
+        self.move_versions(&versions, &heads, chain, &mut result, notices).await?;
         Ok(result)
     }
 
@@ -125,6 +126,7 @@ impl Run {
     async fn move_versions(
         &self,
         versions: &[Key],
+        heads: &Heads,
         mut chain: Chain,
         result: &mut KeyMoves,
         notices: &mut Vec<Notice>,
@@ -146,19 +148,45 @@ impl Run {
                 order => order?,
             };
             let Some(order) = order else { continue };
-            let (version, order) = (key.version(), admin.sign(&order)?);
-            match &self.goal {
-                Goal::Draft(store) => {
-                    let drafted = DraftedMove { key: result.key.clone(), version, order };
-                    store(&drafted).map_err(AdminError::NotStored)?;
-                    result.drafted.push(version);
-                }
-                Goal::Submit => result.moved.push(self.submit(version, &order, notices).await?),
-            }
+            self.give(admin, &order, result, notices).await?;
         }
         // Only a new order ends a schedule, so a skipped key keeps its own.
         result.ended = running.filter(|_| new.end_schedule && !result.is_untouched());
+        if self.many.with_rotations
+            && let Some(order) = admin.rotation_after(heads, &chain, new).await?
+        {
+            self.give(admin, &order, result, notices).await?;
+        }
         Ok(())
+    }
+
+    /// Signs an order, and stores or submits it. A cooling-off does not hold up the key's next one.
+    async fn give(
+        &self,
+        admin: Admin<'_>,
+        order: &Order,
+        result: &mut KeyMoves,
+        notices: &mut Vec<Notice>,
+    ) -> Result<(), AdminError> {
+        let version = Terms::stated(&order.action).ok_or(AdminError::NotMoved)?.version;
+        let signed = admin.sign(order)?;
+        let submitted = match (&self.goal, &order.action) {
+            (Goal::Draft(store), _) => {
+                let drafted = DraftedMove { key: result.key.clone(), version, order: signed };
+                store(&drafted).map_err(AdminError::NotStored)?;
+                result.drafted.push(version);
+                return Ok(());
+            }
+            (_, Action::RotateKey(_)) => Box::pin(admin.submit(&signed)).await.map(drop),
+            _ => self.submit(version, &signed, notices).await.map(|moved| result.moved.push(moved)),
+        };
+        match submitted {
+            Err(AdminError::Call(wait)) if wait.kind() == ErrorKind::Waiting => {
+                result.waiting.push(wait.to_string());
+                Ok(())
+            }
+            other => other,
+        }
     }
 
     async fn submit(

@@ -243,7 +243,10 @@ async fn late_orders(
     let mut late = Vec::new();
     for (hash, _) in held.iter().filter(|(_, nodes)| !nodes.is_empty()) {
         let order = operator.shown_order(hash).await?.filter(|order| !order.is_signed_under(next));
-        late.extend(order);
+        let is_covered = |order: &VerifiedOrder| {
+            order.warrant().is_some_and(|warrant| sealed.contains(&warrant.posting_hash()))
+        };
+        late.extend(order.filter(|order| !is_covered(order)));
         if late.len() == MAX_LATE {
             break;
         }

@@ -103,13 +103,6 @@ impl Admin<'_> {
         Ok((SubmittedRoster { cluster, missing, put_aside_at }, unproven))
     }
 
-    /// Returns the chain's last roster if it follows the newest one. Not a stable interface.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn pending_roster(&self, chain: &[SignedRoster]) -> Option<Roster> {
-        next_of(&self.operator.cluster(), chain).ok().map(|(_, roster)| roster)
-    }
-
     /// Tries to fetch the newest roster.
     async fn catch_up_for(&self, chain: &[SignedRoster]) -> Result<(), Error> {
         // During a fork a coordinator may follow the losing side, so do not fetch its roster.

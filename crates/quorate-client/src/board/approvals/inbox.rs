@@ -2,7 +2,7 @@
 
 use crate::{
     admin::{Finding, Severity},
-    board::{Papers, Pending, Stage},
+    board::{ApprovalRule, Papers, Pending, Stage, replacing_command},
     error::Error,
     operator::Operator,
 };
@@ -12,7 +12,7 @@ use quorate_board::{
     notice::Remark,
 };
 use quorate_crypto::{PublicKey, hash::Label};
-use quorate_types::NodeIndex;
+use quorate_types::{Grantee, KeyName, NodeIndex};
 
 impl Pending {
     /// Returns whether it asks approvers for a single use of a key. Its requester makes the use, and
@@ -93,7 +93,7 @@ impl Operator {
                 && (!approver.is_operator || cluster.roster().is_operator(&approver.key))
         };
         let mut findings = Vec::new();
-        for rule in rules.iter().filter(|rule| !rule.is_replaced) {
+        for rule in &rules {
             let mut warn = |text, mend| {
                 findings.push(Finding::new(Severity::Warning, "approvals", text, mend))
             };
@@ -106,17 +106,46 @@ impl Operator {
                         .to_owned(),
                 );
             }
+            if let Some(Grantee::Client { client, name }) = &rule.grantee
+                && is_revoked(client)
+            {
+                // The rule needs no approvers any more, but reports still show it under this name.
+                let successor =
+                    clients.iter().find(|c| !c.revoked && c.name.as_ref() == Some(name));
+                let is_free = successor.is_some_and(|c| !is_covered(&rules, key, c.client));
+                if is_free && !rule.is_replaced {
+                    warn(
+                        format!(
+                            "key {key} demands approvals of a revoked client {name}, and not of today's"
+                        ),
+                        format!(
+                            "{}; if that is meant, quorate key require-approval {key} --client {client} --none",
+                            replacing_command(&rule.rule)
+                        ),
+                    );
+                }
+                continue;
+            }
             let left = rule.rule.approvers.iter().filter(is_present).count();
-            if left < rule.needed {
+            if left < rule.needed && !rule.is_replaced {
                 warn(
                     format!(
                         "key {key} needs {} approvals, and {left} approvers are left",
                         rule.needed
                     ),
-                    format!("quorate key require-approval {key} --approver NAME"),
+                    replacing_command(&rule.rule),
                 );
             }
         }
         findings
     }
+}
+
+/// Returns whether a key has a rule about everybody, or about this client.
+fn is_covered(rules: &[ApprovalRule], key: &KeyName, party: PublicKey) -> bool {
+    rules.iter().filter(|rule| rule.key == *key).any(|rule| match &rule.grantee {
+        None => true,
+        Some(Grantee::Client { client, .. }) => *client == party,
+        Some(Grantee::Group(_)) => false,
+    })
 }

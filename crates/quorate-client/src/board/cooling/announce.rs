@@ -9,7 +9,7 @@ use quorate_board::{
     Notice,
     cooling::{Announcement, Stage},
 };
-use quorate_types::{Millis, SignedRoster, order::MAX_ORDER_LIFE};
+use quorate_types::{Millis, Order, SignedRoster, order::MAX_ORDER_LIFE};
 use std::time::Duration;
 
 impl Operator {
@@ -21,6 +21,14 @@ impl Operator {
             self.announce_in(state, announced, expires_at).await
         };
         result.await.map_or_else(|error| error, |(state, waiting)| outcome(&state, &waiting))
+    }
+
+    /// Returns whether the order before this one in its chain cools off. Nodes cannot take it yet, even
+    /// if it needs no wait itself.
+    pub(crate) async fn follows_waiting(&self, order: &Order) -> bool {
+        let waits =
+            |state: CoolingOff| state.order(&order.predecessor).is_some_and(Waiting::is_open);
+        order.chain().is_some() && self.cooling_off().await.is_ok_and(waits)
     }
 
     /// Announces a chain's new rosters if rosters wait, and fails until they have done so.
@@ -57,6 +65,11 @@ impl Operator {
         expires_at: Millis,
     ) -> Result<(CoolingOff, Waiting), Error> {
         let hash = announced.subject(self.cluster().fingerprint());
+        // A roster outlives its announcement, and can wait again.
+        let now = (self.client().0.clock)();
+        state.orders.retain(|known| {
+            known.is_open() || known.posting.as_ref().is_none_or(|p| now <= p.posting().expires_at)
+        });
         if state.order(&hash).is_none_or(|known| known.stages.len() < state.nodes.len()) {
             // The same posting again would not begin a second wait, nor outlive a veto.
             let known = state.order(&hash).and_then(|known| known.posting.clone());
@@ -90,7 +103,11 @@ fn outcome(state: &CoolingOff, waiting: &Waiting) -> Error {
     };
     text += &format!("; until then any operator can stop it: quorate order veto {id}");
     let is_rival = |other: &&Waiting| {
-        other.is_open() && other.order != waiting.order && other.title == waiting.title
+        let predecessor = |waiting: &Waiting| waiting.announced().map(|order| order.predecessor);
+        other.is_open()
+            && other.order != waiting.order
+            && other.title == waiting.title
+            && predecessor(other) == predecessor(waiting)
     };
     if let Some(rival) = state.orders.iter().find(is_rival) {
         text += &format!(

@@ -1,7 +1,10 @@
 //! Words what waits, and what needs attention about it.
 
 use super::{CoolingOff, Waiting};
-use crate::admin::{Finding, Severity};
+use crate::{
+    admin::{Finding, Severity},
+    timing::now,
+};
 use quorate_board::{
     Notice,
     cooling::{Announcement, Stage},
@@ -9,7 +12,7 @@ use quorate_board::{
 use quorate_types::{Action, Format, NodeIndex, Order};
 
 /// The most waiting orders with a finding of their own.
-const MAX_NAMED: usize = 8;
+pub(super) const MAX_NAMED: usize = 8;
 
 impl CoolingOff {
     /// Returns a finding for what waits, and for each gap in the rules' protection.
@@ -39,6 +42,11 @@ impl CoolingOff {
                 text,
                 "quorate cooling-off show; --direct spreads it without a coordinator",
             ));
+        }
+        if !self.hybrid.enforced_by.is_empty() && !self.hybrid.lacking.is_empty() {
+            let nodes = list(self.hybrid.lacking.iter());
+            let text = format!("hybrid keys are required, but not at node {nodes}");
+            found.push(warning(text, "run a coordinator, which spreads the rule and its end"));
         }
         if !self.rules.is_empty() && !self.silent.is_empty() {
             let nodes = list(self.silent.iter().map(|missing| &missing.node.index));
@@ -86,13 +94,16 @@ impl Waiting {
             (Stage::Due, _) => "has waited, and is due".into(),
             (Stage::Passed, _) => "has taken effect".into(),
             (Stage::Vetoed, _) => "is vetoed".into(),
+            _ if self.posting.as_ref().is_some_and(|p| p.posting().expires_at < now()) => {
+                "has expired, and must be made again".into()
+            }
             _ => "was overtaken by another order or roster, and must be made again".into(),
         };
         format!("order {} ({}) {stage}", self.order.short(), self.title)
     }
 }
 
-fn list<'a>(nodes: impl Iterator<Item = &'a NodeIndex>) -> String {
+pub(super) fn list<'a>(nodes: impl Iterator<Item = &'a NodeIndex>) -> String {
     nodes.map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 

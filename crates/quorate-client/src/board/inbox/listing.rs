@@ -2,18 +2,18 @@
 
 use super::Inbox;
 use crate::{
-    admin::{Admin, Finding, Severity},
+    admin::{Admin, Finding, internal::outdated},
     backup::Backups,
     board::{Papers, Pending, Stage},
     error::Error,
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use quorate_board::{Held, Notice, Section, Sheet, cooling, freeze::Freezes, inbox::Replies};
+use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, ChainId, Format, Hash, NodeIndex, Order, export::ExportStep, order::order_hash,
-    roster::roster_hash,
+    Action, ChainId, Format, Hash, NodeIndex, Order, history::Topic, order::order_hash,
 };
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 /// The content of the inbox.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +32,8 @@ impl Inbox<'_> {
     /// # Errors
     /// Fails if no node answers.
     pub async fn list(&self) -> Result<PendingOrders, Error> {
-        let PendingOrders { orders, silent } = self.read().await?;
+        let PendingOrders { mut orders, silent } = self.read().await?;
+        self.name_revoked(&mut orders).await;
         let checks: Vec<_> = orders.into_iter().map(|pending| self.checked(pending)).collect();
         Ok(PendingOrders { orders: stream::iter(checks).buffered(AT_ONCE).collect().await, silent })
     }
@@ -47,9 +48,9 @@ impl Inbox<'_> {
             return Err(Error::Invalid("an order's ID has at least 4 hexadecimal digits".into()));
         }
         let mut found = self.read().await?.orders;
-        found.retain(|pending| pending.id.to_string().starts_with(&id));
+        found.retain(|p| [p.id, p.proposal()].iter().any(|hash| hash.to_string().starts_with(&id)));
         match (found.pop(), found.len()) {
-            (Some(pending), 0) => Ok(self.checked(pending).await),
+            (Some(pending), 0) => Ok(self.completed(pending).await),
             (Some(_), others) => Err(Error::Invalid(format!(
                 "{} orders begin with {id}: give more digits",
                 others + 1
@@ -64,21 +65,10 @@ impl Inbox<'_> {
     #[doc(hidden)]
     pub async fn findings(&self) -> Vec<Finding> {
         // Other findings report an outage.
-        let orders = self.list().await.unwrap_or_default().orders;
-        let finding = |stage: Stage, state: &str| {
-            let found: Vec<_> = orders.iter().filter(|pending| pending.stage == stage).collect();
-            let (text, mend) = match found[..] {
-                [] => return None,
-                [one] => ("1 order is".into(), format!("quorate order approve {}", one.short_id())),
-                _ => (format!("{} orders are", found.len()), "quorate order pending".into()),
-            };
-            Some(Finding::new(Severity::Notice, "pending", format!("{text} {state}"), mend))
-        };
-        let ready = finding(Stage::Ready, "signed and not carried out");
-        ready.into_iter().chain(finding(Stage::Open, "waiting for signatures")).collect()
+        self.list().await.unwrap_or_default().findings(&self.operator.cluster())
     }
 
-    async fn read(&self) -> Result<PendingOrders, Error> {
+    pub(crate) async fn read(&self) -> Result<PendingOrders, Error> {
         let client = self.operator.client();
         // A newer roster makes orders stale. The readings report an outage.
         let _ = client.refresh_roster().await;
@@ -103,6 +93,8 @@ impl Inbox<'_> {
         };
         let mut orders: Vec<Pending> = open.filter_map(entry).map(|p| p.with_fate(&all)).collect();
         self.check_submissions(&mut orders, &all).await;
+        note_vetoes(&mut orders, &all);
+        tell_apart(&mut orders);
         orders.sort_by_key(|pending| pending.proposed_at);
         Ok(PendingOrders { orders, silent: silent.into_iter().collect() })
     }
@@ -113,14 +105,8 @@ impl Inbox<'_> {
         let announcements =
             board.0.values().filter(|h| h.posting.notice().section() == Section::Waiting);
         let announced: BTreeSet<_> = announcements.map(|h| cooling::subject(&h.posting)).collect();
-        let fingerprint = *self.operator.cluster().fingerprint();
-        let subjects = |pending: &Pending| match &pending.papers {
-            Papers::Roster(chain) => {
-                Vec::from_iter(chain.0.last().map(|last| roster_hash(&fingerprint, &last.0.body)))
-            }
-            Papers::Backup(proposal) => vec![proposal.hash()],
-            _ => pending.orders().iter().map(hash).collect(),
-        };
+        let cluster = self.operator.cluster();
+        let subjects = |pending: &Pending| pending.papers.hashes(&cluster);
         let is_reported = |pending: &Pending| {
             pending.stage == Stage::Submitted && matches!(pending.papers, Papers::Orders(_))
         };
@@ -153,6 +139,32 @@ impl Inbox<'_> {
         }
     }
 
+    /// Adds to one entry what [`Self::list`] adds to all.
+    pub(crate) async fn completed(&self, mut pending: Pending) -> Pending {
+        self.name_revoked(std::slice::from_mut(&mut pending)).await;
+        self.checked(pending).await
+    }
+
+    /// Looks up the clients of revocations, which state only a key. A failure leaves them unnamed.
+    async fn name_revoked(&self, entries: &mut [Pending]) {
+        let topics: BTreeSet<Topic> = entries.iter().flat_map(revoked).map(Topic::Client).collect();
+        if topics.is_empty() {
+            return;
+        }
+        let topics = Vec::from_iter(topics);
+        let history = self.operator.history(&topics).await.unwrap_or_default();
+        for pending in entries {
+            let clients = revoked(pending);
+            for order in &history {
+                if let Action::AddClient { name, client } = &order.order().action
+                    && clients.contains(client)
+                {
+                    pending.revoked.insert(*client, name.clone());
+                }
+            }
+        }
+    }
+
     /// Marks an unfinished order that no longer fits what it builds on.
     async fn checked(&self, mut pending: Pending) -> Pending {
         // Of the backup orders under earlier rosters, only the one in effect meets no objection.
@@ -168,6 +180,11 @@ impl Inbox<'_> {
             && let Some(objection) = Backups::new(self.operator).review(proposal).await.objection
         {
             pending.stage = Stage::Stale(objection.to_string());
+        }
+        if let Papers::Posting(posting) = &pending.papers
+            && let Some(reason) = self.operator.overtaken(posting).await
+        {
+            pending.stage = Stage::Stale(reason);
         }
         let orders = pending.orders();
         let set: BTreeSet<Hash> = orders.iter().map(hash).collect();
@@ -187,15 +204,8 @@ impl Inbox<'_> {
         set: &BTreeSet<Hash>,
     ) -> Result<Option<String>, Error> {
         let (operator, cluster) = (self.operator, self.operator.cluster());
-        let outlives_roster = match &order.action {
-            Action::ExportKey(export) => matches!(export.step, ExportStep::Close { .. }),
-            action => matches!(action, Action::RevokeClient { .. }),
-        };
-        if order.roster_hash != cluster.roster_hash() && !outlives_roster {
-            let (then, now) = (order.roster_version, cluster.roster().version);
-            return Ok(Some(format!(
-                "it was made under roster version {then}, and {now} holds: make it again"
-            )));
+        if let Some(reason) = outdated(order, &cluster) {
+            return Ok(Some(reason));
         }
         let (name, head) = match order.chain().filter(|_| !set.contains(&order.predecessor)) {
             Some(ChainId::Key(name)) => (name.clone(), operator.heads(Some(&name)).await?.key),
@@ -211,6 +221,40 @@ impl Inbox<'_> {
         let is_held = holders.values().any(|nodes| !nodes.is_empty());
         Ok((!is_held).then(|| format!("another order about {name} came first: make it again")))
     }
+}
+
+/// Shows the veto of an unsubmitted order as a rejection, since nodes obey it only if the order waits.
+fn note_vetoes(orders: &mut [Pending], board: &Sheet) {
+    let vetoes = cooling::latest_vetoes(board);
+    for pending in orders.iter_mut().filter(|p| matches!(p.stage, Stage::Open | Stage::Ready)) {
+        let id = pending.id;
+        for (_, veto) in vetoes.values().filter(|(_, veto)| veto.order == Some(id)) {
+            pending.rejections.push((veto.by, format!("VETO: {}", veto.reason.as_str())));
+        }
+    }
+}
+
+/// Leaves the hash of an order that was proposed twice with the proposal that can go furthest, so
+/// that no operator blocks an ID with a withdrawn copy.
+fn tell_apart(orders: &mut [Pending]) {
+    orders.sort_by_key(|pending| {
+        let is_dropped = matches!(pending.stage, Stage::Withdrawn | Stage::Rejected);
+        (is_dropped, Reverse(pending.signers.len()), pending.held.arrived)
+    });
+    let mut taken = BTreeSet::new();
+    for pending in orders {
+        if !taken.insert(pending.id) {
+            pending.id = pending.proposal();
+        }
+    }
+}
+
+fn revoked(pending: &Pending) -> Vec<PublicKey> {
+    let clients = pending.orders().into_iter().filter_map(|order| match order.action {
+        Action::RevokeClient { client } => Some(client),
+        _ => None,
+    });
+    clients.collect()
 }
 
 fn hash(order: &Order) -> Hash {

@@ -187,7 +187,7 @@ impl Errand<'_> {
         if key.verified().order().hash() != order.hash() {
             return Err(Error::coordinator(&party, "made the key under another order"));
         }
-        inner.pin(&party, key, false)
+        inner.pin_created(&party, key).await
     }
 
     /// Returns the version that the chain orders last, once it is born. Its creator may still be at

@@ -208,7 +208,8 @@ impl Errand<'_> {
                 Ruling::Stale => Ok(Next::Again),
                 Ruling::NoMandate | Ruling::Behind if self.has_changed().await? => Ok(Next::Again),
                 Ruling::NoMandate => Err(MandateError::NoMandate(name)),
-                Ruling::Behind => Err(Error::Invalid(reason).into()),
+                // The start of the text decides about the error's kind, so no node may choose it.
+                Ruling::Behind => Err(Error::Invalid(format!("a node reports: {reason}")).into()),
                 Ruling::Outside => Err(MandateError::Outside(reason)),
                 Ruling::Quota => Err(MandateError::Quota(reason)),
                 Ruling::Barred => Err(MandateError::Barred(reason)),

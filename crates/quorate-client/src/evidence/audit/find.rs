@@ -1,6 +1,6 @@
 //! The search of all logs for the uses of given ciphertexts and messages.
 
-use super::{Listed, Outcome, Sought, Unread, Use, UseFilter};
+use super::{Departed, Listed, Outcome, Sought, Unread, Use, UseFilter};
 use crate::{client::Client, error::Error};
 use quorate_types::{
     Cluster, KeyName, KeyVersion, Millis, NodeIndex, Operation, digests::ItemDigest,
@@ -267,13 +267,8 @@ fn is_quorum(used: &Use, nodes: &BTreeSet<NodeIndex>) -> bool {
 
 /// Returns whether a node that has left may have logged a use since this time.
 fn has_lost_log(cluster: &Cluster, since: Option<Millis>) -> bool {
-    let rosters = (1..=cluster.roster().version).filter_map(|version| cluster.roster_at(version));
-    let rosters: Vec<_> = rosters.map(|(roster, _)| roster).collect();
-    rosters.windows(2).any(|pair| {
-        let stays = |identity| pair[1].nodes.iter().any(|node| node.identity == identity);
-        since < Some(pair[1].written_at.plus(ROSTER_DELAY))
-            && !pair[0].nodes.iter().all(|node| stays(node.identity))
-    })
+    let written = since.map(|since| Millis(since.0.saturating_sub(ROSTER_DELAY)));
+    Departed::find(cluster, written, None, &[]).is_some()
 }
 
 /// The milliseconds that are allowed for signing and delivering a roster after it was written.

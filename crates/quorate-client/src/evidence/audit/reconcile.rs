@@ -123,6 +123,8 @@ impl<'a> Comparison<'a> {
         }
         // From journals to logs: the answers that are left have shown no entry so far.
         self.find_unlogged(&mut uses.logs, requests).await;
+        let (since, until) = (Some(self.report.since), Some(self.report.until));
+        self.report.departed = super::Departed::find(&uses.logs.cluster, since, until, &[]);
         for unread in uses.unread() {
             // Each period reads the logs again. List each kind of failure once for a node.
             if !self.report.unread.iter().any(|known| {

@@ -1,6 +1,6 @@
 //! The result of comparing journals with the nodes' logs.
 
-use super::{Unread, Use};
+use super::{Departed, Unread, Use};
 use quorate_crypto::PublicKey;
 use quorate_types::{Hash, KeyName, LogReceipt, Millis, Operation};
 use std::{
@@ -44,6 +44,8 @@ pub struct Reconciliation {
     pub before_journal: Listed<Use>,
     /// The logs that could not be read completely.
     pub unread: Vec<Unread>,
+    /// The logs of the period that have left the cluster.
+    pub departed: Option<Departed>,
     /// The keys of which the nodes show the reader only its own uses.
     pub denied_keys: BTreeSet<KeyName>,
     /// The number of answers whose entries are out of the reader's reach, by the node's identity.
@@ -94,6 +96,7 @@ impl Reconciliation {
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.unread.is_empty()
+            && !self.departed.as_ref().is_some_and(Departed::may_hide_uses)
             && self.denied_keys.is_empty()
             && self.unchecked.is_empty()
             && self.without_receipt.is_empty()

@@ -5,7 +5,9 @@
 //! counts as short of the threshold, all logs are searched for it again. That search makes the
 //! result independent of clocks that jumped, of cursors, and of the limit on memory.
 
-use super::{Coverage, Outcome, Unread, Use, UseCursor, coverage::Committees, logs::Logs};
+use super::{
+    Coverage, Departed, Outcome, Unread, Use, UseCursor, coverage::Committees, logs::Logs,
+};
 use crate::{client::Client, error::Error};
 use quorate_types::{
     Hash, Millis, NodeIndex,
@@ -16,6 +18,7 @@ use std::collections::{BTreeSet, HashMap};
 /// The uses that match a filter, from [`Client::uses`] or [`Client::follow_uses`].
 pub struct Uses {
     pub(super) logs: Logs,
+    departed: Option<Departed>,
     committees: Committees,
     outcome: Option<Outcome>,
     /// The uses for which more entries may come.
@@ -44,6 +47,9 @@ impl Uses {
         outcome: Option<Outcome>,
         from: Option<&UseCursor>,
     ) -> Self {
+        let positions = from.map_or(&[][..], |cursor| &cursor.positions);
+        let departed =
+            Departed::find(&client.cluster(), selection.since, selection.until, positions);
         let mut logs = Logs::new(client, selection);
         // With a cursor the stream follows the logs, and resumes the uses that were still open.
         let follower = from.map(|cursor| {
@@ -56,6 +62,7 @@ impl Uses {
         });
         Self {
             logs,
+            departed,
             committees: Committees::default(),
             outcome,
             open: HashMap::new(),
@@ -102,6 +109,12 @@ impl Uses {
     #[must_use]
     pub fn unread(&self) -> Vec<Unread> {
         self.logs.unread()
+    }
+
+    /// Returns the logs of the period, or of the cursor, that had left the cluster at the start.
+    #[must_use]
+    pub fn departed(&self) -> Option<&Departed> {
+        self.departed.as_ref()
     }
 
     /// Returns the position after the batches so far. Store it once they have been processed.

@@ -176,7 +176,10 @@ impl Operator {
             }
             // Former operators must not be able to use up all revisions.
             highest = highest.max(revision(order).min(floor.saturating_add(MAX_LEAP)));
-            let is_sealed = believed.contains_key(&hash) && !stands_without_seal(&cluster, order);
+            // Under a sealed mandate, an order is believed although no node may have taken it.
+            let is_sealed = believed.contains_key(&hash)
+                && !order.is_mandated()
+                && !stands_without_seal(&cluster, order);
             if is_by_newest_operators(&cluster, order)
                 || is_sealed
                 || narrowed + reports(&hash) >= threshold

@@ -86,6 +86,14 @@ struct Sealing<'a> {
     differences: Vec<Difference>,
 }
 
+impl Sealing<'_> {
+    /// Returns whether the next roster believes an order without an entry of its own.
+    fn outlasts(&self, order: &VerifiedOrder) -> bool {
+        order.is_signed_under(self.next)
+            || order.warrant().is_some_and(|warrant| self.entries.contains(&warrant.posting_hash()))
+    }
+}
+
 impl Operator {
     /// Drafts the seal of the roster `next`. What that roster would not believe enters only if `t`
     /// nodes report it, if it was sealed before, if it only withdraws, or if `adopts` names it.
@@ -123,6 +131,7 @@ impl Operator {
             entries: kept,
             differences: Vec::new(),
         };
+        sealing.entries.extend(Box::pin(self.client.mandates_in_force(threshold)).await);
         // Former members report a moved key too, and know nothing of its later orders.
         let moved = match !silent.is_empty() && self.has_short_committee(&silent).await? {
             true => moved_versions(&reports),
@@ -313,7 +322,7 @@ impl Operator {
             let Some(order) = self.shown_order(&hash).await? else { continue };
             let is_adopted = (sealing.adopts)(&hash);
             // The new roster believes it anyway, and the seal would only keep it from expiring.
-            if order.is_signed_under(sealing.next) && !is_adopted {
+            if sealing.outlasts(&order) && !is_adopted {
                 continue;
             }
             let only_withdraws = !stated_effect(order.order()).gives
@@ -368,8 +377,7 @@ impl Operator {
                 };
                 let Some(nodes) = reporters.get(&hash) else { continue };
                 let order = epoch.order();
-                let is_ordered =
-                    sealing.entries.contains(&order.hash()) || order.is_signed_under(sealing.next);
+                let is_ordered = sealing.entries.contains(&order.hash()) || sealing.outlasts(order);
                 let born = birth.record().certificate.hash();
                 let threshold = birth.public().committee.threshold().as_usize();
                 // The threshold of a birth that enters is the key's own, and not this order's.

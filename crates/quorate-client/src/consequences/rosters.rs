@@ -1,0 +1,101 @@
+//! The losses by a roster: all that rests on the operators and nodes that it removes.
+
+use super::{Consequence, Onset, Scene, names, rules};
+use crate::board::giving_command;
+use quorate_board::{Notice, approvals::Approver, cooling::Announcement};
+use quorate_crypto::hash::Label;
+use quorate_types::{Format, Roster, schedule::retired};
+use std::collections::BTreeSet;
+
+pub(super) fn losses(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Consequence> {
+    let leaves =
+        |a: &Approver| a.is_operator && current.is_operator(&a.key) && !next.is_operator(&a.key);
+    let mut found = Vec::from_iter(backups(scene, next));
+    found.extend(mandates(scene, next));
+    found.extend(rules::without_approvers(scene, leaves, Onset::WithEffect));
+    found.extend(schedules(scene, current, next));
+    found.extend(lone_acts(scene, current, next));
+    found.extend(waiting_orders(scene, next));
+    found.extend(proposals(scene, next));
+    found
+}
+
+fn loss(who: impl std::fmt::Display, what: impl Into<String>) -> Consequence {
+    Consequence::new(who, what, Onset::WithEffect)
+}
+
+fn backups(scene: &Scene, next: &Roster) -> Option<Consequence> {
+    scene.backup.as_ref().filter(|order| !order.is_signed_under(next))?;
+    let what = "pause, as too few signatures on their order stay valid, and nobody can create or \
+                rotate a key that they cover";
+    Some(loss("backups", what).with_remedy("afterwards run: quorate backup cover"))
+}
+
+fn mandates(scene: &Scene, next: &Roster) -> Vec<Consequence> {
+    let stopped = scene.mandates().filter_map(|(posting, mandate)| {
+        let (prefix, fingerprint) = (&mandate.prefix, &posting.posting().fingerprint);
+        let signers = next.operator_signers(&posting.signed().0, Label::SIG_POSTING, fingerprint);
+        let mut members = mandate.seats.iter().flat_map(|seat| seat.committee.members());
+        let (cause, command) = if members.any(|m| next.node_by_identity(&m.identity).is_none()) {
+            let again = giving_command(prefix, &mandate.holder, mandate.quota, "");
+            ("a node of its committees leaves", again)
+        } else if signers.len() < usize::from(next.quorum) {
+            ("too few of its signatures stay valid", format!("quorate mandate renew {prefix}"))
+        } else {
+            return None;
+        };
+        let what = format!("cannot make keys: this pauses the mandate for {prefix}, as {cause}");
+        let remedy = format!("afterwards run: {command}");
+        Some(loss(&mandate.holder, what).with_remedy(remedy))
+    });
+    stopped.collect()
+}
+
+fn schedules(scene: &Scene, current: &Roster, next: &Roster) -> Option<Consequence> {
+    let stopped = scene.schedules.iter().filter(|listed| {
+        let runs = |roster| listed.order.iter().any(|o| retired(o.order(), roster).is_empty());
+        runs(current) && !runs(next)
+    });
+    let keys: BTreeSet<_> = stopped.map(|listed| &listed.key).collect();
+    let who = format!("the schedules of {}", names(&keys));
+    (!keys.is_empty()).then(|| loss(who, "pause until their shares have left the retired nodes"))
+}
+
+/// Names the freezes and vetoes that end with the operators who uphold them.
+fn lone_acts(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Consequence> {
+    let leaving = current.operators.iter().filter(|operator| !next.is_operator(&operator.key));
+    let leaving: Vec<String> = leaving.map(|operator| operator.plain_name().to_string()).collect();
+    let unconfirmed = scene.freezes.iter().filter(|f| f.order.is_some() && f.until.is_some());
+    let freezes = unconfirmed.filter(|freeze| freeze.by.iter().all(|by| leaving.contains(by)));
+    let freezes = freezes.map(|f| format!("the freeze of {} by {}", f.target, names(&f.by)));
+    let vetoes = scene.cooling.vetoes.iter();
+    let vetoes = vetoes.filter(|veto| veto.order.is_none() && !next.is_operator(&veto.operator));
+    let vetoes = vetoes.map(|veto| format!("the veto of all orders by {}", veto.by));
+    let ends = |who| loss(who, "ends").with_remedy("an operator who stays can repeat it");
+    freezes.chain(vetoes).map(ends).collect()
+}
+
+/// An order names its roster, and waits in vain under the next. Rules and mandates go on waiting.
+fn waiting_orders(scene: &Scene, next: &Roster) -> Option<Consequence> {
+    let own = next.to_bytes();
+    let open = scene.cooling.orders.iter().filter(|waiting| waiting.is_open());
+    let at_risk = open.filter(|waiting| match waiting.posting.as_ref().map(|p| p.notice()) {
+        Some(Notice::Announcement(Announcement::Rosters(chain))) => {
+            chain.last().is_some_and(|last| last.0.body != own)
+        }
+        notice => matches!(notice, Some(Notice::Announcement(_))),
+    });
+    let at_risk: Vec<_> =
+        at_risk.map(|w| format!("order {} ({})", w.order.short(), w.title)).collect();
+    (!at_risk.is_empty()).then(|| loss(names(at_risk), "must be made again, if still waiting"))
+}
+
+/// Nodes drop a former operator's proposals, so nothing later reminds anybody of a revocation.
+fn proposals(scene: &Scene, next: &Roster) -> Option<Consequence> {
+    let open = scene.proposals.iter().filter(|pending| scene.now <= pending.expires_at);
+    let lost = open.filter(|pending| !pending.authors.iter().any(|key| next.is_operator(key)));
+    let lost: Vec<_> = lost.map(|pending| format!("order {}", pending.short_id())).collect();
+    let what = "will leave the inbox with the operator who proposed it";
+    let remedy = "approve it first, or make it again: quorate order pending";
+    (!lost.is_empty()).then(|| loss(names(lost), what).with_remedy(remedy))
+}

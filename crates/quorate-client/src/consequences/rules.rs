@@ -1,0 +1,97 @@
+//! The losses by rules about approvals, by mandates and by backup orders.
+
+use super::{Consequence, Onset, Scene, names};
+use crate::{backup::withdraws, board::replacing_command};
+use quorate_board::{Notice, approvals::Approver};
+use quorate_recovery::BackupOrder;
+use quorate_types::{Grantee, mandate::Mandate};
+
+pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
+    let mandates = scene.mandates().map(|(_, mandate)| mandate);
+    match notice {
+        Notice::ApprovalRule(rule) if rule.needed > 0 => {
+            let who = rule.grantee.as_ref().map_or("every client".into(), Grantee::to_string);
+            let what = format!(
+                "can use key {} only with approvals, for which gateways cannot ask",
+                rule.key
+            );
+            vec![Consequence::new(who, what, Onset::AtOnce)]
+        }
+        Notice::EndMandate(end) => {
+            let ended = mandates.filter(|m| m.prefix == end.prefix && m.revision <= end.revision);
+            ended.map(mandate_end).collect()
+        }
+        Notice::Mandate(new) => {
+            let replaced =
+                mandates.filter(|m| m.prefix == new.prefix && m.revision <= new.revision);
+            replaced.flat_map(|old| mandate_change(old, new)).collect()
+        }
+        // The others take nothing, or state their loss in full, as a freeze does.
+        _ => Vec::new(),
+    }
+}
+
+pub(super) fn mandate_end(mandate: &Mandate) -> Consequence {
+    let what = format!("can no longer make or manage keys under {}", mandate.prefix);
+    Consequence::new(&mandate.holder, what, Onset::AtOnce)
+}
+
+fn mandate_change(old: &Mandate, new: &Mandate) -> Vec<Consequence> {
+    if !old.holder.matches(&new.holder) {
+        let remedy = format!("{} can, but only after any cooling-off", new.holder);
+        return vec![mandate_end(old).with_remedy(remedy)];
+    }
+    let suites = old.suites.iter().filter(|suite| !new.suites.contains(suite));
+    let mut lost: Vec<String> = suites.map(|suite| format!("new keys of {suite}")).collect();
+    lost.extend((new.quota < old.quota).then(|| format!("its quota above {}", new.quota)));
+    let within = old.grant_within.iter().filter(|_| old.grant_within != new.grant_within);
+    lost.extend(within.map(|group| format!("the right to grant to group {group}")));
+    lost.extend((old.quick_deletion && !new.quick_deletion).then(|| "quick deletions".into()));
+    let what = format!("loses under {}: {}", old.prefix, names(&lost));
+    let narrowed = (!lost.is_empty()).then(|| Consequence::new(&old.holder, what, Onset::AtOnce));
+    let end = new.until.filter(|end| old.until.is_none_or(|old| *end < old));
+    let end = end.map(|end| Consequence { when: Onset::At(end), ..mandate_end(old) });
+    narrowed.into_iter().chain(end).collect()
+}
+
+/// Names the rules that too few approvers can meet once some have left.
+pub(super) fn without_approvers(
+    scene: &Scene,
+    leaves: impl Fn(&Approver) -> bool,
+    when: Onset,
+) -> Vec<Consequence> {
+    let stays = |approver: &&Approver| {
+        !leaves(approver)
+            && (!approver.is_operator || scene.operators.contains(&approver.key))
+            && !scene.clients.iter().any(|known| known.revoked && known.client == approver.key)
+    };
+    let mut found = Vec::new();
+    for rule in scene.approval_rules.iter().filter(|rule| rule.approvers.iter().any(&leaves)) {
+        let (who, requester) = match &rule.grantee {
+            None => ("every client".into(), None),
+            Some(to @ Grantee::Group(_)) => (to.to_string(), None),
+            Some(to @ Grantee::Client { client, .. }) => (to.to_string(), Some(*client)),
+        };
+        let left = rule.approvers.iter().filter(stays).filter(|a| Some(a.key) != requester).count();
+        let (key, needed) = (&rule.key, usize::from(rule.needed));
+        if left < needed {
+            let what =
+                format!("loses key {key}, whose rule keeps {left} of {needed} needed approvers");
+            let remedy = format!("name others: {}", replacing_command(rule));
+            found.push(Consequence::new(who, what, when).with_remedy(remedy));
+        }
+    }
+    found
+}
+
+pub(super) fn backup_loss(scene: &Scene, after: &BackupOrder) -> Option<Consequence> {
+    let before = scene.backup.as_ref()?.backup()?;
+    let what = "get no further backups, so a total loss would take their new versions";
+    if after.generation.is_none() {
+        return Some(Consequence::new("all keys", what, Onset::AtOnce));
+    }
+    // Other custodians are no loss, so only the coverage is compared.
+    let covering = BackupOrder { coverage: after.coverage.clone(), ..before.clone() };
+    let who = format!("the keys outside {}", names(after.coverage.patterns()));
+    withdraws(before, &covering).then(|| Consequence::new(who, what, Onset::WithEffect))
+}

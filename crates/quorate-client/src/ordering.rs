@@ -1,0 +1,133 @@
+//! The one path of all that operators sign: orders, rules and freezes, backup orders and rosters.
+//!
+//! [`Papers`](crate::board::Papers) are any of these, with the signatures that they have so far.
+//! A signer [reviews](Ordering::review) them and [signs](Ordering::sign) the review.
+//! [`Ordering::advance`] takes the next step, and its [`State`] says how far they have come.
+//! `docs/orders.md` has the picture.
+//!
+//! ```no_run
+//! use quorate_client::{Operator, ordering::{Ordering, State}};
+//!
+//! # async fn example(operator: Operator, file: &str) -> Result<(), Box<dyn std::error::Error>> {
+//! let ordering = Ordering::new(&operator);
+//! let review = ordering.review(ordering.read(file).await?).await;
+//! // The signature is this operator's decision: check the papers and their consequences here.
+//! let papers = ordering.sign(review)?;
+//! match ordering.advance(&papers).await?.state {
+//!     State::InEffect => println!("the nodes have proven it"),
+//!     state => println!("not in effect: {state:?}"),
+//! }
+//! # Ok(())
+//! # }
+//! ```
+
+mod advance;
+mod baseline;
+mod error;
+pub mod feed;
+mod lanes;
+mod orders;
+mod papers;
+mod past;
+mod postings;
+mod review;
+mod warnings;
+
+pub use self::{
+    advance::{Outcome, Receipt, State},
+    baseline::{EpochBefore, ReviewedOrder},
+    error::OrderingError,
+    lanes::Tally,
+    review::Review,
+};
+#[doc(hidden)]
+pub use past::Past;
+
+use crate::{
+    admin::{Admin, BatchProgress, Notice, RosterConsent},
+    network::api::Progress,
+    operator::Operator,
+    transfer::import::OwnedKey,
+};
+use std::{fmt, time::Duration};
+
+/// Takes the papers of one operator through their life. See the [module](self).
+#[derive(Clone, Copy)]
+pub struct Ordering<'a> {
+    operator: &'a Operator,
+    admin: Admin<'a>,
+    consent: RosterConsent,
+    imported: Option<&'a OwnedKey>,
+    is_just_drafted: bool,
+    progress: &'a (dyn Fn(&Progress) + Sync),
+    batch_progress: &'a (dyn Fn(BatchProgress) + Sync),
+}
+
+impl<'a> Ordering<'a> {
+    /// Acts as this operator. Proposals last for seven days, and notices go to `tracing`.
+    #[must_use]
+    pub fn new(operator: &'a Operator) -> Self {
+        Self {
+            operator,
+            admin: Admin::new(operator),
+            consent: RosterConsent::default(),
+            imported: None,
+            is_just_drafted: false,
+            progress: &|_| {},
+            batch_progress: &|_| {},
+        }
+    }
+
+    /// Returns the operator who acts.
+    #[must_use]
+    pub fn operator(&self) -> &'a Operator {
+        self.operator
+    }
+
+    /// Sets the longest time for which a proposal stays in the inbox.
+    #[must_use]
+    pub fn proposal_life(self, life: Duration) -> Self {
+        Self { admin: self.admin.order_life(life), ..self }
+    }
+
+    /// Sets the losses that the operator accepts in a roster.
+    #[must_use]
+    pub fn consent(self, consent: RosterConsent) -> Self {
+        Self { consent, ..self }
+    }
+
+    /// Sets the key that is dealt under an order to import it.
+    #[must_use]
+    pub fn importing(self, key: &'a OwnedKey) -> Self {
+        Self { imported: Some(key), ..self }
+    }
+
+    /// Skips the look-ups that only find what has happened since the draft. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn just_drafted(self) -> Self {
+        Self { is_just_drafted: true, ..self }
+    }
+
+    /// Sets the receiver of the facts that an operator should learn although the call goes on.
+    #[must_use]
+    pub fn on_notice(self, notify: &'a (dyn Fn(&Notice) + Sync)) -> Self {
+        Self { admin: self.admin.on_notice(notify), ..self }
+    }
+
+    /// Sets the receivers of the steps of one order, and of the progress of many keys.
+    #[must_use]
+    pub fn on_progress(
+        self,
+        progress: &'a (dyn Fn(&Progress) + Sync),
+        batch_progress: &'a (dyn Fn(BatchProgress) + Sync),
+    ) -> Self {
+        Self { progress, batch_progress, ..self }
+    }
+}
+
+impl fmt::Debug for Ordering<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ordering").field("consent", &self.consent).finish_non_exhaustive()
+    }
+}
