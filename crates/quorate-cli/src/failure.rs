@@ -23,6 +23,8 @@ pub mod code {
     pub const NOT_FOUND: u8 = 7;
     /// The order is announced, and waits for its cooling-off.
     pub const WAITING: u8 = 8;
+    /// With `--strict`: the order is proposed or in a file, or needs another step by people.
+    pub const PENDING: u8 = 9;
     /// The reader closed the output early, as `head` does. Shells report the same code for SIGPIPE.
     /// No message is printed.
     pub const UNREAD: u8 = 141;
@@ -76,6 +78,16 @@ impl Failure {
         Self::with_code(code, format!("{what}: {error}"))
     }
 
+    /// Replaces the message by one that is built from it.
+    pub(crate) fn reworded(self, reword: impl FnOnce(&str) -> String) -> Self {
+        Self { message: reword(&self.message), ..self }
+    }
+
+    /// Puts the name of the file that the failure is about before its message.
+    pub(crate) fn in_file(self, file: &std::path::Path) -> Self {
+        self.reworded(|message| format!("{}: {message}", file.display()))
+    }
+
     /// The document that replaces the message on stderr with `--output json`.
     #[must_use]
     pub fn json(&self) -> Value {
@@ -88,17 +100,28 @@ impl Failure {
     }
 }
 
-/// The name of an exit code.
+/// Each exit code, with its name in JSON and its meaning in the help.
+const CODES: [(u8, &str, &str); 10] = [
+    (code::FAILED, "failed", "failed"),
+    (code::USAGE, "usage", "usage"),
+    (code::REFUSED, "refused", "refused by policy"),
+    (code::NO_QUORUM, "no_quorum", "no quorum"),
+    (code::VERIFICATION, "verification", "verification failed"),
+    (code::ATTENTION, "attention", "something needs attention (with --check)"),
+    (code::NOT_FOUND, "failed", "not found (audit find)"),
+    (code::WAITING, "waiting", "waits for its cooling-off"),
+    (code::PENDING, "pending", "not in effect yet (with --strict)"),
+    (code::UNREAD, "failed", "the output was closed"),
+];
+
 fn kind(code: u8) -> &'static str {
-    match code {
-        code::USAGE => "usage",
-        code::REFUSED => "refused",
-        code::NO_QUORUM => "no_quorum",
-        code::VERIFICATION => "verification",
-        code::ATTENTION => "attention",
-        code::WAITING => "waiting",
-        _ => "failed",
-    }
+    CODES.iter().find(|(known, ..)| *known == code).map_or("failed", |(_, name, _)| name)
+}
+
+/// Lists the exit codes for the help and the manual pages.
+pub(crate) fn exit_codes() -> String {
+    let failures = CODES.map(|(code, _, meaning)| format!("{code} {meaning}"));
+    format!("Exit codes: 0 done, {}", failures.join(", "))
 }
 
 impl From<quorate_client::ssh_agent::AgentError> for Failure {

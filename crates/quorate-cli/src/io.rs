@@ -4,6 +4,7 @@ pub mod armored;
 pub mod destination;
 pub(crate) mod jsonl;
 pub mod output;
+pub(crate) mod pace;
 pub(crate) mod page;
 pub mod partial;
 pub(crate) mod passphrase;

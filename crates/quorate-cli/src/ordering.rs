@@ -1,35 +1,35 @@
-//! The path of every order: sign it, then submit it, propose it, or write it to a file.
+//! Hands signed papers to the SDK's [`Ordering`] or to a file, and words what becomes of them.
 //!
 //! Commands build on this module; it knows none of them.
 
-mod advice;
+pub(crate) mod advice;
 mod awaited;
 pub(crate) mod checks;
 pub(crate) mod compose;
-mod cooling;
 pub(crate) mod inbox;
 pub(crate) mod posting;
-pub(crate) mod proof;
 pub(crate) mod revision;
+pub(crate) mod step;
+pub(crate) mod strict;
 mod unfinished;
 
 pub(crate) use self::{advice::with_options, revision::Revision, unfinished::Unfinished};
 
-use self::awaited::Unreached;
+use self::step::{Step, Taken};
 use crate::{
+    context::require_operator,
     failure::Failure,
-    io::{
-        output::{Progress, Render},
-        text_file,
-    },
+    io::{output::Render, text_file},
     render::{self, Before, ordered::Ordered},
 };
 use clap::Args;
-use quorate_client::{CarriedOut, Operator, OwnedKey, admin::Admin};
-use quorate_types::{
-    Format, Millis, Order, SignedOrder, VerifiedOrder,
-    armor::{self, Title},
+use quorate_client::{
+    CarriedOut, Operator, OwnedKey,
+    admin::Admin,
+    board::Papers,
+    ordering::{Ordering, Receipt},
 };
+use quorate_types::{Format, Millis, Order, SignedOrder, armor::Title};
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
@@ -80,11 +80,79 @@ pub(crate) fn drafter<'a>(operator: &'a Operator, out: &OrderOut) -> Admin<'a> {
     admin(operator).order_life(life(out))
 }
 
-/// Writes a signed order to `--order-out` and describes it. Without a file, submits it if one
-/// operator is enough, and proposes it otherwise.
-///
-/// # Errors
-/// Fails if the order is refused.
+/// Returns the SDK's path of papers, with its notices on stderr.
+pub(crate) fn ordering(operator: &Operator) -> Ordering<'_> {
+    Ordering::new(operator).on_notice(&advice::tell)
+}
+
+/// Where an author's papers have gone.
+pub(crate) enum Handed {
+    /// To a file or the inbox. The text names the next step.
+    Left(String),
+    Submitted(Box<Taken>),
+}
+
+/// Writes the papers that a command has just signed to `--order-out`, or else advances them.
+/// `instead` tells how to write files if the inbox fails.
+pub(crate) async fn hand_on(
+    operator: &Operator,
+    papers: &Papers,
+    out: &OrderOut,
+    instead: &str,
+) -> Result<Handed, Failure> {
+    let quorum = operator.cluster().roster().quorum;
+    if let Some(file) = &out.order_out {
+        write(file, papers)?;
+        let next = match papers {
+            Papers::Roster(_) if quorum == 1 => "quorate cluster submit",
+            Papers::Roster(_) => "quorate cluster sign, then quorate cluster submit",
+            Papers::Backup(_) => "quorate backup sign, then quorate backup submit",
+            _ => "quorate order sign, then quorate order submit",
+        };
+        return Ok(Handed::Left(format!("written to {}; next: {next}", file.display())));
+    }
+    let ordering = ordering(operator).just_drafted().proposal_life(life(out));
+    let mut taken = step::take(ordering, papers, Step::Advance).await;
+    if let Receipt::Inbox(pending) = &taken.receipt {
+        let (got, needed, id) = (pending.signers.len(), pending.needed, pending.short_id());
+        return Ok(Handed::Left(format!(
+            "proposed, and signed by {got} of {needed}; next, by another operator: quorate order \
+             approve {id}"
+        )));
+    }
+    if !matches!(papers, Papers::Posting(_)) {
+        let is_operator = require_operator(operator).is_ok();
+        let reword = |cause: &str| advice::not_given(cause, quorum, is_operator, instead);
+        taken.failure = taken.failure.map(|failure| failure.reworded(reword));
+    }
+    Ok(Handed::Submitted(Box::new(taken)))
+}
+
+/// Tells an author who loses what, before the papers leave this process.
+pub(crate) async fn caution(operator: &Operator, papers: &Papers) {
+    for consequence in Box::pin(operator.consequences(papers)).await {
+        eprintln!("warning: {consequence}");
+    }
+}
+
+/// Does [`hand_on`] for a set of orders, after the warnings for their author.
+pub(crate) async fn hand_on_orders(
+    operator: &Operator,
+    orders: Vec<SignedOrder>,
+    out: &OrderOut,
+    instead: &str,
+) -> Result<Handed, Failure> {
+    let papers = Papers::Orders(orders);
+    caution(operator, &papers).await;
+    if (out.order_out.is_some() || inbox::is_needed(operator, out))
+        && let Some(warning) = ordering(operator).expiry_warning(&papers).await
+    {
+        eprintln!("warning: {warning}");
+    }
+    hand_on(operator, &papers, out, instead).await
+}
+
+/// Hands on one signed order, and describes it if others have to sign.
 pub(crate) async fn carry_out(
     operator: &Operator,
     order: &Order,
@@ -92,35 +160,24 @@ pub(crate) async fn carry_out(
     out: &OrderOut,
     before: Option<&Before>,
 ) -> Result<Fate, Failure> {
-    let cluster = operator.cluster();
-    let file = match (&out.order_out, cluster.roster().quorum) {
-        (Some(file), _) => file,
-        (None, 1) if !cluster.roster().is_operator(&operator.identity().public()) => {
-            let text = "an order needs an operator's signature, and this home's key is no \
-                        operator's: name an operator's home with --home";
-            // The cluster decides, so that the exit code is that of any refused order.
-            let explain = |failure: Failure| Failure {
-                message: format!("{}; {text}", failure.message),
-                ..failure
-            };
-            return submit(operator, signed).await.map(Fate::Done).map_err(explain);
+    match hand_on_orders(operator, vec![signed.clone()], out, "--order-out FILE").await? {
+        Handed::Left(next) => {
+            let (lines, _) = render::order_after(order, &operator.cluster(), before);
+            Ok(Fate::Written(format!("{}\n{next}", lines.join("\n"))))
         }
-        (None, 1) => return submit(operator, signed).await.map(Fate::Done),
-        (None, _) => {
-            let mut lines = render::order_after(order, &cluster, before).0;
-            let orders = vec![signed.clone()];
-            lines.push(inbox::propose_orders(operator, orders, out, "--order-out FILE").await?);
-            return Ok(Fate::Written(lines.join("\n")));
-        }
-    };
-    cooling::warn_of_expiry(operator, std::slice::from_ref(signed)).await;
-    write(file, signed)?;
-    let (lines, _) = render::order_after(order, &cluster, before);
-    Ok(Fate::Written(format!(
-        "{}\nwritten to {}; next: quorate order sign, then quorate order submit",
-        lines.join("\n"),
-        file.display()
-    )))
+        Handed::Submitted(taken) => result(taken.whole()?, 0).map(Fate::Done),
+    }
+}
+
+/// Returns the result of the order at this position of a submitted set.
+fn result(receipt: Receipt, position: usize) -> Result<CarriedOut, Failure> {
+    let Receipt::Orders(results) = receipt else { return Err(unexpected()) };
+    results.into_iter().nth(position).flatten().ok_or_else(unexpected)
+}
+
+/// The failure for a receipt that does not fit its papers.
+pub(crate) fn unexpected() -> Failure {
+    Failure::new("the order was applied, with an unexpected result")
 }
 
 /// Adds this operator's signature to a drafted order.
@@ -136,67 +193,14 @@ pub(crate) fn life(out: &OrderOut) -> Duration {
     Duration::from_millis(out.order_days.saturating_mul(Millis::DAY))
 }
 
-pub(crate) async fn submit(
+/// Submits the order of an import, and deals the key.
+pub(crate) async fn deal(
     operator: &Operator,
     order: &SignedOrder,
+    key: &OwnedKey,
 ) -> Result<CarriedOut, Failure> {
-    submit_with_progress(operator, order, None).await
-}
-
-/// Submits an order, shows its progress, and has the nodes prove its effect. With `owned`, also deals that key as its importer.
-///
-/// # Errors
-/// Fails if the order is refused or not carried out.
-pub(crate) async fn submit_with_progress(
-    operator: &Operator,
-    order: &SignedOrder,
-    owned: Option<&OwnedKey>,
-) -> Result<CarriedOut, Failure> {
-    // The submission reports an order that does not verify.
-    let verified = |order| VerifiedOrder::verify(&operator.cluster(), order).ok();
-    if let Some(order) = verified(order) {
-        proof::admit(operator, &order).await?;
-    }
-    let mut line = Progress::new();
-    let mut note = String::new();
-    let mut blames = Vec::new();
-    let unreached = Unreached::default();
-    let on_progress = |progress: &quorate_client::Progress| {
-        // Later steps also list the nodes that are merely still computing.
-        if progress.step == "deliver" {
-            unreached.set(&progress.waiting_for);
-        }
-        note.clone_from(&progress.message);
-        blames.clone_from(&progress.blames);
-        // At the start of a step every node is awaited, which is not worth showing.
-        let waiting = if progress.waiting_for.is_empty() || progress.done == 0 {
-            String::new()
-        } else {
-            let nodes: Vec<String> = progress.waiting_for.iter().map(ToString::to_string).collect();
-            format!(", waiting for node {}", nodes.join(", "))
-        };
-        line.show(&format!("{} {} of {}{waiting}", progress.step, progress.done, progress.of));
-    };
-    let result = match owned {
-        Some(key) => operator.import(order, key, on_progress).await.map_err(Failure::from),
-        None => {
-            let submitted =
-                async { operator.submit(order, on_progress).await.map_err(Failure::from) };
-            awaited::outcome(operator, order, &unreached, submitted).await
-        }
-    };
-    line.clear();
-    // Before the `?`, because culprits matter most when the order fails.
-    warn_of_culprits(operator, &blames);
-    let outcome = result?;
-    if !note.is_empty() {
-        // The order succeeded, but the operator must learn which nodes missed it.
-        eprintln!("{note}");
-    }
-    if let Some(order) = verified(order).filter(|_| outcome == CarriedOut::Applied) {
-        proof::confirm(operator, &order).await?;
-    }
-    Ok(outcome)
+    let papers = Papers::Orders(vec![order.clone()]);
+    result(step::take(ordering(operator).importing(key), &papers, Step::Submit).await.whole()?, 0)
 }
 
 /// Names the nodes that the coordinator blames. A ceremony can succeed without them, so nothing
@@ -218,8 +222,10 @@ pub(crate) fn read(file: &Path) -> Result<(SignedOrder, Order), Failure> {
     Ok((signed, order))
 }
 
-pub(crate) fn write(file: &Path, order: &SignedOrder) -> Result<(), Failure> {
-    text_file::write(file, &armor::write(Title::ORDER, order))
+/// Writes papers that are no set to the file for their next signer.
+pub(crate) fn write(file: &Path, papers: &Papers) -> Result<(), Failure> {
+    strict::note_unsubmitted(papers, None);
+    text_file::write(file, &papers.to_texts().concat())
 }
 
 /// Reports the fate of an order, with the text `done` if it was carried out.

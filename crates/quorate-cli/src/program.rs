@@ -117,7 +117,8 @@ fn plain_warnings(
     tracing_subscriber::fmt()
         .with_env_filter(
             "off,quorate_client::state=warn,quorate_client::disk::statements=warn,\
-             quorate_client::canary=warn,quorate_client::pairing=warn,quorate_client::ssh_agent=warn",
+             quorate_client::canary=warn,quorate_client::pairing=warn,quorate_client::ssh_agent=warn,\
+             quorate_client::ordering=warn",
         )
         .with_writer(writer)
         .with_ansi(false)

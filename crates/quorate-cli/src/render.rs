@@ -17,7 +17,6 @@ mod moves;
 pub(crate) mod ordered;
 mod orders;
 mod parties;
-pub(crate) mod past;
 pub(crate) mod postings;
 mod public_keys;
 pub(crate) mod reconciliation;
@@ -32,7 +31,7 @@ pub(crate) use orders::{action_name, ends_signing};
 pub use orders::{order, order_after};
 pub(crate) use parties::ownership_in_brief;
 pub use parties::{former, node, nodes, ownership};
-pub(crate) use public_keys::{public_key, stated_key};
+pub(crate) use public_keys::public_key;
 pub use roster::differences;
 pub use times::{span, time, until};
 

@@ -14,10 +14,6 @@ pub(crate) const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Limit on reading the grants of all keys for the question before a revocation, which is urgent.
 pub(crate) const GRANTS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Limit on reading earlier orders to explain one that awaits signatures. Without them it is still
-/// shown completely.
-pub(crate) const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(15);
-
 /// Interval of the checks for unreachable nodes while a key is created. Two checks must agree, so a
 /// restart causes no warning, and the user still has most of the coordinator's minute to react.
 pub(crate) const NODE_POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -106,11 +102,8 @@ pub(crate) const BENCH_SLICE: Duration = Duration::from_millis(500);
 /// The pause after an overload. Clients remember one for 3 seconds.
 pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
 
-/// The wait for a look-up beside a freeze, which goes on without it.
+/// The wait for a look-up beside a freeze or a veto, which goes on without it.
 pub(crate) const FREEZE_LOOKUP: Duration = Duration::from_secs(2);
-
-/// The time for a look at the rules about cooling-off, which only a warning needs.
-pub(crate) const COOLING_LOOKUP: Duration = Duration::from_secs(1);
 
 /// The pause between two readings of the inbox, while a generated key waits for signatures.
 pub(crate) const SIGNATURE_POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,7 +7,6 @@ pub(crate) mod export;
 pub(crate) mod filter;
 mod find;
 mod orders;
-mod postings;
 pub(crate) mod query;
 pub(crate) mod reconcile;
 mod schedules;

@@ -2,11 +2,12 @@
 
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    failure::{Failure, code},
     io::{
         output::{Render, joined, table},
         prompt, text_file,
     },
+    ordering::strict,
     render::{self, canaries},
     time::{now, seconds},
 };
@@ -255,6 +256,7 @@ fn confirm(yes: bool) -> Result<(), Failure> {
 
 fn write(file: &Path, canary: &Canary, next: &str) -> Result<CanaryReport, Failure> {
     text_file::write(file, &armor::write(TITLE, canary))?;
+    strict::note(code::PENDING, "this is not in effect until its file is submitted");
     Ok(CanaryReport::Written { file: file.display().to_string(), next: next.to_owned() })
 }
 

@@ -35,7 +35,7 @@ pub(crate) enum Freeze {
         #[command(flatten)]
         terms: Terms,
     },
-    /// Stop every request of a client
+    /// Stop every request of a client, its approvals, and the machines that it admits as an issuer
     Client {
         /// The client's name or public key
         client: String,
@@ -175,7 +175,7 @@ pub(crate) async fn sign(
                     another operator";
         return Err(Failure::with_code(3, text));
     }
-    Ok(Outcome::from_posted(operator, posted))
+    Outcome::from_posted(operator, posted).await
 }
 
 async fn lift(cx: &Context, args: &Lift) -> Result<Outcome, Failure> {
@@ -215,7 +215,9 @@ fn find<'a>(list: &'a FreezeList, id: &str) -> Result<&'a Frozen, Failure> {
 
 /// Describes a freeze, after what lifts it.
 fn labelled(freeze: &Frozen) -> String {
-    let label = freeze.order.map_or("(quorate-node thaw)".into(), |order| order.short());
+    let end =
+        if freeze.is_by_recovery() { "quorate recovery confirm" } else { "quorate-node thaw" };
+    let label = freeze.order.map_or(format!("({end})"), |order| order.short());
     format!("{label}  {}", freeze.line())
 }
 

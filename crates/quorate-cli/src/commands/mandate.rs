@@ -3,12 +3,13 @@
 use crate::{
     commands::running::{Running, boxed},
     context::{Context, Reader},
-    failure::Failure,
+    failure::{Failure, code},
     io::output::{Report, table},
     ordering::{
         OrderOut, admin,
         compose::tolerance,
         posting::{self, Outcome},
+        strict,
     },
     render,
     time::now,
@@ -164,7 +165,10 @@ fn nodes(roster: &Roster, list: &str) -> Result<Nodes, Failure> {
 async fn renew(cx: &Context, prefix: &KeyName) -> Result<Outcome, Failure> {
     let operator = cx.up_to_date().await?;
     let posted = admin(&operator).renew_mandate(prefix).await?;
-    Ok(Outcome::from_posted(&operator, posted))
+    if posted.posting.operators().len() < operator.cluster().roster().quorum.into() {
+        strict::note(code::PENDING, "the mandate is not in effect until more operators renew it");
+    }
+    Outcome::from_posted(&operator, posted).await
 }
 
 async fn list(cx: &Context) -> Result<Report, Failure> {

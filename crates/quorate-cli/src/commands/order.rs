@@ -1,28 +1,25 @@
 //! The subcommands of `quorate order`.
 
+mod again;
 pub(crate) mod approve;
-mod before;
 pub(crate) mod directory;
 pub(crate) mod file;
 pub(crate) mod history;
 mod pending;
-mod posting;
 pub(crate) mod resolve;
-pub(crate) mod submit_directory;
+pub(crate) mod submit;
 pub(crate) mod waiting;
 mod watch;
 
 use self::{
     approve::{OrderApprove, OrderReject},
-    file::{OrderShow, OrderSign, OrderSubmit},
+    file::{OrderShow, OrderSign},
     history::OrderList,
     pending::OrderPending,
     resolve::OrderResolve,
+    submit::OrderSubmit,
 };
-use super::{
-    backup::file as backup,
-    running::{Running, boxed},
-};
+use super::running::{Running, boxed};
 use crate::context::Context;
 use clap::Subcommand;
 
@@ -61,6 +58,10 @@ pub(crate) enum Order {
     ///
     /// Coordinators do so by themselves, except for a roster or an import.
     Resume(waiting::OrderResume),
+    /// Make the change of an overtaken or expired order again (order)
+    ///
+    /// For grants, groups and the state of keys. What other orders have changed meanwhile stays.
+    Again(again::OrderAgain),
 }
 
 impl Order {
@@ -72,32 +73,15 @@ impl Order {
             // A directory selects all orders in it.
             Self::Show(args) if args.file.is_dir() => boxed(directory::show(cx, args)),
             Self::Sign(args) if args.file.is_dir() => boxed(directory::sign(cx, args)),
-            Self::Submit(args) if args.file.is_dir() => boxed(submit_directory::run(cx, args)),
-            // A backup order has another format, which people should not have to know.
-            Self::Show(args) if backup::is_order(&args.file) => boxed(backup::show(cx, &args.file)),
-            Self::Sign(args) if backup::is_order(&args.file) => {
-                boxed(backup::sign(cx, &args.file, args.yes))
-            }
-            Self::Submit(args) if backup::is_order(&args.file) => {
-                boxed(backup::submit(cx, std::slice::from_ref(&args.file), false))
-            }
-            Self::Show(args) if posting::is_posting(&args.file) => {
-                boxed(posting::show(cx, &args.file))
-            }
-            Self::Sign(args) if posting::is_posting(&args.file) => {
-                boxed(posting::sign(cx, &args.file, args.yes))
-            }
-            Self::Submit(args) if posting::is_posting(&args.file) => {
-                boxed(posting::submit(cx, &args.file))
-            }
             Self::Show(args) => boxed(file::show(cx, args)),
             Self::Sign(args) => boxed(file::sign(cx, args)),
-            Self::Submit(args) => boxed(file::submit_file(cx, args)),
+            Self::Submit(args) => boxed(submit::run(cx, args)),
             Self::Resolve(args) => boxed(resolve::run(cx, args)),
             Self::List(args) => boxed(history::list(cx, args)),
             Self::Waiting(args) => boxed(waiting::list(cx, args)),
             Self::Veto(args) => boxed(waiting::veto(cx, args)),
             Self::Resume(args) => boxed(waiting::resume(cx, args)),
+            Self::Again(args) => boxed(again::run(cx, args)),
         }
     }
 }

@@ -7,11 +7,8 @@ mod plan;
 mod run;
 mod sign;
 
-use super::{
-    pipeline::progress_line,
-    running::{Running, boxed},
-};
-use crate::context::Context;
+use super::running::{Running, boxed};
+use crate::{context::Context, io::pace::progress_line};
 use clap::Subcommand;
 use quorate_client::{admin::BatchProgress, recovery::Step};
 

@@ -20,7 +20,7 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Share {
-    /// Give the same nodes new shares, which makes the old ones worthless (order)
+    /// Give the same nodes new shares; after a theft, replace the node first (order)
     Refresh(Box<ShareRefresh>),
     /// Move a key to other nodes or another threshold; the key stays the same (order)
     Reshare(Box<ShareReshare>),

@@ -405,19 +405,17 @@ pub mod order {
 
     pub async fn show(global: &Global, file: &Path) -> Result<Report, Failure> {
         let args = own::OrderShow { file: file.into(), ..Default::default() };
-        commands::order::file::show(&context(global), &args).await.map(|facts| facts.report())
+        commands::order::file::show(&context(global), &args).await
     }
 
     pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Failure> {
         let args = own::OrderSign { file: file.into(), yes, ..Default::default() };
-        commands::order::file::sign(&context(global), &args).await.map(|facts| facts.report())
+        commands::order::file::sign(&context(global), &args).await
     }
 
     pub async fn submit_file(global: &Global, file: &Path) -> Result<Report, Failure> {
         let args = own::OrderSubmit { file: file.into(), ..Default::default() };
-        commands::order::file::submit_file(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        commands::order::submit::run(&context(global), &args).await
     }
 
     pub async fn make(
@@ -437,12 +435,12 @@ pub mod orders {
 
     pub async fn show(global: &Global, dir: &Path) -> Result<Report, Failure> {
         let args = own::OrderShow { file: dir.into(), ..Default::default() };
-        commands::order::directory::show(&context(global), &args).await.map(|facts| facts.report())
+        commands::order::directory::show(&context(global), &args).await
     }
 
     pub async fn sign(global: &Global, dir: &Path, yes: bool) -> Result<Report, Failure> {
         let args = own::OrderSign { file: dir.into(), yes, ..Default::default() };
-        commands::order::directory::sign(&context(global), &args).await.map(|facts| facts.report())
+        commands::order::directory::sign(&context(global), &args).await
     }
 }
 
@@ -451,9 +449,7 @@ pub mod orders_submit {
 
     pub async fn run(global: &Global, dir: &Path, at_once: u16) -> Result<Report, Failure> {
         let args = own::OrderSubmit { file: dir.into(), at_once, ..Default::default() };
-        commands::order::submit_directory::run(&context(global), &args)
-            .await
-            .map(|facts| facts.report())
+        commands::order::submit::run(&context(global), &args).await
     }
 }
 
@@ -566,7 +562,7 @@ pub mod roster {
 
     pub async fn sign(global: &Global, file: &Path, yes: bool) -> Result<Report, Failure> {
         let args = own::ClusterSign { file: file.into(), yes, ..Default::default() };
-        commands::cluster::roster::sign(&context(global), &args).await.map(|facts| facts.report())
+        commands::cluster::roster::sign(&context(global), &args).await
     }
 
     pub async fn submit(global: &Global, file: &Path) -> Result<Report, Failure> {

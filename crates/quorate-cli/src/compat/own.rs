@@ -42,8 +42,9 @@ pub(super) use crate::{
         },
         order::{
             Order,
-            file::{OrderShow, OrderSign, OrderSubmit},
+            file::{OrderShow, OrderSign},
             resolve::OrderResolve,
+            submit::OrderSubmit,
         },
         party::{
             Client, Operator,

@@ -8,14 +8,15 @@ use crate::{
     context::Context,
     failure::Failure,
     io::output::{Render, Report},
+    ordering::ordering,
     render,
     time::seconds,
 };
 use quorate_board::{freeze::MAX_LONE_FREEZE, notice::Remark};
 use quorate_client::{
     Operator,
-    admin::RosterConsent,
     board::{FreezeTarget, Inbox, Pending},
+    ordering::Review,
 };
 use quorate_types::{Hash, KeyName};
 use std::{sync::Arc, time::Duration};
@@ -49,7 +50,7 @@ pub(super) enum Subject {
 
 /// Exactly what will be signed. Nothing is looked up again after the question.
 pub(super) enum Draft {
-    Approve(Box<Pending>),
+    Approve(Box<Pending>, Box<Review>),
     Reject(Box<Pending>, Remark),
     Veto(Hash, Remark),
     Freeze(FreezeTarget, Remark, u32),
@@ -90,15 +91,16 @@ impl Act {
     /// Returns what would be signed, with the lines that its signer must read.
     pub(super) async fn draft(
         self,
-        cx: &Context,
         operator: &Arc<Operator>,
     ) -> Result<(Draft, Vec<String>), Failure> {
         match self {
             Self::Approve { id } => {
                 let pending = Inbox::new(operator).find(&id).await?;
-                let review = approve::review(cx, operator, &pending, RosterConsent::default());
-                let lines = [vec!["APPROVE".into()], review.await?].concat();
-                Ok((Draft::Approve(Box::new(pending)), lines))
+                let (review, lines) = approve::read(ordering(operator), &pending).await?;
+                Ok((
+                    Draft::Approve(Box::new(pending), review),
+                    [vec!["APPROVE".into()], lines].concat(),
+                ))
             }
             Self::Reject { id, reason } => {
                 let pending = Inbox::new(operator).find(&id).await?;
@@ -149,8 +151,8 @@ impl Draft {
         operator: &Arc<Operator>,
     ) -> Result<Report, Failure> {
         match self {
-            Self::Approve(pending) => {
-                approve::carry_on(cx, operator, &pending, RosterConsent::default()).await
+            Self::Approve(pending, review) => {
+                approve::carry_on(cx, ordering(operator), &pending, review).await
             }
             Self::Reject(pending, reason) => {
                 approve::sign_rejection(operator, &pending, reason.as_str()).await

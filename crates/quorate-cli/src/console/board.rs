@@ -2,7 +2,7 @@
 
 use super::orders::Orders;
 use crate::{
-    commands::order::{approve, waiting},
+    commands::{order::waiting, review},
     io::output::{Render, joined},
     render,
 };
@@ -37,10 +37,13 @@ pub(super) fn freezes(list: &FreezeList, orders: &Orders) -> Value {
 
 /// Lists the unfinished orders of the inbox.
 pub(super) async fn pending(operator: &Operator) -> Result<Value, Error> {
-    let PendingOrders { mut orders, silent, .. } = Inbox::new(operator).list().await?;
+    let listed = Inbox::new(operator).list().await?;
+    let findings: Value =
+        listed.withdrawals(&operator.cluster()).iter().map(Finding::json).collect();
+    let PendingOrders { mut orders, silent, .. } = listed;
     orders.retain(|pending| !pending.stage.is_finished());
     Ok(json!({
-        "total": orders.len(),
+        "total": orders.len(), "findings": findings,
         "rows": orders.iter().take(SHOWN).map(|pending| row(operator, pending)).collect::<Value>(),
         "silent": silent.iter().map(|node| node.get()).collect::<Value>(),
     }))
@@ -56,7 +59,7 @@ fn row(operator: &Operator, pending: &Pending) -> Value {
         _ => false,
     };
     let own = json!({
-        "lines": shortened(approve::content(operator, pending)),
+        "lines": shortened(review::content(&pending.papers, &operator.cluster())),
         "may_approve": is_eligible && may_approve, "may_reject": is_eligible && !has_rejected,
         "is_own": pending.authors == [me],
     });

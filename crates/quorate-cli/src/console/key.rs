@@ -39,6 +39,7 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         Ok(last) => json!({
             "recent": uses::list_json(&last.uses, sources.orders.value().as_deref()),
             "unread": uses::unread_json(&last.unread),
+            "departed": last.departed.map(|logs| logs.to_string()),
         }),
         Err(error) => json!({ "error": error.to_string() }),
     };

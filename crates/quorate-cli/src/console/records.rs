@@ -1,35 +1,36 @@
 //! The pages of history, clients and operators, fetched on request from verified orders and rosters.
 
 use crate::{
+    commands::order::history::entries,
     io::output::joined,
-    render::{self, history::Entry, past::Past, roster_history},
+    render::{self, history::Entry, roster_history},
     time::now,
 };
 use quorate_client::{
     Error, Operator,
-    operator::{AccessOrders, ClientEntry, HistoryBounds, NEVER},
+    operator::{AccessOrders, ClientEntry, NEVER},
+    ordering::{Ordering, feed::HistoryFilter},
 };
-use quorate_types::{Order, SetGroup, VerifiedOrder, history::Topic};
+use quorate_types::SetGroup;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Describes the newest orders as `order list` and `order show` do, the newest first.
 pub(super) async fn history(operator: &Operator) -> Result<Value, Error> {
-    let mut bounds = HistoryBounds::default();
-    bounds.last = Some(LAST_ORDERS);
-    let orders = operator.history_within(&[Topic::All], bounds).await?;
-    let parsed: Vec<&Order> = orders.iter().map(VerifiedOrder::order).collect();
-    let past = Past::fetch(operator, &parsed).await?;
-    let cluster = operator.cluster();
-    let row = |order: &VerifiedOrder| {
-        let Entry { lines, json, .. } = Entry::new(order, &past, &cluster);
+    let mut filter = HistoryFilter::default();
+    filter.last = Some(LAST_ORDERS);
+    let history = Ordering::new(operator).history(&filter).await?;
+    let described = history.decisions.iter().zip(entries(operator, &history).await?);
+    let rows = described.rev().map(|(decision, Entry { lines, json, .. })| {
         json!({
-            "hash": json["hash"], "at": order.order().issued_at.0, "lines": lines,
+            "hash": json["hash"], "at": decision.at.0, "lines": lines, "stage": decision.fate.as_str(),
             "changes": json["changes"], "signed_by": json["signed_by"], "fell": json["fell"],
         })
-    };
-    let rows: Value = orders.iter().rev().map(row).collect();
-    Ok(json!({ "at": now().0, "orders": rows, "limit": LAST_ORDERS }))
+    });
+    let gaps: Value = history.gaps.iter().map(|gap| gap.reason.as_str()).collect();
+    Ok(
+        json!({ "at": now().0, "orders": rows.collect::<Value>(), "gaps": gaps, "limit": LAST_ORDERS }),
+    )
 }
 
 pub(super) async fn clients(operator: &Operator) -> Result<Value, Error> {

@@ -123,7 +123,7 @@ impl Signer {
         cx: &Context,
         operator: &Arc<Operator>,
     ) -> Result<Report, Failure> {
-        let (draft, lines) = Box::pin(act.draft(cx, operator)).await?;
+        let (draft, lines) = Box::pin(act.draft(operator)).await?;
         self.terminal.ask(&lines);
         self.reach(Stage::Asking);
         self.terminal.expect(&code).await?;

@@ -7,7 +7,7 @@ use super::{
 use crate::{render::uses::tally_json, time::now, timing::CONSOLE_REVIEW};
 use quorate_client::{
     Client, Error,
-    audit::{Coverage, Outcome, Unread, Use, UseFilter, Uses},
+    audit::{Coverage, Outcome, Unread, Use, UseFilter, UseList, Uses},
 };
 use quorate_types::{Decision, Hash, Millis};
 use serde_json::{Value, json};
@@ -40,6 +40,7 @@ pub(super) struct Window {
     undecided: Vec<Arc<Use>>,
     activity: Activity,
     unread: Vec<Unread>,
+    departed: Option<String>,
     /// Whether the logs have entries that are not read yet.
     pub(super) is_behind: bool,
 }
@@ -54,7 +55,8 @@ impl Follower {
                 let any_use = UseFilter::default();
                 // The cursor comes first, so that no use falls between the past and the stream.
                 let cursor = client.use_cursor().await?;
-                let past = client.last_uses(&any_use, PAST).await?.uses;
+                let UseList { uses: past, departed, .. } = client.last_uses(&any_use, PAST).await?;
+                self.window.departed = departed.map(|logs| logs.to_string());
                 self.open = past.iter().filter(|u| is_open(u)).map(|u| (u.id, u.at)).collect();
                 if let Some(oldest) = past.get(PAST - 1) {
                     self.window.activity.known_since = oldest.at;
@@ -136,6 +138,7 @@ impl Window {
             "undecided": list(&self.undecided, KEPT),
             "chart": self.activity.chart(1, &Filter::default(), orders, now()),
             "kept": KEPT, "unread": unread_json(&self.unread), "behind": self.is_behind,
+            "departed": self.departed,
         })
     }
 

@@ -11,7 +11,10 @@ use crate::{
 };
 use clap::Args;
 use quorate_client::{Client, Purpose, Suite};
-use std::path::{Path, PathBuf};
+use std::{
+    io::{IsTerminal, stdout},
+    path::{Path, PathBuf},
+};
 
 /// The home directory to use without `--home`.
 pub(crate) const DEV_HOME: &str = "quorate-dev";
@@ -27,7 +30,7 @@ pub(crate) struct Dev {
     /// Number of nodes needed to use a key
     #[arg(long, default_value_t = 3, value_name = "T")]
     pub(crate) threshold: u16,
-    /// Also print a command to try each gateway and plugin
+    /// Also print a command to try each gateway and plugin; a pipe or a file always gets them
     #[arg(long)]
     pub(crate) gateways: bool,
 }
@@ -65,9 +68,9 @@ pub(crate) async fn run(cx: &Context, args: &Dev) -> Result<(), Failure> {
 
     progress.show("preparing the keys …");
     ensure_key(&dir, KEY, Purpose::Decrypt, None).await?;
-    // The gateways' keys and files exist without `--gateways` too, since scripts use them.
+    // Scripts use the gateways' keys, files and commands without `--gateways` too.
     let doors = match doors::prepare(&dir).await {
-        Ok(commands) if args.gateways => commands,
+        Ok(commands) if args.gateways || !stdout().is_terminal() => commands,
         Ok(_) => "With --gateways, this also prints a command to try each gateway.".into(),
         // An older cluster may need more operators' signatures by now, and must start all the same.
         Err(failure) => format!("The gateways' examples are not set up: {failure}"),

@@ -1,11 +1,95 @@
 //! Words the SDK's errors and notices about orders in terms of commands and options.
 
+pub(crate) mod roster;
+
 use crate::{
     failure::{Failure, code},
     io::output::count,
+    render,
 };
-use quorate_client::admin::{AdminError, Notice};
+use quorate_client::{
+    Error, Operator,
+    admin::{AdminError, Notice, RosterChangeError},
+    ordering::OrderingError,
+};
 use quorate_types::layer::MAX_LAYERED_COMMITTEE;
+
+impl From<OrderingError> for Failure {
+    fn from(error: OrderingError) -> Self {
+        match error {
+            OrderingError::Call(error) | OrderingError::NotProposed(error) => error.into(),
+            OrderingError::Agent(error) => error.into(),
+            OrderingError::Order(error) => error.into(),
+            OrderingError::Roster(error) => error.into(),
+            OrderingError::Backup(error) => error.into(),
+            OrderingError::Unverified(_) => Self::verification(error),
+            OrderingError::Objection(_) => Self::usage(error),
+            OrderingError::Shortfall { .. } | OrderingError::NotSpread => {
+                Self::with_code(code::NO_QUORUM, error)
+            }
+            _ => Self::new(error),
+        }
+    }
+}
+
+/// Words the objection to a signature.
+pub(crate) fn unsigned(error: OrderingError) -> Failure {
+    Failure::from(error).reworded(|why| format!("nothing is signed: {why}"))
+}
+
+/// Words the failure of a submission, with the names in the operator's roster.
+pub(crate) fn failure(error: OrderingError, operator: &Operator) -> Failure {
+    let cluster = operator.cluster();
+    match error {
+        OrderingError::Shortfall { order, holders, cancels, cause, .. } => {
+            let holders = render::nodes(cluster.roster(), &holders);
+            let message = format!(
+                "order {} is NOT in effect for certain: it holds at {}, and {}. Run the same command \
+                 again when they are back{}",
+                order.short(),
+                if holders.is_empty() { "no node" } else { &holders },
+                acknowledged(&cause),
+                if cancels { OVERDUE } else { "" }
+            );
+            Failure { message, ..Failure::from(*cause) }
+        }
+        OrderingError::Roster(RosterChangeError::LateOrders(ref orders)) => Failure::new(format!(
+            "{error}:\n{}\nWrite the roster again to keep them, or say --void-late-orders",
+            render::roster::late_orders(orders, cluster.roster()).join("\n")
+        )),
+        error => error.into(),
+    }
+}
+
+const OVERDUE: &str = ". Nodes at which a deletion of this key was due obey a cancellation, but never \
+    acknowledge it: `quorate share status KEY --prove` then shows whether the key has survived";
+
+/// Describes too few acknowledgements.
+pub(super) fn acknowledged(shortfall: &Error) -> String {
+    let Error::NoQuorum { missing, needed, got } = shortfall else { return shortfall.to_string() };
+    let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
+    format!("{got} of the {needed} nodes needed acknowledge it; missing: {}", missing.join(", "))
+}
+
+/// Adds the way out to the failure of an author, where `m` operators must sign.
+pub(super) fn not_given(cause: &str, m: u16, is_operator: bool, instead: &str) -> String {
+    match (m, is_operator) {
+        (1, true) => cause.into(),
+        (1, false) => format!(
+            "{cause}; an order needs an operator's signature, and this home's key is no operator's: \
+             name an operator's home with --home"
+        ),
+        (_, true) => format!(
+            "{m} operators must sign, and nothing is proposed: {cause}. Without the inbox: use \
+             {instead}, and pass it on"
+        ),
+        (_, false) => format!(
+            "{m} operators must sign, and nothing is proposed: this home's key is no operator's. Name \
+             an operator's home with --home, or use {instead} and pass it on. To manage its own keys, \
+             a client needs a mandate in force: see `quorate mandate list`"
+        ),
+    }
+}
 
 impl From<AdminError> for Failure {
     fn from(error: AdminError) -> Self {
@@ -112,7 +196,11 @@ pub(super) fn tell(notice: &Notice) {
         Notice::AccessLost { client, key, .. } => eprintln!(
             "warning: {notice}; to let it use all: quorate key grant {key} --client {client}"
         ),
-        Notice::RetiresServing { .. } | Notice::StopsWrapping(_) => eprintln!("warning: {notice}"),
+        Notice::Unproven
+        | Notice::HeldOnlyAt { .. }
+        | Notice::StillListed { .. }
+        | Notice::RetiresServing { .. }
+        | Notice::StopsWrapping(_) => eprintln!("warning: {notice}"),
         Notice::ScheduleNotHybrid(key) => {
             eprintln!("warning: {notice}; afterwards: quorate key schedule-rotation {key} --again");
         }

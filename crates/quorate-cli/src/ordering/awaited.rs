@@ -3,9 +3,10 @@
 //! The coordinator waits a minute for them. The user learns of them after a few seconds, in time to
 //! start them.
 
+use super::step::Taken;
 use crate::{failure::Failure, io::output::tell, render, timing};
-use quorate_client::Operator;
-use quorate_types::{Action, CreateKey, Format, KeyVersion, NodeIndex, Order, SignedOrder};
+use quorate_client::{Operator, board::Papers};
+use quorate_types::{Action, CreateKey, KeyVersion, NodeIndex, Order};
 use serde_json::json;
 use std::sync::{Mutex, PoisonError};
 use tokio::time::sleep;
@@ -26,13 +27,13 @@ impl Unreached {
 
 /// Awaits a submitted order. If it creates a key and members are unreachable, warns the user at
 /// once and adds advice to a later failure.
-pub(super) async fn outcome<T>(
+pub(super) async fn outcome(
     operator: &Operator,
-    signed: &SignedOrder,
+    papers: &Papers,
     unreached: &Unreached,
-    submitted: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let order = Order::from_bytes(&signed.0.body).ok();
+    submitted: impl Future<Output = Taken>,
+) -> Taken {
+    let order = papers.each_order().find(|order| first_version(order).is_some());
     let Some(create) = order.as_ref().and_then(first_version) else { return submitted.await };
     // Pinned, so that the submission continues after the other branch of `select!` wins.
     let mut submitted = std::pin::pin!(submitted);
@@ -47,10 +48,10 @@ pub(super) async fn outcome<T>(
     tell(format_args!("\n{cause}. Waiting: start {nodes}, or the command fails"));
     let outcome = submitted.await;
     // If the nodes came back, a failure has another cause: keep its own message.
-    if outcome.is_ok() || still_away(operator, &away).await.is_empty() {
+    if outcome.failure.is_none() || still_away(operator, &away).await.is_empty() {
         return outcome;
     }
-    Err(failure(operator, create, &away, &cause))
+    Taken { failure: Some(failure(operator, create, &away, &cause)), ..outcome }
 }
 
 /// The creation of a first version, in which all members deal. Other ceremonies can do without

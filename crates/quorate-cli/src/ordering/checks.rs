@@ -1,52 +1,12 @@
-//! Checks that an order passes before an operator signs it.
+//! The questions for the author of a risky order.
 
 use crate::{
     failure::Failure,
     io::{output::count, prompt::confirmed},
     render,
-    time::now,
 };
-use quorate_types::{Action, Cluster, Order, Terms, export::ExportStep, order::check_rules};
+use quorate_types::{Action, Terms};
 use std::io::{IsTerminal, stderr, stdin};
-
-/// The reason why this cluster would refuse an order, if there is one.
-pub(crate) fn fault(order: &Order, cluster: &Cluster) -> Option<String> {
-    if order.fingerprint != *cluster.fingerprint() {
-        return Some("it is for another cluster".into());
-    }
-    if let Some(outdated) = outdated(order, cluster) {
-        return Some(outdated);
-    }
-    if order.expires_at <= now() {
-        return Some(format!("it expired at {}", render::time(order.expires_at)));
-    }
-    check_rules(order, cluster.roster()).err().map(|broken| broken.to_string())
-}
-
-/// Explains that a newer roster has invalidated the order, if it has.
-pub(crate) fn outdated(order: &Order, cluster: &Cluster) -> Option<String> {
-    // Nodes still accept an order that only removes access, if its signers remain operators.
-    let takes_away = match &order.action {
-        Action::RevokeClient { .. } => true,
-        Action::ExportKey(export) => matches!(export.step, ExportStep::Close { .. }),
-        Action::CreateKey(_)
-        | Action::AddClient { .. }
-        | Action::Reshare(_)
-        | Action::SetKeyState(_)
-        | Action::ImportKey(_)
-        | Action::RotateKey(_)
-        | Action::ResolveFork(_)
-        | Action::SetAccess(_)
-        | Action::SetGroup(_) => false,
-    };
-    (!takes_away && order.roster_hash != cluster.roster_hash()).then(|| {
-        format!(
-            "it was made under roster version {}, and {} holds: make it again",
-            order.roster_version,
-            cluster.roster().version
-        )
-    })
-}
 
 /// Warns if a new version ends signing with the older ones, and asks on a terminal.
 pub(crate) fn warn_of_ended_signing(action: &Action, yes: bool) -> Result<(), Failure> {

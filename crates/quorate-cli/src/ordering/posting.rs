@@ -1,28 +1,33 @@
-//! The path of an order that lives on the board: sign it, then post it or write it to a file.
+//! Gives an order that lives on the board, and reports which nodes hold it.
 
-use super::{OrderOut, life};
-use crate::{
-    failure::Failure,
-    io::{output::Render, text_file},
-    render,
+use super::{Handed, OrderOut, caution, hand_on, life, ordering, step::Taken, unexpected};
+use crate::{failure::Failure, io::output::Render, render};
+use quorate_board::{Notice, VerifiedPosting};
+use quorate_client::{
+    Operator,
+    board::{Papers, Posted},
+    ordering::Receipt,
 };
-use quorate_board::{Notice, SignedPosting, VerifiedPosting, posting::TITLE};
-use quorate_client::{Operator, board::Posted};
-use quorate_types::{Cluster, armor};
+use quorate_types::Cluster;
 use serde_json::{Value, json};
-use std::{path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
 /// What became of a posting.
 pub(crate) struct Outcome {
     cluster: Arc<Cluster>,
     posting: VerifiedPosting,
     fate: Fate,
+    ends: Option<Failure>,
+    is_held_back: bool,
+    /// Whether it is a veto of an order that has taken effect.
+    pub(crate) is_late: bool,
     /// Whether the signer has just read its whole text.
     is_reviewed: bool,
 }
 
 enum Fate {
-    Written(PathBuf),
+    /// The text names the file and the next step.
+    Written(String),
     Posted(Box<Posted>),
 }
 
@@ -32,30 +37,44 @@ pub(crate) async fn give(
     notice: Notice,
     out: &OrderOut,
 ) -> Result<Outcome, Failure> {
-    let signed = operator.draft_posting(notice, life(out)).await?;
-    let Some(file) = &out.order_out else { return post(operator, &signed).await };
-    let cluster = operator.cluster();
+    let (signed, cluster) = (operator.draft_posting(notice, life(out)).await?, operator.cluster());
     let posting = VerifiedPosting::verify(&cluster, &signed).map_err(Failure::usage)?;
-    text_file::write(file, &armor::write(TITLE, &signed))?;
-    Ok(Outcome { cluster, posting, fate: Fate::Written(file.clone()), is_reviewed: false })
-}
-
-/// Sends a posting with the signatures that it has.
-pub(crate) async fn post(operator: &Operator, signed: &SignedPosting) -> Result<Outcome, Failure> {
-    let posted = operator.post(signed).await?;
-    super::cooling::tell_wait(operator, &posted).await;
-    Ok(Outcome::from_posted(operator, posted))
+    let papers = Papers::Posting(Arc::new(posting.clone()));
+    caution(operator, &papers).await;
+    match hand_on(operator, &papers, out, "--order-out FILE").await? {
+        Handed::Submitted(taken) => Outcome::new(operator, *taken),
+        Handed::Left(next) => Ok(Outcome {
+            cluster,
+            posting,
+            fate: Fate::Written(next),
+            ends: None,
+            is_held_back: false,
+            is_late: false,
+            is_reviewed: false,
+        }),
+    }
 }
 
 impl Outcome {
-    pub(crate) fn from_posted(operator: &Operator, posted: Posted) -> Self {
-        let posting = posted.posting.clone();
-        Self {
-            cluster: operator.cluster(),
+    pub(crate) fn new(operator: &Operator, taken: Taken) -> Result<Self, Failure> {
+        let Taken { receipt, failure: ends, is_held_back } = taken;
+        let Receipt::Posting(posted) = receipt else { return Err(ends.unwrap_or_else(unexpected)) };
+        let (cluster, posting) = (operator.cluster(), posted.posting.clone());
+        Ok(Self {
+            cluster,
             posting,
-            fate: Fate::Posted(Box::new(posted)),
+            fate: Fate::Posted(posted),
+            ends,
+            is_held_back,
+            is_late: false,
             is_reviewed: false,
-        }
+        })
+    }
+
+    /// Reports what has been posted without a review, as a freeze or a veto must be.
+    pub(crate) async fn from_posted(operator: &Operator, posted: Posted) -> Result<Self, Failure> {
+        let papers = Papers::Posting(Arc::new(posted.posting.clone()));
+        Self::new(operator, Taken::new(operator, &papers, ordering(operator).posted(posted).await))
     }
 
     /// Shortens the posting's text to its title and its signers.
@@ -63,14 +82,15 @@ impl Outcome {
         Self { is_reviewed: true, ..self }
     }
 
+    /// Marks a veto that has stopped nothing. `ends` outweighs the nodes that lack it.
+    pub(crate) fn late(mut self, ends: Option<Failure>) -> Self {
+        self.ends = ends.or(self.ends);
+        Self { is_late: true, is_held_back: true, ..self }
+    }
+
     /// Returns whether it still needs signatures.
     fn is_pending(&self) -> bool {
-        match &self.fate {
-            Fate::Written(_) => true,
-            Fate::Posted(posted) => {
-                self.posting.notice().seeks_quorum() && posted.confirmations() == 0
-            }
-        }
+        !matches!(&self.fate, Fate::Posted(posted) if !posted.lacks_signatures())
     }
 }
 
@@ -82,10 +102,7 @@ impl Render for Outcome {
         }
         let (roster, id) = (self.cluster.roster(), &self.posting.hash().to_string()[..16]);
         match &self.fate {
-            Fate::Written(file) => lines.push(format!(
-                "written to {}; next: quorate order sign, then quorate order submit",
-                file.display()
-            )),
+            Fate::Written(next) => lines.push(next.clone()),
             Fate::Posted(posted) => {
                 lines.push(format!(
                     "{} of {} nodes hold it",
@@ -117,21 +134,19 @@ impl Render for Outcome {
                 posted.missing.iter().map(|m| m.node.index.get()).collect::<Vec<_>>(),
             ),
         };
-        json!({
-            "done": !self.is_pending() && self.ends().is_none(),
+        let mut json = json!({
+            "done": !self.is_pending() && !self.is_held_back && self.ends().is_none(),
             "order": self.posting.hash().to_string(),
             "holders": holders,
             "missing": missing,
-        })
+        });
+        if matches!(self.posting.notice(), Notice::Veto(_)) {
+            json["too_late"] = self.is_late.into();
+        }
+        json
     }
 
     fn ends(&self) -> Option<Failure> {
-        let acts = !self.is_pending() || matches!(self.posting.notice(), Notice::Freeze(_));
-        // The board knows no committee, but no key's threshold is below 2.
-        // With liars, one node that lacks a veto lets the order through at all the others.
-        let too_many = if matches!(self.posting.notice(), Notice::Veto(_)) { 1 } else { 2 };
-        let falls_short = matches!(&self.fate, Fate::Posted(p) if p.missing.len() >= too_many);
-        let text = "it acts only at the nodes that hold it, until a coordinator reaches the others";
-        (acts && falls_short).then(|| Failure::with_code(4, text))
+        self.ends.clone()
     }
 }

@@ -1,9 +1,19 @@
 //! Changes the value of a subject: reads it with proof, and orders its next revision.
 
-use super::{Fate, OrderOut, Unfinished, carry_out, inbox::give_after, life, proof, sign};
-use crate::{context::Reader, failure::Failure, io::output::count, render};
+use super::{
+    Fate, OrderOut, Unfinished, advice, carry_out, inbox::give_between, life, sign, step, strict,
+};
+use crate::{
+    context::Reader,
+    failure::{Failure, code},
+    io::output::count,
+    render,
+    timing::NAME_LOOKUP_TIMEOUT,
+};
+use quorate_board::cooling::announced_order;
 use quorate_client::{Operator, PublicKey, operator::Current};
 use quorate_types::{Action, Hash, Order, Revised, VerifiedOrder, history::Topic};
+use tokio::time::timeout;
 
 /// A subject's current value, and the command that changes it.
 pub(crate) struct Revision {
@@ -46,15 +56,20 @@ impl Revision {
         if earlier.is_empty() {
             return self.order(operator, action, out).await;
         }
-        give_after(operator, earlier, &operator.draft_change(&self.current, action, life(out)), out)
-            .await
+        let order = operator.draft_change(&self.current, action, life(out));
+        give_between(operator, earlier, &order, None, out).await
     }
 
     /// Ends a command that changes nothing. It succeeds only if the value is in effect, so that
     /// running a command again continues it.
     pub(crate) async fn confirm(&self, operator: &Operator) -> Result<(), Failure> {
+        self.warn_of_waiting(operator).await;
         match &self.current.base {
-            Some(base) => proof::complete(operator, base).await.map(|()| self.unfinished.forget()),
+            Some(base) => step::complete(operator, base).await.map(|()| self.unfinished.forget()),
+            None if operator.accepts_unproven() => {
+                strict::note(code::NO_QUORUM, "that nothing has to change is a coordinator's word");
+                Ok(())
+            }
             None => Ok(()),
         }
     }
@@ -66,9 +81,28 @@ impl Revision {
         operator: &Operator,
         failure: Failure,
     ) -> Result<(), Failure> {
+        self.warn_of_waiting(operator).await;
         // Another operator's order, or one from a file, leaves nothing in this home.
-        proof::complete_withdrawal(operator, self.current.base.as_ref()).await?;
+        step::complete_withdrawal(operator, self.current.base.as_ref()).await?;
         self.unfinished.resume(operator, failure).await
+    }
+
+    /// Names the orders about the subject that cool off. A command that gives no order does not
+    /// overtake them, so they may yet give what it was to take away.
+    async fn warn_of_waiting(&self, operator: &Operator) {
+        let reading = timeout(NAME_LOOKUP_TIMEOUT, Box::pin(operator.cooling_off()));
+        let Ok(Ok(state)) = reading.await else { return };
+        let subject = |action: &Action| action.revises().map(|(subject, _)| subject);
+        for waiting in state.orders.iter().filter(|waiting| waiting.is_open()) {
+            let order = waiting.posting.as_deref().and_then(announced_order);
+            if order.is_some_and(|order| subject(&order.action) == subject(&self.current.value)) {
+                eprintln!(
+                    "warning: {}, and this command does not stop it: quorate order veto {}",
+                    waiting.line(),
+                    waiting.order.short()
+                );
+            }
+        }
     }
 }
 
@@ -142,7 +176,7 @@ pub(crate) async fn warn_of_unproven(operator: &Operator, orders: &[VerifiedOrde
 async fn doubt(operator: &Operator, order: &VerifiedOrder) -> Option<String> {
     let error = operator.prove(order).await.map_or_else(Some, |proof| proof.shortfall)?;
     let hash = order.hash().short();
-    Some(format!("order {hash} is not in effect for certain: {}", proof::acknowledged(&error)))
+    Some(format!("order {hash} is not in effect for certain: {}", advice::acknowledged(&error)))
 }
 
 /// Describes the forks of a value, and too few reports about it.

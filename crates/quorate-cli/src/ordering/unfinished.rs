@@ -3,13 +3,18 @@
 //! Once such a withdrawal has spread, the command finds nothing to take away. That must not read like
 //! a mistyped name, and a mistyped name must not read like a success.
 
-use super::{proof, read, write};
+use super::{read, step};
 use crate::{
     context::Context,
     failure::{Failure, code},
+    io::text_file,
 };
 use quorate_client::Operator;
-use quorate_types::{Fingerprint, SignedOrder, VerifiedOrder, order::order_hash};
+use quorate_types::{
+    Fingerprint, SignedOrder, VerifiedOrder,
+    armor::{self, Title},
+    order::order_hash,
+};
 use std::path::PathBuf;
 
 /// The file in which one command line keeps its order.
@@ -32,7 +37,9 @@ impl Unfinished {
         match &outcome {
             Err(failure) if failure.code == code::NO_QUORUM => {
                 let folder = self.0.parent().map(std::fs::create_dir_all);
-                if folder.is_none_or(|made| made.is_err()) || write(&self.0, order).is_err() {
+                if folder.is_none_or(|made| made.is_err())
+                    || text_file::write(&self.0, &armor::write(Title::ORDER, order)).is_err()
+                {
                     eprintln!("warning: {} cannot be written", self.0.display());
                 }
             }
@@ -51,7 +58,7 @@ impl Unfinished {
         let kept = read(&self.0).ok();
         let kept =
             kept.and_then(|(signed, _)| VerifiedOrder::verify(&operator.cluster(), &signed).ok());
-        proof::complete(operator, &kept.ok_or(failure)?).await?;
+        step::complete(operator, &kept.ok_or(failure)?).await?;
         self.forget();
         Ok(())
     }

@@ -30,8 +30,9 @@ use crate::{
     },
     console::Console,
     context::Context,
-    failure::Failure,
+    failure::{Failure, exit_codes},
     lab::{self, bench::Bench, demo::Demo, dev::Dev, drill::Drill},
+    ordering::strict,
 };
 use clap::{Parser, Subcommand};
 use std::future::ready;
@@ -39,7 +40,7 @@ use std::future::ready;
 /// Threshold key service: no single party holds a key, can use it alone, or can be forced to hand
 /// it over
 #[derive(Debug, Parser)]
-#[command(name = "quorate", max_term_width = 100, after_help = EXIT_CODES)]
+#[command(name = "quorate", max_term_width = 100, after_help = exit_codes())]
 #[command(version = quorate_host::version::text())]
 pub(crate) struct Cli {
     /// Options that every command accepts.
@@ -59,17 +60,16 @@ impl Cli {
 
     /// Runs the command, and prints its report.
     pub(crate) async fn run(&self) -> Result<(), Failure> {
-        let Some(report) = self.command.start(&self.context).await? else { return Ok(()) };
-        let report = crate::ordering::inbox::name_proposal(report);
+        let (report, noted) = strict::watch(|| self.command.start(&self.context)).await;
+        // Demonstrations and servers report nothing, and the orders that they give decide no exit code.
+        let Some(mut report) = report? else { return Ok(()) };
+        noted.iter().for_each(|noted| noted.name_in(&mut report));
         report.print(self.context.output).map_err(|e| Failure::io("stdout", &e))?;
         // After printing, so that `--check` shows its findings before it sets the exit code.
-        report.ends.map_or(Ok(()), Err)
+        report.ends.map_or(Ok(()), Err)?;
+        noted.map_or(Ok(()), |noted| noted.end(self.context.is_strict()))
     }
 }
-
-pub(crate) const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 usage, 3 refused by policy, \
-    4 no quorum, 5 verification failed, 6 something needs attention (with --check), \
-    7 not found (audit find)";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

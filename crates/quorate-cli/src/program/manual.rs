@@ -1,9 +1,6 @@
 //! `quorate completions` and `quorate man`, both generated from the definitions in [`Cli`].
 
-use super::{
-    cli::{Cli, EXIT_CODES},
-    examples,
-};
+use super::{cli::Cli, examples};
 use crate::{
     failure::Failure,
     io::output::{Report, count},
@@ -94,7 +91,9 @@ fn render(man: &Man, path: &str) -> io::Result<Vec<u8>> {
     for line in examples::lines(path) {
         roff.text([roman(line)]);
     }
-    roff.control("fi", []).control("SH", ["EXIT STATUS"]).text([roman(EXIT_CODES)]);
+    roff.control("fi", [])
+        .control("SH", ["EXIT STATUS"])
+        .text([roman(crate::failure::exit_codes())]);
 
     let mut page = Vec::new();
     man.render(&mut page)?;

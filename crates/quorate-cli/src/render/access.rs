@@ -1,8 +1,11 @@
 //! Formats grants and groups, and the changes that an order makes to them.
 
 use super::times::{span, time};
-use crate::io::output::{count, joined};
-use quorate_types::{Grantee, KeyGrant, Millis, SetAccess, SetGroup};
+use crate::{
+    io::output::{count, joined},
+    time::now,
+};
+use quorate_types::{Action, Grantee, Hash, KeyGrant, Millis, Order, SetAccess, SetGroup};
 use serde_json::{Value, json};
 
 /// The conditions of a grant: `to decrypt only, 60 items a minute, without end`.
@@ -74,6 +77,34 @@ pub fn changes(before: &SetAccess, after: &SetAccess, now: Millis) -> Vec<String
         lines.push("  changes       nothing".into());
     }
     lines
+}
+
+/// Compares an order with the key's current grants, or says why those are unknown.
+pub(crate) fn against(
+    before: &Result<SetAccess, String>,
+    order: &Order,
+    hash: &Hash,
+) -> Vec<String> {
+    let before = match before {
+        Ok(before) => before,
+        Err(why) => return vec![format!("  changes       unknown: {why}")],
+    };
+    let Action::SetAccess(after) = &order.action else {
+        if before.revision == 0 {
+            return Vec::new();
+        }
+        let first =
+            "  ACCESS        is not set by this order; all versions are granted to:".to_owned();
+        return [vec![first], grants(before, now())].concat();
+    };
+    if after.revision <= before.revision {
+        let (old, short) = (before.revision, hash.short());
+        return vec![format!(
+            "  changes       not shown: the grants are at revision {old} already. If this order was \
+             carried out, `quorate order show {short}` says what it changed"
+        )];
+    }
+    changes(before, after, now())
 }
 
 fn grant_to(access: &SetAccess, to: &Grantee) -> Option<KeyGrant> {

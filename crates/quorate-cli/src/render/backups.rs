@@ -1,7 +1,7 @@
-//! What a key's records show about its backups and recoveries.
+//! The orders about backups and recoveries, and what a key's records show about them.
 
 use super::times::time;
-use quorate_recovery::{is_move, recovery_between};
+use quorate_recovery::{Decree, Decreed, Finding, Note, is_move, recovery_between};
 use quorate_types::{Cluster, Millis, VerifiedEpoch, VerifiedKey};
 use serde_json::{Value, json};
 
@@ -49,5 +49,27 @@ impl Recovered {
 
     pub(crate) fn json(&self) -> Value {
         json!({ "roster_version": self.roster_version, "at": self.at.0 })
+    }
+}
+
+pub(super) fn decree(decree: &Decree) -> Vec<String> {
+    let Decreed::Backup(order) = &decree.decreed else {
+        return vec![format!("RECOVER THE CLUSTER under roster version {}", decree.roster_version)];
+    };
+    let Some(generation) = &order.generation else { return vec!["STOP BACKUPS".into()] };
+    let keys: Vec<String> = order.coverage.patterns().iter().map(ToString::to_string).collect();
+    let mut lines = vec![format!("BACK UP {}", keys.join(", "))];
+    for card in generation.custodians() {
+        lines.push(format!("  custodian     {} ({})", card.body().name, card.author()));
+    }
+    lines
+        .push(format!("  threshold     any {} can restore the keys", generation.threshold().get()));
+    lines
+}
+
+pub(super) fn note(note: &Note) -> String {
+    match note.finding {
+        Finding::Checked { good, bad, .. } => format!("BACKUP CHECKED: {good} good, {bad} bad"),
+        _ => "SEED DESTROYED".into(),
     }
 }

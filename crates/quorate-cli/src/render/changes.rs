@@ -2,9 +2,9 @@
 
 use super::{
     access,
-    past::Past,
     times::{span, time},
 };
+use quorate_client::ordering::Past;
 use quorate_recovery::{is_hold, is_move};
 use quorate_types::{
     Action, Cluster, Committee, CreateKey, Disabled, GroupMember, KeyVersion, Member, Order,

@@ -1,8 +1,8 @@
 //! The text of rules about cooling-off, vetoes and announcements.
 
-use super::{order_after, roster::describe_roster, span};
+use super::{backups::decree, order_after, roster::describe_roster, span};
 use quorate_board::cooling::{Announcement, Rule, Veto};
-use quorate_recovery::{Decree, Decreed};
+use quorate_recovery::Decree;
 use quorate_types::{Cluster, Format, KeyName, Order, Roster, SignedRoster, roster::roster_hash};
 
 /// Returns what a rule is about.
@@ -52,7 +52,9 @@ pub(crate) fn content(announced: &Announcement, cluster: &Cluster) -> Vec<String
             Order::from_bytes(&signed.0.body).ok().map(|order| order_after(&order, cluster, None).0)
         }
         Announcement::Rosters(rosters) => chain(rosters, cluster),
-        Announcement::Decree(_, signed) => Decree::from_bytes(&signed.body).ok().and_then(backup),
+        Announcement::Decree(_, signed) => {
+            Decree::from_bytes(&signed.body).ok().as_ref().map(decree)
+        }
         _ => None,
     };
     lines.unwrap_or_else(|| vec!["an order that this command cannot show: veto it".into()])
@@ -68,16 +70,6 @@ fn chain(rosters: &[SignedRoster], cluster: &Cluster) -> Option<Vec<String>> {
         let next = Roster::from_bytes(&signed.0.body).ok().filter(|r| r.previous == previous)?;
         lines.extend(describe_roster(cluster, &next));
         previous = roster_hash(cluster.fingerprint(), &signed.0.body);
-    }
-    Some(lines)
-}
-
-fn backup(decree: Decree) -> Option<Vec<String>> {
-    let Decreed::Backup(order) = decree.decreed else { return None };
-    let keys: Vec<String> = order.coverage.patterns().iter().map(ToString::to_string).collect();
-    let mut lines = vec![format!("BACK UP {}", keys.join(", "))];
-    for card in order.generation.iter().flat_map(|generation| generation.custodians()) {
-        lines.push(format!("  custodian     {} ({})", card.body().name, card.author()));
     }
     Some(lines)
 }

@@ -7,11 +7,13 @@ use quorate_board::{
 };
 use quorate_types::Cluster;
 
+pub(super) const AT_ONCE: &str = "  it acts at once, until";
+
 pub(super) fn freeze(freeze: &Freeze, posting: &Posting) -> Vec<String> {
     let mut lines = vec![
         format!("freeze {}", freeze.target),
         format!("  reason: {}", freeze.reason.as_str()),
-        format!("  it acts at once, until {}", posting.expires_at),
+        format!("{AT_ONCE} {}", posting.expires_at),
     ];
     lines
         .extend(freeze.may_last.then(|| "  with a quorum's signatures, until it is lifted".into()));
@@ -19,8 +21,15 @@ pub(super) fn freeze(freeze: &Freeze, posting: &Posting) -> Vec<String> {
 }
 
 pub(super) fn thaw(thaw: &Thaw, posting: &Posting, cluster: &Cluster) -> Vec<String> {
-    let ids: Vec<String> = thaw.lifts.iter().map(|hash| hash.short()).collect();
+    // A recovery's hold on its nodes has the hash of its roster, which names no freeze.
+    let rosters = (1..=posting.roster_version).filter_map(|at| cluster.roster_at(at));
+    let rosters: Vec<_> = rosters.map(|(_, hash)| hash).collect();
+    let freezes = thaw.lifts.iter().filter(|hash| !rosters.contains(hash));
+    let ids: Vec<String> = freezes.map(|hash| hash.short()).collect();
     let mut lines = Vec::new();
+    if ids.len() < thaw.lifts.len() {
+        lines.push("confirm a recovery, so that its nodes serve".into());
+    }
     if !ids.is_empty() {
         lines.push(format!("lift freeze {}", ids.join(", ")));
     }

@@ -1,12 +1,18 @@
-//! Describes an applied order: who signed it, when, what it changed, and which nodes hold it.
+//! Describes a decision: who signed it, when, what it changed, and which nodes hold it.
 
-use super::{changes, orders, past::Past, times::time};
+use super::{
+    backups, changes, inbox, orders, postings, roster::differences, roster_history, times::time,
+};
 use crate::io::output::joined;
-use quorate_crypto::hash::Label;
+use quorate_board::{Notice, lasting::BY_RECOVERY};
+use quorate_client::ordering::{
+    Past,
+    feed::{Content, Decision},
+};
 use quorate_types::{Action, Cluster, Order, PartyName, VerifiedOrder};
 use serde_json::{Value, json};
 
-/// An applied order as people and programs read it.
+/// A decision as people and programs read it.
 pub(crate) struct Entry {
     /// One line for a list.
     pub(crate) line: String,
@@ -16,10 +22,56 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(crate) fn new(order: &VerifiedOrder, past: &Past, cluster: &Cluster) -> Self {
+    pub(crate) fn new(decision: &Decision, past: &Past, cluster: &Cluster) -> Self {
+        let Decision { id, kind, fate, at, signed_by, content, .. } = decision;
+        let mut changes = Vec::new();
+        let mut lines = match content {
+            Content::Order(order) => return Self::from_order(order, signed_by, past, cluster),
+            Content::Posting(held) => match held.posting.notice() {
+                Notice::Announcement(announced) => super::cooling::content(announced, cluster),
+                _ => postings::content(&held.posting, cluster),
+            },
+            Content::Decree(decree) => backups::decree(decree.decree()),
+            Content::Note(note) => vec![backups::note(note)],
+            Content::Proposal(pending) => inbox::lines(pending, cluster),
+            Content::NodeFreeze(node, freeze) if freeze.by.as_str() == BY_RECOVERY => {
+                vec![format!("node {node} serves nothing until its recovery is confirmed")]
+            }
+            Content::NodeFreeze(node, freeze) => vec![
+                format!("freeze {} at node {node}, as its administrator", freeze.target),
+                format!("  reason: {} ({})", freeze.reason.as_str(), freeze.by.as_str()),
+            ],
+            Content::Roster(at) => match cluster.roster_at(at - 1).zip(cluster.roster_at(*at)) {
+                Some(((before, _), (after, _))) => {
+                    changes = roster_history::changes(cluster, before, after);
+                    differences(before, after)
+                }
+                None => vec![format!("ROSTER version {at}")],
+            },
+        };
+        let (title, fate, by) =
+            (lines.first().map_or("", |l| l), fate.as_str(), signed_by.join(", "));
+        let said =
+            if changes.is_empty() { String::new() } else { format!(": {}", changes.join("; ")) };
+        let line = format!("{}  {}  {title}  by {by}{said}  ({fate})", id.short(), time(*at));
+        let json = json!({
+            "hash": id.to_string(), "kind": kind.as_str(), "stage": fate, "issued_at": at.0,
+            "signed_by": signed_by, "content": lines, "changes": changes,
+        });
+        lines.push(format!("  hash          {id}"));
+        lines.push(format!("  signed by     {by}"));
+        lines.push(format!("  stage         {fate}"));
+        Self { line, lines, json }
+    }
+
+    fn from_order(
+        order: &VerifiedOrder,
+        signers: &[String],
+        past: &Past,
+        cluster: &Cluster,
+    ) -> Self {
         let (mut lines, content) = orders::order_after(order.order(), cluster, None);
         let hash = order.hash();
-        let signers = signers(order, cluster);
         let changes = Explanation::new(order.order(), past, cluster);
         let fell = past.fell(&hash);
         // The first line of a description is its headline, such as `ADD CLIENT billing`.
@@ -82,22 +134,4 @@ impl Explanation {
             None => json!({ "changes": self.phrases }),
         }
     }
-}
-
-/// Returns the names of the valid signers, from the roster that the order names.
-fn signers(order: &VerifiedOrder, cluster: &Cluster) -> Vec<String> {
-    let Some((roster, _)) = cluster.roster_at(order.order().roster_version) else {
-        return Vec::new();
-    };
-    if let Some(warrant) = order.warrant() {
-        return vec![format!(
-            "{} under the mandate for {}",
-            warrant.signer,
-            warrant.mandate().prefix
-        )];
-    }
-    // Anyone who passes an order on can attach further, invalid signatures.
-    let valid = roster.operator_signers(&order.signed().0, Label::SIG_ORDER, cluster.fingerprint());
-    let signers = roster.operators.iter().filter(|operator| valid.contains(&operator.key));
-    signers.map(|operator| operator.plain_name().to_string()).collect()
 }

@@ -1,4 +1,4 @@
-//! The entries of the inbox in brief. A signer reads more: `commands::order::approve::review`.
+//! The entries of the inbox in brief. A signer reads more: `commands::review`.
 
 use super::{order, postings, time};
 use quorate_client::board::{Papers, Pending, Stage};
@@ -19,7 +19,13 @@ pub(crate) fn title(pending: &Pending, cluster: &Cluster) -> String {
         Papers::Posting(posting) => first(postings::lines(posting, cluster)),
         _ => {
             let orders = pending.orders();
-            let named = orders.iter().take(NAMED).map(|o| first(order(o, cluster.roster()).0));
+            let named = orders.iter().take(NAMED).map(|o| {
+                let headline = first(order(o, cluster.roster()).0);
+                match o.action.client().and_then(|client| pending.revoked.get(client)) {
+                    Some(name) => format!("{headline}: {name}"),
+                    None => headline,
+                }
+            });
             let more = (orders.len() > NAMED).then(|| format!("{} more", orders.len() - NAMED));
             named.chain(more).collect::<Vec<_>>().join("; ")
         }

@@ -7,10 +7,10 @@ use super::{
     times::{span, time},
 };
 use crate::io::output::{count, joined};
-use quorate_client::Key;
+use quorate_client::{Key, ordering::ReviewedOrder};
 use quorate_types::{
-    Action, Cluster, Committee, Hash, Member, NodeEntry, NodeIndex, Ownership, Repeat, Reshare,
-    Roster, Terms,
+    Action, Cluster, Committee, Hash, Layer, Member, NodeEntry, NodeIndex, Ownership, Repeat,
+    Reshare, Roster, Terms, VerifiedEpoch,
 };
 use serde_json::{Value, json};
 
@@ -48,15 +48,41 @@ impl Before {
     /// The state of a verified key, relative to the order with this hash.
     #[must_use]
     pub fn new(key: &Key, order: &Hash) -> Self {
-        let public = key.public();
+        Self::from_epoch(key.epoch(), order, None)
+    }
+
+    /// The state that a review has found, if its order needs one.
+    pub(crate) fn from_review(reviewed: &ReviewedOrder) -> Option<Self> {
+        let before = match reviewed.epoch.as_ref()? {
+            Ok(before) => before,
+            Err(why) => return Some(Self::Unknown(why.clone())),
+        };
+        let own = before.epoch.public();
+        let rsa = |committee: &Committee| committee.layer().and_then(Layer::rsa_public_key);
+        // Comparing committees would mislead if the order is about other key material.
+        if let Action::Reshare(to) = &reviewed.order.action
+            && (*own.public_key() != to.public_key
+                || own.scheme() != to.scheme()
+                || rsa(&own.committee) != rsa(&to.committee))
+        {
+            let own = stated_key(&own.committee, own.public_key());
+            return Some(Self::Unknown(format!(
+                "IT NAMES ANOTHER PUBLIC KEY than the key's, {own}"
+            )));
+        }
+        Some(Self::from_epoch(&before.epoch, &reviewed.hash, before.seen_last.clone()))
+    }
+
+    fn from_epoch(current: &VerifiedEpoch, order: &Hash, seen_last: Option<String>) -> Self {
+        let public = current.public();
         let epoch = public.epoch.number;
         // This very order made the current epoch, so there is nothing to compare.
-        if key.epoch().order().hash() == *order {
+        if current.order().hash() == *order {
             return Self::CarriedOut { epoch };
         }
         let committee = public.committee.clone();
-        let repeat = quorate_types::schedule::refresh(key.epoch().order().order(), public.version);
-        Self::InForce { epoch, committee, repeat, seen_last: None }
+        let repeat = quorate_types::schedule::refresh(current.order().order(), public.version);
+        Self::InForce { epoch, committee, repeat, seen_last }
     }
 
     fn committee(&self) -> Option<&Committee> {

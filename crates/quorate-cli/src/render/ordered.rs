@@ -1,6 +1,6 @@
 //! The report of a command whose order may have to go further before it takes effect.
 
-use crate::io::output::Render;
+use crate::{failure::Failure, io::output::Render};
 use serde_json::{Value, json};
 
 pub(crate) enum Ordered<T> {
@@ -21,6 +21,13 @@ impl<T: Render> Render for Ordered<T> {
         match self {
             Self::Pending(_) => json!({ "done": false }),
             Self::Done(report) => report.json(),
+        }
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        match self {
+            Self::Pending(_) => None,
+            Self::Done(report) => report.ends(),
         }
     }
 }

@@ -1,12 +1,29 @@
 //! The text of postings, as their signers read it.
 
-use quorate_board::{Notice, VerifiedPosting};
+use quorate_board::{Notice, VerifiedPosting, cooling::subject};
 use quorate_crypto::PublicKey;
 use quorate_types::Cluster;
 
 /// Describes all that a posting does. The first line is its title.
 pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
-    let mut lines = match posting.notice() {
+    let mut lines = content(posting, cluster);
+    let signers: Vec<String> = posting.signers().iter().map(|key| signer(cluster, key)).collect();
+    lines.push(format!("  order {}, signed by {}", subject(posting).short(), signers.join(", ")));
+    lines
+}
+
+/// Like [`lines`], for a posting that a quorum has confirmed. The time at which a freeze would
+/// otherwise have ended says nothing about it.
+pub(crate) fn confirmed(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
+    let mut lines = lines(posting, cluster);
+    if matches!(posting.notice(), Notice::Freeze(freeze) if freeze.may_last) {
+        lines.retain(|line| !line.starts_with(super::freezes::AT_ONCE));
+    }
+    lines
+}
+
+pub(super) fn content(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
+    match posting.notice() {
         Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting()),
         Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
         Notice::Rule(rule) => super::cooling::rule(rule),
@@ -19,10 +36,7 @@ pub(crate) fn lines(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String>
         Notice::Use(asked) => super::approvals::asked_use(asked, posting.posting(), cluster),
         // The kinds are open.
         _ => vec!["an order of a kind that this command cannot show: do not sign it".into()],
-    };
-    let signers: Vec<String> = posting.signers().iter().map(|key| signer(cluster, key)).collect();
-    lines.push(format!("  order {}, signed by {}", posting.hash().short(), signers.join(", ")));
-    lines
+    }
 }
 
 /// Returns an operator's name in the newest roster that has it, or else the key.

@@ -63,6 +63,7 @@ pub(crate) fn json(result: &Reconciliation, cluster: &Cluster) -> Value {
         "exports": list(&result.exports), "attempts": list(&result.attempts),
         "unlogged": listed(&result.unlogged, |answer| unlogged_json(answer, cluster)),
         "before_journal": list(&result.before_journal), "tallies": list(&result.tallies),
+        "departed": uses::departed_json(result.departed.as_ref()),
         "unread": result.unread.iter().map(uses::unread_json).collect::<Value>(),
         "denied_keys": result.denied_keys.iter().map(|key| key.as_str()).collect::<Value>(),
         "unchecked": by_node(&result.unchecked), "without_receipt": by_node(&result.without_receipt),
@@ -138,6 +139,7 @@ fn limits(result: &Reconciliation, cluster: &Cluster) -> Vec<String> {
     };
     // Each entry is an item under the heading "What this report could not check".
     let mut limits: Vec<String> = result.unread.iter().map(uses::unread_line).collect();
+    limits.extend(result.departed.iter().map(ToString::to_string));
     for key in &result.denied_keys {
         limits.push(format!("others' uses of key {key}: the reader has no valid grant for it"));
     }

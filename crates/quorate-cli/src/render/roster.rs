@@ -2,7 +2,7 @@
 
 use super::parties::node;
 use crate::io::output::count;
-use quorate_types::{Cluster, Jurisdiction, NodeEntry, ProviderName, Roster};
+use quorate_types::{Cluster, Jurisdiction, NodeEntry, ProviderName, Roster, VerifiedOrder};
 
 /// Lists every party that joins, leaves or changes.
 #[must_use]
@@ -124,4 +124,24 @@ pub(crate) fn describe_roster(cluster: &Cluster, next: &Roster) -> Vec<String> {
         ));
     }
     lines
+}
+
+/// Names each order that a seal would void.
+pub(crate) fn late_orders(orders: &[VerifiedOrder], roster: &Roster) -> Vec<String> {
+    let line =
+        |order: &VerifiedOrder| format!("{}  {}", order.hash().short(), headline(roster, order));
+    orders.iter().map(line).collect()
+}
+
+/// Names an applied order in one line.
+pub(crate) fn headline(roster: &Roster, order: &VerifiedOrder) -> String {
+    let (lines, _) = super::order(order.order(), roster);
+    let issued = super::time(order.order().issued_at);
+    // The first line of a revocation does not say whom it is about.
+    let client = order.order().action.client().map(|key| format!(" ({:.8})", key.to_string()));
+    format!(
+        "{}{} of {issued}",
+        lines.first().map_or("", String::as_str),
+        client.unwrap_or_default()
+    )
 }

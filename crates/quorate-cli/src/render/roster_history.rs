@@ -28,7 +28,7 @@ pub(crate) fn describe(cluster: &Cluster) -> (Vec<String>, Vec<Value>) {
     (1..).zip(cluster.chain()).skip(1).filter_map(step).unzip()
 }
 
-fn changes(cluster: &Cluster, before: &Roster, after: &Roster) -> Vec<String> {
+pub(super) fn changes(cluster: &Cluster, before: &Roster, after: &Roster) -> Vec<String> {
     let (old, new) = (parties(before), parties(after));
     let only_in = |ours: &[Party], theirs: &[Party], verb: &str| -> Vec<String> {
         let missing = ours.iter().filter(|party| !theirs.contains(party));

@@ -1,7 +1,7 @@
 //! Formats the uses of keys as lines and as JSON.
 
 use crate::io::output::count;
-use quorate_client::audit::{Coverage, Outcome, Tally, Unread, Use, UseEntry};
+use quorate_client::audit::{Coverage, Departed, Outcome, Tally, Unread, Use, UseEntry};
 use quorate_types::{Decision, Millis, NodeIndex, Roster, digests::ItemDigest, uses::LEGAL_PREFIX};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -97,6 +97,12 @@ pub fn unread_json(unread: &Unread) -> Value {
         "node": unread.node.index.get(), "name": unread.node.name.as_ref().map(|name| name.as_str()),
         "reason": unread.reason, "proven_fault": unread.is_proven_fault,
     })
+}
+
+pub(crate) fn departed_json(departed: Option<&Departed>) -> Value {
+    let Some(logs) = departed else { return Value::Null };
+    let nodes: Vec<_> = logs.nodes.iter().map(|node| node.index.get()).collect();
+    json!({ "nodes": nodes, "until": logs.until.0, "may_hide_uses": logs.may_hide_uses() })
 }
 
 pub(crate) fn rfc3339(at: Millis) -> String {

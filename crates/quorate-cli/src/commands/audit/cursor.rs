@@ -1,17 +1,15 @@
 //! The file in which an export or a watch keeps its position.
 
-use super::{
-    filter::AuditFilter,
-    orders::{OrderFeed, Place, Start},
-};
+use super::filter::AuditFilter;
 use crate::{failure::Failure, io::text_file::lock_cursor};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_client::{
     Client,
     audit::{Outcome, UseCursor},
     file,
+    ordering::feed::{Feed, FeedCursor},
 };
-use quorate_types::{Format, Millis, Operation};
+use quorate_types::{Format, Operation};
 use serde_json::{Value, json};
 use std::{
     fs::File,
@@ -25,7 +23,7 @@ pub(super) struct CursorFile {
     scope: Value,
     pub(super) stored: Option<UseCursor>,
     /// The stored place in the orders. A cursor of an earlier release has none.
-    orders: Option<Place>,
+    pub(super) orders: Option<FeedCursor>,
     _lock: File,
 }
 
@@ -51,25 +49,17 @@ impl CursorFile {
         Ok(Self { path: path.to_owned(), scope, stored, orders: orders.flatten(), _lock: lock })
     }
 
-    /// Returns where the orders continue, unless the cursor is new.
-    pub(super) fn start_of_orders(&self) -> Option<Start<'_>> {
-        self.stored.is_some().then(|| self.orders.as_ref().map_or(Start::Present, Start::Stored))
-    }
-
     /// Replaces the position durably. A crash leaves the old one or the new one.
     pub(super) fn store(
         &mut self,
         cursor: UseCursor,
-        orders: Option<&OrderFeed>,
+        orders: Option<&Feed>,
     ) -> Result<(), Failure> {
-        let orders = orders.map(OrderFeed::place).or(self.orders.as_ref()).cloned();
+        let orders = orders.map(Feed::cursor).or(self.orders.as_ref()).cloned();
         // An unchanged position is not written again, so idle polling costs no flush.
         if self.stored.as_ref() != Some(&cursor) || self.orders != orders {
             let uses = STANDARD.encode(cursor.to_bytes());
-            let place = orders.as_ref().map(|Place { backlog, cursor }| {
-                json!({ "backlog": backlog.map(|since| since.0), "cursor": cursor })
-            });
-            let document = json!({ "scope": self.scope, "cursor": uses, "orders": place });
+            let document = json!({ "scope": self.scope, "cursor": uses, "orders": orders });
             file::replace(&self.path, format!("{document:#}\n").as_bytes(), 0o600)
                 .map_err(Failure::new)?;
             self.stored = Some(cursor);
@@ -79,7 +69,7 @@ impl CursorFile {
     }
 }
 
-fn read(path: &Path, scope: &Value) -> Result<(UseCursor, Option<Place>), Failure> {
+fn read(path: &Path, scope: &Value) -> Result<(UseCursor, Option<FeedCursor>), Failure> {
     let text = file::read_text(path, MAX_BYTES).map_err(Failure::new)?;
     let path = path.display();
     let invalid = |cause: String| Failure::new(format!("{path} is no cursor: {cause}"));
@@ -96,15 +86,11 @@ fn read(path: &Path, scope: &Value) -> Result<(UseCursor, Option<Place>), Failur
             document["scope"]
         )));
     }
-    Ok((cursor, document.get("orders").filter(|place| !place.is_null()).map(place).transpose()?))
-}
-
-fn place(stored: &Value) -> Result<Place, Failure> {
-    let cursor = serde_json::from_value(stored["cursor"].clone()).map_err(|error| {
+    let orders = serde_json::from_value(document["orders"].clone()).map_err(|error| {
         Failure::new(format!("the cursor's place in the orders is invalid: {error}"))
     })?;
-    Ok(Place { backlog: stored["backlog"].as_u64().map(Millis), cursor })
+    Ok((cursor, orders))
 }
 
-/// The largest file: two full lists of uses in Base64 take 6.4 MB.
+/// The largest file: two full lists of uses in Base64 take 6.4 MB, and the decisions about as much.
 const MAX_BYTES: u64 = 16 << 20;

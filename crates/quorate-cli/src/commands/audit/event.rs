@@ -8,8 +8,10 @@ use crate::{
     time,
 };
 use clap::ValueEnum;
-use quorate_board::{Held, Notice, Section, cooling::subject};
-use quorate_client::audit::{Coverage, Outcome, Unread, Use};
+use quorate_client::{
+    audit::{Coverage, Outcome, Unread, Use},
+    ordering::feed::{Decision, DecisionKind as Kind},
+};
 use quorate_host::visible;
 use quorate_types::{Cluster, Millis, VerifiedOrder};
 use serde_json::{Value, json};
@@ -58,7 +60,7 @@ impl Event {
         Self { at: used.at, class, severity, line: uses::line(used, cluster.roster()), fields }
     }
 
-    pub(super) fn from_order(order: &VerifiedOrder, entry: Entry) -> Self {
+    fn from_order(order: &VerifiedOrder, entry: Entry) -> Self {
         let Entry { line, json: details, .. } = entry;
         let (at, action) = (order.order().issued_at, &order.order().action);
         let fields = json!({
@@ -79,23 +81,24 @@ impl Event {
         Self::notice("pending_order", Severity::Info, line, joined([origin, entry]))
     }
 
-    pub(super) fn from_posting(held: &Held, cluster: &Cluster) -> Self {
-        let (posting, at) = (&held.posting, held.posting.posting().issued_at);
-        let (class, severity) = match posting.notice() {
-            Notice::Freeze(_) => ("freeze", Severity::Alarm),
-            Notice::Thaw(_) => ("thaw", Severity::Warning),
-            Notice::Announcement(_) => ("order_waiting", Severity::Warning),
-            Notice::Veto(_) => ("veto", Severity::Alarm),
-            Notice::Rule(_) => ("cooling_off", Severity::Warning),
-            Notice::HybridRule(_) => ("hybrid_rule", Severity::Warning),
-            notice if notice.section() == Section::Mandates => ("mandate", Severity::Warning),
-            _ => ("approvers", Severity::Warning),
+    pub(super) fn from_decision(decision: &Decision, entry: Entry, cluster: &Cluster) -> Self {
+        if let Some(order) = decision.order() {
+            return Self::from_order(order, entry);
+        }
+        let (at, class, held) = (decision.at, decision.kind.as_str(), decision.held());
+        let severity = match decision.kind {
+            Kind::Freeze | Kind::NodeFreeze | Kind::Veto | Kind::Recovery => Severity::Alarm,
+            Kind::CustodianNote => Severity::Info,
+            _ => Severity::Warning,
         };
-        let lines = postings::lines(posting, cluster);
+        let (lines, signed_by) = match held {
+            Some(held) => (postings::lines(&held.posting, cluster), held.posting.names(cluster)),
+            None => (entry.lines, decision.signed_by.clone()),
+        };
         let fields = json!({
-            "event": class, "id": subject(posting).to_string(), "at": at.0, "time": uses::rfc3339(at),
-            "cluster": cluster.fingerprint().to_string(), "signed_by": posting.names(cluster),
-            "confirmed": held.confirmed.is_some(), "changes": lines,
+            "event": class, "id": decision.id.to_string(), "at": at.0, "time": uses::rfc3339(at),
+            "cluster": cluster.fingerprint().to_string(), "signed_by": signed_by, "changes": lines,
+            "confirmed": held.is_none_or(|held| held.confirmed.is_some()), "stage": decision.fate.as_str(),
         });
         let line = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join("; ");
         Self { at, class, severity, line, fields }

@@ -4,18 +4,17 @@ use super::{
     cursor::CursorFile,
     event::{Event, EventFormat},
     filter::{self, AuditFilter},
-    orders::{OrderFeed, Start},
-    query,
+    orders, query,
     sink::{MAX_EVENTS, Sink},
 };
 use crate::{
     context::Context,
     failure::{Failure, code},
-    io::destination::protect_input,
+    io::{destination::protect_input, output::tell},
     time::moment,
 };
 use clap::Args;
-use quorate_client::audit::UseCursor;
+use quorate_client::{audit::UseCursor, ordering::feed::Feed};
 use quorate_types::Millis;
 use std::path::PathBuf;
 
@@ -52,11 +51,10 @@ pub(crate) async fn run(cx: &Context, args: &AuditExport) -> Result<(), Failure>
         .as_ref()
         .map(|path| CursorFile::open(path, &client, &args.filter))
         .transpose()?;
-    let start = file.as_ref().and_then(CursorFile::start_of_orders);
-    let start = start.unwrap_or(Start::Since(filter.since.unwrap_or_default()));
     let mut orders = None;
-    if !args.no_orders {
-        orders = OrderFeed::open(&client, &args.filter, &filter, start).await?;
+    if !args.no_orders && !args.filter.flagged {
+        let since = filter.since.or(Some(Millis(0)));
+        orders = orders::open(&client, &args.filter, &filter, since, file.as_ref()).await?;
     }
     // Three cases: no `--cursor`, a cursor that is new, and one with a stored position.
     let mut uses = match file.as_ref().map(|file| &file.stored) {
@@ -99,7 +97,7 @@ pub(crate) async fn run(cx: &Context, args: &AuditExport) -> Result<(), Failure>
         sink.flush().await?;
     }
     let unread = uses.unread();
-    query::warn(&unread)?;
+    query::warn(&unread, uses.departed())?;
     let lacking = match (unread.is_empty(), has_orders) {
         (true, true) => return Ok(()),
         (true, false) => "the export lacks orders",
@@ -110,16 +108,14 @@ pub(crate) async fn run(cx: &Context, args: &AuditExport) -> Result<(), Failure>
 
 /// Writes the orders up to the present. Returns false if they cannot be read, which must not keep
 /// the uses from their receiver.
-async fn write_orders(orders: &mut OrderFeed, sink: &mut Sink) -> Result<bool, Failure> {
+async fn write_orders(feed: &mut Feed, sink: &mut Sink) -> Result<bool, Failure> {
     loop {
-        let events = orders.next().await;
-        let Ok(events) = events.inspect_err(|e| eprintln!("warning: no order can be read: {e}"))
-        else {
-            return Ok(false);
-        };
+        let (events, gaps) = orders::next(feed).await;
         sink.deliver(&events).await?;
-        if !orders.has_more() {
-            return Ok(true);
+        gaps.iter().for_each(|gap| tell(format_args!("warning: {gap}")));
+        let is_whole = gaps.iter().all(|gap| !gap.is_outage);
+        if !is_whole || !feed.has_more() {
+            return Ok(is_whole);
         }
     }
 }

@@ -28,7 +28,8 @@ pub struct AuditFilter {
     /// Only requests that state a legal process
     #[arg(long)]
     pub legal: bool,
-    /// Only uses that fewer nodes have logged than the key needs
+    /// Only uses that fewer nodes have logged than the key needs; an operator's watch adds
+    /// freezes, waiting orders, vetoes, rules, backup orders and rosters
     #[arg(long)]
     pub flagged: bool,
     /// Start: 2027-01-31, 2027-01-31T14:00:00+01:00, or an age such as 24h; UTC by default

@@ -1,115 +1,59 @@
-//! The orders that an export or a watch delivers beside the uses.
+//! The decisions that an export or a watch delivers beside the uses.
 
-use super::{event::Event, filter::AuditFilter};
+use super::{cursor::CursorFile, event::Event, filter::AuditFilter};
 use crate::{
-    commands::order::history::{key_topic, past_of},
+    commands::order::history::{entries, key_topic},
     failure::Failure,
-    render::history::Entry,
 };
 use quorate_client::{
-    Client, Error, FaultKind, Operator,
+    Client,
     audit::UseFilter,
-    operator::{HistoryBounds, OrderCursor},
+    ordering::{
+        Ordering,
+        feed::{Feed, Gap, HistoryFilter, Kinds},
+    },
 };
-use quorate_types::{Millis, VerifiedOrder, history::Topic};
+use quorate_types::{Millis, history::Topic};
 
-/// Where the orders of a feed begin.
-pub(super) enum Start<'a> {
-    /// At the orders that were issued since this time.
-    Since(Millis),
-    /// At the orders that nodes apply from now on.
-    Present,
-    /// At the result of [`OrderFeed::place`].
-    Stored(&'a Place),
+/// Returns `None` unless the reader is an operator and the filter can apply to decisions. `since`
+/// places a new cursor.
+pub(super) async fn open(
+    client: &Client,
+    args: &AuditFilter,
+    uses: &UseFilter,
+    since: Option<Millis>,
+    file: Option<&CursorFile>,
+) -> Result<Option<Feed>, Failure> {
+    let is_about_uses = args.operation.is_some() || args.outcome.is_some() || args.legal;
+    if is_about_uses || !client.cluster().roster().is_operator(&client.identity()) {
+        return Ok(None);
+    }
+    let (operator, mut filter) = (client.chain_reader()?, HistoryFilter::default());
+    filter.topics = match (&uses.key, uses.client) {
+        // No order is about both.
+        (Some(_), Some(_)) => Some(Vec::new()),
+        (Some(name), None) => Some(vec![key_topic(&operator, name).await]),
+        (None, client) => client.map(|client| vec![Topic::Client(client)]),
+    };
+    filter.kinds = if args.flagged { Kinds::Flagged } else { Kinds::All };
+    filter.since = since.filter(|_| file.is_none_or(|file| file.stored.is_none()));
+    filter.until = uses.until;
+    Ok(Some(Ordering::new(&operator).follow(filter, file.and_then(|file| file.orders.clone()))?))
 }
 
-/// How far a feed has come. The default is the present.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct Place {
-    /// The time from which earlier orders are still to be delivered.
-    pub(super) backlog: Option<Millis>,
-    pub(super) cursor: OrderCursor,
-}
-
-/// The orders that match a filter, as events.
-pub(super) struct OrderFeed {
-    operator: Operator,
-    /// The order must belong to each of these.
-    topics: Vec<Topic>,
-    until: Option<Millis>,
-    place: Place,
-    has_warned: bool,
-}
-
-impl OrderFeed {
-    /// Returns `None` unless the reader is an operator and the filter can apply to orders.
-    pub(super) async fn open(
-        client: &Client,
-        args: &AuditFilter,
-        filter: &UseFilter,
-        start: Start<'_>,
-    ) -> Result<Option<Self>, Failure> {
-        let is_about_uses =
-            args.operation.is_some() || args.outcome.is_some() || args.legal || args.flagged;
-        if is_about_uses || !client.cluster().roster().is_operator(&client.identity()) {
-            return Ok(None);
-        }
-        let operator = client.chain_reader()?;
-        let mut topics = Vec::from_iter(filter.client.map(Topic::Client));
-        if let Some(name) = &filter.key {
-            topics.push(key_topic(&operator, name).await);
-        }
-        let place = match start {
-            Start::Since(since) => Place { backlog: Some(since), ..Place::default() },
-            Start::Present => Place::default(),
-            Start::Stored(place) => place.clone(),
-        };
-        Ok(Some(Self { operator, topics, until: filter.until, place, has_warned: false }))
+/// Returns the next events, and what cannot be read now.
+pub(super) async fn next(feed: &mut Feed) -> (Vec<Event>, Vec<Gap>) {
+    let before = feed.cursor().clone();
+    let mut batch = feed.next_batch().await;
+    let mut described = entries(feed.operator(), &batch).await;
+    // Orders whose past cannot be read come again, and hold up no freeze.
+    if let Err(error) = described {
+        feed.repeat_orders(before);
+        batch.gaps.push(error.into());
+        batch.decisions.retain(|decision| decision.order().is_none());
+        described = entries(feed.operator(), &batch).await;
     }
-
-    /// Returns the place after the events so far. Store it once they are delivered.
-    pub(super) fn place(&self) -> &Place {
-        &self.place
-    }
-
-    /// Returns whether the last call of [`Self::next`] has left orders unread.
-    pub(super) fn has_more(&self) -> bool {
-        self.place.cursor.has_more()
-    }
-
-    /// Returns the next events. After an error the place is unchanged.
-    pub(super) async fn next(&mut self) -> Result<Vec<Event>, Error> {
-        let mut cursor = self.place.cursor.clone();
-        // The arrivals come first, so that an order between the two readings is in one of them.
-        let mut orders = match self.operator.next_orders(&mut cursor).await {
-            // An earlier release lists its orders, but cannot say which are new.
-            Err(Error::Party { fault, .. }) if fault.kind == FaultKind::Unimplemented => {
-                if !std::mem::replace(&mut self.has_warned, true) {
-                    eprintln!("warning: new orders are left out until the servers are upgraded");
-                }
-                Vec::new()
-            }
-            arrived => arrived?,
-        };
-        if let Some(since) = self.place.backlog {
-            let mut bounds = HistoryBounds::default();
-            bounds.since = Some(since);
-            let topic = self.topics.first().cloned().unwrap_or(Topic::All);
-            orders = self.operator.history_within(&[topic], bounds).await?;
-            cursor.skip(&orders);
-        }
-        orders.retain(|order| self.matches(order));
-        let past = past_of(&self.operator, &orders).await?;
-        let cluster = self.operator.cluster();
-        let event = |order| Event::from_order(order, Entry::new(order, &past, &cluster));
-        let events = orders.iter().map(event).collect();
-        self.place = Place { backlog: None, cursor };
-        Ok(events)
-    }
-
-    fn matches(&self, order: &VerifiedOrder) -> bool {
-        let subject = Topic::subject(&order.order().action);
-        self.topics.iter().all(|topic| subject.as_ref() == Some(topic))
-            && self.until.is_none_or(|until| order.order().issued_at < until)
-    }
+    let cluster = feed.operator().cluster();
+    let described = batch.decisions.iter().zip(described.unwrap_or_default());
+    (described.map(|(of, entry)| Event::from_decision(of, entry, &cluster)).collect(), batch.gaps)
 }

@@ -9,7 +9,7 @@ use crate::{
     time::moment,
 };
 use clap::{Args, value_parser};
-use quorate_client::audit::{Coverage, Unread, Use};
+use quorate_client::audit::{Coverage, Departed, Unread, Use};
 use quorate_types::{Millis, Roster};
 use serde_json::Value;
 use std::io::{self, Write};
@@ -26,7 +26,7 @@ pub struct AuditQuery {
     #[arg(long, short = 'n', value_name = "N", conflicts_with = "flagged")]
     #[arg(value_parser = value_parser!(u16).range(1..=1000))]
     pub last: Option<u16>,
-    /// Exit with code 6 if a use is flagged or undecided, or a log is unread
+    /// Exit with code 6 if a use is flagged or undecided, a log is unread, or several are gone
     #[arg(long)]
     pub check: bool,
 }
@@ -45,17 +45,18 @@ pub(crate) async fn run(cx: &Context, args: &AuditQuery) -> Result<(), Failure> 
         // The SDK returns the newest use first.
         last.uses.reverse();
         listing.add(&last.uses, client.cluster().roster())?;
-        return listing.finish(&last.unread);
+        return listing.finish(&last.unread, last.departed.as_ref());
     }
     let mut uses = client.uses(&filter).await?;
     while let Some(batch) = uses.next_batch().await? {
         listing.add(&batch, client.cluster().roster())?;
     }
-    listing.finish(&uses.unread())
+    listing.finish(&uses.unread(), uses.departed())
 }
 
-/// Warns of each unread log, and fails if a node has signed something false.
-pub(super) fn warn(unread: &[Unread]) -> Result<(), Failure> {
+/// Warns of each unread or departed log, and fails if a node has signed something false.
+pub(super) fn warn(unread: &[Unread], departed: Option<&Departed>) -> Result<(), Failure> {
+    departed.into_iter().for_each(|logs| tell(format_args!("warning: {logs}")));
     for log in unread {
         tell(format_args!("warning: {}", uses::unread_line(log)));
     }
@@ -98,13 +99,14 @@ impl Listing<'_> {
         print(&text)
     }
 
-    fn finish(self, unread: &[Unread]) -> Result<(), Failure> {
+    fn finish(self, unread: &[Unread], departed: Option<&Departed>) -> Result<(), Failure> {
         let Self { shown, flagged, undecided, counted, .. } = self;
         let mut summary = format!(
             "{}, {flagged} below the threshold, {undecided} undecided, {} unread",
             count(shown, "use", "uses"),
             count(unread.len(), "log", "logs")
         );
+        summary.extend(departed.map(|logs| format!(", {} gone", logs.nodes.len())));
         if counted > 0 {
             summary += &format!("; nodes only counted {}", count(counted, "refusal", "refusals"));
         }
@@ -113,13 +115,15 @@ impl Listing<'_> {
             // Without any use, the start of the document has not been printed yet.
             let lead = if shown == 0 { JSON_START } else { "\n" };
             let logs: Value = unread.iter().map(uses::unread_json).collect();
+            let gone = uses::departed_json(departed);
             print(&format!(
-                "{lead}],\"flagged\":{flagged},\"undecided\":{undecided},\"counted\":{counted},\"unread\":{logs}}}\n"
+                "{lead}],\"flagged\":{flagged},\"undecided\":{undecided},\"counted\":{counted},\"unread\":{logs},\"departed\":{gone}}}\n"
             ))?;
         }
-        warn(unread)?;
+        warn(unread, departed)?;
         // An unread log could hide a use, so it fails the check too.
-        if self.args.check && (flagged + undecided > 0 || !unread.is_empty()) {
+        let is_partial = !unread.is_empty() || departed.is_some_and(Departed::may_hide_uses);
+        if self.args.check && (flagged + undecided > 0 || is_partial) {
             return Err(Failure::with_code(code::ATTENTION, summary));
         }
         if self.output == Output::Text {

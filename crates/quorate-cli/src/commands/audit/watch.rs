@@ -4,8 +4,7 @@ use super::{
     cursor::CursorFile,
     event::{Event, EventFormat},
     filter::{self, AuditFilter},
-    orders::{OrderFeed, Start},
-    postings::PostingFeed,
+    orders, schedules,
     sink::{MAX_EVENTS, PulseOptions, Sink},
 };
 use crate::{
@@ -16,10 +15,11 @@ use clap::Args;
 use quorate_client::{
     Client, Error, FaultKind,
     audit::{Use, UseCursor, UseFilter, Uses},
+    ordering::feed::{Feed, Gap},
 };
 use quorate_types::NodeIndex;
 use std::{collections::BTreeSet, ffi::OsString, path::PathBuf, time::Duration};
-use tokio::time::sleep;
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 #[derive(Debug, Clone, Args)]
 #[non_exhaustive]
@@ -68,27 +68,18 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
         .as_ref()
         .map(|path| CursorFile::open(path, &client, &args.filter))
         .transpose()?;
-    let start = file.as_ref().and_then(CursorFile::start_of_orders);
-    let start = start.unwrap_or(filter.since.map_or(Start::Present, Start::Since));
-    // The cursor has no place on the board, so a watch that resumes repeats what is there.
-    let since = match start {
-        Start::Present => crate::time::now(),
-        Start::Since(since) => since,
-        Start::Stored(_) => quorate_types::Millis(0),
-    };
     let mut orders = None;
     if !args.no_orders {
-        orders = OrderFeed::open(&client, &args.filter, &filter, start).await?;
+        let feed = orders::open(&client, &args.filter, &filter, filter.since, file.as_ref());
+        orders = feed.await?.map(Feed::watching);
     }
-    let reported = BTreeSet::new();
-    let mut watch =
-        Watch { args, client, sink, file, orders, lacks_orders: false, reported, has_read: false };
+    let ((sender, mut ending), mut reader) = (mpsc::channel(1), JoinSet::new());
+    if orders.is_some() && filter.client.is_none() && !args.filter.flagged {
+        reader.spawn(schedules::follow(client.chain_reader()?, filter.key.clone(), sender));
+    }
+    let (gaps, reported) = Default::default();
+    let mut watch = Watch { args, client, sink, file, orders, gaps, reported, has_read: false };
     let pause = Duration::from_secs(args.interval.into()).max(SHORTEST_WATCH_PAUSE);
-    let reader = watch.orders.as_ref().map(|_| watch.client.chain_reader()).transpose()?;
-    let mut postings = reader.map(|operator| PostingFeed::start(operator, since, pause));
-    if let Some(postings) = postings.as_mut().filter(|_| filter.client.is_none()) {
-        postings.add_schedules(watch.client.chain_reader()?, filter.key.clone());
-    }
     // Find the starting position. The cluster may still be away when the watch starts.
     let mut uses = loop {
         match watch.begin(filter.clone()).await {
@@ -97,13 +88,13 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
         }
         sleep(pause).await;
     };
+    super::query::warn(&[], uses.departed())?;
     // The backlog's first delivery can fail for long, and a restart must not count `--since` anew.
     if filter.since.is_some() {
         watch.store(&uses).await?;
     }
     loop {
-        let posted = postings.as_mut().map(PostingFeed::next).unwrap_or_default();
-        watch.deliver(&posted).await?;
+        watch.deliver(&ending.try_recv().unwrap_or_default()).await?;
         let has_more_orders = watch.deliver_orders().await?;
         // The position moves only after a delivery, so a crash repeats uses and loses none.
         watch.store(&uses).await?;
@@ -136,9 +127,9 @@ struct Watch<'a> {
     client: Client,
     sink: Sink,
     file: Option<CursorFile>,
-    orders: Option<OrderFeed>,
-    /// Whether the receiver knows that orders cannot be read.
-    lacks_orders: bool,
+    orders: Option<Feed>,
+    /// The gaps in the decisions that are reported.
+    gaps: Vec<Gap>,
     /// The unread logs that the receiver knows of, and whether each is false. `None` is all logs.
     reported: BTreeSet<Option<(NodeIndex, bool)>>,
     has_read: bool,
@@ -167,19 +158,16 @@ impl Watch<'_> {
 
     /// Delivers the next orders, and returns whether more are waiting.
     async fn deliver_orders(&mut self) -> Result<bool, Failure> {
-        let Some(orders) = &mut self.orders else { return Ok(false) };
-        let next = orders.next().await;
-        let has_more = next.is_ok() && orders.has_more();
+        let Some(feed) = &mut self.orders else { return Ok(false) };
+        let (mut events, gaps) = orders::next(feed).await;
+        let has_more = feed.has_more() && (gaps.is_empty() || !events.is_empty());
         // One event for each outage, not one for each attempt.
-        let is_reported = std::mem::replace(&mut self.lacks_orders, next.is_err());
-        let events = match next {
-            Ok(events) => events,
-            Err(_) if is_reported => Vec::new(),
-            Err(error) => {
-                tell(format_args!("warning: no order can be read: {error}"));
-                vec![Event::from_outage("order", &error.to_string(), &self.client.cluster())]
-            }
-        };
+        for gap in gaps.iter().filter(|gap| !self.gaps.iter().any(|known| gap.continues(known))) {
+            tell(format_args!("warning: {gap}"));
+            let event = Event::from_outage(gap.what, &gap.reason, &self.client.cluster());
+            events.extend(gap.is_outage.then_some(event));
+        }
+        self.gaps = gaps;
         self.deliver(&events).await?;
         Ok(has_more)
     }

@@ -80,7 +80,7 @@ fn dealing(order: &BackupOrder, generation: &Generation) -> Vec<String> {
     lines
 }
 
-pub(super) fn order_json(proposal: &Proposal) -> Value {
+pub(crate) fn order_json(proposal: &Proposal) -> Value {
     let (decree, order) = (proposal.decree(), proposal.order());
     json!({
         "hash": proposal.hash().to_string(),

@@ -2,13 +2,14 @@
 
 use super::{
     describe,
-    file::{InEffect, carry_out, review},
+    file::{InEffect, await_backup},
 };
 use crate::{
+    commands::review::cautions,
     context::{Context, require_operator},
     failure::Failure,
-    io::{page, text_file},
-    ordering::{OrderOut, inbox, life},
+    io::page,
+    ordering::{Handed, OrderOut, advice::unsigned, hand_on, life, ordering},
     render::ordered::Ordered,
     time::seconds,
 };
@@ -105,25 +106,21 @@ async fn author(cx: &Context) -> Result<Operator, Failure> {
 async fn give(
     cx: &Context,
     operator: &Operator,
-    mut proposal: Proposal,
+    proposal: Proposal,
     out: &OrderOut,
     no_wait: bool,
 ) -> Result<Ordered<InEffect>, Failure> {
-    let replaces = review(operator, &proposal).await?;
-    let lines = describe::order(&proposal, replaces.as_ref(), &operator.cluster()).join("\n");
-    Backups::new(operator).sign(&mut proposal)?;
-    if inbox::is_needed(operator, out) {
-        let papers = Papers::Backup(Box::new(proposal));
-        let next = inbox::propose(operator, &papers, life(out), "--order-out FILE").await?;
-        return Ok(Ordered::Pending(format!("{lines}\n{next}")));
+    let ordering = ordering(operator);
+    let review = ordering.review(Papers::Backup(Box::new(proposal.clone()))).await;
+    let review = ordering.signable(review).map_err(unsigned)?;
+    cautions(&review).iter().for_each(|line| eprintln!("{line}"));
+    let lines = describe::order(&proposal, review.replaces.as_ref(), &review.cluster).join("\n");
+    match hand_on(operator, &ordering.sign(review)?, out, "--order-out FILE").await? {
+        Handed::Left(next) => Ok(Ordered::Pending(format!("{lines}\n{next}"))),
+        Handed::Submitted(taken) => {
+            eprintln!("{lines}");
+            taken.whole()?;
+            Ok(Ordered::Done(await_backup(cx, operator, proposal, no_wait).await))
+        }
     }
-    let Some(file) = &out.order_out else {
-        eprintln!("{lines}");
-        return carry_out(cx, operator, proposal, no_wait).await.map(Ordered::Done);
-    };
-    text_file::write(file, &proposal.to_text())?;
-    Ok(Ordered::Pending(format!(
-        "{lines}\nwritten to {}; next: quorate backup sign, then quorate backup submit",
-        file.display()
-    )))
 }

@@ -1,13 +1,17 @@
-//! `quorate backup sign|submit`, which `quorate order show|sign|submit` also run for a backup order.
+//! `quorate backup sign|submit`, and the report of a backup order that is in effect.
 
 use super::{describe, progress, status::report_json};
 use crate::{
-    context::{Context, require_operator},
+    commands::review,
+    context::Context,
     failure::{Failure, code},
     io::{
         output::{Render, Report, count, joined},
-        prompt::confirmed,
         text_file,
+    },
+    ordering::{
+        ordering,
+        step::{self, Step},
     },
 };
 use clap::Args;
@@ -16,73 +20,11 @@ use quorate_client::{
     backup::{
         BackupOrder, BackupStatus, Backups, CustodianCard, Note, NoteFinding, Proposal, SignedNote,
     },
+    board::Papers,
 };
-use quorate_types::{PartyName, armor};
+use quorate_types::armor;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-
-/// The advice for the signer of an order that names custodians.
-pub(crate) const CARDS: &str =
-    "Anybody can make a card: have each custodian tell you the digits of the seed.";
-
-/// Returns whether a file has a backup order. A stream is not read, since it could not be read again.
-pub(crate) fn is_order(file: &Path) -> bool {
-    file.is_file() && text_file::read(file).is_ok_and(|text| has(&text, BackupOrder::TITLE))
-}
-
-fn has(text: &str, title: armor::Title) -> bool {
-    text.contains(&format!("-----BEGIN {}-----", title.0))
-}
-
-fn read(file: &Path) -> Result<Proposal, Failure> {
-    Proposal::from_text(&text_file::read(file)?).map_err(|error| in_file(file, error.into()))
-}
-
-fn in_file(file: &Path, failure: Failure) -> Failure {
-    Failure { message: format!("{}: {}", file.display(), failure.message), ..failure }
-}
-
-/// Prints the warnings about an order, and returns the one that it replaces.
-///
-/// # Errors
-/// Fails if the order must not be signed.
-pub(super) async fn review(
-    operator: &Operator,
-    proposal: &Proposal,
-) -> Result<Option<BackupOrder>, Failure> {
-    let review = Backups::new(operator).review(proposal).await;
-    if let Some(objection) = review.objection {
-        let failure = Failure::from(objection);
-        let message = format!("nothing is signed: {}", failure.message);
-        return Err(Failure { message, ..failure });
-    }
-    review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-    Ok(review.replaces)
-}
-
-/// Shows an order and its signers. One that would be refused is shown with the reason.
-pub(crate) async fn show(cx: &Context, file: &Path) -> Result<Report, Failure> {
-    let (proposal, operator) = (read(file)?, cx.up_to_date().await?);
-    let (review, cluster) = (Backups::new(&operator).review(&proposal).await, operator.cluster());
-    let (signers, roster) = (proposal.signers(&cluster), cluster.roster());
-    let mut lines = describe::order(&proposal, review.replaces.as_ref(), &cluster);
-    for name in roster.operators.iter().map(|operator| operator.plain_name()) {
-        lines.push(describe::field(
-            name.as_str(),
-            if signers.contains(&name) { "signed" } else { "-" },
-        ));
-    }
-    let needed = count(roster.quorum, "signature needed", "signatures needed");
-    lines.push(format!("  {} of the {needed}", signers.len()));
-    lines.extend(review.warnings.iter().map(|warning| format!("  warning: {warning}")));
-    lines.extend(review.objection.iter().map(|reason| format!("  WILL BE REFUSED: {reason}")));
-    let verdict = json!({
-        "signed_by": signers.iter().map(PartyName::as_str).collect::<Vec<_>>(),
-        "needed": roster.quorum,
-        "objection": review.objection.map(|reason| reason.to_string()),
-    });
-    Ok(Report::new(lines.join("\n"), joined([describe::order_json(&proposal), verdict])))
-}
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct BackupSign {
@@ -93,36 +35,10 @@ pub(crate) struct BackupSign {
     pub(crate) yes: bool,
 }
 
-pub(crate) async fn sign(cx: &Context, file: &Path, yes: bool) -> Result<SignReport, Failure> {
-    let (mut proposal, operator) = (read(file)?, cx.up_to_date().await?);
-    require_operator(&operator)?;
-    let (replaces, cluster) = (review(&operator, &proposal).await?, operator.cluster());
-    // Printed even with `--yes`, so that a script's log records what it signed.
-    eprintln!("{}", describe::order(&proposal, replaces.as_ref(), &cluster).join("\n"));
-    if proposal.order().generation.is_some() {
-        eprintln!("{CARDS}");
-    }
-    if !yes && !confirmed("Sign this order? [y/N] ")? {
-        return Err(Failure::new("not signed"));
-    }
-    Backups::new(&operator).sign(&mut proposal)?;
-    text_file::write(file, &proposal.to_text())?;
-    Ok(SignReport { signatures: proposal.signers(&cluster).len(), needed: cluster.roster().quorum })
-}
-
-pub(crate) struct SignReport {
-    signatures: usize,
-    needed: u16,
-}
-
-impl Render for SignReport {
-    fn text(&self) -> String {
-        format!("signed: {} of {}", self.signatures, self.needed)
-    }
-
-    fn json(&self) -> Value {
-        json!({ "signatures": self.signatures, "needed": self.needed })
-    }
+pub(crate) async fn sign(cx: &Context, file: &Path, yes: bool) -> Result<Report, Failure> {
+    let proposal = Proposal::from_text(&text_file::read(file)?);
+    let papers = Papers::Backup(Box::new(proposal.map_err(|e| Failure::from(e).in_file(file))?));
+    review::sign_file(ordering(&cx.operator()?), papers, file, yes).await
 }
 
 #[derive(Debug, Default, Args)]
@@ -165,15 +81,17 @@ async fn submit_one(
 ) -> Result<Report, Failure> {
     let text = text_file::read(file)?;
     let submitted = async {
-        if has(&text, BackupOrder::TITLE) {
+        if text.contains(&format!("-----BEGIN {}-----", BackupOrder::TITLE.0)) {
             let proposal = Proposal::from_text(&text)?;
-            return Ok(carry_out(cx, operator, proposal, no_wait).await?.report());
+            let papers = Papers::Backup(Box::new(proposal.clone()));
+            step::take(ordering(operator), &papers, Step::Submit).await.whole()?;
+            return Ok(await_backup(cx, operator, proposal, no_wait).await.report());
         }
         let note: SignedNote = armor::read(Note::TITLE, &text).map_err(Failure::verification)?;
         let card = Backups::new(operator).submit_note(&note).await?;
         Ok(Kept { card, note }.report())
     };
-    submitted.await.map_err(|failure| in_file(file, failure))
+    submitted.await.map_err(|failure: Failure| failure.in_file(file))
 }
 
 pub(crate) struct SubmitReport {
@@ -220,22 +138,21 @@ impl Render for Kept {
     }
 }
 
-/// Submits a signed order, and waits for the backup that it asks for.
-pub(crate) async fn carry_out(
+/// Waits for the backup that a submitted order asks for.
+pub(crate) async fn await_backup(
     cx: &Context,
     operator: &Operator,
     proposal: Proposal,
     no_wait: bool,
-) -> Result<InEffect, Failure> {
+) -> InEffect {
     let backups = Backups::new(operator);
-    backups.submit(&proposal).await?;
     // The coordinator of `--direct` keeps no folder, and `--node` is for when there is none.
     let waits = !no_wait && !cx.direct && cx.node.is_none();
     let pass = match waits && proposal.order().generation.is_some() {
         true => Some(progress::wait(backups, &proposal.hash()).await),
         false => None,
     };
-    Ok(InEffect { proposal, pass, quorum: operator.cluster().roster().quorum })
+    InEffect { proposal, pass, quorum: operator.cluster().roster().quorum }
 }
 
 /// An order that every node obeys.

@@ -1,36 +1,39 @@
 //! `quorate cluster sign|submit`, and the path of every new roster: draft, sign, submit.
 
-mod advice;
-mod mandates;
 pub(crate) mod nodes;
 pub(crate) mod report;
 pub(crate) mod resolve;
 pub(crate) mod seal;
 
-use self::report::{RosterReport, SignReport, Submission};
+use self::report::RosterReport;
 use super::init::bundle;
 use crate::{
-    commands::schedules::Ending,
+    commands::{review, schedules::Ending},
     context::Context,
     failure::Failure,
-    io::{prompt::confirmed, text_file},
-    ordering::{admin, inbox},
-    render::{differences, roster::describe_roster},
+    io::{
+        output::{Render, Report},
+        text_file,
+    },
+    ordering::{
+        Handed, OrderOut, admin, caution, hand_on, ordering,
+        step::{self, Step},
+    },
+    render::differences,
 };
 use clap::Args;
 use quorate_client::{
     Operator,
     admin::{
-        NextRoster, RosterChangeError, RosterConsent, RosterDraft,
+        NextRoster, RosterConsent,
         internal::{Known, findings},
     },
     board::Papers,
 };
-use quorate_types::{Millis, Roster, RosterChain, armor::Title};
+use quorate_types::{Format, Roster, RosterChain, armor::Title};
 use std::{
     io::IsTerminal,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 /// The days for which a roster stays in the inbox, as long as an order does by default.
@@ -86,36 +89,15 @@ pub(crate) struct ClusterSign {
 ///
 /// # Errors
 /// Fails if the roster does not follow the newest known one, or the user declines.
-pub(crate) async fn sign(cx: &Context, args: &ClusterSign) -> Result<SignReport, Failure> {
+pub(crate) async fn sign(cx: &Context, args: &ClusterSign) -> Result<Report, Failure> {
     let chain = read(&args.file)?;
     // A single roster founds a cluster, which this operator's home may not know yet.
     if chain.0.len() == 1 {
-        return bundle::sign(cx, &args.file, args.yes).map(SignReport::Bundle);
+        return bundle::sign(cx, &args.file, args.yes).map(|bundle| bundle.report());
     }
     let operator = cx.operator()?;
-    let (draft, lines) = review(&operator, chain, args.losing.consent()).await?;
-    eprintln!("{}", lines.join("\n"));
-    if !args.yes {
-        ask()?;
-    }
-    let signed = admin(&operator).sign_roster(&draft)?;
-    write(&args.file, &signed.chain)?;
-    Ok(SignReport::Roster { version: draft.roster().version, signed })
-}
-
-/// Checks another operator's roster, and describes what it changes, including the schedules that it
-/// ends.
-pub(crate) async fn review(
-    operator: &Operator,
-    chain: RosterChain,
-    consent: RosterConsent,
-) -> Result<(RosterDraft, Vec<String>), Failure> {
-    let draft = admin(operator).review_roster(chain, consent).await?;
-    let mut lines = describe_roster(draft.follows(), draft.roster());
-    lines.extend(Ending::for_roster(operator, draft.roster()).await.warning());
-    lines.extend(mandates::warnings(operator, draft.roster()).await);
-    lines.extend(seal::describe(draft.seal(), operator.cluster().roster()));
-    Ok((draft, lines))
+    let ordering = ordering(&operator).consent(args.losing.consent());
+    review::sign_file(ordering, Papers::Roster(chain), &args.file, args.yes).await
 }
 
 #[derive(Debug, Default, Args)]
@@ -138,28 +120,23 @@ pub(crate) async fn submit(cx: &Context, args: &ClusterSubmit) -> Result<RosterR
     let operator = cx.operator()?;
     let mut consent = args.losing.consent();
     consent.void_late_orders = args.void_late_orders;
-    submit_chain(&operator, &chain, consent).await
+    let papers = Papers::Roster(chain);
+    let (known, ending) = (operator.cluster(), ending(&operator, &papers).await);
+    if ending.is_some() {
+        caution(&operator, &papers).await;
+    }
+    let taken = step::take(ordering(&operator).consent(consent), &papers, Step::Submit).await;
+    RosterReport::submitted(known, ending, taken)
 }
 
-/// Submits a chain that ends in a roster with enough signatures.
-pub(crate) async fn submit_chain(
-    operator: &Operator,
-    chain: &RosterChain,
-    consent: RosterConsent,
-) -> Result<RosterReport, Failure> {
-    if let Err(error) = admin(operator).admit_roster(&chain.0, consent).await {
-        let RosterChangeError::LateOrders(orders) = &error else { return Err(error.into()) };
-        let late = seal::late_orders(orders, operator.cluster().roster()).join("\n");
-        return Err(Failure::new(format!(
-            "{error}:\n{late}\nWrite the roster again to keep them, or say --void-late-orders"
-        )));
+/// Finds the schedules that papers make wait, if they are a roster that is not current yet.
+pub(crate) async fn ending(operator: &Operator, papers: &Papers) -> Option<Ending> {
+    let Papers::Roster(RosterChain(chain)) = papers else { return None };
+    let next = Roster::from_bytes(&chain.last()?.0.body).ok()?;
+    if operator.cluster().roster_at(next.version).is_some_and(|(held, _)| *held == next) {
+        return None;
     }
-    // A roster that is already current ends no further schedules.
-    let ending = match admin(operator).pending_roster(&chain.0) {
-        Some(roster) => Some(Ending::for_roster(operator, &roster).await),
-        None => None,
-    };
-    deliver(operator, chain, ending).await
+    Some(Ending::for_roster(operator, &next).await)
 }
 
 /// Applies `edit` to the newest roster, shows the changes, signs, and submits or writes the result.
@@ -191,44 +168,29 @@ pub(super) async fn change_as(
     let checked = admin.check_roster(next).await?;
     // Before the seal, which leaves out whatever is ordered after it.
     let ending = Ending::for_roster(operator, checked.roster()).await;
-    let pausing = mandates::warnings(operator, checked.roster()).await;
     let draft = admin.seal_roster(checked).await?;
     // Show the consequences, including those that the roster's text does not state.
     let roster = draft.roster();
     let mut shown = differences(before, roster);
     shown.extend(ending.warning());
-    shown.extend(pausing);
     shown.extend(new_findings(before, roster));
-    shown.extend(seal::describe(draft.seal(), before));
-    let shown = shown.join("\n");
+    shown.extend(review::seal::describe(draft.seal(), before));
+    caution(operator, &Papers::Roster(draft.chain())).await;
     let asks = asks && (may_lock_out(before, roster) || std::io::stdin().is_terminal());
-    if asks {
-        eprintln!("{shown}");
-        ask()?;
+    // The report of a roster that others must sign has these lines too.
+    if asks || (out.roster_out.is_none() && before.quorum == 1) {
+        review::ask(&shown, "Sign this roster", !asks)?;
     }
-    // Sign, then pass the chain on in a file or through the inbox, or submit it.
-    let chain = admin.sign_roster(&draft)?.chain;
-    if let Some(file) = out.roster_out.clone() {
-        write(&file, &chain)?;
-        let (version, needed) = (roster.version, before.quorum);
-        return Ok(RosterReport::Written { file, version, needed, shown, ending });
+    let (known, papers) = (operator.cluster(), Papers::Roster(admin.sign_roster(&draft)?.chain));
+    let out = OrderOut { order_out: out.roster_out.clone(), order_days: PROPOSAL_DAYS };
+    match hand_on(operator, &papers, &out, "--roster-out FILE").await? {
+        Handed::Submitted(taken) => RosterReport::submitted(known, Some(ending), *taken),
+        Handed::Left(next) => {
+            let is_read = asks && out.order_out.is_none();
+            let text = if is_read { next } else { format!("{}\n{next}", shown.join("\n")) };
+            Ok(RosterReport::Left { version: roster.version, text, ending })
+        }
     }
-    if before.quorum > 1 {
-        let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
-        let next =
-            inbox::propose(operator, &Papers::Roster(chain), life, "--roster-out FILE").await?;
-        let text = if asks { next } else { format!("{shown}\n{next}") };
-        return Ok(RosterReport::Proposed { version: roster.version, text, ending });
-    }
-    // With a question, the changes were already printed above.
-    if !asks {
-        eprintln!("{shown}");
-    }
-    deliver(operator, &chain, Some(ending)).await
-}
-
-fn ask() -> Result<(), Failure> {
-    if confirmed("Sign this roster? [y/N] ")? { Ok(()) } else { Err(Failure::new("not signed")) }
 }
 
 /// Returns whether the change could leave nobody able to undo it: it alters the quorum, or removes
@@ -247,22 +209,6 @@ fn new_findings(before: &Roster, after: &Roster) -> Vec<String> {
     new.map(|finding| format!("  NO SPARE     {}", finding.line())).collect()
 }
 
-async fn deliver(
-    operator: &Operator,
-    chain: &RosterChain,
-    ending: Option<Ending>,
-) -> Result<RosterReport, Failure> {
-    // Taken before the submission, which replaces the operator's roster.
-    let known = operator.cluster();
-    let (submitted, unproven) = admin(operator).deliver_roster(&chain.0).await?;
-    let unproven = unproven.map(Failure::from);
-    Ok(RosterReport::Submitted(Submission { known, submitted, ending, unproven }))
-}
-
 fn read(file: &Path) -> Result<RosterChain, Failure> {
     text_file::read_armored(Title::ROSTER, file)
-}
-
-fn write(file: &Path, chain: &RosterChain) -> Result<(), Failure> {
-    text_file::write(file, &chain.to_text())
 }

@@ -36,8 +36,7 @@ pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusRepo
     let status = operator.status().await?;
     let (admin, inbox) = (admin(&operator), Inbox::new(&operator));
     let (mut health, pending) = tokio::join!(admin.health_with(Ok(status.nodes)), inbox.findings());
-    // They have the lowest severity, so the list stays sorted.
-    health.findings.extend(pending);
+    health.add_findings(pending);
     health.note_coordinator_roster(status.roster_version);
     Ok(StatusReport {
         coordinator: status.coordinator,

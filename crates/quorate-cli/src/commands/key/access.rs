@@ -21,7 +21,7 @@ use quorate_client::{
     admin::{NewGrant, internal::withdraw},
 };
 use quorate_types::{
-    Action, Grantee, Hash, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose, Required,
+    Action, Grantee, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose, Required,
     Revised, SetAccess, group::GroupMember,
 };
 use serde_json::{Value, json};
@@ -51,9 +51,12 @@ pub(crate) struct GrantArgs {
     #[arg(long, value_name = "NAME[=VALUE]")]
     pub(crate) context: Vec<String>,
     /// Only requests in which the client states this about its caller; NAME alone takes any value
-    /// (repeat; several values of one name are alternatives)
+    /// (repeat; several values of one name are alternatives). Replaces the claims of an existing grant
     #[arg(long, value_name = "NAME[=VALUE]")]
     pub(crate) claim: Vec<String>,
+    /// Accept this caller too, and keep all that an existing grant accepts (repeat)
+    #[arg(long, value_name = "NAME=VALUE", conflicts_with_all = ["claim", "afresh"])]
+    pub(crate) add_claim: Vec<String>,
     /// Maximum items per minute, counted by each node; for a group, of all members together
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) per_minute: Option<u32>,
@@ -89,8 +92,8 @@ pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport
     grantees.extend(new.map(|(name, client)| Grantee::Client { client, name }));
     let unfinished = Unfinished::new(cx, &format!("grant {}", args.name))?;
     change(&operator, &args.name, &args.order, &added.orders, unfinished, |access| {
-        admin(&operator).put_grants(access, grantees, &grant);
-        Ok(())
+        super::claims::warn_of_names(access, &grantees, &grant.added_claims);
+        Ok(admin(&operator).put_grants(access, grantees, &grant)?)
     })
     .await
 }
@@ -137,6 +140,11 @@ pub(super) fn terms(args: &GrantArgs) -> Result<NewGrant, Failure> {
     grant.operations.clone_from(&args.operations);
     grant.context = args.context.iter().map(|text| entry(text)).collect::<Result<_, _>>()?;
     grant.claims = super::claims::required_claims(&args.claim)?;
+    // A forgotten value would accept every caller.
+    if args.add_claim.iter().any(|claim| !claim.contains('=')) {
+        return Err(Failure::usage("--add-claim takes NAME=VALUE"));
+    }
+    grant.added_claims = super::claims::required_claims(&args.add_claim)?;
     grant.limits = Limits { per_minute: args.per_minute, per_day: args.per_day };
     grant.afresh = args.afresh;
     Ok(grant)
@@ -296,45 +304,6 @@ async fn revoked(operator: &Operator, current: &KeyAccess) -> Vec<(PublicKey, Pa
     // Match by public key, since a new client may have taken the revoked one's name.
     named.retain(|key, _| clients.iter().any(|c| c.revoked && c.client == *key));
     named.into_iter().collect()
-}
-
-/// Returns whether an order's effect on access shows only beside the key's current grants.
-pub(crate) fn concerns(order: &Order) -> bool {
-    match &order.action {
-        Action::SetAccess(_) => true,
-        Action::CreateKey(create) => create.version.get() > 1,
-        Action::RotateKey(rotate) => rotate.times > 0,
-        _ => false,
-    }
-}
-
-/// Compares such an order with the current grants, if the cluster is reachable.
-pub(crate) async fn against(operator: &Operator, order: &Order, hash: &Hash) -> Vec<String> {
-    let Some(name) = order.action.key() else { return Vec::new() };
-    let current = match operator.current(&Revised::Access(name.clone())).await {
-        Ok(current) => current,
-        Err(error) => {
-            let text = format!("unknown: the current grants are unavailable ({error})");
-            return vec![format!("  changes       {text}")];
-        }
-    };
-    let Action::SetAccess(before) = &current.value else { return Vec::new() };
-    let Action::SetAccess(after) = &order.action else {
-        if before.revision == 0 {
-            return Vec::new();
-        }
-        let first =
-            "  ACCESS        is not set by this order; all versions are granted to:".to_owned();
-        return [vec![first], render::access::grants(before, now())].concat();
-    };
-    if after.revision <= before.revision {
-        let (old, short) = (before.revision, hash.short());
-        return vec![format!(
-            "  changes       not shown: the grants are at revision {old} already. If this order was \
-             carried out, `quorate order show {short}` says what it changed"
-        )];
-    }
-    render::access::changes(before, after, now())
 }
 
 /// Applies `edit` to a key's grants, and orders the result as their next revision.

@@ -15,7 +15,7 @@ use quorate_client::{
     admin::{NewGrant, internal::find_client},
     operator::ClientEntry,
 };
-use quorate_types::ids::parse_public_key;
+use quorate_types::{Grantee, ids::parse_public_key};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct RequireApproval {
@@ -51,8 +51,17 @@ pub(crate) async fn run(cx: &Context, args: &RequireApproval) -> Result<Outcome,
     let mut whom = NewGrant::default();
     whom.clients.extend(args.client.clone());
     whom.groups.extend(args.group.clone());
-    let grantee = admin(&operator).grantees(key.as_str(), &whom).await?.pop();
     let clients = operator.known_clients().await?;
+    // A revoked client's rule can still be ended. Its name may be another client's by now.
+    let revoked = clients
+        .iter()
+        .find(|c| args.none && c.revoked && args.client == Some(c.client.to_string()));
+    let grantee = match revoked {
+        Some(ClientEntry { name: Some(name), client, .. }) => {
+            Some(Grantee::Client { client: *client, name: name.clone() })
+        }
+        _ => admin(&operator).grantees(key.as_str(), &whom).await?.pop(),
+    };
     let approvers = args.approver.iter().map(|text| approver(&operator, &clients, text));
     let rule = Rule {
         key,

@@ -1,7 +1,7 @@
-//! The option `--claim` of `quorate key grant`.
+//! The options `--claim` and `--add-claim` of `quorate key grant`.
 
 use crate::failure::Failure;
-use quorate_types::{RequiredClaim, claims::MAX_CLAIMS};
+use quorate_types::{Grantee, KeyGrant, RequiredClaim, SetAccess, claims::MAX_CLAIMS};
 use std::collections::BTreeMap;
 
 /// Parses `NAME` and `NAME=VALUE`. Several values of one name are alternatives.
@@ -26,6 +26,29 @@ pub(super) fn required_claims(options: &[String]) -> Result<Vec<RequiredClaim>, 
     }
     let claims = accepted.iter().map(|(name, values)| RequiredClaim::new(name, values));
     claims.collect::<Result<_, _>>().map_err(|error| Failure::usage(format!("--claim: {error}")))
+}
+
+/// Warns of each added claim whose name may be mistyped.
+pub(super) fn warn_of_names(access: &SetAccess, grantees: &[Grantee], added: &[RequiredClaim]) {
+    for to in grantees {
+        let known = access.grants.iter().find(|grant| grant.to.matches(to));
+        for name in added.iter().map(RequiredClaim::name) {
+            let has_it = |grant: &KeyGrant| grant.claims.iter().any(|own| own.name() == name);
+            match known {
+                Some(grant) if !has_it(grant) => eprintln!(
+                    "warning: --add-claim {name} has no effect: the grant of {to} requires no claim \
+                     of that name; see quorate key access {}",
+                    access.name
+                ),
+                None if !access.grants.iter().any(has_it) => eprintln!(
+                    "warning: the new grant of {to} admits only callers with the claim {name}, \
+                     which no other grant of {} names: check its spelling",
+                    access.name
+                ),
+                _ => {}
+            }
+        }
+    }
 }
 
 #[cfg(test)]

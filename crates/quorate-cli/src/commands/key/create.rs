@@ -202,6 +202,7 @@ pub(crate) async fn create(cx: &Context, args: &Create) -> Result<Ordered<Create
         }
     };
     // Only after a success, since programs parse the stderr of a failure as JSON.
+    super::backups::warn_if_paused(&operator).await;
     if names_nobody && !asks && !*is_example {
         warn_of_default_grants(args, &order.action);
     }

@@ -49,7 +49,7 @@ pub(super) async fn give(
     }
     let outcome = deal(operator, &signed, key).await;
     if let Some(pending) = &proposal {
-        inbox::close(operator, pending).await;
+        ordering::ordering(operator).close(pending).await;
     }
     outcome.map(Fate::Done).map_err(forgotten)
 }
@@ -62,7 +62,7 @@ async fn deal(
 ) -> Result<CarriedOut, Failure> {
     let mut is_told = false;
     loop {
-        match ordering::submit_with_progress(operator, signed, Some(key)).await {
+        match ordering::deal(operator, signed, key).await {
             Err(failure) if failure.code == code::WAITING => {
                 if !std::mem::replace(&mut is_told, true) {
                     eprintln!("{failure}\nwaiting: the key exists only in this process");

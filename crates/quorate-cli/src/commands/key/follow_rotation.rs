@@ -6,7 +6,7 @@ use super::rotate::NewVersion;
 use crate::{
     commands::share::{moves::ShareHow, single::move_key},
     failure::Failure,
-    ordering::OrderOut,
+    ordering::{OrderOut, strict},
     render,
 };
 use quorate_client::{Operator, admin::Change};
@@ -36,7 +36,9 @@ pub(super) async fn cover(
         order: OrderOut { order_out: None, order_days: 1 },
         ..ShareHow::default()
     };
-    Some(move_key(operator, name.as_str(), &how, &Change::Schedule(repeat)).await.map(|_| repeat))
+    let moved = move_key(operator, name.as_str(), &how, &Change::Schedule(repeat)).await;
+    let note = |e: &Failure| strict::note(e.code, "the new version's schedule is not in effect");
+    Some(moved.inspect_err(note).map(|_| repeat))
 }
 
 pub(super) fn line(key: &VerifiedKey, covered: &Covered) -> String {

@@ -95,7 +95,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
         };
         let imported = deal(cx, &operator, args, &owned.map_err(bad)?, &signed, id).await?;
         if let Some(pending) = &pending {
-            ordering::inbox::close(&operator, pending).await;
+            ordering::ordering(&operator).close(pending).await;
         }
         return Ok(imported);
     }
@@ -105,6 +105,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
             .await?;
     warn_of_ended_signing(&order.0.action, args.create.yes)?;
     warn_of_few_liars(&order.0.action, args.create.yes)?;
+    super::backups::warn_if_paused(&operator).await;
     create::warn_of_default_grants(&args.create, &order.0.action);
     let cluster = operator.cluster();
     let identity = operator.identity().public();
@@ -131,7 +132,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyImport) -> Result<Ordered<Import
             // An owner who is not an operator adds no signature, since it would not count.
             let unsigned = SignedOrder(Signed::unsigned(order.0.to_bytes()));
             let signed = if roster.is_operator(&identity) { order.1 } else { unsigned };
-            ordering::write(file, &signed)?;
+            ordering::write(file, &Papers::Orders(vec![signed]))?;
             let (lines, _) = render::order(&order.0, roster);
             let text = format!(
                 "{}\nwritten to {file}; next: {operators} it (quorate order sign {file}), then \
@@ -286,7 +287,7 @@ async fn deal(
     signed: &SignedOrder,
     id: Option<KeyId>,
 ) -> Result<Ordered<Imported>, Failure> {
-    let outcome = ordering::submit_with_progress(operator, signed, Some(owned)).await?;
+    let outcome = ordering::deal(operator, signed, owned).await?;
     let CarriedOut::Born(key) = outcome else {
         return Err(Failure::new(
             "the order was applied and nothing was dealt: a coordinator must conduct the import",

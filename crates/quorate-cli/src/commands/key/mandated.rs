@@ -238,14 +238,15 @@ async fn grant(client: &Client, args: &GrantArgs) -> Result<Report, Failure> {
     let clients = args.client.iter().map(|text| grantee(&known, text));
     let group = |name: &String| GroupName::new(name).map(Grantee::Group).map_err(Failure::usage);
     let grantees: Vec<_> = clients.chain(args.group.iter().map(group)).collect::<Result<_, _>>()?;
-    let edit = |access: &mut SetAccess| {
-        for to in &grantees {
-            let old = access.grants.iter().find(|g| g.to.matches(to)).filter(|_| !args.afresh);
-            let old = old.cloned().unwrap_or_else(|| KeyGrant::new(to.clone()));
-            access.put(terms.renew(old, crate::time::now()));
-        }
+    super::claims::warn_of_names(&before, &grantees, &terms.added_claims);
+    let next = |access: &SetAccess| -> Result<Vec<KeyGrant>, _> {
+        grantees.iter().map(|to| terms.next_grant(access, to.clone(), crate::time::now())).collect()
     };
+    let edit =
+        |access: &mut SetAccess| next(access).into_iter().flatten().for_each(|g| access.put(g));
     let after = holder.revise_access(&args.name, Claim::Gives, &edit).await?;
+    // An edit that failed has changed nothing, and so fails again.
+    next(&after)?;
     Ok(ChangeReport::Ordered { before, after, written: None }.report())
 }
 

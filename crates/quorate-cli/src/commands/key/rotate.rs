@@ -102,6 +102,7 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
     if let Fate::Written(text) = &mut fate {
         text.extend(schedule.map(|_| format!("\n{}", follow_rotation::LATER)));
     }
+    super::backups::warn_if_paused(&operator).await;
     let key = match born(fate) {
         Ordered::Pending(text) => return Ok(Ordered::Pending(text)),
         Ordered::Done(key) => key,

@@ -231,12 +231,19 @@ impl ShowReport {
         let client = &reader.client;
         let grants = Grants::read(reader, &key).await?;
         let asker = client.chain_reader()?;
-        let (state, backups, approvals, freezes) = tokio::join!(
+        // A named version comes from its pin, which keeps the epoch of its last use.
+        let fetch = async {
+            args.version?;
+            asker.version_in_force(key.name(), key.version()).await.ok()
+        };
+        let (today, state, backups, approvals, freezes) = tokio::join!(
+            Box::pin(fetch),
             State::read(reader, &key),
             Box::pin(Backups::read(&asker, Some(key.name()), &[])),
             Box::pin(client.approval_rules(Some(key.name().as_str()))),
             Box::pin(asker.freezes()),
         );
+        let key = today.unwrap_or(key);
         let mut freezes = freezes.map_or(Vec::new(), |list| list.freezes);
         freezes.retain(|freeze| freeze.target.covers(Some(key.name()), None));
         let mut state = state?;

@@ -3,7 +3,6 @@
 //! Each order contains the key's whole state, so every command reads it, edits it and orders the
 //! next revision.
 
-use super::backups::{deletion_warnings, sender_warning};
 use crate::{
     context::Context,
     failure::Failure,
@@ -11,7 +10,7 @@ use crate::{
         output::{Render, joined, tell},
         prompt::confirmed,
     },
-    ordering::{Fate, OrderOut, Revision, Unfinished},
+    ordering::{Fate, OrderOut, Revision, Unfinished, ordering},
     render::{
         self,
         key_state::{state_json, state_lines},
@@ -344,14 +343,16 @@ pub(crate) async fn schedule_deletion(
 ) -> Result<StateReport, Failure> {
     let key = KeyEditor::read(cx, &args.name).await?;
     let (mut state, versions) = (key.next(), numbers(&args.version)?);
+    let ordering = ordering(&key.operator);
+    let warn = |warning: &String| tell(format_args!("warning: {warning}"));
     if !versions.is_empty() {
         // A mistyped number is refused before the question.
         delete_versions(&key.operator, &mut state.clone(), &versions, args.wait()).await?;
-        sender_warning(&key.operator, &state.name).await.iter().for_each(tell);
+        ordering.sender_warning(&state.name).await.iter().for_each(warn);
     }
     // Printed even with `--yes`, so that a script's log records what remains.
-    let warnings = deletion_warnings(&key.operator, std::slice::from_ref(&key.before.name)).await;
-    warnings.iter().for_each(tell);
+    let warnings = ordering.deletion_warnings(std::slice::from_ref(&key.before.name)).await;
+    warnings.iter().for_each(warn);
     let unless = if warnings.is_empty() { "" } else { ", except from a backup" };
     let wait = confirm_deletion(args, unless)?;
     if versions.is_empty() {

@@ -1,20 +1,25 @@
-//! `quorate order list` and `quorate order show HASH`: the orders that the cluster has applied.
+//! `quorate order list` and `quorate order show HASH`: the decisions of every kind.
 
 use crate::{
+    commands::review,
     context::Context,
     failure::Failure,
-    io::output::{Output, Render},
-    render::{history::Entry, past::Past},
+    io::output::{Output, Render, tell},
+    render::history::Entry,
     time::moment,
 };
 use clap::Args;
-use quorate_client::{Error, Operator, operator::HistoryBounds};
-use quorate_types::{
-    GroupName, KeyName, Millis, Order, VerifiedOrder,
-    history::{HashPrefix, Topic},
-    ids::parse_public_key,
+use quorate_client::{
+    Error, Operator,
+    ordering::{
+        Ordering, Past,
+        feed::{Content, History, HistoryFilter, Kinds},
+    },
 };
-use serde_json::Value;
+use quorate_types::{
+    GroupName, KeyName, Millis, Order, VerifiedOrder, history::Topic, ids::parse_public_key,
+};
+use serde_json::{Value, json};
 use std::io::IsTerminal;
 
 /// The orders that a person at a terminal gets without asking for more.
@@ -25,7 +30,7 @@ pub(crate) struct OrderList {
     /// Only the orders about this key (name or alias)
     #[arg(long, value_name = "NAME", conflicts_with_all = ["client", "group"])]
     pub(crate) key: Option<KeyName>,
-    /// Only the orders that add or revoke this client
+    /// Only the orders that add, revoke or freeze this client
     #[arg(long, value_name = "NAME|PUBLIC_KEY", conflicts_with = "group")]
     pub(crate) client: Option<String>,
     /// Only the orders about this group
@@ -40,6 +45,9 @@ pub(crate) struct OrderList {
     /// List all orders on a terminal too
     #[arg(long, conflicts_with = "last")]
     pub(crate) all: bool,
+    /// In JSON too, list freezes, rules, mandates, vetoes, backup orders, rosters and what waits
+    #[arg(long)]
+    pub(crate) all_kinds: bool,
 }
 
 /// Lists the cluster's orders, oldest first, with their signers and changes.
@@ -48,43 +56,48 @@ pub(crate) struct OrderList {
 /// Fails if no party answers.
 pub(crate) async fn list(cx: &Context, args: &OrderList) -> Result<ListReport, Failure> {
     let operator = cx.operator()?;
-    let topics = topics(&operator, args).await?;
+    let is_text = matches!(cx.output, Output::Text);
     // Scripts search the list for old orders, so only a terminal gets a part unasked.
     let is_capped = !args.all
         && args.last.is_none()
         && args.since.is_none()
-        && matches!(cx.output, Output::Text)
+        && is_text
         && std::io::stdout().is_terminal();
-    let mut bounds = HistoryBounds::default();
-    bounds.since = args.since;
+    let mut filter = HistoryFilter::default();
+    filter.topics = Some(topics(&operator, args).await?);
+    filter.kinds = if is_text || args.all_kinds { Kinds::All } else { Kinds::Orders };
+    filter.since = args.since;
     // One extra order shows whether any is left out.
-    bounds.last = args.last.map(|n| n as usize).or(is_capped.then_some(SCREENFUL + 1));
-    let mut orders = operator.history_within(&topics, bounds).await?;
-    if orders.is_empty() {
+    filter.last = args.last.map(|n| n as usize).or(is_capped.then_some(SCREENFUL + 1));
+    let mut history = Ordering::new(&operator).history(&filter).await?;
+    if history.decisions.is_empty() {
         eprintln!("no order matches; check the name and the period");
     }
-    if is_capped && orders.len() > SCREENFUL {
-        orders.remove(0);
+    if is_capped && history.decisions.len() > SCREENFUL {
+        history.decisions.remove(0);
         eprintln!("the newest {SCREENFUL} orders; --last N or --all lists more");
     }
-    let past = if topics == [Topic::All] && bounds == HistoryBounds::default() {
-        Past::new(&orders).with_acknowledgements(&operator, &orders).await
-    } else {
-        past_of(&operator, &orders).await?
-    };
-    let cluster = operator.cluster();
-    Ok(ListReport(orders.iter().map(|order| Entry::new(order, &past, &cluster)).collect()))
+    warn(&history);
+    let entries = entries(&operator, &history).await?.into_iter().zip(&history.decisions);
+    Ok(ListReport(
+        entries.map(|(entry, of)| (entry, args.all_kinds || of.order().is_some())).collect(),
+    ))
 }
 
-pub(crate) struct ListReport(Vec<Entry>);
+/// Each entry, and whether JSON has it.
+pub(crate) struct ListReport(Vec<(Entry, bool)>);
 
 impl Render for ListReport {
     fn text(&self) -> String {
-        self.0.iter().map(|entry| entry.line.as_str()).collect::<Vec<_>>().join("\n")
+        self.0.iter().map(|(entry, _)| entry.line.as_str()).collect::<Vec<_>>().join("\n")
     }
 
     fn json(&self) -> Value {
-        self.0.iter().map(|entry| entry.json.clone()).collect()
+        self.0
+            .iter()
+            .filter(|(_, is_listed)| *is_listed)
+            .map(|(entry, _)| entry.json.clone())
+            .collect()
     }
 }
 
@@ -121,27 +134,43 @@ pub(crate) async fn key_topic(operator: &Operator, name: &KeyName) -> Topic {
     }
 }
 
-/// Fetches the past of applied orders, and their acknowledgements.
-pub(crate) async fn past_of(operator: &Operator, orders: &[VerifiedOrder]) -> Result<Past, Error> {
-    if orders.is_empty() {
-        return Ok(Past::default());
-    }
+/// Describes decisions, each applied order against its past.
+pub(crate) async fn entries(operator: &Operator, history: &History) -> Result<Vec<Entry>, Error> {
+    let (orders, cluster) = (history.orders(), operator.cluster());
     let parsed: Vec<&Order> = orders.iter().map(VerifiedOrder::order).collect();
-    Ok(Past::fetch(operator, &parsed).await?.with_acknowledgements(operator, orders).await)
+    let is_explained = orders.is_empty() || history.has_all_orders;
+    let past =
+        if is_explained { Past::new(&orders) } else { Past::fetch(operator, &parsed).await? };
+    let past = past.with_acknowledgements(operator, &orders).await;
+    Ok(history.decisions.iter().map(|decision| Entry::new(decision, &past, &cluster)).collect())
 }
 
-/// Shows the applied order whose hash begins with `prefix`. `text` is the argument as typed.
-pub(super) async fn show(cx: &Context, prefix: HashPrefix, text: &str) -> Result<Entry, Failure> {
+/// Shows the decision with this ID, or all orders of a set.
+pub(super) async fn show(cx: &Context, id: &str) -> Result<Entry, Failure> {
     let operator = cx.operator()?;
-    let found = operator.history(&[Topic::Order(prefix)]).await?;
-    let order = match &found[..] {
-        [order] => order,
+    let found = Ordering::new(&operator).find(id).await.map_err(wrong_id)?;
+    warn(&found);
+    let mut entries = entries(&operator, &found).await?;
+    let mut lines: Vec<String> = entries.iter().flat_map(|entry| entry.lines.clone()).collect();
+    if let Some(Content::Proposal(pending)) = found.decisions.last().map(|last| &last.content) {
+        lines.extend(review::content(&pending.papers, &operator.cluster()));
+    }
+    let json = match &entries[..] {
         [] => {
-            let text = format!("no order {text} is known, and no file; see `quorate order list`");
+            let text = format!("no order {id} is known, and no file; see `quorate order list`");
             return Err(Failure::new(text));
         }
-        many => return Err(Failure::usage(format!("{} orders begin with {text}", many.len()))),
+        [entry] => entry.json.clone(),
+        set => json!({ "kind": "set", "orders": Vec::from_iter(set.iter().map(|e| &e.json)) }),
     };
-    let past = past_of(&operator, &found).await?;
-    Ok(Entry::new(order, &past, &operator.cluster()))
+    Ok(Entry { lines, json, ..entries.remove(0) })
+}
+
+/// Takes an ID that a look-up refuses for a mistake in the command line.
+pub(super) fn wrong_id(error: Error) -> Failure {
+    if let Error::Invalid(text) = error { Failure::usage(text) } else { error.into() }
+}
+
+fn warn(history: &History) {
+    history.gaps.iter().for_each(|gap| tell(format_args!("warning: {gap}")));
 }

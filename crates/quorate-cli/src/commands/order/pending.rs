@@ -1,21 +1,19 @@
 //! `quorate order pending`: the orders that await signatures.
 
-use super::{approve, watch};
+use super::watch;
 use crate::{
-    commands::audit::sink::PulseOptions,
+    commands::{audit::sink::PulseOptions, review},
     context::Context,
     failure::Failure,
     io::output::{Report, joined},
+    ordering::ordering,
     render,
     time::seconds,
 };
 use clap::Args;
-use quorate_client::{
-    admin::RosterConsent,
-    board::{Inbox, PendingOrders},
-};
+use quorate_client::board::{Inbox, PendingOrders};
 use serde_json::{Value, json};
-use std::{ffi::OsString, path::PathBuf, sync::Arc};
+use std::{ffi::OsString, path::PathBuf};
 
 #[derive(Debug, Default, Args)]
 #[command(mut_arg("heartbeat", |option| option.requires("watch")))]
@@ -77,16 +75,12 @@ pub(crate) async fn run(cx: &Context, args: &OrderPending) -> Result<Option<Repo
 }
 
 async fn show(cx: &Context, id: &str) -> Result<Report, Failure> {
-    let operator = Arc::new(cx.operator()?);
+    let operator = cx.operator()?;
     let pending = Inbox::new(&operator).find(id).await?;
-    let says = match approve::effects(cx, &operator, &pending, RosterConsent::default()).await {
-        Ok(lines) => lines,
-        Err(_) if pending.stage.is_finished() => approve::content(&operator, &pending),
-        Err(failure) => {
-            [approve::content(&operator, &pending), vec![format!("  OBJECTION     {failure}")]]
-                .concat()
-        }
-    };
+    let review = ordering(&operator).review(pending.papers.clone()).await;
+    let mut says = review::lines(Some(&operator), &review).await;
+    let objection = review.objection().filter(|_| !pending.stage.is_finished());
+    says.extend(objection.map(|reason| format!("  OBJECTION     {reason}")));
     let cluster = operator.cluster();
     let json = joined([render::inbox::json(&pending, &cluster), json!({ "says": says })]);
     Ok(Report::new([says, render::inbox::lines(&pending, &cluster)].concat().join("\n"), json))

@@ -1,28 +1,30 @@
 //! `quorate order waiting`, `veto` and `resume`: the orders in their cooling-off.
 
+use super::history::wrong_id;
 use crate::{
-    commands::key::access,
     context::{Context, require_operator},
     failure::{Failure, code},
-    io::output::Render,
-    ordering::{self, Done, posting::Outcome},
+    io::output::{Render, Report},
+    ordering::{
+        Done, caution, ordering,
+        posting::Outcome,
+        step::{self, Step},
+        strict,
+    },
     render,
     time::seconds,
-    timing::NAME_LOOKUP_TIMEOUT,
+    timing::{FREEZE_LOOKUP, NAME_LOOKUP_TIMEOUT},
 };
 use clap::{ArgGroup, Args};
+use futures_util::future::join_all;
 use quorate_board::{Notice, cooling::Announcement};
 use quorate_client::{
-    Operator,
+    Error, Operator,
     admin::RosterConsent,
-    backup::{Backups, Proposal},
-    board::{CoolingOff, CoolingStage, Inbox, Papers, Pending, Stage, Waiting},
+    board::{CoolingOff, CoolingStage, Papers, Posted, Waiting},
+    ordering::feed::{DecisionKind, Fate},
 };
-use quorate_recovery::SignedDecree;
-use quorate_types::{
-    Cluster, Fingerprint, Format, Hash, Order, Roster, RosterChain, order::order_hash,
-    roster::roster_hash,
-};
+use quorate_types::{Cluster, Format, Hash, Order};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -37,7 +39,7 @@ pub(crate) struct OrderWaiting {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true).args(["order", "all", "end"])))]
 pub(crate) struct OrderVeto {
-    /// The order, as `order waiting` shows it
+    /// The ID of the order, or of its set
     order: Option<String>,
     /// Veto all that waits now, and all that is announced for a time
     #[arg(long)]
@@ -49,13 +51,13 @@ pub(crate) struct OrderVeto {
     #[arg(long)]
     end: bool,
     /// Why; the other operators read this
-    #[arg(long, value_name = "TEXT", default_value = "no reason given")]
+    #[arg(long, value_name = "TEXT", default_value = NO_REASON)]
     reason: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct OrderResume {
-    /// The order, as `order waiting` shows it
+    /// The ID of the order, or of its set
     order: String,
     /// For a roster: continue even if keys are lost for good
     #[arg(long)]
@@ -76,23 +78,69 @@ pub(crate) async fn list(cx: &Context, args: &OrderWaiting) -> Result<List, Fail
     Ok(list)
 }
 
-pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Outcome, Failure> {
+pub(crate) async fn veto(cx: &Context, args: &OrderVeto) -> Result<Report, Failure> {
     let operator = cx.operator()?;
-    let order = match args.order.as_deref() {
-        // A whole hash needs no look-up, which a coordinator could hinder.
-        Some(id) => Some(match whole_hash(id) {
-            Some(hash) => hash,
-            None => find(&operator, &operator.cooling_off().await?, id).await?.order,
-        }),
-        None => None,
+    let Some(id) = &args.order else {
+        let life = match args.life {
+            _ if args.end => 0,
+            Some(0) => return Err(Failure::usage("--for needs a time; --end ends a veto")),
+            life => life.unwrap_or(3 * DAY),
+        };
+        return Ok(sign_veto(&operator, None, &args.reason, life).await?.report());
     };
-    let life = match (order, args.life) {
-        _ if args.end => 0,
-        (_, Some(0)) => return Err(Failure::usage("--for needs a time; --end ends a veto")),
-        (Some(_), _) => ORDER_VETO,
-        (None, life) => life.unwrap_or(3 * DAY),
+    let finder = ordering(&operator);
+    let (found, reasons) =
+        tokio::join!(Box::pin(finder.find_for_veto(id)), Box::pin(kept_reasons(&operator, args)));
+    let orders = match found {
+        Err(Error::Invalid(_)) if !applied(&operator, id).await.is_empty() => {
+            let report = Report::new("", json!({ "done": false, "too_late": true }));
+            return Ok(report.ending(Some(Failure::usage(TOO_LATE))));
+        }
+        found => found.map_err(wrong_id)?,
     };
-    sign_veto(&operator, order, &args.reason, life).await
+    // All are posted before any is checked, and one that fails does not spare the others.
+    let (mut posts, life) = (Vec::new(), Duration::from_secs(ORDER_VETO.into()));
+    for some in orders.chunks(VETOES_AT_ONCE) {
+        let reason = |order| reasons.get(order).unwrap_or(&args.reason);
+        let vetoes = some.iter().map(|order| operator.veto(Some(*order), reason(order), life));
+        posts.extend(join_all(vetoes).await);
+    }
+    let state = operator.cooling_off().await.unwrap_or_default();
+    let are_listed = orders.iter().all(|order| state.order(order).is_some());
+    let acting = if are_listed { Vec::new() } else { applied(&operator, id).await };
+    let mut results = Vec::new();
+    for (order, posted) in orders.into_iter().zip(posts) {
+        results.push(match posted {
+            Ok(posted) => check(&operator, posted, Some(order), &state, &acting).await,
+            Err(error) => Err(error.into()),
+        });
+    }
+    if results.len() > 1 {
+        eprintln!("{id} is a set: each of its {} waiting orders gets a veto", results.len());
+    }
+    let rank = |outcome: &Outcome| (outcome.ends().is_none(), !outcome.is_late);
+    let worst = results.into_iter().min_by_key(|result| result.as_ref().ok().map(rank));
+    Ok(worst.expect("a look-up that succeeds has found an order")?.report())
+}
+
+/// Returns the orders with this ID that have taken effect. A freeze never waits for a veto.
+async fn applied(operator: &Operator, id: &str) -> Vec<Hash> {
+    let mut found = Box::pin(ordering(operator).find(id)).await.unwrap_or_default().decisions;
+    found.retain(|found| found.fate == Fate::Applied && found.kind != DecisionKind::Freeze);
+    found.iter().map(|found| found.id).collect()
+}
+
+/// Returns the reasons of this operator's vetoes, unless a new one is given. A veto replaces its
+/// author's earlier one.
+async fn kept_reasons(operator: &Operator, args: &OrderVeto) -> BTreeMap<Hash, String> {
+    if args.reason != NO_REASON {
+        return BTreeMap::new();
+    }
+    let Ok(Ok(state)) = timeout(FREEZE_LOOKUP, operator.cooling_off()).await else {
+        return BTreeMap::new();
+    };
+    let own = state.vetoes.into_iter().filter(|veto| veto.operator == operator.identity().public());
+    own.filter_map(|veto| Some((veto.order?, veto.reason))).collect()
 }
 
 /// Signs and posts a veto for `life` seconds, and checks that it came in time.
@@ -108,10 +156,33 @@ pub(crate) async fn sign_veto(
     } else {
         operator.cooling_off().await.unwrap_or_default()
     };
+    let outcome = check(operator, posted, order, &state, &[]).await?;
+    if outcome.is_late { Err(Failure::new(TOO_LATE)) } else { Ok(outcome) }
+}
+
+/// Reports a posted veto. `acting` are orders that are in effect, though `state` may not list them.
+async fn check(
+    operator: &Operator,
+    posted: Posted,
+    order: Option<Hash>,
+    state: &CoolingOff,
+    acting: &[Hash],
+) -> Result<Outcome, Failure> {
+    let outcome = Outcome::from_posted(operator, posted).await?;
+    if let Some(order) = order.filter(|order| state.order(order).is_none()) {
+        if acting.contains(&order) {
+            // Scripts rely on 0 for a veto of what is not listed as waiting.
+            strict::note(code::FAILED, TOO_LATE);
+            return Ok(outcome.late(None));
+        }
+        eprintln!(
+            "warning: no node shows that this order waits, and a veto stops only an order that has \
+             to; see quorate order waiting"
+        );
+    }
     for waiting in state.orders.iter().filter(|waiting| order.is_none_or(|o| o == waiting.order)) {
         if order.is_some() && waiting.stages.values().any(|stage| *stage == CoolingStage::Passed) {
-            let text = "the veto is too late: nodes have applied the order; stop its use with quorate freeze";
-            return Err(Failure::new(text));
+            return Ok(outcome.late(Some(Failure::new(TOO_LATE))));
         }
         if waiting.is_open() {
             eprintln!(
@@ -120,96 +191,51 @@ pub(crate) async fn sign_veto(
             );
         }
     }
-    Ok(Outcome::from_posted(operator, posted))
+    Ok(outcome)
 }
 
+const NO_REASON: &str = "no reason given";
+const TOO_LATE: &str =
+    "the veto is too late: nodes have applied the order; stop its use with quorate freeze";
+/// The most vetoes of a set that are posted concurrently.
+const VETOES_AT_ONCE: usize = 16;
 const DAY: u32 = 86_400;
 /// The life of a veto of one order, in seconds. No order lives longer.
 pub(crate) const ORDER_VETO: u32 = 30 * DAY;
 
-pub(crate) async fn resume(cx: &Context, args: &OrderResume) -> Result<Done, Failure> {
+pub(crate) async fn resume(cx: &Context, args: &OrderResume) -> Result<Report, Failure> {
     let operator = cx.up_to_date().await?;
-    let state = operator.cooling_off().await?;
-    let waiting = find(&operator, &state, &args.order).await?;
-    match waiting.posting.as_ref().map(|posting| posting.notice()) {
-        Some(Notice::Announcement(Announcement::Order(signed))) => {
-            let is_import = waiting.needs_operator;
-            ordering::submit(&operator, signed).await?;
-            if is_import {
-                return Ok(Done("done; the key's owner can now import it".into()));
-            }
-        }
-        Some(Notice::Announcement(Announcement::Rosters(rosters))) => {
-            let first = rosters.first().and_then(|first| Roster::from_bytes(&first.0.body).ok());
-            let before = first.map_or(0, |first| first.version.saturating_sub(1)) as usize;
-            let cluster = operator.cluster();
-            let chain = cluster.chain().iter().take(before).chain(rosters).cloned().collect();
-            let mut consent = RosterConsent::default();
-            (consent.accept_lost_keys, consent.void_late_orders) =
-                (args.accept_lost_keys, args.void_late_orders);
-            ordering::admin(&operator).submit_roster(&RosterChain(chain), consent).await?;
-        }
-        Some(Notice::Announcement(Announcement::Decree(_, signed))) => {
-            Backups::new(&operator).submit(&Proposal::new(SignedDecree(signed.clone()))?).await?;
-        }
-        _ => return Err(Failure::usage(format!("{}; nobody needs to submit it", waiting.line()))),
+    let mut done = Report::default();
+    for waiting in ordering(&operator).find_waiting(&args.order).await.map_err(wrong_id)? {
+        done = submit(cx, &operator, &waiting, args).await?;
     }
-    Ok(Done("done".into()))
+    Ok(done)
+}
+
+async fn submit(
+    cx: &Context,
+    operator: &Operator,
+    waiting: &Waiting,
+    args: &OrderResume,
+) -> Result<Report, Failure> {
+    let papers = Papers::from_waiting(waiting, &operator.cluster())
+        .ok_or_else(|| Failure::usage(format!("{}; nobody needs to submit it", waiting.line())))?;
+    let mut consent = RosterConsent::default();
+    consent.accept_lost_keys = args.accept_lost_keys;
+    consent.void_late_orders = args.void_late_orders;
+    let ordering = ordering(operator).consent(consent);
+    if matches!(papers, Papers::Roster(_)) {
+        return super::submit::take(cx, ordering, &papers, Step::Submit).await;
+    }
+    caution(operator, &papers).await;
+    step::take(ordering, &papers, Step::Submit).await.whole()?;
+    let is_import = waiting.needs_operator && matches!(papers, Papers::Orders(_));
+    Ok(Done(if is_import { "done; the key's owner can now import it" } else { "done" }.into())
+        .report())
 }
 
 pub(crate) fn whole_hash(id: &str) -> Option<Hash> {
     hex::decode(id).ok()?.try_into().ok().map(Hash)
-}
-
-/// Finds an announced order by the start of its hash, or of the ID that it had in the inbox.
-async fn find<'a>(
-    operator: &Operator,
-    state: &'a CoolingOff,
-    id: &str,
-) -> Result<&'a Waiting, Failure> {
-    let id = id.to_lowercase();
-    let mut named =
-        state.orders.iter().filter(|o| id.len() >= 4 && o.order.to_string().starts_with(&id));
-    match (named.next(), named.next()) {
-        (Some(order), None) => Ok(order),
-        (Some(_), _) => Err(Failure::usage("several orders begin so: give the whole hash")),
-        _ => match Inbox::new(operator).find(&id).await {
-            Ok(pending) => announced_part(state, &pending, operator.cluster().fingerprint()),
-            Err(_) => Err(Failure::usage("no such order is announced: see quorate order waiting")),
-        },
-    }
-}
-
-/// Returns the one order of a proposal that is announced.
-fn announced_part<'a>(
-    state: &'a CoolingOff,
-    pending: &Pending,
-    fingerprint: &Fingerprint,
-) -> Result<&'a Waiting, Failure> {
-    let hashes: Vec<Hash> = match &pending.papers {
-        Papers::Orders(orders) => {
-            orders.iter().map(|o| order_hash(fingerprint, &o.0.body)).collect()
-        }
-        Papers::Roster(chain) => {
-            Vec::from_iter(chain.0.last().map(|r| roster_hash(fingerprint, &r.0.body)))
-        }
-        _ => Vec::new(),
-    };
-    let parts: Vec<_> = hashes.iter().filter_map(|hash| state.order(hash)).collect();
-    let id = pending.short_id();
-    Err(Failure::usage(match parts[..] {
-        [order] => return Ok(order),
-        [] if pending.stage == Stage::Open => {
-            format!(
-                "{id} still needs signatures, so it does not wait yet: see quorate order reject"
-            )
-        }
-        [] => format!("{id} is an ID of the inbox: name the order as quorate order waiting does"),
-        _ => {
-            let ids: Vec<_> = parts.iter().map(|part| part.order.short()).collect();
-            format!("{id} is a set: name each of its orders, {}", ids.join(", "))
-        }
-    }))
 }
 
 pub(crate) struct List {
@@ -230,9 +256,9 @@ impl List {
             if let Some(Notice::Announcement(Announcement::Order(signed))) =
                 waiting.posting.as_ref().map(|posting| posting.notice())
                 && let Ok(order) = Order::from_bytes(&signed.0.body)
-                && access::concerns(&order)
+                && let Some(before) = ordering(operator).grants_before(&order).await
             {
-                let changes = access::against(operator, &order, &waiting.order).await;
+                let changes = render::access::against(&before, &order, &waiting.order);
                 self.changes.insert(waiting.order, changes);
             }
         }

@@ -113,7 +113,7 @@ impl<'a> Told<'a> {
     }
 
     fn is_news(&self, pending: &Pending) -> bool {
-        match self.states.get(&pending.id.to_string()) {
+        match self.states.get(&pending.proposal().to_string()) {
             Some((known, _)) => *known != state(pending),
             None => !pending.stage.is_finished() || pending.proposed_at >= self.since,
         }
@@ -123,7 +123,8 @@ impl<'a> Told<'a> {
         let time = now().0;
         self.states.retain(|_, (_, expiry)| *expiry >= time);
         for pending in delivered {
-            self.states.insert(pending.id.to_string(), (state(pending), pending.expires_at.0));
+            self.states
+                .insert(pending.proposal().to_string(), (state(pending), pending.expires_at.0));
         }
         let Some((path, _)) = &self.file else { return Ok(()) };
         let text = json!([self.since.0, self.states]).to_string();

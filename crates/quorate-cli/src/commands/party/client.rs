@@ -10,8 +10,8 @@ use crate::{
         text_file,
     },
     ordering::{
-        Done, OrderOut, Unfinished, carry_out, drafter, give, proof, report_fate,
-        revision::warn_of_unproven, sign,
+        Done, OrderOut, Unfinished, carry_out, drafter, give, report_fate,
+        revision::warn_of_unproven, sign, step,
     },
     render::{self, ordered::Ordered},
     timing::GRANTS_TIMEOUT,
@@ -148,7 +148,7 @@ pub(crate) async fn revoke(cx: &Context, args: &ClientRevoke) -> Result<Ordered<
                 known.iter().filter(|k| k.name.as_ref().is_some_and(|n| n.as_str() == client));
             let topics: Vec<_> = owners.map(|owner| Topic::Client(owner.client)).collect();
             // The newest order about a revoked client is its revocation.
-            proof::complete_withdrawal(&operator, operator.history(&topics).await?.last()).await?;
+            step::complete_withdrawal(&operator, operator.history(&topics).await?.last()).await?;
             let failure = Failure::usage(format!("client {client} is already revoked"));
             unfinished.resume(&operator, failure).await?;
             return Ok(Ordered::Done(Done(done)));

@@ -7,6 +7,7 @@ use crate::{
 use clap::Args;
 use quorate_client::{
     Home, NewHome, Role,
+    backup::{Expected, Folder},
     founding::{self, OPERATOR_CARD},
     ssh_agent::{self, SshAgent},
 };
@@ -34,7 +35,7 @@ pub(crate) struct Keygen {
     /// The party's name
     #[arg(long)]
     pub(crate) name: String,
-    /// The cluster's roster file; its fingerprint is printed and pinned
+    /// The cluster's roster file, or a backup folder; its fingerprint is printed and pinned
     #[arg(long, value_name = "FILE")]
     pub(crate) roster: Option<PathBuf>,
     /// The fingerprint that the operators gave you; the roster must match it
@@ -81,7 +82,10 @@ pub(super) fn restore(
 /// Reads and verifies the roster file, if one is named.
 pub(super) fn read_cluster(args: &Keygen) -> Result<Option<Cluster>, Failure> {
     let Some(roster) = &args.roster else { return Ok(None) };
-    let chain: RosterChain = text_file::read_armored(Title::ROSTER, roster)?;
+    let chain = match roster.is_dir() {
+        true => RosterChain(Folder::open(roster, Expected::Any)?.cluster().chain().to_vec()),
+        false => text_file::read_armored(Title::ROSTER, roster)?,
+    };
     let cluster = match &args.fingerprint {
         Some(pinned) => Cluster::verify(&pinned.parse().map_err(Failure::usage)?, &chain.0),
         // Trust on first use. The report prints the fingerprint for comparison.

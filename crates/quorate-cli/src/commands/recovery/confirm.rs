@@ -2,8 +2,8 @@
 
 use super::{
     outlook::{
-        damage_line, listed, order_title, partly_signed_lines, reach_line, short, some, strings,
-        title, versions_json, word,
+        UNPROVEN, damage_line, listed, order_title, partly_signed_lines, reach_line, short, some,
+        strings, title, versions_json, word,
     },
     run::{indices, receiving_line},
     step_line,
@@ -15,6 +15,7 @@ use crate::{
         output::{Render, count, tell},
         prompt::confirmed,
     },
+    ordering::strict,
     render::{access, postings, time},
     time::now,
 };
@@ -42,6 +43,9 @@ pub(crate) struct RecoveryConfirm {
     /// Do not give this earlier freeze or rule again, named by the digits of its order (repeat)
     #[arg(long, value_name = "ORDER")]
     drop: Vec<String>,
+    /// Also enable the keys whose access the sources do not prove, as in files of an earlier release
+    #[arg(long)]
+    accept_doubts: bool,
     /// Stop waiting for dealers: versions that are not back then need a new recovery
     #[arg(long)]
     finish: bool,
@@ -69,6 +73,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     let operator = cx.operator()?;
     let mut options = ConfirmOptions::default();
     (options.except, options.finish) = (args.except.clone(), args.finish);
+    options.accept_doubts = args.accept_doubts;
     options.dropped.clone_from(&args.drop);
     let review = Review::new(&operator, &folder, &recovery, sources, &options, step_line()).await?;
     // Printed even with `--yes`, so that a script's log records what it signed.
@@ -79,7 +84,7 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     );
     let question =
         format!("Enable {} with this access? [y/N] ", count(review.keys.len(), "key", "keys"));
-    let signs = !review.keys.is_empty() || !review.restrictions.renewed.is_empty();
+    let signs = !review.keys.is_empty() || review.restrictions.are_open();
     if !args.yes && signs && !confirmed(&question)? {
         return Err(Failure::new("nothing is signed"));
     }
@@ -87,19 +92,26 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     let direct = if cx.direct { " --direct" } else { "" };
     let except: String = args.except.iter().map(|key| format!(" --except {key}")).collect();
     let dropped: String = args.drop.iter().map(|order| format!(" --drop {order}")).collect();
-    let again = format!("  quorate{direct} recovery confirm {}{except}{dropped}", word(&args.dir));
+    let doubts = if args.accept_doubts { " --accept-doubts" } else { "" };
+    let again =
+        format!("  quorate{direct} recovery confirm {}{except}{dropped}{doubts}", word(&args.dir));
+    if !(result.is_in_effect() && review.is_complete()) {
+        strict::note(code::PENDING, "the confirmation is not wholly in effect yet");
+    }
     Ok(ConfirmReport { review, result, roster: operator.cluster().roster().clone(), again })
 }
 
 fn restriction_lines(review: &Review, cluster: &Cluster) -> Vec<String> {
     let (found, mut lines) = (&review.restrictions, Vec::new());
     for (heading, list) in [
-        ("in force before, and signed again now (--drop ORDER leaves one out)", &found.renewed),
+        (RENEWED, &found.renewed),
         ("in force before, and DROPPED", &found.dropped),
+        ("given again or dropped by an earlier confirmation", &found.settled),
+        ("ended, since their keys do not come back", &found.lapsed),
         ("ended by the recovery; give them again with `quorate mandate`", &found.mandates),
     ] {
         lines.extend((!list.is_empty()).then(|| format!("{heading}:")));
-        let described = list.iter().flat_map(|posting| postings::lines(posting, cluster));
+        let described = list.iter().flat_map(|posting| postings::confirmed(posting, cluster));
         lines.extend(described.map(|line| format!("  {line}")));
     }
     lines
@@ -124,6 +136,7 @@ fn review_lines(review: &Review) -> Vec<String> {
     let untaken = review.untaken.iter().map(order_title);
     lines.extend(listed("withdrawals that the nodes DO NOT TAKE; order them again", untaken));
     lines.extend(partly_signed_lines(&review.partly_signed));
+    lines.extend(listed(UNPROVEN, review.unproven.iter().map(order_title)));
     lines.extend(kept_lines(review));
     lines.push(reach_line(review.known_until));
     lines.push(REPEAT.into());
@@ -166,6 +179,9 @@ fn reason(why: KeptDisabled) -> &'static str {
         KeptDisabled::Withdrawal => "for a withdrawal that the nodes lack",
         KeptDisabled::Changed => "by an order since the recovery",
         KeptDisabled::EarlierRecovery => "by an earlier recovery (add --from with its folder)",
+        KeptDisabled::InDoubt => {
+            "IN DOUBT (--accept-doubts lists their access, and enables those that no order may have disabled)"
+        }
         _ => "not back yet",
     }
 }
@@ -192,7 +208,7 @@ impl Render for ConfirmReport {
         let unrenewed = result.unrenewed.iter().map(|order| order.short());
         lines.extend(listed("restrictions that lack signatures or nodes", unrenewed));
         lines.push(receiving_line(&self.roster, result.receiving.as_ref()));
-        if !result.unsigned.is_empty() {
+        if result.lacks_signatures() {
             let widened = "access has widened since these operators signed, so they start again";
             lines.extend(listed(widened, &result.outdated));
             lines.extend(listed("signed, and waiting for further operators", &result.unsigned));
@@ -209,8 +225,7 @@ impl Render for ConfirmReport {
         } else {
             let enable = "a key that is still disabled needs `quorate key enable KEY`";
             lines.extend((!review.kept.is_empty()).then(|| enable.into()));
-            let awaited = review.awaited.iter().map(|(key, _)| key);
-            lines.push(afterwards(&awaited.chain(&review.left_out).collect()));
+            lines.push(afterwards(&review.unsettled.iter().collect()));
         }
         lines.join("\n")
     }
@@ -233,6 +248,8 @@ impl Render for ConfirmReport {
             "dropped": strings(review.restrictions.dropped.iter().map(|p| p.hash())),
             "mandates": strings(review.restrictions.mandates.iter().map(|p| p.hash())),
             "unrenewed": strings(&result.unrenewed),
+            "complete": result.is_in_effect() && review.is_complete(),
+            "unsettled": strings(&review.unsettled),
             "known_until": review.known_until.0,
             "left_out": strings(&review.left_out),
             "partly_signed_withdrawals": strings(review.partly_signed.iter().map(|found| found.hash)),
@@ -249,7 +266,7 @@ impl Render for ConfirmReport {
     }
 
     fn ends(&self) -> Option<Failure> {
-        if self.result.unsigned.is_empty() && !self.result.unrenewed.is_empty() {
+        if !self.result.lacks_signatures() && !self.result.unrenewed.is_empty() {
             let text =
                 "no key is enabled before the earlier restrictions bind again, or are dropped";
             return Some(Failure::with_code(code::NO_QUORUM, text));
@@ -262,14 +279,16 @@ impl Render for ConfirmReport {
 /// Returns the last steps. Old disks and seeds may be all that is left of the `missing` keys.
 fn afterwards(missing: &BTreeSet<&KeyName>) -> String {
     let last = match listed("KEEP every old disk, snapshot, backup and seed", missing) {
-        Some(keep) => format!("{keep} may have versions that exist nowhere else."),
+        Some(keep) => format!("{keep} may have versions that exist nowhere else, or are in doubt."),
         None => ERASE.into(),
     };
     format!("{AFTERWARDS}\n{last}")
 }
 
+const RENEWED: &str = "in force before, and signed again now (--drop takes these IDs, and leaves one \
+    out; afterwards each has a new ID, which `quorate order list` shows)";
 const REPEAT: &str = "Repeat any missing withdrawal BEFORE you confirm: quorate client revoke, \
-    quorate key ungrant, quorate group remove, and any freeze that no quorum had confirmed";
+    quorate key ungrant, quorate group remove, and quorate freeze";
 const AFTERWARDS: &str = "Next, the operators:\n  \
     quorate share refresh --all\n  \
     quorate share schedule, quorate key schedule-rotation: order the schedules again\n  \

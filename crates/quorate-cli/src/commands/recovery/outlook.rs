@@ -14,6 +14,7 @@ use std::{collections::BTreeMap, fmt::Display, path::Path};
 
 /// The most items of a list in text. JSON has them all.
 const SHOWN: usize = 8;
+pub(super) const UNPROVEN: &str = "signed, but not proven in effect; they only take away";
 
 /// Lists the first items, and counts the others.
 pub(super) fn some<T: Display>(items: impl IntoIterator<Item = T>) -> String {
@@ -131,6 +132,8 @@ pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
     let only_ordered = outlook.only_ordered.difference(&outlook.doubts.unbelieved_keys);
     lines.extend(listed("known only from orders, and not saved", only_ordered));
     lines.extend(doubt_lines(&outlook.doubts));
+    lines.extend(listed(UNPROVEN, outlook.unproven.iter().map(order_title)));
+    lines.extend(listed("DOUBT: access or state is not proven", &outlook.doubts.unproven_keys));
     lines.push(reach_line(outlook.known_until));
     lines.extend(disk_lines(outlook));
     lines.push("schedules and backups end with a recovery, and must be ordered again".into());
@@ -236,6 +239,7 @@ pub(super) fn json(outlook: &Outlook) -> Value {
             "lacks_seal": doubts.lacks_seal, "has_fork": doubts.has_fork,
             "other_clusters": strings(&doubts.other_clusters),
             "unbelieved_keys": strings(&doubts.unbelieved_keys),
+            "unproven_keys": strings(&doubts.unproven_keys), "unproven_orders": strings(&doubts.unproven_orders),
             "unbelieved_orders": doubts.unbelieved_orders,
             "ambiguous": versions_json(&Vec::from_iter(doubts.ambiguous.iter().cloned())),
             "faulty_dealers": strings(&doubts.faulty_dealers),

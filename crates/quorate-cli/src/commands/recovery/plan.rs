@@ -189,6 +189,7 @@ impl PlanReport {
             listed("can be saved from the disks of answering nodes", rescuable.iter().map(title)),
             listed("need further disks, snapshots or custodians", short.iter().map(title)),
             is_partial.then(|| "the time ran out before they had sent everything".into()),
+            listed(FETCH, &self.survivors.unread_backups),
             damage_line(&self.damaged),
         ];
         lines.into_iter().flatten().collect()
@@ -264,7 +265,7 @@ impl Render for PlanReport {
             "in_reach": versions_json(&self.survivors.in_reach),
             "rescuable": versions_json(&self.survivors.rescuable),
             "short": versions_json(&self.survivors.short),
-            "partial": self.survivors.is_partial,
+            "partial": self.survivors.is_partial, "unread_backups": self.survivors.unread_backups,
             "damaged": damage_json(&self.damaged),
             "partly_signed_withdrawals": strings(self.partly_signed.iter().map(|found| found.hash)),
         });
@@ -282,6 +283,7 @@ const NOT_NEEDED: &str = "No recovery is needed: enough nodes serve every key.\n
     quorate share repair NODE\n\
     or for a node that is lost, or in quarantine for good:\n  \
     quorate cluster replace NODE --node-file CARD";
+const FETCH: &str = "have a backup that these sources lack (`quorate backup fetch DIR` copies it)";
 const MERELY_DOWN: &str = "Start the nodes that are merely down first, on their present disks, and \
     ask again: they may make a recovery needless.";
 const NO_COORDINATOR: &str = "no coordinator answers, and none is new. If they are lost, make one with \

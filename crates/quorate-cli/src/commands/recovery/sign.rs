@@ -6,11 +6,12 @@ use super::outlook::{
 };
 use crate::{
     context::{self, Context},
-    failure::Failure,
+    failure::{Failure, code},
     io::{
         output::{Render, count, joined, table, tell},
         prompt::confirmed,
     },
+    ordering::strict,
     render::time,
 };
 use clap::Args;
@@ -127,6 +128,7 @@ impl SignReport {
         identity: &IdentityKey,
         options: &SignOptions,
     ) -> Self {
+        strict::note(code::PENDING, "a plan is not in effect before `quorate recovery run`");
         let signed = proposal.sign(&self.folder, home, identity, options);
         Self { signed: Some(signed.map_err(Failure::from)), ..self }
     }

@@ -2,7 +2,10 @@
 
 use super::retired_text;
 use crate::{context::Context, render, time::now};
-use quorate_client::{Heads, Key, admin::internal::next_rotation};
+use quorate_client::{
+    Heads, Key,
+    admin::{Admin, internal::next_rotation},
+};
 use quorate_types::{
     KeyName, KeyVersion, Millis, NodeIndex, Repeat, Roster, RotateKey,
     schedule::{refresh_of_new_versions, retired},
@@ -32,6 +35,8 @@ pub(crate) struct RotationStatus {
     waits: Option<(u32, Vec<NodeIndex>)>,
     /// Whether nodes refuse the schedule, because the key has become hybrid since.
     is_overtaken: bool,
+    /// Whether they refuse it because the key has moved since.
+    has_moved: bool,
 }
 
 impl RotationStatus {
@@ -50,6 +55,7 @@ impl RotationStatus {
             refresh,
             waits: None,
             is_overtaken: false,
+            has_moved: false,
         }
     }
 
@@ -114,9 +120,10 @@ impl RotationStatus {
                 self.key
             ));
         }
-        if self.is_overtaken {
+        if self.is_overtaken || self.has_moved {
+            let what = if self.has_moved { "moved" } else { "become hybrid" };
             lines.push(format!(
-                "            IT WAITS, because the key has become hybrid; give it again with \
+                "            IT WAITS, because the key has {what}; give it again with \
                  `quorate key schedule-rotation {} --again`",
                 self.key
             ));
@@ -146,6 +153,7 @@ impl RotationStatus {
             ("last_version", json!(self.last.map(|(version, _)| version.get()))),
             ("roster_version_of_old", json!(self.waits.as_ref().map(|(version, _)| version))),
             ("waits_to_be_hybrid", json!(self.is_overtaken)),
+            ("waits_after_move", json!(self.has_moved)),
             ("refresh_every", json!(self.refresh.map(|repeat| repeat.every))),
             ("refresh_until", json!(self.refresh.map(|repeat| repeat.until.0))),
         ]
@@ -158,7 +166,11 @@ pub(crate) async fn read_rotation(cx: &Context, key: &Key) -> Option<RotationSta
     let operator = cx.operator().ok()?;
     let heads = operator.heads(Some(key.name())).await.ok()?;
     let mut status = RotationStatus::from_heads(&heads, Some(key.version()))?;
-    let create = &heads.rotation_order.as_ref()?.rotation()?.create;
+    let rotate = heads.rotation_order.as_ref()?.rotation()?;
+    let create = &rotate.create;
+    status.has_moved = status.next.is_some()
+        && key.public().committee != create.committee
+        && matches!(Box::pin(Admin::new(&operator).move_since(rotate)).await, Ok(Some(_)));
     status.is_overtaken = status.next.is_some()
         && key.scheme().is_hybrid()
         && !create.scheme().is_hybrid()
@@ -183,6 +195,7 @@ mod tests {
             refresh: None,
             waits: None,
             is_overtaken: false,
+            has_moved: false,
         };
         let lines = shown(due(4)).lines();
         assert!(

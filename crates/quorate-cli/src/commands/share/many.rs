@@ -2,19 +2,21 @@
 
 use super::moves::{self, Many, ShareHow};
 use crate::{
-    commands::{pipeline, schedules::Schedule},
+    commands::schedules::Schedule,
     failure::{Failure, code},
     io::{
         output::{Render, Report, count, joined},
+        pace::progress_line,
         prompt::confirmed,
     },
-    ordering::{admin, drafter, inbox, warn_of_culprits, write},
+    ordering::{admin, drafter, inbox, posting, strict, warn_of_culprits, write},
     render,
     time::now,
 };
 use quorate_client::{
     Operator,
     admin::{AdminError, Change, DraftedMove, KeyMoves, ManyMoves, MovedVersion, Notice},
+    board::Papers,
 };
 use quorate_host::sync::lock;
 use quorate_types::{Cluster, Millis, NodeIndex, SignedOrder};
@@ -60,7 +62,7 @@ pub(super) async fn run(
     if pace.is_some() && !submits {
         return Err(Failure::usage("--pace is for a cluster in which one operator signs"));
     }
-    options.pace = pace;
+    (options.pace, options.with_rotations) = (pace, true);
     options.skip_moved_since =
         many.skip_moved_within.map(|minutes| Millis(now().0.saturating_sub(minutes * 60_000)));
     if how.allow_absent > 0 && !how.yes && !confirmed(FEW_LIARS)? {
@@ -68,6 +70,10 @@ pub(super) async fn run(
     }
     if how.end_schedule {
         eprintln!("this ENDS the schedule of each key that it moves");
+    }
+    if let Err(failure) = Box::pin(move_mandates(operator, &options, how)).await {
+        eprintln!("warning: a mandate may still name the node: {failure}");
+        strict::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
     }
     let begun = now();
     // A run that is killed, or loses its terminal, cannot give advice at its end.
@@ -86,11 +92,37 @@ pub(super) async fn run(
         let next = inbox::propose_orders(operator, drafts, &how.order, "--order-out DIR").await?;
         report.proposed = Some(next);
     }
+    // Other tasks have written the files.
+    if out.is_some() && report.written() > 0 {
+        strict::note(code::PENDING, "these orders are not in effect until they are submitted");
+    }
     let advice = match submits {
         true => resume_advice(&options, begun, now()),
         false => "the same command again writes all orders again".into(),
     };
     report.failure(advice).map_or(Ok(report), Err)
+}
+
+/// Gives the mandates again that name a drained node, and warns of those that cannot follow.
+async fn move_mandates(
+    operator: &Operator,
+    options: &ManyMoves,
+    how: &ShareHow,
+) -> Result<(), Failure> {
+    for warning in admin(operator).mandates_left(&options.shares).await? {
+        eprintln!("warning: {warning}");
+        strict::note(code::PENDING, "the drain is not wholly in effect until its mandates follow");
+    }
+    for mandate in admin(operator).mandates_after(&options.shares).await? {
+        if how.order.order_out.is_some() {
+            return Err(Failure::new("write its successor with quorate mandate give"));
+        }
+        let outcome = posting::give(operator, mandate, &how.order).await?;
+        eprintln!("{}", outcome.text());
+        // One that has reached too few nodes must not hold back the others.
+        outcome.ends().iter().for_each(|failure| strict::note(failure.code, &failure.message));
+    }
+    Ok(())
 }
 
 /// Words the refusal of a whole run.
@@ -117,7 +149,7 @@ async fn carry_out(
         _ => eprintln!("{notice}"),
     };
     let admin = drafter(operator, &how.order).on_notice(&tell);
-    let progress = pipeline::progress_line("keys");
+    let progress = progress_line("keys");
     let batch = match how.order.order_out.clone() {
         Some(dir) => {
             let store = move |drafted: &DraftedMove| {
@@ -166,7 +198,7 @@ async fn carry_out(
 fn write_order(dir: &Path, drafted: &DraftedMove) -> Result<(), Failure> {
     let DraftedMove { key, version, order, .. } = drafted;
     let suffix = if version.get() == 1 { String::new() } else { format!("@{version}") };
-    write(&order_file(dir, key.as_str(), &suffix)?, order)
+    write(&order_file(dir, key.as_str(), &suffix)?, &Papers::Orders(vec![order.clone()]))
 }
 
 /// Creates the directory of a batch, and returns the path of one of a key's orders in it.
@@ -208,10 +240,13 @@ impl ManyReport {
     /// Returns the failure that replaces the report if work is left.
     fn failure(&self, resume_advice: String) -> Option<Failure> {
         // The command ends with the highest exit code of all keys.
-        if let Some(worst) = self.failed.iter().map(|(_, failure)| failure.code).max() {
+        // A wait must not hide a key that has failed.
+        let codes = self.failed.iter().map(|(_, failure)| failure.code);
+        if let Some(worst) = codes.max_by_key(|code| (*code != code::WAITING, *code)) {
             let mut lines = vec![self.text()];
-            // A command whose options do not fit the keys would only fail again.
-            if self.failed.iter().any(|(_, failure)| failure.code != code::USAGE) {
+            // A command whose options do not fit the keys would only fail again, and one
+            // that waits would announce rivals.
+            if self.failed.iter().any(|(_, f)| ![code::USAGE, code::WAITING].contains(&f.code)) {
                 lines.push(resume_advice);
             }
             return Some(Failure::with_code(worst, lines.join("\n")));
@@ -272,7 +307,7 @@ impl Render for ManyReport {
                 self.seconds,
                 self.rate(),
                 self.untouched(),
-                self.failed.len()
+                self.failed.iter().filter(|(_, failure)| failure.code != code::WAITING).count()
             ),
             (n, _) => format!(
                 "{} written; next, with the directory: quorate order sign, then quorate order submit",

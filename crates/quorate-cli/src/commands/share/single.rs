@@ -5,12 +5,16 @@ use crate::{
     commands::schedules::{Schedule, rotation::RotationStatus},
     failure::Failure,
     io::output::{Render, joined},
-    ordering::{Fate, OrderOut, carry_out, checks::warn_of_few_liars, drafter, inbox, sign},
+    ordering::{
+        Fate, Handed, OrderOut, carry_out, checks::warn_of_few_liars, drafter, hand_on_orders,
+        sign, step::Taken,
+    },
     render::{self, Before},
 };
 use quorate_client::{
     CarriedOut, Key, Moved, Operator,
     admin::{AdminError, Change, NewShares, internal::Chain},
+    ordering::Receipt,
 };
 use quorate_types::{Cluster, KeyName, KeyVersion, NodeIndex, Roster, order::order_hash};
 use serde_json::{Value, json};
@@ -54,49 +58,47 @@ pub(crate) async fn move_key(
     if let Some(schedule) = &ends {
         eprintln!("this ENDS the schedule of {name}: {}", schedule.text());
     }
-    let is_proposed = inbox::is_needed(operator, &how.order);
-    let (mut moves, mut proposed, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut orders, mut lines) = (Vec::new(), Vec::new());
     for key in &versions {
         // A version that the change does not affect needs no order.
         let Some(order) = admin.next_move(&mut chain, key, &new).await? else { continue };
         warn_of_few_liars(&order.action, how.yes)?;
         let signed = sign(operator, &order)?;
-        let hash = order_hash(cluster.fingerprint(), &signed.0.body);
-        let before = Before::new(key, &hash);
-        if is_proposed {
-            lines.extend(render::order_after(&order, &cluster, Some(&before)).0);
-            proposed.push(signed);
-            continue;
-        }
-        match carry_out(operator, &order, &signed, &how.order, Some(&before)).await {
-            // Nothing is left out by this return: only a single version gets here with a file.
-            Ok(Fate::Written(text)) => return Ok(MoveReport::Pending(text)),
-            Ok(Fate::Done(CarriedOut::Moved(moved))) => moves.push(*moved),
-            Ok(Fate::Done(_)) => {
-                let text =
-                    "the order was applied; a coordinator must move the shares: submit it there";
-                return Ok(MoveReport::Pending(text.into()));
-            }
-            Err(failure) if moves.is_empty() => return Err(failure),
-            Err(failure) => {
-                // Earlier versions have moved, and the operator must learn that too.
-                let earlier = move_lines(&moves, cluster.roster()).join("\n");
-                let text = format!("{earlier}\nversion {}: {failure}", key.version());
-                return Err(Failure::with_code(failure.code, text));
-            }
-        }
+        let before = Before::new(key, &order_hash(cluster.fingerprint(), &signed.0.body));
+        lines.extend(render::order_after(&order, &cluster, Some(&before)).0);
+        orders.push(signed);
     }
-    if !proposed.is_empty() {
-        lines
-            .push(inbox::propose_orders(operator, proposed, &how.order, "--order-out FILE").await?);
-        return Ok(MoveReport::Pending(lines.join("\n")));
-    }
-    if moves.is_empty() {
+    if orders.is_empty() {
         return Ok(MoveReport::Untouched(name));
+    }
+    if how.order.order_out.is_none()
+        && let Some(order) = admin.rotation_after(&heads, &chain, &new).await?
+    {
+        lines.extend(render::order_after(&order, &cluster, None).0);
+        orders.push(sign(operator, &order)?);
+    }
+    // Only a single version gets here with a file.
+    let moves = match hand_on_orders(operator, orders, &how.order, "--order-out FILE").await? {
+        Handed::Left(next) => return Ok(MoveReport::Pending(lines.join("\n") + "\n" + &next)),
+        Handed::Submitted(taken) => finished_moves(*taken, cluster.roster())?,
+    };
+    if moves.is_empty() {
+        let text = "the order was applied; a coordinator must move the shares: submit it there";
+        return Ok(MoveReport::Pending(text.into()));
     }
     let rotation = RotationStatus::from_heads(&heads, versions.last().map(Key::version));
     let rotation = rotation.filter(|_| is_schedule && how.version.is_none()).map(Box::new);
     Ok(MoveReport::Moved(Moves { cluster, versions: moves, ended: ends, rotation }))
+}
+
+/// Returns the moves of a submitted set. A failure also tells of the versions that moved before it.
+fn finished_moves(taken: Taken, roster: &Roster) -> Result<Vec<Moved>, Failure> {
+    let results = if let Receipt::Orders(results) = taken.receipt { results } else { Vec::new() };
+    let moved =
+        |result| if let Some(CarriedOut::Moved(moved)) = result { Some(*moved) } else { None };
+    let moves: Vec<Moved> = results.into_iter().filter_map(moved).collect();
+    let Some(failure) = taken.failure else { return Ok(moves) };
+    Err(failure.reworded(|why| [move_lines(&moves, roster), vec![why.into()]].concat().join("\n")))
 }
 
 pub(crate) enum MoveReport {

@@ -106,7 +106,8 @@ async fn search(client: &Client, filter: &UseFilter, limit: usize) -> Listing {
         .unread
         .iter()
         .map(|log| format!("the log of {} was not read: {}", log.node, log.reason));
-    let mut gaps: Vec<String> = unread.collect();
+    let mut gaps: Vec<String> =
+        unread.chain(list.departed.iter().map(ToString::to_string)).collect();
     let tallies = list.uses.iter().filter_map(|used| used.tally.as_ref());
     if filter.legal && tallies.clone().next().is_some() {
         let counted = tallies.fold(0, |sum: u64, tally| sum.saturating_add(tally.legal));

@@ -27,6 +27,7 @@ export function boardFindings(state) {
   // While an order waits, the first finding is about it.
   const first = total > 0 && { about: "waiting", headline: `${count(total, "order")} will widen access unless vetoed` };
   const waiting = findings.map((finding, at) => ({ ...finding, ...(at === 0 && first), view: "pending" }));
+  waiting.push(...(feeds.pending.data?.findings ?? []).map((finding) => ({ ...finding, view: "pending" })));
   const open = feeds.pending.data?.total;
   const text = `${count(open, "order")} ${open === 1 ? "is" : "are"} pending`;
   return [...frozen, ...waiting, ...(open > 0 ? [{ severity: "notice", text, mend: "quorate order pending", view: "pending" }] : [])];

@@ -55,7 +55,7 @@ const PERIODS = [["1", "Last hour"], ["6", "Last 6 hours"], ["24", "Last 24 hour
 
 export function uses(state, found, parameters) {
   const feed = state.feeds.uses;
-  const { below = [], undecided = [], unread = [], behind } = feed.data ?? {};
+  const { below = [], undecided = [], unread = [], departed, behind } = feed.data ?? {};
   const { recent, refused = [], searched, chart: counts } = found.data ?? {};
   const onlyRefused = parameters.get("outcome") === "refused";
   const isFiltered = parameters.get("q") || parameters.get("outcome");
@@ -84,7 +84,7 @@ export function uses(state, found, parameters) {
     card(
       { id: "activity", title: "Over time", trust: verified(), feeds: [found] },
       behind && h("p.notice.warn", "The console is still catching up with the logs."),
-      unreadLogs(state.roster, unread),
+      unreadLogs(state.roster, unread, departed),
       counts && chart(counts),
     ),
     (refused.length > 0 || onlyRefused) && card(
@@ -99,10 +99,10 @@ export function uses(state, found, parameters) {
   ];
 }
 
-export function unreadLogs(roster, unread) {
+export function unreadLogs(roster, unread, departed) {
   return unread.map(({ node, reason, fault }) =>
     h(`p.notice.${fault ? "bad" : "warn"}`, `The log of ${nodeName(roster, node)} is unread: ${reason}`),
-  );
+  ).concat(departed ? [h("p.notice.warn", `Incomplete: ${departed}.`)] : []);
 }
 
 export function usesTable(state, id, uses, nothing = "No use is logged.") {

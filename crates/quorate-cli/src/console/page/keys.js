@@ -61,7 +61,7 @@ export function key(state, feed, parameters) {
   const key = feed.data;
   if (!key) return [heading(parameters.get("name")), lag(feed)];
   const section = (id, title, ...content) => card({ id, title, trust: verified() }, content);
-  const { recent, unread, error } = key.uses;
+  const { recent, unread, departed, error } = key.uses;
   return [
     heading(key.name, h("bdi", { id: "description" }, key.state.description)),
     !isCurrent(feed) && lag(feed),
@@ -85,7 +85,7 @@ export function key(state, feed, parameters) {
     section(
       "last",
       "Last uses",
-      error ? lag({ state: "failed", error }) : [unreadLogs(state.roster, unread), usesTable(state, "last", recent)],
+      error ? lag({ state: "failed", error }) : [unreadLogs(state.roster, unread, departed), usesTable(state, "last", recent)],
     ),
   ];
 }

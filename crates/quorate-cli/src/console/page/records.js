@@ -27,23 +27,27 @@ function printed(lines) {
   return h("dl.printed", lines.map(line));
 }
 
+const TONES = { applied: "good", proposed: "warn", waits: "warn", vetoed: "bad" };
+
 export function history(_state, feed, parameters) {
-  const { orders, limit } = feed.data ?? {};
+  const { orders, gaps = [], limit } = feed.data ?? {};
   const found = matching(orders, parameters, (order) => order.lines.join(" "));
   const row = (order) => ({
     id: `order-${order.hash}`,
     cells: [
-      [described(order.lines[0], order.lines), order.fell && status("warn", "Lost a fork"), order.changes.map((change) => note(change))],
+      [described(order.lines[0], order.lines), order.changes.map((change) => note(change))],
+      order.fell ? status("warn", "Lost a fork") : status(TONES[order.stage] ?? "plain", order.stage),
       [time(order.at), note(h("time", utc(order.at)))],
       [order.signed_by.map((name, at, all) => h("span.name", name, at + 1 < all.length && ",")), note(hash(order.hash))],
     ],
   });
   return [
-    heading("History", "The orders that the cluster has applied, the newest first."),
+    heading("History", "Orders, freezes, rules, vetoes, backups and rosters, the newest first."),
     search(parameters, "Search orders", "Key, client, operator, action or hash"),
     card(
       { id: "history", title: orders ? tally(found, orders, "order") : "Orders", trust: verified(), feeds: [feed] },
-      found && (found.length > 0 ? table(["Order", "Issued", "Signed by"], found.map(row)) : empty("No order matches.")),
+      gaps.map((reason) => h("p.notice.warn", `Incomplete: ${reason}.`)),
+      found && (found.length > 0 ? table(["Order", "Stage", "Issued", "Signed by"], found.map(row)) : empty("No order matches.")),
       orders?.length >= limit && empty(["These are the newest. ", h("code", "quorate order list"), " has all."]),
     ),
   ];

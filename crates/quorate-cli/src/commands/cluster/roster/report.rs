@@ -1,27 +1,20 @@
-//! The results of the commands that write, sign and submit a roster.
+//! The results of the commands that write and submit a roster.
 
 use crate::{
-    commands::{cluster::init::bundle::SignedBundle, schedules::Ending},
+    commands::schedules::Ending,
     failure::Failure,
     io::output::Render,
+    ordering::{step::Taken, unexpected},
     render,
 };
-use quorate_client::admin::{SignedChain, SubmittedRoster};
+use quorate_client::{admin::SubmittedRoster, ordering::Receipt};
 use quorate_types::{Cluster, Roster};
 use serde_json::{Value, json};
-use std::{path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
 pub(crate) enum RosterReport {
-    /// The roster is in a file, and `shown` describes it.
-    Written {
-        file: PathBuf,
-        version: u32,
-        needed: u16,
-        shown: String,
-        ending: Ending,
-    },
-    /// The roster is in the inbox.
-    Proposed {
+    /// The roster is in a file or the inbox.
+    Left {
         version: u32,
         text: String,
         ending: Ending,
@@ -31,31 +24,37 @@ pub(crate) enum RosterReport {
 
 pub(crate) struct Submission {
     /// This home's chain before the submission.
-    pub(super) known: Arc<Cluster>,
-    pub(super) submitted: SubmittedRoster,
-    pub(super) ending: Option<Ending>,
+    known: Arc<Cluster>,
+    submitted: SubmittedRoster,
+    ending: Option<Ending>,
     /// Present if too few nodes have signed that they follow the roster.
-    pub(super) unproven: Option<Failure>,
+    unproven: Option<Failure>,
+}
+
+impl RosterReport {
+    pub(crate) fn submitted(
+        known: Arc<Cluster>,
+        ending: Option<Ending>,
+        taken: Taken,
+    ) -> Result<Self, Failure> {
+        let Receipt::Roster(submitted) = taken.receipt else {
+            return Err(taken.failure.unwrap_or_else(unexpected));
+        };
+        Ok(Self::Submitted(Submission { known, submitted, ending, unproven: taken.failure }))
+    }
 }
 
 impl Render for RosterReport {
     fn text(&self) -> String {
         match self {
-            Self::Written { file, needed, shown, .. } => {
-                let next = match needed {
-                    1 => "quorate cluster submit",
-                    _ => "quorate cluster sign, then quorate cluster submit",
-                };
-                format!("{shown}\nwritten to {}; next: {next}", file.display())
-            }
-            Self::Proposed { text, .. } => text.clone(),
+            Self::Left { text, .. } => text.clone(),
             Self::Submitted(submission) => submission.lines().join("\n"),
         }
     }
 
     fn json(&self) -> Value {
         match self {
-            Self::Written { version, ending, .. } | Self::Proposed { version, ending, .. } => {
+            Self::Left { version, ending, .. } => {
                 json!({
                     "done": false, "version": version, "schedules_ended": ending.json(),
                     "rotations_ended": ending.versions_json(),
@@ -134,32 +133,4 @@ fn only_seals(cluster: &Cluster) -> bool {
             == (&after.nodes, &after.coordinators, &after.operators, after.quorum)
     };
     cluster.seals(after) && cluster.roster_at(after.version - 1).is_some_and(is_same)
-}
-
-pub(crate) enum SignReport {
-    Bundle(SignedBundle),
-    Roster { version: u32, signed: SignedChain },
-}
-
-impl Render for SignReport {
-    fn text(&self) -> String {
-        match self {
-            Self::Bundle(bundle) => bundle.text(),
-            Self::Roster { version, signed } => {
-                format!(
-                    "roster version {version} signed: {} of {}",
-                    signed.signatures, signed.needed
-                )
-            }
-        }
-    }
-
-    fn json(&self) -> Value {
-        match self {
-            Self::Bundle(bundle) => bundle.json(),
-            Self::Roster { version, signed } => json!({
-                "version": version, "signatures": signed.signatures, "needed": signed.needed,
-            }),
-        }
-    }
 }

@@ -1,16 +1,22 @@
 //! `quorate cluster resolve`: ends a fork of rosters.
 
-use super::{Changing, ask, deliver, report::RosterReport, write};
+use super::{Changing, report::RosterReport};
 use crate::{
+    commands::review::ask,
     context::Context,
     failure::Failure,
     io::output::{Render, count},
-    ordering::admin,
+    ordering::{
+        admin, caution, ordering,
+        step::{self, Step},
+        write,
+    },
     render::{self, differences, roster::describe_roster},
 };
 use clap::Args;
 use quorate_client::{
     admin::{RosterFork, SignedChain},
+    board::Papers,
     operator::Branch,
 };
 use serde_json::{Value, json};
@@ -35,13 +41,12 @@ pub(crate) async fn run(cx: &Context, args: &ClusterResolve) -> Result<ResolveRe
         return Ok(ResolveReport::Shown(Branches(operator.branches().await?)));
     };
     let draft = admin(&operator).resolve_roster_fork(stays).await?;
-    eprintln!("{}", describe_roster(draft.follows(), draft.roster()).join("\n"));
-    if !args.how.yes {
-        ask()?;
-    }
+    caution(&operator, &Papers::Roster(draft.chain())).await;
+    ask(&describe_roster(draft.follows(), draft.roster()), "Sign this roster", args.how.yes)?;
     let signed = admin(&operator).sign_roster(&draft)?;
+    let (known, papers) = (operator.cluster(), Papers::Roster(signed.chain.clone()));
     if let Some(file) = args.how.out.roster_out.clone() {
-        write(&file, &signed.chain)?;
+        write(&file, &papers)?;
         return Ok(ResolveReport::Written { file, version: draft.roster().version, signed });
     }
     // The sides of a fork have different operators, and so no common inbox.
@@ -51,7 +56,8 @@ pub(crate) async fn run(cx: &Context, args: &ClusterResolve) -> Result<ResolveRe
             count(signed.needed, "operator", "operators")
         )));
     }
-    Ok(ResolveReport::Submitted(deliver(&operator, &signed.chain, None).await?))
+    let taken = step::take(ordering(&operator).just_drafted(), &papers, Step::Submit).await;
+    RosterReport::submitted(known, None, taken).map(ResolveReport::Submitted)
 }
 
 pub(crate) enum ResolveReport {

@@ -1,9 +1,9 @@
 //! Words the SDK's refusals of a roster in terms of commands and options.
 
+use super::acknowledged;
 use crate::{
     failure::{Failure, code},
     io::output::count,
-    ordering::proof::acknowledged,
 };
 use quorate_client::admin::{KeyAtRisk, RosterChangeError as Refusal};
 use quorate_types::PartyName;
@@ -29,7 +29,7 @@ impl From<Refusal> for Failure {
     }
 }
 
-pub(super) fn message(error: &Refusal) -> String {
+pub(crate) fn message(error: &Refusal) -> String {
     match error {
         Refusal::BadChain(why) => format!("the roster file: {why}"),
         Refusal::UnknownSide(_) => format!("{error}; see `quorate cluster resolve`"),

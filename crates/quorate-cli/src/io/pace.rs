@@ -1,35 +1,11 @@
-//! Runs a step for many items concurrently, with a progress line.
+//! The progress line of a step for many items.
 
-use crate::{failure::Failure, io::output::Progress};
-use quorate_client::admin::{Batch, BatchProgress, internal::run_batch};
+use super::output::Progress;
+use quorate_client::admin::BatchProgress;
 use std::time::Duration;
 
-/// The results of all items, in order of completion.
-pub(super) type Outcome<R> = Batch<R, Failure>;
-
-/// Does [`run_batch`] with a task for each step, and shows the progress.
-pub(super) async fn run<T, R, F, S>(
-    items: impl IntoIterator<Item = (String, T)>,
-    unit: &str,
-    at_once: usize,
-    did_work: fn(&R) -> bool,
-    step: S,
-) -> Outcome<R>
-where
-    T: Clone + Send + 'static,
-    R: Send + 'static,
-    F: Future<Output = Result<R, Failure>> + Send + 'static,
-    S: Fn(T) -> F,
-{
-    let spawn = |item| {
-        let task = tokio::spawn(step(item));
-        async move { task.await.unwrap_or_else(|panic| Err(Failure::new(panic))) }
-    };
-    run_batch(items.into_iter().collect(), at_once, did_work, spawn, progress_line(unit)).await
-}
-
 /// Returns a receiver of progress that keeps a line on the terminal until it is dropped.
-pub(super) fn progress_line(unit: &str) -> impl FnMut(BatchProgress) + Send {
+pub(crate) fn progress_line(unit: &str) -> impl FnMut(BatchProgress) + Send {
     let mut line = Progress::new();
     move |BatchProgress { finished, failed, total, elapsed, .. }| {
         if total > 0 {

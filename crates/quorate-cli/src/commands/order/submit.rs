@@ -1,0 +1,162 @@
+//! `quorate order submit`, and the report of any papers that were written earlier.
+
+use super::{directory, file};
+use crate::{
+    commands::{
+        backup::file::await_backup,
+        cluster::roster::{self, report::RosterReport},
+        share::single::describe_move,
+    },
+    context::Context,
+    failure::{Failure, code},
+    io::{
+        output::{Render, Report, count, joined},
+        text_file,
+    },
+    ordering::{
+        advice, caution, ordering, posting,
+        step::{self, Step},
+        unexpected,
+    },
+    render,
+};
+use clap::Args;
+use quorate_client::{
+    CarriedOut, Operator,
+    board::{Papers, Pending},
+    ordering::{Ordering, Receipt, Tally},
+};
+use quorate_types::{Cluster, Hash, Roster};
+use serde_json::json;
+use std::{collections::BTreeMap, path::PathBuf};
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct OrderSubmit {
+    /// The order's file, or a directory of NAME.order files. Finished orders are skipped, so
+    /// you can repeat an interrupted command
+    pub(crate) file: PathBuf,
+    /// Number of keys to process concurrently, for a directory
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) at_once: u16,
+}
+
+/// Submits a file of any kind, or the orders of a directory that are not yet carried out.
+pub(crate) async fn run(cx: &Context, args: &OrderSubmit) -> Result<Report, Failure> {
+    let operator = cx.operator()?;
+    if args.file.is_dir() {
+        let (files, orders) = directory::read(&args.file)?;
+        let step = Step::SubmitMany { orders: &orders, at_once: args.at_once.into() };
+        let papers = Papers::Orders(orders.clone());
+        let files = papers.hashes(&operator.cluster()).into_iter().zip(files).collect();
+        let taken = step::take(ordering(&operator), &papers, step).await;
+        let Receipt::Many(tally) = taken.receipt else {
+            return Err(taken.failure.unwrap_or_else(unexpected));
+        };
+        return many(tally, &files, &operator);
+    }
+    let papers = file::parse(&operator, &args.file, &text_file::read(&args.file)?).await?;
+    let mut report = take(cx, ordering(&operator), &papers, Step::Submit).await?;
+    // Scripts rely on the form of `backup submit`, which takes several files.
+    if let Papers::Backup(_) = papers {
+        report.json = json!({ "done": true, "submitted": [report.json] });
+    }
+    Ok(report)
+}
+
+/// Takes a step, and reports it in the form that its kind of papers has.
+pub(super) async fn take(
+    cx: &Context,
+    ordering: Ordering<'_>,
+    papers: &Papers,
+    step: Step<'_>,
+) -> Result<Report, Failure> {
+    let (operator, is_approval) = (ordering.operator(), matches!(step, Step::Approve(..)));
+    let (known, ending) = (operator.cluster(), roster::ending(operator, papers).await);
+    // Much can have changed since a roster was signed. An approver has just read this.
+    if ending.is_some() && !is_approval {
+        caution(operator, papers).await;
+    }
+    let taken = step::take(ordering, papers, step).await;
+    match taken.receipt {
+        Receipt::Inbox(pending) => Ok(standing(&pending, &known)),
+        Receipt::Many(tally) => many(tally, &BTreeMap::new(), operator),
+        Receipt::Roster(_) => Ok(RosterReport::submitted(known, ending, taken)?.report()),
+        Receipt::Posting(_) => {
+            let outcome = posting::Outcome::new(operator, taken)?;
+            Ok(if is_approval { outcome.reviewed() } else { outcome }.report())
+        }
+        _ => Ok(match (taken.whole()?, papers) {
+            (Receipt::Orders(results), _) => {
+                let orders = is_approval.then(|| json!({ "orders": results.len() }));
+                let json = joined([json!({ "done": true }), orders.into()]);
+                Report::new(done(&results, operator.cluster().roster()), json)
+            }
+            (_, Papers::Backup(order)) => {
+                await_backup(cx, operator, (**order).clone(), false).await.report()
+            }
+            _ => Report::new("done", json!({ "done": true })),
+        }),
+    }
+}
+
+/// Reports an entry that stays in the inbox.
+pub(super) fn standing(pending: &Pending, cluster: &Cluster) -> Report {
+    let own = json!({ "done": false, "order": pending.id.to_string() });
+    let json = joined([render::inbox::json(pending, cluster), own]);
+    Report::new(render::inbox::lines(pending, cluster).join("\n"), json)
+}
+
+/// Names what the ceremonies of a set have done, which is the set's purpose.
+fn done(results: &[Option<CarriedOut>], roster: &Roster) -> String {
+    let line = |result: &Option<CarriedOut>| match result {
+        None => Some("done before".to_owned()),
+        Some(CarriedOut::Born(key)) => Some(format!("done: {}", key.create().name)),
+        Some(CarriedOut::Moved(moved)) => Some(describe_move(moved, roster)),
+        Some(CarriedOut::Applied) => None,
+    };
+    let lines: Vec<String> = results.iter().filter_map(line).collect();
+    if lines.is_empty() { "done".into() } else { lines.join("\n") }
+}
+
+fn many(
+    tally: Tally,
+    files: &BTreeMap<Hash, PathBuf>,
+    operator: &Operator,
+) -> Result<Report, Failure> {
+    let Tally { total, done, keys, before, waiting, failed, seconds, .. } = tally;
+    let rate = keys as f64 / seconds.max(0.001);
+    let mut lines = vec![format!(
+        "{done} of {} carried out in {seconds:.1} s ({rate:.0} keys/s), {} before, {} failed",
+        count(total, "order", "orders"),
+        count(before, "was", "were"),
+        count(failed.len(), "key", "keys")
+    )];
+    let (stale, failures) = (failed.iter().filter(|(.., e)| e.is_stale()).count(), failed.len());
+    let failed = failed.into_iter().map(|(key, order, error)| {
+        let file = order.and_then(|order| files.get(&order)?.file_name());
+        let name = file.map(|file| format!("{key}: {}", file.display())).unwrap_or(key);
+        (name, advice::failure(error, operator))
+    });
+    let waiting =
+        waiting.into_iter().map(|(key, text)| (key, Failure::with_code(code::WAITING, text)));
+    let left: Vec<_> = failed.chain(waiting).collect();
+    // The command ends with the highest exit code of all keys. A wait must not hide a failure.
+    let codes = left.iter().map(|(_, failure)| failure.code);
+    let Some(code) = codes.max_by_key(|code| (*code != code::WAITING, *code)) else {
+        let json = json!({
+            "orders": total, "done": done, "before": before, "seconds": seconds, "keys_per_second": rate,
+        });
+        return Ok(Report::new(lines.concat(), json));
+    };
+    lines.extend(left.iter().take(SHOWN).map(|(key, failure)| format!("{key}: {failure}")));
+    if stale > 0 {
+        lines.push("take the stale orders out of the directory, and write them again".into());
+    }
+    if stale < failures {
+        lines.push("run the same command again to finish the rest".into());
+    }
+    Err(Failure::with_code(code, lines.join("\n")))
+}
+
+/// Maximum number of failures to list.
+const SHOWN: usize = 10;
