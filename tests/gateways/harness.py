@@ -322,6 +322,22 @@ class Cluster:
                 process.send_signal(signal.SIGCONT)
             eventually(self._all_nodes_serve)
 
+    def rescue(self) -> None:
+        """Recovers all keys from the nodes' disks."""
+        offers, folder, node = self.path / "offers", self.path / "recovery", BIN / "quorate-node"
+        homes = []
+        for index, server in self.nodes.items():
+            server.stop()
+            home = self.path / f"node-{index}"
+            homes.append(("--home", home, "--from", home.rename(f"{home}.old")))
+            run(node, "recovery", "prepare", *homes[-1], "--out", offers / f"{index}.qvol")
+        plan = json.loads(self.operator("--output=json", "recovery", "plan", offers, "--out", folder))
+        for options, server in zip(homes, self.nodes.values(), strict=True):
+            run(node, "recovery", "deal", folder, *options, "--consent", plan["recovery"])
+            server.start()
+        self.operator("recovery", "run", folder)
+        self.operator("recovery", "confirm", folder, "--yes")
+
     def _server(self, name: str, home: str) -> Server:
         return Server([BIN / name, "run", "--home", self.path / home], self.path / f"{home}.log")
 

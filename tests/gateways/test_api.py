@@ -487,3 +487,19 @@ def test_http_example(api: Api, keys: dict[str, str], command: str) -> None:
 def test_forgotten_input_derives_no_secret(api: Api, keys: dict[str, str]) -> None:
     with fails(StatusCode.INVALID_ARGUMENT, "input is missing"):
         api.grpc("Derive", key=keys["derive"])
+
+
+def test_options_keep_the_earlier_answers(launch: Launcher, cluster: Cluster) -> None:
+    key = cluster.create_key("sign")
+    signature = cluster.client("sign", "--key", key, "--format=raw", stdin=b"a")
+    cluster.operator("key", "disable", key)
+    api = Api(launch, "--allow-retired")
+    assert api.grpc("Verify", key=key, message=b"a", signature=signature).version == 1
+    with fails(StatusCode.FAILED_PRECONDITION, "disabled"):
+        api.grpc("SignMessage", key=key)
+    transit = start_gateway(launch, "--allow-retired", "--orders-accepted", "--orders-dir", launch.path / "o")
+    for message, is_valid in ((b"a", True), (b"b", False)):
+        answer = transit.write(f"verify/{key}", input=b64(message), signature=f"vault:v1:{b64(signature)}")
+        assert answer == {"valid": is_valid}
+    asked = transit.request("POST", "keys/accepted")
+    assert asked.status_code == 202 and "nothing has changed" in asked.json()["warnings"][0]

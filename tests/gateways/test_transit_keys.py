@@ -69,6 +69,31 @@ def delete(transit: Transit, path: str) -> None:
     assert transit.request("DELETE", path).status_code == 204
 
 
+def test_recreated_key_is_found_after_a_recovery(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path / "cluster")
+    launch = Launcher(cluster, tmp_path)
+    try:
+        cluster.start()
+        prefix = cluster.give_mandate("--quick-deletion")
+        transit, deleted = start_gateway(launch, f"--key-prefix={prefix}"), f"{prefix}transit.1/k.1"
+        cluster.operator("key", "create", "gone", "--client=client", "--quick-deletion")
+        cluster.operator("key", "schedule-deletion", "gone", "--after=1s", "--yes")
+        transit.write("encrypt/k", **TEXT)
+        cluster.client("key", "schedule-deletion", deleted, "--after=1s", "--yes")
+        transit.server.restart()
+        ciphertext = transit.write("encrypt/k", **TEXT)["ciphertext"]
+        eventually(lambda: state(cluster, deleted) == "destroyed")
+        cluster.rescue()
+        cluster.operator("mandate", "give", prefix, "--client=client", "--quota=9")
+        transit.server.restart()
+        assert transit.write("decrypt/k", ciphertext=ciphertext)["plaintext"] == TEXT["plaintext"]
+        # The operator's pin of a key that was left out gives way.
+        cluster.create_key(name="gone")
+    finally:
+        launch.close()
+        cluster.kill()
+
+
 def test_deleted_name_gives_a_new_key(
     cluster: Cluster, prefix: str, first: Transit, second: Transit, name: str
 ) -> None:

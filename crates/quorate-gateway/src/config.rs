@@ -4,6 +4,7 @@ use crate::{
     base::{ClientSettings, StartError, address},
     doors::DoorSettings,
 };
+use clap::builder::BoolishValueParser;
 use quorate_client::file;
 use serde::Deserialize;
 use std::{fmt::Display, net::SocketAddr, path::Path};
@@ -26,6 +27,10 @@ pub(crate) struct Shared {
     /// Milliseconds between two checks of the nodes' health and the keys' versions [default: 5000]
     #[arg(long, global = true, value_name = "MS")]
     pub(crate) refresh_ms: Option<u64>,
+    /// Let `api` and `transit` verify signatures of versions that are disabled or being deleted
+    #[arg(long, global = true, env = "QUORATE_ALLOW_RETIRED", value_parser = BoolishValueParser::new())]
+    #[serde(default)]
+    pub(crate) allow_retired: bool,
     /// Serve /metrics, /healthz and /readyz at this address
     #[arg(long, global = true, value_name = "IP:PORT", value_parser = address::parse)]
     #[serde(default, deserialize_with = "address::deserialize")]
@@ -88,6 +93,7 @@ impl Shared {
         Self {
             client: self.client.or(fallback.client),
             refresh_ms: self.refresh_ms.or(fallback.refresh_ms),
+            allow_retired: self.allow_retired || fallback.allow_retired,
             metrics_listen: self.metrics_listen.or(fallback.metrics_listen),
             log_format: self.log_format.or(fallback.log_format),
             log_filter: self.log_filter.or(fallback.log_filter),

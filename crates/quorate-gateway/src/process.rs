@@ -62,7 +62,8 @@ async fn serve(Config { shared, doors }: Config) -> Result<(), StartError> {
     if !(10..=60_000).contains(&refresh_ms) {
         return Err(StartError::config("--refresh-ms must be between 10 and 60000"));
     }
-    let backend = Backend::new(shared.client.open()?, shared.client.timeout() / PATIENCE_DIVISOR);
+    let backend = Backend::new(shared.client.open()?, shared.client.timeout() / PATIENCE_DIVISOR)
+        .allowing_retired(shared.allow_retired);
     let metrics = Arc::new(Metrics::new());
     let shutdown = Shutdown::default();
     shutdown.spawn(backend.clone().refresh_every(Duration::from_millis(refresh_ms)));

@@ -69,6 +69,10 @@ pub(crate) struct Settings {
     /// A folder in which requests to create or rotate a key wait as orders for operators to sign
     #[arg(long, value_name = "DIR")]
     orders_dir: Option<PathBuf>,
+    /// Answer 202 in place of 403 for such an order, though most clients take that for a success
+    #[arg(long, env = "QUORATE_ORDERS_ACCEPTED", value_parser = clap::builder::BoolishValueParser::new())]
+    #[serde(default)]
+    orders_accepted: bool,
     /// Serve a key/value engine at /v1/kv, with its secrets in this folder, which must exist
     #[arg(long, value_name = "DIR")]
     kv_dir: Option<PathBuf>,
@@ -96,9 +100,16 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
         .map(catalog::check_prefix)
         .transpose()
         .map_err(StartError::config)?;
+    // The variable may be meant for another gateway of the machine, so this is no error.
+    if settings.orders_accepted && settings.orders_dir.is_none() {
+        tracing::warn!("--orders-accepted has no effect without --orders-dir");
+    }
     let engine = Engine {
         catalog: Catalog::new(door.backend().clone(), settings.key_prefix, mount),
-        orders: settings.orders_dir.map(OrderFolder::open).transpose()?,
+        orders: settings
+            .orders_dir
+            .map(|dir| OrderFolder::open(dir, settings.orders_accepted))
+            .transpose()?,
         managers: engine::parse_managers(&settings.key_manager).map_err(StartError::config)?,
         has_kv: secrets.is_some(),
         door: door.clone(),

@@ -29,7 +29,7 @@ impl Caller {
         let public = key.public();
         // The caller could go on encrypting or verifying with such a public key.
         if matches!(public.purpose, Purpose::Decrypt | Purpose::Sign) {
-            self.backend().refuse_retired(&key).await?;
+            self.backend().check_verifies(&key).await?;
         }
         // The point alone would let a caller make ciphertexts that lack the second layer.
         let public_key = match key.slots_len() {

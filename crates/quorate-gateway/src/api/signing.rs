@@ -131,7 +131,7 @@ impl Caller {
             version => self.backend().key_version(&request.key, version).await?,
         };
         let described = describe(&key)?;
-        self.backend().refuse_retired(&key).await?;
+        self.backend().check_verifies(&key).await?;
         Ok(GetSigningKeyResponse { key: Some(described) })
     }
 
@@ -280,7 +280,7 @@ impl Caller {
             _ => signed.verify(&key).map(|()| key)?,
         };
         // Operators disable a version when they no longer vouch for its signatures.
-        self.backend().refuse_retired(&signer).await?;
+        self.backend().check_verifies(&signer).await?;
         Ok(VerifyResponse { version: signer.version().get() })
     }
 

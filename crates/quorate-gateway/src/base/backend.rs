@@ -41,6 +41,7 @@ pub(crate) struct Backend {
     /// The time after which an unanswered lookup counts as an outage, until it ends.
     patience: Duration,
     lookups: Arc<Semaphore>,
+    allows_retired: bool,
 }
 
 struct CachedKey {
@@ -76,7 +77,14 @@ impl CachedKey {
 impl Backend {
     pub(crate) fn new(client: Client, patience: Duration) -> Self {
         let lookups = Arc::new(Semaphore::new(MAX_LOOKUPS));
-        Self { client, keys: Arc::default(), health: watch::Sender::default(), patience, lookups }
+        Self {
+            client,
+            keys: Arc::default(),
+            health: watch::Sender::default(),
+            patience,
+            lookups,
+            allows_retired: false,
+        }
     }
 
     pub(crate) fn patience(&self) -> Duration {

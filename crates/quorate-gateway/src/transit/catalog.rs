@@ -1,7 +1,7 @@
 //! The keys behind the names that callers use.
 //!
 //! Operators' keys have their own names, in the mount of `--mount`. Nodes keep a deleted key's name
-//! for ever, so a key that a caller creates has a *generation* in its name, as has its mount
+//! until a recovery, so a key that a caller creates has a *generation* in its name, as has its mount
 //! (`names`). The highest generation with a state is the key. A creation ends by ordering that state,
 //! so an interrupted one is invisible until the next finishes it.
 
@@ -213,8 +213,8 @@ impl Catalog {
         Ok(found)
     }
 
-    /// Returns the highest generation of a name that has a state. Generations have no gaps, so the
-    /// search doubles its step and then bisects.
+    /// Returns the highest generation of a name that has a state. Above those that a recovery has
+    /// saved, generations have no gaps, so the search doubles its step and then bisects.
     async fn newest_generation(
         &self,
         mount: &Mount,
@@ -223,9 +223,11 @@ impl Catalog {
         if !mount.is_enabled || !mount.is_marked {
             return Ok(None);
         }
-        let (mut newest, mut taken, mut free) = (None, 0, names::MAX_GENERATION + 1);
+        let mut newest = self.listed_generation(mount, name).await?;
+        let floor = newest.as_ref().map_or(0, |(generation, _)| *generation);
+        let (mut taken, mut free) = (floor, names::MAX_GENERATION + 1);
         while taken + 1 < free {
-            let generation = (2 * taken).clamp(1, u32::midpoint(taken, free));
+            let generation = (2 * taken - floor).clamp(taken + 1, u32::midpoint(taken, free));
             let Ok(own_name) = self.key_name(mount, name, generation) else { return Ok(None) };
             let state = self.backend.fresh_state(&own_name).await?;
             if state.revision == 0 {
@@ -235,6 +237,42 @@ impl Catalog {
             }
         }
         Ok(newest)
+    }
+
+    /// Returns the highest generation with a state in the coordinator's list, if a recovery may have
+    /// left out deleted ones below it.
+    async fn listed_generation(
+        &self,
+        mount: &Mount,
+        name: &str,
+    ) -> Result<Option<(u32, SetKeyState)>, Failure> {
+        let client = self.backend.client();
+        let Some(mut after) = self.key_name(mount, name, 0).ok().filter(|_| client.has_recovered())
+        else {
+            return Ok(None);
+        };
+        // The list is sorted, and a colon follows the digits.
+        let end = format!("{}:", after.trim_end_matches('0'));
+        let mut generations = BTreeSet::new();
+        for _ in 0..MAX_PAGES {
+            let page = client.list_keys_after(&after).await?;
+            let own = page
+                .keys
+                .iter()
+                .filter_map(|key| names::split_key(self.own_part(&key.name)?, mount));
+            let own = own.filter(|(listed, at)| *listed == name && *at <= names::MAX_GENERATION);
+            generations.extend(own.map(|(_, generation)| generation));
+            let Some(next) = page.next.filter(|next| *next > after && *next < end) else { break };
+            after = next;
+        }
+        // Only the highest can be an interrupted creation, which has no state.
+        for generation in generations.into_iter().rev().take(2) {
+            let state = self.backend.fresh_state(&self.key_name(mount, name, generation)?).await?;
+            if state.revision > 0 {
+                return Ok(Some((generation, state)));
+            }
+        }
+        Ok(None)
     }
 
     fn key_name(&self, mount: &Mount, name: &str, generation: u32) -> Result<String, Failure> {
@@ -288,6 +326,8 @@ pub(super) const NO_MANDATE: &str = "the gateway manages no keys: ask operators 
     mandate give PREFIX`, and start it with --key-prefix PREFIX";
 /// The most names of one mount that the door remembers. Further ones cost a look-up.
 pub(super) const MAX_CACHE: u32 = 10_000;
+/// The most pages of 500 keys that a look-up reads: all generations with their companions.
+const MAX_PAGES: usize = 400;
 /// The most mounts whose names the door remembers.
 const MAX_MOUNTS: usize = 256;
 /// The most keys that change at a time.

@@ -22,18 +22,22 @@ use std::{
 use tokio::sync::Mutex;
 
 /// A folder with one file for each key version that callers have asked for.
-pub(super) struct OrderFolder(Arc<Mutex<PathBuf>>);
+pub(super) struct OrderFolder {
+    path: Arc<Mutex<PathBuf>>,
+    /// Whether a stored order is answered with 202.
+    is_accepted: bool,
+}
 
 impl OrderFolder {
-    pub(super) fn open(path: PathBuf) -> Result<Self, StartError> {
+    pub(super) fn open(path: PathBuf, is_accepted: bool) -> Result<Self, StartError> {
         fs::create_dir_all(&path).map_err(|error| StartError::io(path.display(), &error))?;
-        Ok(Self(Arc::new(Mutex::new(path))))
+        Ok(Self { path: Arc::new(Mutex::new(path)), is_accepted })
     }
 
-    /// Stores an order durably, and returns a refusal that names it.
+    /// Stores an order durably, and returns a reply that names it.
     pub(super) async fn file(&self, order: Order) -> Result<Reply, Failure> {
         // The guard moves to the thread, which keeps writing if the caller disconnects.
-        let folder = Arc::clone(&self.0).lock_owned().await;
+        let folder = Arc::clone(&self.path).lock_owned().await;
         let task = tokio::task::spawn_blocking(move || store(&folder, order));
         let (name, order) = task.await.map_err(storage_failure)??;
         let reason = format!(
@@ -41,8 +45,11 @@ impl OrderFolder {
              `quorate order submit {name}`"
         );
         let data = json!({ "order": name, "expire_time": timestamp(order.expires_at) });
-        // Clients take any status of the 200s for a key or a version that exists.
         let reply = Reply::data(data).with("warnings", json!([reason]));
+        if self.is_accepted {
+            return Ok(reply.with_status(StatusCode::ACCEPTED));
+        }
+        // Clients take any status of the 200s for a key or a version that exists.
         Ok(reply.with("errors", json!([reason])).with_status(StatusCode::FORBIDDEN))
     }
 }

@@ -120,7 +120,9 @@ async fn verify_signatures(
     let items = batch.read(|item| read_tagged(item, "signature", options.base64));
     let results = in_groups(items, |version, group: Vec<Tagged>| async move {
         let key = request.key_version(newest, version).await?;
-        policy.check_live(key.version())?;
+        if !request.backend.allows_retired() {
+            policy.check_live(key.version())?;
+        }
         let rows = group.into_iter().map(|Tagged { input, tag }| {
             let encoding = options.encoding;
             // To OpenBao, malformed ASN.1 is an error. Any other wrong signature is a result.

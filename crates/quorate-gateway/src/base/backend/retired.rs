@@ -5,6 +5,20 @@ use crate::base::{Failure, FailureKind};
 use quorate_client::{Key, types::SetKeyState};
 
 impl Backend {
+    pub(crate) fn allowing_retired(self, allows_retired: bool) -> Self {
+        Self { allows_retired, ..self }
+    }
+
+    /// Returns whether the signatures of retired versions still verify.
+    pub(crate) fn allows_retired(&self) -> bool {
+        self.allows_retired
+    }
+
+    /// Refuses a version with which nobody should verify any more.
+    pub(crate) async fn check_verifies(&self, key: &Key) -> Result<(), Failure> {
+        if self.allows_retired { Ok(()) } else { self.refuse_retired(key).await }
+    }
+
     /// Returns a key's state. In an outage or without a grant, it is the last one that the home saw.
     pub(crate) async fn last_state(&self, key: &Key) -> Result<SetKeyState, Failure> {
         match self.state(key.name().as_str()).await {
