@@ -20,7 +20,7 @@ HEAD = """\
 <!-- Generated: change the help in the source, and run `cargo build && python3 tests/book/commands.py`. -->
 
 This page is generated from `--help`, which also has examples. "(order)" marks a command that creates an
-[order](operators.md#give-an-order).
+[order](orders.md#give-an-order).
 The [gateways](gateways/README.md#configuration) have their options on their own pages.
 """
 

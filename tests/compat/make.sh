@@ -161,6 +161,22 @@ if "$bin/quorate" cluster hybrid --help >/dev/null 2>&1; then
   receipts
 fi
 
+# The hash of a vetoed rule, which nodes keep since the release that has --strict.
+if q operator-1 --strict cooling-off show >/dev/null 2>&1; then
+  operator cooling-off set 1s --key closed
+  operator order veto --all
+  operator cooling-off set 0s --key closed
+  operator order veto --end
+  operator cooling-off set 0s --key closed
+  sleep 3
+fi
+
+# A freeze that has left the board, which nodes keep from 0.1.2 on.
+if [[ $2 = 0.1.* && $2 != 0.1.[01] ]]; then
+  frozen=$(q operator-1 --output json freeze key files --reason drill | sed -n 's/.*"order": *"\([0-9a-f]*\)".*/\1/p')
+  operator freeze lift "$frozen"
+fi
+
 # Two orders that follow the same one, and operators' word which of them stays.
 for name in stays falls; do
   operator "${chained[@]}" client add $name "$(keygen $name)" --order-out $name.order; rm -r c/$name

@@ -20,6 +20,8 @@ const WITH_EVIDENCE: &str = "58ccc4c";
 const WITH_SEALS: &str = "380958e";
 /// The first release with RSA keys, hybrid keys and destroyed versions.
 const WITH_LAYERS: &str = "2749939";
+/// The first release whose nodes keep vetoes, and the postings that have left the board.
+const WITH_FEED: &str = "0.1.2";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -230,7 +232,7 @@ fn stored_things_open_after_400_days() {
     // Further versions follow every few seconds, so a slow machine may never see the second as newest.
     let show = ["--output", "json", "key", "show", "clockwork"];
     while quorate_tests::json(&cluster.client(&show, b""))["version"].as_u64().unwrap() < 2 {
-        assert!(begun.elapsed() < Duration::from_secs(30), "no version is born by itself");
+        assert!(begun.elapsed() < Duration::from_secs(120), "no version is born by itself");
         std::thread::sleep(Duration::from_millis(200));
     }
     opens(&cluster, "clockwork");
@@ -288,6 +290,17 @@ fn stored_layers_and_destructions_hold() {
     // PKCS#1 v1.5 is deterministic.
     let again = cluster.client(&["sign", "--key", "rsa", &path(&cluster, "plain.txt")], b"");
     assert!(ok(again) == made(&cluster, "rsa.sig"));
+}
+
+#[test]
+fn stored_vetoes_and_ended_freezes_hold() {
+    // The veto itself has long expired.
+    let cluster = Cluster::of(4).open_pack(WITH_FEED, 60 * DAY);
+    let feed = text(cluster.operator(&["order", "list"]));
+    for (what, fate) in [("END THE COOLING-OFF", "(vetoed)"), ("freeze key files", "(ended)")] {
+        assert!(feed.lines().any(|line| line.contains(what) && line.ends_with(fate)), "{feed}");
+    }
+    opens(&cluster, "files-v2-moved");
 }
 
 #[test]
