@@ -40,6 +40,11 @@ soak-years SECONDS FIRST="1000":
 soak-hostile SEEDS="1000" FIRST="1000":
     QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} cargo test --release --locked -p quorate-node --lib soak_hostile_years -- --ignored --nocapture
 
+# Lives of whole clusters beside a reference model (docs/life.md), with their disks in memory.
+soak-life SEEDS="200" FIRST="0":
+    cargo build --release --locked
+    TMPDIR=/dev/shm QUORATE_BIN="$PWD/target/release" QUORATE_SIM_SEEDS={{SEEDS}} QUORATE_FIRST={{FIRST}} QUORATE_LIFE_STEPS=100 cargo test --workspace --locked --test life lives_keep -- --nocapture
+
 # Check that the simulators find every planted bug; CRATE is all, ceremony or node.
 planted CRATE="all":
     tests/planted/hunt.sh {{CRATE}}

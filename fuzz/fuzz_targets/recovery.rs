@@ -5,6 +5,7 @@ use quorate_types::Millis;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     // A fuzzer cannot sign, so the statements are also decoded without their signatures.
+    quorate_fuzz::format::<quorate_recovery::Acknowledged>(data);
     quorate_fuzz::format::<quorate_recovery::Berth>(data);
     quorate_fuzz::format::<quorate_recovery::Call>(data);
     quorate_fuzz::format::<quorate_recovery::Choices>(data);

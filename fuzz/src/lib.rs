@@ -14,10 +14,10 @@ pub mod ceremony;
 
 // The members are those that the ceremony's own tests drive.
 #[allow(dead_code, clippy::unwrap_used)]
-#[path = "../../crates/quorate-ceremony/tests/genesis/disk.rs"]
+#[path = "../../crates/quorate-ceremony/tests/disk.rs"]
 mod disk;
 #[allow(dead_code, clippy::unwrap_used)]
-#[path = "../../crates/quorate-ceremony/tests/genesis/rig.rs"]
+#[path = "../../crates/quorate-ceremony/tests/rig.rs"]
 mod rig;
 
 use quorate_audit::{Chain, Frame};

@@ -26,7 +26,7 @@ pub use machines::{Machines, Ran};
 pub use network::{CENTRE, Cut, Network};
 pub use output::{json, ok, stderr};
 pub use plan::Plan;
-pub use ports::reserved_address;
+pub use ports::{reserve, reserve_configured, reserved_address};
 pub use tail::LogTail;
 
 use clock::Clocks;

@@ -28,7 +28,11 @@ pub fn reserved_address() -> SocketAddr {
 }
 
 /// Reserves the addresses of all nodes and coordinators under `root`, until the result is dropped.
-pub(crate) fn reserve_configured(root: &Path) -> Vec<TcpSocket> {
+///
+/// # Panics
+/// If one of them is taken.
+#[must_use]
+pub fn reserve_configured(root: &Path) -> Vec<TcpSocket> {
     if !SHARES_PORTS {
         return Vec::new();
     }
@@ -44,7 +48,11 @@ fn listen_address(config: &str) -> Option<SocketAddr> {
     config.lines().find_map(|line| line.strip_prefix("listen = "))?.trim_matches('"').parse().ok()
 }
 
-fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
+/// Reserves an address until the result is dropped.
+///
+/// # Errors
+/// If it is taken.
+pub fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;

@@ -146,6 +146,12 @@ fn generations_are_started_checked_and_destroyed() {
     let (ended, newest) = shown.split_once("generation 2").unwrap();
     assert!(!ended.contains("restores") && newest.contains("restores"), "{shown}");
     fails(&desk.offline("custodian deal backup"), 1, "backup has no plan of a recovery");
+
+    // A file in the place of the coordinator's folder.
+    let folder = cluster.home("coordinator/backup");
+    fs::rename(&folder, cluster.home("coordinator/former")).unwrap();
+    fs::write(&folder, "").unwrap();
+    fails(&start(&cluster, &desk.seeds(3), &[]), 6, "the backup is not complete");
 }
 
 fn damage_is_named_and_mended(cluster: &Cluster, desk: &Desk) {

@@ -1,6 +1,8 @@
 //! What commands read of the orders, and what people read in them.
 #![allow(clippy::unwrap_used)] // a test
 
+mod feed;
+
 use crate::scale::seed::seed;
 use quorate_crypto::IdentityKey;
 use quorate_tests::{Cluster, json, ok, stderr};
@@ -57,7 +59,8 @@ fn daily_commands_read_no_orders_of_other_keys() {
         ("key grant k0000007 --client app --group web", 3),
         ("key access k0000007", 2),
         ("client list --brief", 2),
-        ("client revoke app", 2),
+        // To say who loses what, it reads the clients again, and the group.
+        ("client revoke app", 2 + 2 + 1),
         ("order list --last 1", 1 + 2),
         ("order list --key k0000007", 2 + 2),
     ] {

@@ -64,6 +64,10 @@ fn operators_propose_and_approve_without_files() {
     no_order_is_stranded(&cluster);
     a_watch_survives_failures_and_restarts(&cluster);
     sets_and_postings_take_the_same_way(&cluster);
+    an_overtaken_end_of_a_mandate_is_stale(&cluster);
+    overtaken_rules_are_stale(&cluster);
+    a_successor_without_its_rule_is_reported(&cluster);
+    an_approver_reads_an_early_veto(&cluster);
     backups_and_rosters_take_the_same_way(&cluster);
 }
 
@@ -106,6 +110,15 @@ fn rejected_withdrawn_and_stale_orders_are_not_signed(cluster: &Cluster) {
     fails(&approve(cluster, BOB, &second), 2, "stale");
     ok(&run(cluster, ALICE, &format!("order reject {second} --reason overtaken")));
     fails(&approve(cluster, BOB, &second), 2, "withdrawn");
+
+    // An unrelated grant makes a withdrawal stale, and does not end its warning.
+    let ungrant = propose(cluster, "key ungrant k --client crm");
+    ok(&approve(cluster, BOB, &propose(cluster, "key grant k --client client --days 7")));
+    assert_eq!(stages(cluster), ["stale"]);
+    let status = json(&run(cluster, BOB, "--output json cluster status"));
+    let warns = |f: &Value| f["severity"] == "warning" && f.to_string().contains(&ungrant[..16]);
+    assert!(status["findings"].as_array().unwrap().iter().any(warns), "{status}");
+    ok(&run(cluster, ALICE, &format!("order reject {ungrant} --reason overtaken")));
 
     let third = propose(cluster, "key disable k");
     for home in [BOB, CAROL] {
@@ -222,6 +235,67 @@ fn sets_and_postings_take_the_same_way(cluster: &Cluster) {
     assert!(!ok(&run(cluster, BOB, "freeze list")).contains("audit"));
 }
 
+fn an_overtaken_end_of_a_mandate_is_stale(cluster: &Cluster) {
+    let give = |quota: u32| {
+        propose(cluster, &format!("mandate give app/ --client shop --threshold 2 --quota {quota}"))
+    };
+    ok(&approve(cluster, BOB, &give(5)));
+    let file = cluster.home("end.order").display().to_string();
+    ok(&run(cluster, ALICE, &format!("mandate end app/ --order-out {file}")));
+    ok(&run(cluster, BOB, &format!("order sign {file} --yes")));
+    let overtaken = [propose(cluster, "mandate end app/"), give(1)];
+    ok(&approve(cluster, BOB, &give(9)));
+    assert_eq!(stages(cluster), ["stale", "stale"]);
+    for id in overtaken {
+        fails(&approve(cluster, BOB, &id), 2, "stays in force");
+        ok(&run(cluster, ALICE, &format!("order reject {id} --reason overtaken")));
+    }
+    fails(&run(cluster, BOB, &format!("--strict order submit {file}")), 9, "stays in force");
+    ok(&approve(cluster, BOB, &propose(cluster, "mandate end app/")));
+    assert!(stages(cluster).is_empty());
+}
+
+fn overtaken_rules_are_stale(cluster: &Cluster) {
+    let give = |line: &str| ok(&approve(cluster, BOB, &propose(cluster, line)));
+    give("key require-approval raced --approver operator-3");
+    let overtaken = ["key require-approval raced --none", "cooling-off set 48h --key raced"]
+        .map(|line| propose(cluster, line));
+    give("key require-approval raced --approver operator-2");
+    give("cooling-off set 0s --key raced");
+    assert_eq!(stages(cluster), ["stale", "stale"]);
+    for id in overtaken {
+        fails(&approve(cluster, BOB, &id), 2, "stays in force");
+        ok(&run(cluster, ALICE, &format!("order reject {id} --reason overtaken")));
+    }
+    give("key require-approval raced --none");
+}
+
+fn a_successor_without_its_rule_is_reported(cluster: &Cluster) {
+    let order = |line: &str| ok(&approve(cluster, BOB, &propose(cluster, line)));
+    let lost = keygen(cluster, "lost");
+    order(&format!("client add {lost}"));
+    order("key require-approval k --client lost --approver operator-3");
+    order("client revoke lost --yes");
+    order(&format!("client add {}", keygen(cluster, "heir").replace("heir=", "lost=")));
+    let status = || ok(&run(cluster, CAROL, "cluster status"));
+    let end =
+        format!("key require-approval k --client {} --none", lost.trim_start_matches("lost="));
+    assert!(status().contains(&end), "{}", status());
+    order(&end);
+    assert!(!status().contains("require-approval"), "{}", status());
+}
+
+fn an_approver_reads_an_early_veto(cluster: &Cluster) {
+    let id = propose(cluster, "key grant k --client client --days 9");
+    let list = json(&run(cluster, CAROL, "--output json order pending"));
+    let hash = list[0]["id"].as_str().unwrap();
+    ok(&run(cluster, CAROL, &format!("order veto {hash} --reason too-long")));
+    // A repetition keeps the reason.
+    ok(&run(cluster, CAROL, &format!("order veto {hash}")));
+    let read = stderr(&approve(cluster, BOB, &id));
+    assert!(read.contains("by operator-3: VETO: too-long"), "{read}");
+}
+
 fn backups_and_rosters_take_the_same_way(cluster: &Cluster) {
     let cards = [("dora", "CH"), ("erin", "JP"), ("finn", "BR")].map(|(name, place)| {
         let card = cluster.home(name).display().to_string();
@@ -242,8 +316,16 @@ fn backups_and_rosters_take_the_same_way(cluster: &Cluster) {
 
     // A new roster makes open orders stale, but not those that the leaving operator has submitted.
     let outdated = propose(cluster, "key disable raced");
+    let dropped = ["client revoke crm --yes", "key require-approval raced --approver operator-3"]
+        .map(|line| json(&run(cluster, BOB, &format!("--output json {line}"))));
     let id = propose(cluster, "cluster operator remove operator-2 --yes");
-    assert!(ok(&approve(cluster, CAROL, &id)).contains("roster version 2 holds"));
+    let approved = approve(cluster, CAROL, &id);
+    assert!(ok(&approved).contains("roster version 2 holds"));
+    let read = stderr(&approved);
+    let warning = read.lines().find(|line| line.contains("will leave the inbox")).unwrap();
+    for report in dropped {
+        assert!(warning.contains(&report["order"].as_str().unwrap()[..16]), "{read}");
+    }
     assert_eq!(stages(cluster), ["stale"]);
     fails(&approve(cluster, CAROL, &outdated), 2, "roster version 1");
 }

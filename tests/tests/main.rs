@@ -44,6 +44,7 @@ mod mandates;
 mod missed;
 mod nonces;
 mod operators;
+mod ordering;
 mod orders;
 mod overview;
 mod parties;

@@ -129,7 +129,15 @@ fn keys_outlast_their_signers_and_a_restore() {
     let [new, old, roster] = ["new", "operator-1", "client/roster.json"].map(|h| cluster.home(h));
     let (dir, roster) = (new.display(), roster.display());
     ok(&holder(&cluster, &format!("operator keygen --dir {dir} --name new --roster {roster}")));
-    operator(&cluster, &format!("cluster operator replace operator-1 {dir}/operator.card --yes"));
+    let card = format!("{dir}/operator.card");
+    let replaced =
+        cluster.operator(&["cluster", "operator", "replace", "operator-1", &card, "--yes"]);
+    ok(&replaced);
+    let told = stderr(&replaced);
+    assert!(
+        told.contains("backups pause") && told.contains("pauses the mandate for pods/"),
+        "{told}"
+    );
     cluster.give_roster("new");
     std::fs::rename(&old, cluster.home("former")).unwrap();
     std::fs::rename(&new, &old).unwrap();

@@ -39,6 +39,15 @@ fn cold_backup_behind_the_pins_comes_back() {
 
     Reader::new(&mut cluster, &RESCUE_ALONE).finish();
     assert_opens(&cluster, &ciphertext);
+
+    // The first use has left with the former nodes' logs.
+    let query = quorate(&cluster, "operator-1", "--output json audit query --since 1d --check");
+    assert_eq!(query.status.code(), Some(6), "{}", stderr(&query));
+    let listing: serde_json::Value = serde_json::from_slice(&query.stdout).unwrap();
+    assert_eq!(listing["departed"]["nodes"], serde_json::json!([1, 2, 3]));
+    let since = listing["uses"][0]["time"].as_str().unwrap();
+    ok(&quorate(&cluster, "operator-1", &format!("audit query --since {since} --check")));
+    assert_has(&ok(&quorate(&cluster, "operator-1", "order list")), "RECOVER THE CLUSTER");
 }
 
 #[test]

@@ -172,8 +172,9 @@ fn paper_and_backup_outlast_ransomware() {
     let (mut cluster, first) = cluster_with_data();
     admit_leaver(&cluster, &first);
     order(&cluster, &appoint_custodians(&cluster));
-    let freeze = restrictions::restrict(&cluster);
+    // After the cooling-off is set, a mandate would only wait.
     restrictions::back_up_mandate(&cluster);
+    let freeze = restrictions::restrict(&cluster);
     order(&cluster, "client revoke leaver --yes");
     let suites = Suites::create(&cluster);
     order(&cluster, "key rotate files");
@@ -201,12 +202,14 @@ fn paper_and_backup_outlast_ransomware() {
     for part in ["DROPPED", "burglary", "keys under shop/"] {
         assert_has(&review, part);
     }
+    assert!(!review.contains("it acts at once, until"), "{review}");
     // Bob's signature completes the keys' orders, but he has not dropped the freeze.
     assert_has(&ends(&reader.attempt().output().unwrap(), NO_QUORUM), "no key is enabled before");
     assert_has(&ends(&reader.cluster.decrypt(&first), REFUSED), "disabled");
     let listed = ok(&quorate(reader.cluster, BOB, "--output json freeze list"));
     let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
-    let proposed = listed["freezes"][0]["order"].as_str().unwrap();
+    let mut freezes = listed["freezes"].as_array().unwrap().iter();
+    let proposed = freezes.find_map(|freeze| freeze["order"].as_str()).unwrap();
     ok(&quorate(reader.cluster, BOB, &format!("freeze lift {proposed}")));
     reader.add_option("bob: quorate recovery confirm", &format!("--drop {freeze}"));
     reader.finish();
@@ -296,7 +299,7 @@ pub(super) fn order(cluster: &Cluster, command: &str) {
 }
 
 /// Adds the client `leaver`, which can use `files`.
-fn admit_leaver(cluster: &Cluster, ciphertext: &[u8]) {
+pub(super) fn admit_leaver(cluster: &Cluster, ciphertext: &[u8]) {
     let [home, roster] = ["leaver", "client/roster.json"].map(|name| cluster.home(name));
     let (home, roster) = (home.display(), roster.display());
     let keygen = format!("client keygen --name leaver --dir {home} --roster {roster}");

@@ -1,0 +1,124 @@
+//! Counts how often each kind of decision has met each event.
+
+use crate::{
+    model::{Model, Subject},
+    step::{Decision, Kind, Scheme, Step},
+};
+use std::{collections::BTreeMap, fmt};
+
+const EVENTS: [&str; 13] = [
+    "made",
+    "by holder",
+    "unsubmitted",
+    "withdrawn",
+    "waited",
+    "vetoed",
+    "absence",
+    "restart",
+    "month",
+    "new node",
+    "new operator",
+    "rescue",
+    "restore",
+];
+
+#[derive(Default)]
+pub(crate) struct Coverage {
+    met: BTreeMap<(Kind, &'static str), usize>,
+    keys: BTreeMap<Scheme, usize>,
+    /// The last decision about each subject. Only that one meets an event.
+    standing: BTreeMap<Subject, Decision>,
+}
+
+impl Coverage {
+    /// Counts a step that has passed its checks.
+    pub(crate) fn count(&mut self, step: Step, before: &Model) {
+        match step {
+            Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
+                let is_holders = matches!(step, Step::Holder(_));
+                self.add(decision, if is_holders { "by holder" } else { "made" });
+                if before.away.count() > 0 {
+                    self.add(decision, "absence");
+                }
+                if !before.must_wait(decision) {
+                    self.take_effect(decision);
+                }
+                self.standing.extend(
+                    before.subjects(decision).into_iter().map(|subject| (subject, decision)),
+                );
+            }
+            Step::Unsubmitted(decision) => self.add(decision, "unsubmitted"),
+            Step::Withdrawn(decision) => self.add(decision, "withdrawn"),
+            Step::Veto(decision) => {
+                self.add(decision, "vetoed");
+                self.standing.retain(|_, standing| *standing != decision);
+            }
+            Step::Stop(_) => self.meet("absence"),
+            Step::RestartCoordinator | Step::Start(_) => self.meet("restart"),
+            Step::Wait | Step::Month => {
+                for waiting in &before.waiting {
+                    self.add(waiting.decision, "waited");
+                    // A roster does not meet itself.
+                    let own = self.standing.remove_entry(&Subject::Roster);
+                    self.take_effect(waiting.decision);
+                    self.standing.extend(own);
+                }
+                if step == Step::Month {
+                    self.meet("month");
+                }
+            }
+            Step::Rescue(_) => self.meet("rescue"),
+            Step::Restore(_) => self.meet("restore"),
+            Step::Fetch => {}
+        }
+    }
+
+    fn take_effect(&mut self, decision: Decision) {
+        match decision {
+            Decision::ReplaceNode(_) => self.meet("new node"),
+            Decision::ReplaceOperator(_) => self.meet("new operator"),
+            Decision::Create(_, scheme, _) => *self.keys.entry(scheme).or_default() += 1,
+            _ => {}
+        }
+    }
+
+    fn meet(&mut self, event: &'static str) {
+        self.standing.clone().into_values().for_each(|decision| self.add(decision, event));
+    }
+
+    fn add(&mut self, decision: Decision, event: &'static str) {
+        *self.met.entry((decision.kind(), event)).or_default() += 1;
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        other.met.iter().for_each(|(cell, count)| *self.met.entry(*cell).or_default() += count);
+        other
+            .keys
+            .iter()
+            .for_each(|(scheme, count)| *self.keys.entry(*scheme).or_default() += count);
+    }
+
+    /// Returns the events from outside that a kind has not met.
+    pub(crate) fn gaps(&self) -> Vec<(Kind, &'static str)> {
+        let events = || EVENTS.into_iter().skip_while(|event| *event != "absence");
+        let cells = Kind::ALL.iter().flat_map(|kind| events().map(|event| (*kind, event)));
+        cells.filter(|cell| !self.met.contains_key(cell)).collect()
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "| decision | {} |\n| --- |{}",
+            EVENTS.join(" | "),
+            " ---: |".repeat(EVENTS.len())
+        )?;
+        for kind in Kind::ALL {
+            let counts = EVENTS
+                .map(|event| self.met.get(&(*kind, event)).map_or("–".into(), usize::to_string));
+            writeln!(f, "| {kind:?} | {} |", counts.join(" | "))?;
+        }
+        write!(f, "\nkeys: {:?}\npairs that have not met: {}", self.keys, self.gaps().len())
+    }
+}

@@ -1,0 +1,44 @@
+//! Ties the generator to the product: these matches have no wildcard, so a new kind of order, posting
+//! or decree does not compile until it names the decisions that make it. A new [`Kind`] in turn needs
+//! a weight, candidates, a rule for waiting, a command, and an event in the feed.
+
+use crate::step::Kind::{self, *};
+use quorate_board::notice::NoticeKind;
+use quorate_recovery::DecreeKind;
+use quorate_types::Action;
+
+const _: fn(&Action) -> &[Kind] = |action| match action {
+    Action::CreateKey(_) => &[Create, Rotate],
+    Action::ImportKey(_) => &[Import],
+    Action::RotateKey(_) => &[ScheduleRotation],
+    Action::Reshare(_) => &[Refresh, ScheduleRefresh, Move, Drain, Repair],
+    Action::ExportKey(_) => &[Export, CloseExport],
+    Action::SetKeyState(_) => &[Disable, Enable, Alias, Delete, CancelDeletion, DeleteVersion],
+    Action::AddClient { .. } => &[AddClient],
+    Action::RevokeClient { .. } => &[Revoke],
+    Action::SetAccess(_) => &[Grant, AddCaller, Ungrant],
+    Action::SetGroup(_) => &[Join, Leave],
+    // A life has one coordinator, so no chain forks. See `tests/tests/forks.rs`.
+    Action::ResolveFork(_) => &[],
+};
+
+const _: fn(NoticeKind) -> &'static [Kind] = |notice| match notice {
+    NoticeKind::Freeze => &[Freeze, FreezeAlone],
+    NoticeKind::Thaw => &[Thaw],
+    NoticeKind::Rule => &[CoolOff, EndCoolingOff],
+    NoticeKind::HybridRule => &[RequireHybrid, EndHybrid],
+    NoticeKind::Mandate => &[GiveMandate, RenewMandate],
+    NoticeKind::EndMandate => &[EndMandate],
+    NoticeKind::ApprovalRule => &[RequireApproval, EndApproval],
+    NoticeKind::Use | NoticeKind::Binding | NoticeKind::UseRejection => &[ApproveUse],
+    // These are the stages of other decisions.
+    NoticeKind::Proposal | NoticeKind::Response | NoticeKind::Announcement | NoticeKind::Veto => {
+        Kind::ALL
+    }
+};
+
+const _: fn(DecreeKind) -> &'static [Kind] = |decree| match decree {
+    DecreeKind::Backup => &[StartBackups, RenewBackups, StopBackups],
+    // `Step::Rescue` and `Step::Restore`.
+    DecreeKind::Recovery => &[],
+};

@@ -1,0 +1,209 @@
+//! Takes each step in the model and in the real cluster, and compares the two.
+
+mod access;
+mod commands;
+mod health;
+mod orders;
+mod recovery;
+mod reports;
+
+use crate::{
+    coverage::Coverage,
+    failure::{Check, Failure, Result},
+    model::{MONTH, Model, WAIT},
+    step::{Decision, Name, Step, User},
+    world::{
+        World,
+        users::{Application, Data},
+    },
+};
+use std::collections::BTreeMap;
+use tokio::runtime::Runtime;
+
+/// The pauses in which background work must catch up, in seconds of the cluster's time.
+const PATIENCE: [u64; 12] = [1, 3, 6, 11, 31, 3, 61, 6, 301, 6, 3601, 6];
+
+pub(crate) struct Life {
+    pub(crate) model: Model,
+    pub(crate) world: World,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) coverage: Coverage,
+    /// If set, collects the decisions that the feed lacks, and the life goes on.
+    pub(crate) unreported: Option<Vec<Failure>>,
+    applications: BTreeMap<User, Application>,
+    /// The applications' data, by the birth of its version.
+    data: BTreeMap<usize, Data>,
+    /// `NAME=KEY` of each client.
+    identities: BTreeMap<String, String>,
+    /// The IDs of the decisions that wait.
+    waiting: Vec<(Decision, String)>,
+    /// The events that the feed has yet to show.
+    expected: Vec<reports::Event>,
+    /// Numbers the folders of custodians' seeds.
+    generation: usize,
+    copied_generation: usize,
+    runtime: Runtime,
+}
+
+impl Life {
+    pub(crate) fn begin() -> Result<Self> {
+        let world = World::start()?;
+        let mut life = Self {
+            model: Model::new(),
+            runtime: world.clock.runtime(),
+            world,
+            steps: Vec::new(),
+            coverage: Coverage::default(),
+            unreported: None,
+            applications: [].into(),
+            data: [].into(),
+            identities: [].into(),
+            waiting: Vec::new(),
+            expected: Vec::new(),
+            generation: 0,
+            copied_generation: 0,
+        };
+        for name in ["gateway", "eve", "issuer", "machine", "approver"] {
+            let line = format!(
+                "quorate client keygen --dir {name} --name {name} --roster client/roster.json"
+            );
+            let key = life.world.run(&line).ok()?.digits_after(&format!("{name}="))?;
+            life.identities.insert(name.into(), format!("{name}={key}"));
+        }
+        life.open_applications()?;
+        life.wait_for_nodes()?;
+        life.order(&format!("client add {}", life.identities["approver"]))?.ok()?;
+        // Grants, rules and mandates can name only a group that exists.
+        life.order("group add web approver")?.ok()?;
+        life.check_feed()?;
+        Ok(life)
+    }
+
+    /// Takes a possible step, and checks the invariants.
+    pub(crate) fn step(&mut self, step: Step) -> Result {
+        self.steps.push(step);
+        self.world.note(&format!("==== {} {step:?}", self.steps.len()));
+        let before = self.model.clone();
+        self.act(step)?;
+        self.eventually(Self::check_shares)?;
+        self.eventually(Self::check_access)?;
+        self.eventually(Self::check_status)?;
+        self.await_feed()?;
+        self.coverage.count(step, &before);
+        Ok(())
+    }
+
+    fn act(&mut self, step: Step) -> Result {
+        match step {
+            Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
+                self.decide(step, decision)
+            }
+            Step::Unsubmitted(decision) => {
+                self.sign_files(decision)?;
+                self.model.leave_unsubmitted(decision);
+                Ok(())
+            }
+            Step::Withdrawn(decision) => self.withdraw(decision),
+            Step::Veto(decision) => self.veto(decision),
+            Step::Stop(node) => {
+                self.world.stop_server(&format!("node-{node}"));
+                self.model.foresee(step);
+                Ok(())
+            }
+            Step::Start(node) => {
+                self.world.start_server(&format!("node-{node}"));
+                self.model.foresee(step);
+                self.wait_for_nodes()
+            }
+            Step::RestartCoordinator => {
+                self.world.stop_server("coordinator");
+                self.world.start_server("coordinator");
+                self.wait_for_nodes()
+            }
+            Step::Wait => self.wait(),
+            Step::Month => self.month(),
+            Step::Fetch => self.fetch(),
+            Step::Rescue(confirm) => self.rescue(confirm),
+            Step::Restore(confirm) => self.restore(confirm),
+        }
+    }
+
+    /// Lets a cooling-off time pass, after which each waiting decision takes effect.
+    fn wait(&mut self) -> Result {
+        self.pass(WAIT)?;
+        let due = self.model.pass(WAIT);
+        if !due.is_empty() {
+            self.eventually(Self::check_nothing_is_due)?;
+        }
+        let (rosters, others): (Vec<_>, _) = due.into_iter().partition(|w| w.decision.is_roster());
+        let late: Vec<_> = others.iter().flat_map(|waiting| waiting.signers).collect();
+        let (contested, others): (Vec<_>, _) = others.into_iter().partition(|w| w.is_contested);
+        for waiting in others {
+            self.model.apply(waiting);
+            self.expect_in_effect(waiting.decision);
+        }
+        self.settle_contests(&contested)?;
+        for waiting in rosters {
+            self.eventually(Self::check_shares)?;
+            let home = format!("operator-{}", self.model.signers(Some(waiting.decision))[1]);
+            let (id, done) = (self.id_of(waiting.decision), self.done(waiting.decision));
+            let ran = self.world.quorate(&home, &format!("order resume {id}"));
+            // A roster must be written again if an order of its leaver has taken effect meanwhile.
+            if let Decision::ReplaceOperator(seat) = waiting.decision
+                && late.contains(&self.model.operators[seat])
+                && ran.stderr.contains("would void them")
+            {
+                self.veto_id(&id)?;
+                continue;
+            }
+            ran.exits(done)?;
+            self.model.apply(waiting);
+            self.expect_in_effect(waiting.decision);
+            self.follow_roster(waiting.decision, &home)?;
+        }
+        self.waiting.clear();
+        Ok(())
+    }
+
+    fn month(&mut self) -> Result {
+        self.wait()?;
+        self.eventually(Self::check_shares)?;
+        self.await_feed()?;
+        self.pass(MONTH)?;
+        self.model.pass(MONTH);
+        for name in Name::ALL {
+            if self.model.keys.get(&name).is_some_and(|key| key.rotation.is_some()) {
+                self.follow_schedule(name)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn pass(&mut self, hours: u64) -> Result {
+        // The servers' regular work comes before the jump and after it, as it would in real time.
+        for seconds in [6, hours * 3600, 6] {
+            self.world.pass(seconds);
+        }
+        self.open_applications()?;
+        self.wait_for_nodes()
+    }
+
+    /// Repeats a check while the cluster's time moves on, for about an hour of it.
+    fn eventually<T>(&mut self, check: impl Fn(&mut Self) -> Result<T>) -> Result<T> {
+        for seconds in PATIENCE {
+            match check(self) {
+                Err(failure) if failure.check != Check::Breach => {
+                    self.world.note(&format!("not yet: {failure}"))
+                }
+                result => return result,
+            }
+            self.world.pass(seconds);
+        }
+        check(self)
+    }
+
+    /// Returns the home of an operator who stays.
+    fn operator(&self) -> String {
+        format!("operator-{}", self.model.signers(None)[1])
+    }
+}

@@ -1,0 +1,160 @@
+//! The invariants about uses: data opens, and exactly those whom the model allows are served.
+
+use super::Life;
+use crate::{
+    failure::{Check, Failure, Result, ensure},
+    model::Version,
+    step::{Name, Nodes, Party, Scheme, User},
+    world::users::{Application, Data},
+};
+use quorate_client::Error;
+use std::collections::btree_map::Entry;
+
+impl Life {
+    /// Gives the machine a fresh statement, and the surveys today's roster.
+    pub(super) fn open_applications(&mut self) -> Result {
+        self.discard("machine/memberships")?;
+        let issue = format!(
+            "client issue --group web --client {} --into machine",
+            self.identities["machine"]
+        );
+        self.world.quorate("issuer", &issue).ok()?;
+        self.applications.remove(&User::Group);
+        let _runtime = self.runtime.enter();
+        for user in User::ALL {
+            let running = self.applications.remove(&user).map(|application| application.client);
+            let application = Application::open(&self.world, user, &self.operator(), running);
+            self.applications.insert(user, application.map_err(failed(Check::Served))?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn wait_for_nodes(&mut self) -> Result {
+        self.world.wait_until_idle();
+        self.eventually(|life| {
+            let status =
+                life.runtime.block_on(life.applications[&User::Ann].client.cluster_status());
+            let nodes = status.map_err(failed(Check::Status))?.nodes;
+            let serving: Nodes =
+                nodes.iter().filter(|n| n.state == "serving").map(|n| n.node as u8).collect();
+            ensure!(serving == life.model.running(), Status, "only nodes {serving:?} serve");
+            Ok(())
+        })
+    }
+
+    pub(super) fn check_access(&mut self) -> Result {
+        for (name, key) in self.model.keys.clone() {
+            // Only the newest version signs.
+            let older = if key.scheme.signs() { key.versions.len() - 1 } else { 0 };
+            for version in &key.versions[older..] {
+                let number = version.number;
+                if let Entry::Vacant(slot) = self.data.entry(version.birth) {
+                    let key =
+                        self.runtime.block_on(self.applications[&User::Ann].key(name, number));
+                    slot.insert(Data { key: key.map_err(failed(Check::Data))?, bytes: None });
+                }
+                self.check_version(name, key.scheme, version).map_err(
+                    |Failure { check, text }| {
+                        Failure::new(check, format!("{name} version {number}: {text}"))
+                    },
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_version(&mut self, name: Name, scheme: Scheme, version: &Version) -> Result {
+        let Self { model, applications, runtime, data, steps, .. } = self;
+        let data = data.get_mut(&version.birth).expect("it was looked up");
+        let current = version.holders.minus(model.away);
+        // Wrapping under a hybrid key needs a node to spare.
+        if scheme == Scheme::HybridWrap
+            && data.bytes.is_none()
+            && current.count() <= version.committee.threshold
+        {
+            return Ok(());
+        }
+        let mut users = User::ALL.to_vec();
+        users.retain(|user| model.clients.contains(&user.party().unwrap_or(Party::Issuer)));
+        // From step to step, another user and another quorum come first.
+        let mut nodes: Vec<_> = model.running().iter().collect();
+        rotate(&mut users, steps.len());
+        let mut has_opened = false;
+        for user in users {
+            let (application, refusal) = (&applications[&user], model.refusal(user, name, version));
+            // A request to sign names its signers, so they cannot be asked one by one.
+
+            if scheme.signs() || (refusal.is_none() && !has_opened) {
+                let result = runtime.block_on(data.open(&application.client, scheme));
+                has_opened = true;
+                match refusal {
+                    Some(why) => {
+                        ensure!(result.is_err(), Breach, "{user:?} signs in spite of {why:?}");
+                    }
+                    None => {
+                        ensure!(
+                            matches!(result, Ok(true)),
+                            Data,
+                            "{user:?} gets {}",
+                            shown(&result)
+                        );
+                    }
+                }
+            }
+            if scheme.signs() {
+                continue;
+            }
+            rotate(&mut nodes, steps.len());
+            let (served, result) =
+                runtime.block_on(application.survey(nodes.clone(), scheme, data));
+            if let Some(why) = refusal {
+                ensure!(
+                    served.count() < version.committee.threshold,
+                    Breach,
+                    "nodes {served:?} serve {user:?} in spite of {why:?}"
+                );
+                ensure!(
+                    served.count() == 0,
+                    Refused,
+                    "nodes {served:?} serve {user:?} in spite of {why:?}"
+                );
+            } else {
+                ensure!(
+                    current.is_within(served),
+                    Served,
+                    "of nodes {current:?}, [{served:?}] serve {user:?}, who gets {}",
+                    shown(&result)
+                );
+                ensure!(
+                    served.is_within(version.committee.nodes),
+                    Refused,
+                    "nodes {served:?} have a share, and the committee is {:?}",
+                    version.committee
+                );
+                ensure!(
+                    matches!(result, Ok(true)),
+                    Data,
+                    "from nodes {nodes:?}, {user:?} gets {}",
+                    shown(&result)
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+fn rotate<T>(items: &mut [T], by: usize) {
+    items.rotate_left(by % items.len());
+}
+
+fn shown(result: &std::result::Result<bool, Error>) -> String {
+    match result {
+        Ok(true) => "the right result".into(),
+        Ok(false) => "a wrong result".into(),
+        Err(error) => format!("the error: {error}"),
+    }
+}
+
+fn failed(check: Check) -> impl Fn(Error) -> Failure {
+    move |error| Failure::new(check, error.to_string())
+}

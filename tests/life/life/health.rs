@@ -1,0 +1,192 @@
+//! The last invariant: once faults end, the commands that the status advises lead back to health.
+
+use super::{
+    Life,
+    commands::{CONSENT, CUSTODIANS},
+};
+use crate::{
+    failure::{Check, Failure, Result, ensure},
+    step::{Committee, Decision::*, Grantee, Name, Scope, Step, User},
+    world::{list, text},
+};
+use serde_json::Value;
+
+/// The most pieces of advice that operators follow.
+const MAX_ADVICE: usize = 16;
+
+impl Life {
+    /// Ends the faults, follows the advice, and opens all data that was not deleted.
+    pub(crate) fn end(&mut self) -> Result {
+        while let Some(step) = self.next_relief() {
+            self.step(step)?;
+        }
+        self.world.note("==== advice");
+        let mut followed = Vec::new();
+        while let Some(finding) = self.eventually(|life| life.next_warning(&followed))? {
+            ensure!(followed.len() < MAX_ADVICE, Health, "the advice does not end: {finding}");
+            self.follow(&finding).map_err(|failure| {
+                Failure::new(Check::Health, format!("{finding}: {}", failure.text))
+            })?;
+            followed.push(finding);
+        }
+        self.eventually(Self::check_data)
+    }
+
+    /// Returns a step that ends an absence, or a restriction that operators have meant.
+    fn next_relief(&self) -> Option<Step> {
+        let model = &self.model;
+        let starts = model.away.iter().map(Step::Start);
+        let waits = model
+            .stuck()
+            .map(Step::Veto)
+            .into_iter()
+            .chain(model.waiting.first().map(|_| Step::Wait));
+        let of_keys = Name::ALL.into_iter().flat_map(|name| {
+            let ends = [Scope::Everybody, Scope::Group].map(|scope| EndApproval(name, scope));
+            [CancelDeletion(name), Enable(name), CloseExport(name), Grant(name, Grantee::Ann)]
+                .into_iter()
+                .chain(ends)
+        });
+        let decisions =
+            model.cooling.iter().map(|name| EndCoolingOff(*name)).chain([EndHybrid]).chain(of_keys);
+        // The status warns of a version until its date.
+        let date = model.living().any(|(.., v)| v.deletion.is_some()).then_some(Step::Month);
+        starts
+            .chain(waits)
+            .chain(decisions.map(Step::Inbox))
+            .chain(date)
+            .find(|step| model.is_possible(*step))
+    }
+
+    /// Returns a warning whose advice is yet to be followed. Fails if only others are left.
+    fn next_warning(&self, followed: &[Value]) -> Result<Option<Value>> {
+        let status = self.read("cluster status")?;
+        let is_open =
+            |finding: &&Value| finding["severity"] != "notice" || finding["about"] == "freezes";
+        let warnings: Vec<&Value> = list(&status["findings"]).filter(is_open).collect();
+        let next = warnings.iter().find(|finding| !followed.contains(finding));
+        ensure!(
+            next.is_some() || warnings.is_empty(),
+            Health,
+            "the advice does not mend {}",
+            warnings[0]
+        );
+        Ok(next.copied().cloned())
+    }
+
+    /// Runs the first command that a finding names, and fills in what it leaves to people.
+    fn follow(&mut self, finding: &Value) -> Result {
+        let mend = text(&finding["mend"]);
+        let Some(advised) = commands(mend).next() else { return Ok(()) };
+        let words: Vec<&str> = advised.split(' ').collect();
+        let line = match words[..] {
+            ["share", "status", ..] => {
+                let report =
+                    self.world.run(&format!("quorate --home {} share status", self.operator()));
+                let Some(advised) = commands(&report.stdout).next() else { return Ok(()) };
+                format!("{advised} {CONSENT}")
+            }
+            ["share", ..] | ["cluster", "apply"] => {
+                format!("{} {CONSENT}", advised.replace("DURATION", "30d"))
+            }
+            ["key", "schedule-rotation", ..] => {
+                format!("{} {CONSENT}", advised.replace("DURATION", "30d"))
+            }
+            ["order", "approve", id] if finding["about"] == "freezes" => {
+                format!("freeze lift {id}")
+            }
+            ["order", "approve", id] => format!("order approve {id} --yes"),
+            ["order", "again", id, ..] => format!("order again {id}"),
+            ["key", "show", ..] => return self.finish_deletions(finding),
+            // Each deletion that is left is meant, and only needs its time.
+            ["key", "cancel-deletion", ..] => return Ok(()),
+            ["cluster", "seal", ..] => self.command(Seal)?,
+            ["mandate", "give", ..] => {
+                let of_key = self.model.keys.get(&Name::Shop).map(|key| key.newest().committee);
+                self.command(GiveMandate(
+                    of_key.unwrap_or(Committee { threshold: 3, nodes: self.model.nodes }),
+                ))?
+            }
+            ["mandate", "renew", ..] => {
+                return self
+                    .homes(None)
+                    .iter()
+                    .try_for_each(|home| self.world.quorate(home, advised).ok().map(drop));
+            }
+            ["backup", "cover", ..] => self.command(RenewBackups)?,
+            ["backup", "start", ..] | ["custodian", "keygen"] => {
+                self.generation = self.steps.len();
+                self.discard(&self.file("seeds"))?;
+                self.command(StartBackups)?
+            }
+            ["custodian", "check", ..] => return self.check_as_custodians(),
+            _ => advised.into(),
+        };
+        self.order(&line)?.ok().map(drop)
+    }
+
+    /// A deletion is overdue if its signers have left, and `key show` then says to order it again.
+    fn finish_deletions(&self, finding: &Value) -> Result {
+        for (name, key) in self
+            .model
+            .keys
+            .iter()
+            .filter(|(name, _)| text(&finding["text"]).contains(&name.to_string()))
+        {
+            let shown =
+                self.world.run(&format!("quorate --home {} key show {name}", self.operator()));
+            if (shown.stdout + &shown.stderr).contains(" again") {
+                let again =
+                    if key.deletion.is_some() { Delete(*name) } else { DeleteVersion(*name) };
+                self.order(&self.command(again)?)?.ok()?;
+                self.world.pass(8 * 24 * 3600);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_as_custodians(&mut self) -> Result {
+        self.fetch()?;
+        for name in CUSTODIANS {
+            let seed = format!("seeds-{}/{name}", self.generation);
+            self.world
+                .run(&format!("quorate custodian check copy --paper {seed}.page --out {seed}.note"))
+                .ok()?;
+            self.world.quorate(&self.operator(), &format!("backup submit {seed}.note")).ok()?;
+        }
+        Ok(())
+    }
+
+    fn check_data(&mut self) -> Result {
+        for (name, number, version) in self.model.living() {
+            let key = &self.model.keys[&name];
+            if key.scheme.signs() && version.birth != key.newest().birth {
+                continue;
+            }
+            let data = self.data.get_mut(&version.birth).expect("each version has data");
+            let client = &self.applications[&User::Ann].client;
+            // A schedule that the advice has renewed may have made a version, and only that one signs.
+            if key.scheme.signs()
+                && let Ok(newest) = self.runtime.block_on(client.key(&name.to_string()))
+                && newest.version() > data.key.version()
+            {
+                data.key = newest;
+            }
+            let result = self.runtime.block_on(data.open(client, key.scheme));
+            ensure!(
+                matches!(result, Ok(true)),
+                Health,
+                "the status is clean, and {name} version {number} gives {result:?}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns the arguments of each `quorate` in a text, up to the end of its clause.
+fn commands(advice: &str) -> impl Iterator<Item = &str> {
+    advice.split("quorate ").skip(1).map(|rest| {
+        let ends = [", ", ";", ")", "`", "\n"].into_iter().filter_map(|end| rest.find(end));
+        rest[..ends.min().unwrap_or(rest.len())].trim()
+    })
+}

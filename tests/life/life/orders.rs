@@ -1,0 +1,243 @@
+//! The ways on which a decision gets its signatures.
+
+use super::Life;
+use crate::{
+    failure::{Result, ensure},
+    model::Subject,
+    step::{
+        Decision::{self, *},
+        Scheme, Step,
+    },
+    world::{Ran, list, text, users::MESSAGE},
+};
+use std::{collections::BTreeSet, fs, thread, time::Duration};
+
+const UNPROVEN: i32 = 4;
+const WAITS: i32 = 8;
+
+impl Life {
+    pub(super) fn decide(&mut self, step: Step, decision: Decision) -> Result {
+        let is_holders = matches!(step, Step::Holder(_));
+        let waits = !is_holders && self.model.must_wait(decision);
+        let (id, ran) = match step {
+            Step::Holder(_) => {
+                (None, self.world.quorate("client", &self.holders_command(decision)?))
+            }
+            Step::File(_) => (None, self.submit_files(decision)?),
+            _ => self.use_inbox(decision)?,
+        };
+        // A rule that waits is on the board, and its command is done.
+        let is_announced = waits && !is_posting(decision);
+        let ran = ran.exits(if is_announced { &[WAITS] } else { self.done(decision) })?;
+        if waits {
+            let id = if is_announced { ran.digits_after("order veto ")? } else { ran.order()? };
+            self.waiting.push((decision, id));
+        }
+        self.expect(decision, id, is_announced);
+        let [_, submitter] = self.homes(Some(decision));
+        self.model.decide(decision, is_holders);
+        if decision == StartBackups {
+            self.generation = self.steps.len();
+        }
+        if decision.is_roster() && !waits {
+            self.follow_roster(decision, &submitter)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the exit codes of a decision that takes effect. Its proof may need absent nodes.
+    pub(super) fn done(&self, decision: Decision) -> &'static [i32] {
+        let is_ceremony = matches!(self.model.subjects(decision)[..], [Subject::Shares(_), ..])
+            && !matches!(decision, Export(_) | CloseExport(_));
+        if self.model.is_whole() || is_ceremony { &[0] } else { &[0, UNPROVEN] }
+    }
+
+    pub(super) fn homes(&self, decision: Option<Decision>) -> [String; 2] {
+        self.model.signers(decision).map(|signer| format!("operator-{signer}"))
+    }
+
+    /// Gives an order that the model does not follow.
+    pub(super) fn order(&self, line: &str) -> Result<Ran> {
+        let [first, second] = self.homes(None);
+        let mut ran = self.world.run(&format!("quorate --home {first} {line}"));
+        let ids: BTreeSet<String> = ran.all_digits_after("order approve ").collect();
+        for id in ids {
+            ran.exits(self.done(Seal))?;
+            ran = self.approve(&second, &id);
+        }
+        Ok(ran)
+    }
+
+    fn approve(&self, home: &str, id: &str) -> Ran {
+        self.world.quorate(home, &format!("order approve {id} --yes"))
+    }
+
+    /// Returns the ID in the inbox, and the last command.
+    fn use_inbox(&self, decision: Decision) -> Result<(Option<String>, Ran)> {
+        let ([first, second], line) = (self.homes(Some(decision)), self.command(decision)?);
+        let alone = |home: &str| Ok((None, self.world.quorate(home, &line)));
+        match decision {
+            FreezeAlone(_) => return alone(&first),
+            Thaw(target)
+                if self.model.freezes[&target]
+                    .is_some_and(|lone| first == format!("operator-{}", lone.author)) =>
+            {
+                return alone(&first);
+            }
+            RenewMandate => {
+                self.world.quorate(&first, &line).exits(self.done(decision))?;
+                return alone(&second);
+            }
+            Create(_, Scheme::Rsa, _) => {
+                return Ok((None, self.approve_meanwhile(&first, &line, &second)?));
+            }
+            ApproveUse(_) => {
+                let ran = self.approve_meanwhile("client", &line, "approver")?.ok()?;
+                ensure!(ran.stdout.as_bytes() == MESSAGE, Data, "an approved use gives other data");
+                return Ok((None, ran));
+            }
+            _ => {}
+        }
+        let id = self.world.quorate(&first, &line).exits(self.done(decision))?.order()?;
+        let mut ran = self.approve(&second, &id);
+        if let Import(name, ..) = decision {
+            ran.ok()?;
+            ran = self.world.quorate(
+                &first,
+                &format!("key import {name} --from secret --scalar --yes --order {id}"),
+            );
+        }
+        Ok((Some(id), ran))
+    }
+
+    /// Runs a command that goes on once somebody else has approved.
+    fn approve_meanwhile(&self, home: &str, line: &str, approver: &str) -> Result<Ran> {
+        let pending = || self.world.quorate(approver, "order pending").json();
+        let earlier = pending();
+        let mut process = self.world.spawn(&format!("quorate --home {home} {line}"));
+        while !process.has_ended() {
+            thread::sleep(Duration::from_millis(400));
+            if let Some(new) =
+                list(&pending()).find(|new| list(&earlier).all(|old| old["id"] != new["id"]))
+            {
+                self.approve(approver, text(&new["id"])).exits(&[0, UNPROVEN])?;
+                break;
+            }
+        }
+        Ok(self.world.finish(process))
+    }
+
+    /// Returns the files or folders of a decision, with all signatures.
+    pub(super) fn sign_files(&self, decision: Decision) -> Result<Vec<String>> {
+        let ([first, second], folder) = (self.homes(Some(decision)), self.file("orders"));
+        fs::create_dir(self.world.path(&folder))?;
+        let option = if decision.is_roster() { "--roster-out" } else { "--order-out" };
+        self.world
+            .quorate(&first, &format!("{} {option} {folder}/out", self.command(decision)?))
+            .ok()?;
+        let written = fs::read_dir(self.world.path(&folder))?.flatten();
+        let mut files: Vec<String> =
+            written.map(|file| format!("{folder}/{}", file.file_name().display())).collect();
+        files.sort();
+        for file in &files {
+            self.world.quorate(&second, &format!("{} sign {file} --yes", noun(decision))).ok()?;
+        }
+        Ok(files)
+    }
+
+    fn submit_files(&self, decision: Decision) -> Result<Ran> {
+        let ([first, second], files) = (self.homes(Some(decision)), self.sign_files(decision)?);
+        let submit = |file| match decision {
+            Import(name, ..) => self.world.quorate(
+                &first,
+                &format!("key import {name} --from secret --scalar --yes --order {file}"),
+            ),
+            _ => self.world.quorate(&second, &format!("{} submit {file}", noun(decision))),
+        };
+        ensure!(!files.is_empty(), Command, "{decision:?} has no file");
+        let ran = submit(&files[0]);
+        for file in &files[1..] {
+            submit(file).exits(&[ran.code])?;
+        }
+        Ok(ran)
+    }
+
+    pub(super) fn withdraw(&self, decision: Decision) -> Result {
+        let ([author, _], done) = (self.homes(Some(decision)), self.done(Seal));
+        let id = self.world.quorate(&author, &self.command(decision)?).exits(done)?.order()?;
+        self.world
+            .quorate(&author, &format!("order reject {id} --reason mistake"))
+            .exits(done)
+            .map(drop)
+    }
+
+    pub(super) fn veto(&mut self, decision: Decision) -> Result {
+        self.veto_id(&self.id_of(decision))?;
+        if matches!(decision, Drain(..)) {
+            // Each key's orders wait by themselves.
+            let others = self.model.subjects(decision);
+            for order in list(&self.read("order waiting")?["orders"])
+                .filter(|order| order["stage"] == "waits")
+            {
+                let title = text(&order["title"]);
+                let is_part = |subject: &Subject| matches!(subject, Subject::Shares(name) if title.contains(&name.to_string()));
+                if others.iter().any(is_part)
+                    && !self.waiting.iter().any(|(_, id)| text(&order["order"]).starts_with(id))
+                {
+                    self.veto_id(text(&order["order"]))?;
+                }
+            }
+        }
+        self.model.foresee(Step::Veto(decision));
+        self.waiting.retain(|(other, _)| *other != decision);
+        self.expected.push(("veto", None));
+        Ok(())
+    }
+
+    pub(super) fn veto_id(&self, id: &str) -> Result {
+        let home = format!("operator-{}", self.model.operators[2]);
+        self.world
+            .quorate(&home, &format!("order veto {id} --reason unasked"))
+            .exits(self.done(Seal))
+            .map(drop)
+    }
+
+    pub(super) fn id_of(&self, decision: Decision) -> String {
+        self.waiting.iter().find(|(other, _)| *other == decision).expect("it waits").1.clone()
+    }
+
+    /// Does the administrators' part of a roster that has taken effect.
+    pub(super) fn follow_roster(&mut self, decision: Decision, submitter: &str) -> Result {
+        let home = match decision {
+            AddNode(node) | RemoveNode(node) | ReplaceNode(node) => format!("node-{node}"),
+            ReplaceOperator(seat) => format!("operator-{}", self.model.operators[seat]),
+            _ => String::new(),
+        };
+        self.world.stop_server(&home);
+        if !matches!(decision, RemoveNode(_) | Seal) {
+            self.discard(&home)?;
+            fs::rename(self.world.path("successor"), self.world.path(&home))?;
+            self.give_roster(submitter, &home)?;
+        }
+        if matches!(decision, AddNode(_) | ReplaceNode(_)) {
+            self.world.start_server(&home);
+        }
+        self.read("cluster show")?;
+        self.open_applications()?;
+        self.wait_for_nodes()
+    }
+
+    pub(super) fn give_roster(&self, from: &str, to: &str) -> Result {
+        let [from, to] = [from, to].map(|home| self.world.path(home).join("roster.json"));
+        Ok(fs::copy(from, to).map(drop)?)
+    }
+}
+
+fn noun(decision: Decision) -> &'static str {
+    if decision.is_roster() { "cluster" } else { "order" }
+}
+
+/// Returns whether a decision that can wait does so on the board, without an announcement.
+pub(super) fn is_posting(decision: Decision) -> bool {
+    matches!(decision, EndCoolingOff(_) | EndApproval(..) | EndHybrid | GiveMandate(_))
+}

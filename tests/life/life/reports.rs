@@ -1,0 +1,272 @@
+//! The invariants about reports: every decision is in the feed, and the status agrees with the model.
+
+use super::{Life, orders::is_posting};
+use crate::{
+    failure::{Result, ensure},
+    model::Waiting,
+    step::{
+        Committee,
+        Decision::{self, *},
+        Grantee, Name, Nodes, Scheme,
+    },
+    world::{list, text},
+};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The name of an event or of an order's operation, and the start of its ID if people have seen it.
+pub(super) type Event = (&'static str, Option<String>);
+
+impl Life {
+    /// Returns a report. It may say that nodes are missing, or that something needs attention.
+    pub(super) fn read(&self, line: &str) -> Result<Value> {
+        Ok(self.world.quorate(&self.operator(), line).exits(&[0, 4, 6])?.json())
+    }
+
+    pub(super) fn expect(&mut self, decision: Decision, id: Option<String>, is_announced: bool) {
+        // A set of orders has an ID of its own.
+        let id = id.filter(|_| event(decision) != Some("reshare") && self.unreported.is_none());
+        match event(decision) {
+            _ if is_announced => self.expected.push(("order_waiting", None)),
+            Some(name) => self.expected.push((name, id)),
+            None => {}
+        }
+    }
+
+    pub(super) fn expect_in_effect(&mut self, decision: Decision) {
+        if !is_posting(decision) {
+            self.expect(decision, Some(self.id_of(decision)), false);
+        }
+    }
+
+    pub(super) fn await_feed(&mut self) -> Result {
+        if self.expected.is_empty() {
+            return Ok(());
+        }
+        if self.unreported.is_none() {
+            return self.eventually(Self::check_feed);
+        }
+        let missing = self.check_feed().err();
+        self.unreported.get_or_insert_default().extend(missing);
+        self.expected.clear();
+        Ok(())
+    }
+
+    pub(super) fn check_feed(&mut self) -> Result {
+        let export =
+            format!("quorate --home {} audit export --cursor feed.cursor", self.operator());
+        for line in self.world.run(&export).exits(&[0, 6])?.stdout.lines() {
+            let event: Value = serde_json::from_str(line).unwrap_or_default();
+            let found = self.expected.iter().position(|(name, id)| {
+                (event["event"] == *name || event["operation"] == *name)
+                    && id.as_ref().is_none_or(|id| text(&event["id"]).starts_with(id))
+            });
+            if let Some(found) = found {
+                self.expected.remove(found);
+            }
+        }
+        ensure!(self.expected.is_empty(), Feed, "the feed lacks {:?}", self.expected);
+        Ok(())
+    }
+
+    /// Compares the keys, their states and their committees.
+    pub(super) fn check_shares(&mut self) -> Result {
+        let listed = self.read("key list")?;
+        for name in Name::ALL {
+            let entry = list(&listed).find(|entry| entry["name"] == name.to_string());
+            let state = entry.map_or("absent", |entry| text(&entry["state"]));
+            if let Some((key, entry)) = self.model.keys.get_mut(&name).zip(entry)
+                && key.may_skip_numbers
+                && let Some(new) =
+                    key.versions.last_mut().filter(|v| !self.data.contains_key(&v.birth))
+            {
+                new.number = new.number.max(number(&entry["version"]) as u32);
+            }
+            let key = self.model.keys.get(&name);
+            let right: &[&str] = match key {
+                None => &["absent"],
+                Some(key) if self.model.is_past(key.deletion) => {
+                    &["pending-deletion", "destroyed", "absent"]
+                }
+                Some(key) if key.deletion.is_some() => &["pending-deletion"],
+                Some(key) if key.is_disabled => &["disabled"],
+                Some(_) => &["active"],
+            };
+            ensure!(right.contains(&state), Status, "{name} is {state}, not {}", right[0]);
+            if let Some((key, entry)) = key.zip(entry).filter(|(key, _)| key.deletion.is_none()) {
+                let shown =
+                    (number(&entry["version"]), committee(entry), list(&entry["aliases"]).count());
+                let right =
+                    (key.newest().number as usize, key.newest().committee, key.has_alias.into());
+                ensure!(
+                    shown == right,
+                    Status,
+                    "version, committee and aliases of {name} are {shown:?}, not {right:?}"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_status(&mut self) -> Result {
+        let (status, model) = (self.read("cluster status")?, &self.model);
+        let nodes = |keep: fn(&&Value) -> bool| -> Nodes {
+            list(&status["nodes"]).filter(keep).map(|node| number(&node["node"]) as u8).collect()
+        };
+        let shown = (nodes(|_| true), nodes(|node| node["state"] == "serving"));
+        ensure!(
+            shown == (model.nodes, model.running()),
+            Status,
+            "the nodes, and those that serve, are {shown:?}"
+        );
+        let about = |subject: &'static str| {
+            list(&status["findings"]).filter(move |f| f["about"] == subject).map(Value::to_string)
+        };
+        let freezes: Vec<String> = about("freezes").collect();
+        for target in model.freezes.keys() {
+            ensure!(
+                freezes.iter().any(|f| f.contains(&format!("{target:?}"))),
+                Status,
+                "no finding names the freeze of {target:?}"
+            );
+        }
+        ensure!(freezes.len() == model.freezes.len(), Status, "the freezes are {freezes:?}");
+        let waiting: String = about("cooling-off").collect();
+        for Waiting { decision, .. } in model.waiting.iter().filter(|waiting| !waiting.is_contested)
+        {
+            // Many orders share a finding.
+            let is_shown =
+                waiting.contains(&self.id_of(*decision)[..8]) || waiting.contains("veto --all");
+            ensure!(is_shown, Status, "no finding says that {decision:?} waits");
+        }
+        ensure!(
+            !model.waiting.is_empty() || !waiting.contains("waits until"),
+            Status,
+            "nothing should wait: {waiting}"
+        );
+        let backups = text(&status["backups"]["state"]);
+        ensure!(
+            (backups == "on") == (model.backups.is_some() && !model.are_backups_paused()),
+            Status,
+            "backups are {backups}"
+        );
+        ensure!(
+            !model.is_mandate_paused() || about("mandates").count() > 0,
+            Status,
+            "no finding names the paused mandate"
+        );
+        Ok(())
+    }
+
+    /// Only a roster needs an operator once it has waited.
+    pub(super) fn check_nothing_is_due(&mut self) -> Result {
+        for order in list(&self.read("order waiting")?["orders"]) {
+            let stage = text(&order["stage"]);
+            let is_open = stage == "waits" || (stage == "due" && order["needs_operator"] == false);
+            ensure!(!is_open, Status, "{} is not carried out: it is at {stage}", order["title"]);
+        }
+        Ok(())
+    }
+
+    /// Of grants that waited together, each takes effect or is a finding. Either may win.
+    pub(super) fn settle_contests(&mut self, contested: &[Waiting]) -> Result {
+        for waiting in contested {
+            let (Grant(name, to) | AddCaller(name, to)) = waiting.decision else {
+                unreachable!("only grants are contested")
+            };
+            let id = self.id_of(waiting.decision);
+            self.eventually(|life| {
+                if life.granted(name)?.contains(&to) {
+                    life.model.key_mut(name).grants.insert(to);
+                    return Ok(());
+                }
+                let findings = life.read("cluster status")?["findings"].to_string();
+                ensure!(
+                    findings.contains(&id),
+                    Status,
+                    "{:?} is dropped without a finding",
+                    waiting.decision
+                );
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// A due schedule creates its version on the key's present committee. If something may keep it
+    /// from that, and does, operators end it.
+    pub(super) fn follow_schedule(&mut self, name: Name) -> Result {
+        let (key, must_rotate) = (self.model.keys[&name].clone(), self.model.must_rotate(name));
+        let has_rotated = |life: &mut Self| -> Result<bool> {
+            let listed = life.read(&format!("key list --prefix {name}"))?;
+            let has_rotated = number(&listed[0]["version"]) > key.newest().number as usize;
+            ensure!(
+                has_rotated || !must_rotate,
+                Status,
+                "the schedule of {name} creates no version"
+            );
+            Ok(has_rotated)
+        };
+        if key.deletion.is_none() && !self.eventually(has_rotated)? {
+            self.order(&format!("key schedule-rotation {name} --end"))?.exits(self.done(Seal))?;
+        }
+        if has_rotated(self)? {
+            self.model.add_version(name, key.newest().committee);
+        }
+        self.model.key_mut(name).rotation = None;
+        Ok(())
+    }
+
+    pub(super) fn granted(&self, name: Name) -> Result<BTreeSet<Grantee>> {
+        let access = self.read(&format!("key access {name}"))?;
+        let names = |grant: &Value, to: Grantee| match to.party() {
+            Some(party) => {
+                grant["client"] == party.to_string()
+                    && to.caller().is_none_or(|caller| grant["claims"].to_string().contains(caller))
+            }
+            None => grant["group"] == "web",
+        };
+        Ok(Grantee::ALL
+            .into_iter()
+            .filter(|to| list(&access["grants"]).any(|grant| names(grant, *to)))
+            .collect())
+    }
+}
+
+/// Returns the name under which the feed shows a decision in effect.
+fn event(decision: Decision) -> Option<&'static str> {
+    Some(match decision {
+        Import(..) | Create(_, Scheme::Rsa, _) => "import-key",
+        Create(..) | Rotate(_) => "create-key",
+        ScheduleRotation(_) => "rotate-key",
+        Refresh(_) | ScheduleRefresh(_) | Move(..) | Drain(..) | Repair => "reshare",
+        Export(_) => "export-key",
+        CloseExport(_) => "close-export",
+        Disable(_) | Enable(_) | Alias(_) | Delete(_) | CancelDeletion(_) | DeleteVersion(_) => {
+            "set-key-state"
+        }
+        AddClient(_) => "add-client",
+        Revoke(_) => "revoke-client",
+        Grant(..) | AddCaller(..) | Ungrant(..) => "set-access",
+        Join(_) | Leave(_) => "set-group",
+        Freeze(_) | FreezeAlone(_) => "freeze",
+        Thaw(_) => "thaw",
+        CoolOff(_) | EndCoolingOff(_) => "cooling_off",
+        RequireApproval(..) | EndApproval(..) => "approvers",
+        RequireHybrid | EndHybrid => "hybrid_rule",
+        GiveMandate(_) | EndMandate => "mandate",
+        StartBackups | RenewBackups | StopBackups => "backup_order",
+        AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => "roster",
+        // The one is a claim of a use, and the other a further signature on a known decision.
+        ApproveUse(_) | RenewMandate => return None,
+    })
+}
+
+fn number(value: &Value) -> usize {
+    value.as_u64().unwrap_or_default() as usize
+}
+
+pub(super) fn committee(entry: &Value) -> Committee {
+    let nodes = list(&entry["committee"]).map(|node| number(node) as u8).collect();
+    Committee { threshold: number(&entry["threshold"]), nodes }
+}

@@ -1,0 +1,245 @@
+//! The reference model: which keys exist, where their shares are, who may use them, and what waits.
+//! It follows the manual, and uses no code of the product.
+
+mod decide;
+mod events;
+mod possible;
+
+use crate::step::{Committee, Decision, Grantee, Name, Nodes, Party, Scheme, Scope, Target, User};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Hours since the cluster was founded.
+pub(crate) type Hours = u64;
+
+pub(crate) const COOLING_OFF: Hours = 12;
+pub(crate) const WAIT: Hours = COOLING_OFF + 1;
+pub(crate) const MONTH: Hours = 40 * 24;
+const WEEK: Hours = 7 * 24;
+const LONE_FREEZE: Hours = 3 * 24;
+
+/// An operator's number. No number returns.
+pub(crate) type Operator = usize;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Model {
+    pub(crate) now: Hours,
+    pub(crate) nodes: Nodes,
+    pub(crate) away: Nodes,
+    /// The indices that were ever in the roster.
+    indices: Nodes,
+    pub(crate) operators: [Operator; 3],
+    pub(crate) keys: BTreeMap<Name, Key>,
+    /// The number of key versions that were ever created.
+    births: usize,
+    pub(crate) clients: BTreeSet<Party>,
+    pub(crate) revoked: BTreeSet<Party>,
+    /// Who gets the group's grants.
+    pub(crate) members: BTreeSet<Party>,
+    /// Who is under the group's approval rules: also a member whose removal waits or was vetoed.
+    bound: BTreeSet<Party>,
+    pub(crate) freezes: BTreeMap<Target, Option<LoneFreeze>>,
+    pub(crate) cooling: BTreeSet<Option<Name>>,
+    requires_hybrid: bool,
+    pub(crate) mandate: Option<Mandate>,
+    /// A mandate names the group, even one that waits or has ended.
+    has_had_mandate: bool,
+    /// The signers of the backup order in force.
+    pub(crate) backups: Option<[Operator; 2]>,
+    /// The cluster at the last copy of its backup.
+    copy: Option<Box<Model>>,
+    pub(crate) waiting: Vec<Waiting>,
+    /// The subjects with a signed withdrawal that the nodes never got. A recovery may obey it.
+    pub(crate) doubts: BTreeSet<Subject>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Key {
+    pub(crate) scheme: Scheme,
+    pub(crate) versions: Vec<Version>,
+    pub(crate) grants: BTreeSet<Grantee>,
+    pub(crate) approvals: BTreeSet<Scope>,
+    pub(crate) is_disabled: bool,
+    pub(crate) deletion: Option<Hours>,
+    pub(crate) has_alias: bool,
+    is_exportable: bool,
+    /// The end of an open export, until which no share moves.
+    pub(crate) export: Option<Hours>,
+    pub(crate) rotation: Option<Rotation>,
+    has_refreshes: bool,
+    /// Operators have given orders about it, which outrank the holder's.
+    is_overruled: bool,
+    /// A recovery leaves out the numbers of versions that may have been lost.
+    pub(crate) may_skip_numbers: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Version {
+    /// Tells it from all other versions, also from one of the same name and number.
+    pub(crate) birth: usize,
+    pub(crate) number: u32,
+    pub(crate) committee: Committee,
+    former: Vec<Committee>,
+    /// Other committees that a restore may give it: one that is newer than the backup, or that of the
+    /// backup if its threshold is higher.
+    pub(crate) alternatives: Vec<Committee>,
+    /// The members that are known to have a share of the newest epoch.
+    pub(crate) holders: Nodes,
+    /// The members that were replaced since that epoch.
+    replaced: Nodes,
+    pub(crate) deletion: Option<Hours>,
+}
+
+/// A schedule for one more version, which is due within a month.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rotation {
+    /// A later decision may keep it from running.
+    is_disturbed: bool,
+    pub(crate) committee: Committee,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoneFreeze {
+    pub(crate) author: Operator,
+    until: Hours,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Mandate {
+    pub(crate) signers: BTreeSet<Operator>,
+    committee: Committee,
+    is_stranded: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Waiting {
+    pub(crate) decision: Decision,
+    pub(crate) signers: [Operator; 2],
+    since: Hours,
+    /// Another decision about its subject was made meanwhile. It takes effect, or is a finding.
+    pub(crate) is_contested: bool,
+}
+
+/// What a decision changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Subject {
+    Shares(Name),
+    State(Name),
+    Grants(Name),
+    Approvals(Name),
+    Clients,
+    Group,
+    Freezes,
+    CoolingOff,
+    HybridRule,
+    Mandate,
+    Backups,
+    Roster,
+}
+
+/// Why a user may not use a version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    Deleted,
+    Disabled,
+    Revoked,
+    NotGranted,
+    Frozen,
+    Unapproved,
+}
+
+impl Model {
+    /// Five nodes, three operators and one client.
+    pub(crate) fn new() -> Self {
+        let nodes = (1..=5).collect();
+        Self {
+            nodes,
+            indices: nodes,
+            operators: [1, 2, 3],
+            clients: [Party::Ann].into(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn refusal(&self, user: User, name: Name, version: &Version) -> Option<Refusal> {
+        let key = &self.keys[&name];
+        // A machine is worth what its issuer is.
+        let party = user.party().unwrap_or(Party::Issuer);
+        let is_granted = (user != User::Group && key.grants.contains(&user))
+            || (self.members.contains(&party) && key.grants.contains(&Grantee::Group));
+        let is_bound = self.bound.contains(&party) || self.awaits(Decision::Join(party));
+        let needs_approval =
+            key.approvals.iter().any(|scope| *scope == Scope::Everybody || is_bound);
+        let reasons = [
+            (key.deletion.or(version.deletion).is_some(), Refusal::Deleted),
+            (key.is_disabled, Refusal::Disabled),
+            (self.revoked.contains(&party), Refusal::Revoked),
+            (!is_granted, Refusal::NotGranted),
+            (self.is_frozen(name, party), Refusal::Frozen),
+            (needs_approval, Refusal::Unapproved),
+        ];
+        reasons.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))
+    }
+
+    fn is_frozen(&self, name: Name, party: Party) -> bool {
+        let targets = [Target::All, Target::Key(name), Target::Client(party)];
+        targets.iter().any(|target| self.freezes.contains_key(target))
+    }
+
+    pub(crate) fn awaits(&self, decision: Decision) -> bool {
+        self.waiting.iter().any(|waiting| waiting.decision == decision)
+    }
+
+    pub(crate) fn running(&self) -> Nodes {
+        self.nodes.minus(self.away)
+    }
+
+    pub(crate) fn is_past(&self, date: Option<Hours>) -> bool {
+        date.is_some_and(|date| date <= self.now)
+    }
+
+    /// Returns the versions that are not due to be destroyed, with their keys and numbers.
+    pub(crate) fn living(&self) -> impl Iterator<Item = (Name, u32, &Version)> {
+        let keys = self.keys.iter().filter(|(_, key)| !self.is_past(key.deletion));
+        keys.flat_map(|(name, key)| {
+            key.versions.iter().map(|version| (*name, version.number, version))
+        })
+        .filter(|(.., version)| !self.is_past(version.deletion))
+    }
+
+    /// Returns whether every node runs, and has its shares.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.away.count() == 0 && self.living().all(|(.., v)| v.holders == v.committee.nodes)
+    }
+
+    /// Returns the two operators who sign a decision. One who is about to leave signs nothing.
+    pub(crate) fn signers(&self, decision: Option<Decision>) -> [Operator; 2] {
+        let mut decisions = self.waiting.iter().map(|waiting| waiting.decision).chain(decision);
+        let leaving = decisions.find_map(|decision| match decision {
+            Decision::ReplaceOperator(seat) => Some(seat),
+            _ => None,
+        });
+        [1, 2].map(|offset| self.operators[(leaving.unwrap_or(2) + offset) % 3])
+    }
+
+    fn is_quorum<'a>(&self, signers: impl IntoIterator<Item = &'a Operator>) -> bool {
+        signers.into_iter().filter(|signer| self.operators.contains(signer)).count() >= 2
+    }
+
+    pub(crate) fn are_backups_paused(&self) -> bool {
+        self.backups.is_some_and(|signers| !self.is_quorum(&signers))
+    }
+
+    pub(crate) fn is_mandate_paused(&self) -> bool {
+        self.mandate.as_ref().is_some_and(|m| m.is_stranded || !self.is_quorum(&m.signers))
+    }
+
+    pub(crate) fn key_mut(&mut self, name: Name) -> &mut Key {
+        self.keys.get_mut(&name).expect("steps name keys that exist")
+    }
+}
+
+impl Key {
+    pub(crate) fn newest(&self) -> &Version {
+        self.versions.last().expect("a key has a version")
+    }
+}

@@ -1,0 +1,346 @@
+//! What decisions do. A loss acts at once, and a gain waits for the cooling-off.
+
+use super::{
+    Key, LONE_FREEZE, LoneFreeze, Mandate, Model, Rotation, Subject, Version, WEEK, Waiting,
+};
+use crate::step::{
+    Committee,
+    Decision::{self, *},
+    Grantee, Name, Node, Nodes, Party, Scheme, Scope,
+};
+
+impl Model {
+    /// Takes a decision that has all its signatures, and has reached the nodes.
+    pub(crate) fn decide(&mut self, decision: Decision, is_holders: bool) {
+        self.has_had_mandate |= matches!(decision, GiveMandate(_));
+        let rivals = self.rivals(decision);
+        for waiting in &mut self.waiting {
+            waiting.is_contested |= rivals.contains(&waiting.decision);
+        }
+        if !is_holders
+            && let [Subject::State(name) | Subject::Grants(name)] = self.subjects(decision)[..]
+        {
+            self.key_mut(name).is_overruled = true;
+        }
+        // The copy of the backup does not know of it, but its signers do.
+        let withdrawn = self.withdrawn(decision);
+        if let Some(copy) = &mut self.copy {
+            copy.doubts.extend(withdrawn);
+        }
+        let signed = Waiting { is_contested: !rivals.is_empty(), ..self.signed(decision) };
+        if is_holders || !self.must_wait(decision) {
+            return self.apply(signed);
+        }
+        let after = self.after(decision);
+        self.members.retain(|member| after.members.contains(member));
+        for (name, key) in &mut self.keys {
+            key.grants.retain(|grantee| after.keys[name].grants.contains(grantee));
+        }
+        self.waiting.push(signed);
+    }
+
+    /// Takes a decision that has all its signatures, and never reaches the nodes.
+    pub(crate) fn leave_unsubmitted(&mut self, decision: Decision) {
+        let withdrawn = self.withdrawn(decision);
+        self.doubts.extend(withdrawn);
+        if let Some(copy) = &mut self.copy {
+            copy.doubts.extend(withdrawn);
+        }
+    }
+
+    /// Returns the subject from which a decision takes something away.
+    fn withdrawn(&self, decision: Decision) -> Option<Subject> {
+        let withdraws = match decision {
+            Grant(name, _) => {
+                !self.keys[&name].grants.is_subset(&self.after(decision).keys[&name].grants)
+            }
+            Ungrant(..) | Leave(_) | Revoke(_) | Disable(_) | Delete(_) | DeleteVersion(_) => true,
+            _ => false,
+        };
+        withdraws.then(|| self.subjects(decision)[0])
+    }
+
+    pub(crate) fn must_wait(&self, decision: Decision) -> bool {
+        let cools = |name| self.cooling.contains(&None) || self.cooling.contains(&Some(name));
+        match decision {
+            Create(name, ..) | Import(name, ..) => self.cooling.contains(&Some(name)),
+            Grant(name, grantee) => cools(name) && !self.keys[&name].grants.contains(&grantee),
+            AddCaller(name, _)
+            | Export(name)
+            | Alias(name)
+            | EndApproval(name, _)
+            | EndCoolingOff(Some(name)) => cools(name),
+            Move(name, to) => {
+                let from = self.keys[&name].newest().committee;
+                cools(name) && (to.threshold < from.threshold || !to.nodes.is_within(from.nodes))
+            }
+            Drain(from, _) => self.held_by(from).any(cools),
+            Join(_) | Leave(_) => self.group_waits(decision, cools),
+            EndCoolingOff(None) | EndHybrid | GiveMandate(_) | StartBackups | AddNode(_)
+            | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => {
+                !self.cooling.is_empty()
+            }
+            Rotate(_) | ScheduleRotation(_) | Refresh(_) | ScheduleRefresh(_) | Repair
+            | CloseExport(_) | Disable(_) | Enable(_) | Delete(_) | CancelDeletion(_)
+            | DeleteVersion(_) | AddClient(_) | Revoke(_) | Ungrant(..) | Freeze(_)
+            | FreezeAlone(_) | Thaw(_) | CoolOff(_) | RequireApproval(..) | ApproveUse(_)
+            | RequireHybrid | RenewMandate | EndMandate | RenewBackups | StopBackups => false,
+        }
+    }
+
+    /// A newcomer gains the group's keys, and a leaver the end of the group's approval rules.
+    fn group_waits(&self, decision: Decision, cools: impl Fn(Name) -> bool) -> bool {
+        let joins = matches!(decision, Join(_));
+        let has = |name, to| self.keys[&name].grants.contains(&to) || self.awaits(Grant(name, to));
+        let keeps = |name, party: Party| {
+            let is_way =
+                |to: &Grantee| to.party().is_some_and(|p| p == party || party == Party::Issuer);
+            let holds = name == Name::Shop
+                && self.has_had_mandate
+                && matches!(party, Party::Ann | Party::Issuer);
+            holds || Grantee::ALL.into_iter().filter(is_way).any(|to| has(name, to))
+        };
+        let leavers = &(&self.bound - &self.after(decision).members) - &self.revoked;
+        let mut cooling = self.keys.iter().filter(|(name, _)| cools(**name));
+        (joins && self.cooling.contains(&None))
+            || (joins && self.has_had_mandate && !self.cooling.is_empty())
+            || cooling.any(|(name, key)| {
+                let is_ruled = key.approvals.contains(&Scope::Group);
+                (joins && has(*name, Grantee::Group))
+                    || (is_ruled && leavers.iter().any(|party| keeps(*name, *party)))
+            })
+    }
+
+    pub(crate) fn subjects(&self, decision: Decision) -> Vec<Subject> {
+        vec![match decision {
+            Drain(from, _) => return self.held_by(from).map(Subject::Shares).collect(),
+            Repair => {
+                let damaged = self.living().filter(|(.., version)| version.replaced.count() > 0);
+                return damaged.map(|(name, ..)| Subject::Shares(name)).collect();
+            }
+            Create(name, ..)
+            | Import(name, ..)
+            | Rotate(name)
+            | ScheduleRotation(name)
+            | Refresh(name)
+            | ScheduleRefresh(name)
+            | Move(name, _)
+            | Export(name)
+            | CloseExport(name) => Subject::Shares(name),
+            Disable(name) | Enable(name) | Alias(name) | Delete(name) | CancelDeletion(name)
+            | DeleteVersion(name) => Subject::State(name),
+            Grant(name, _) | AddCaller(name, _) | Ungrant(name, _) => Subject::Grants(name),
+            RequireApproval(name, _) | EndApproval(name, _) | ApproveUse(name) => {
+                Subject::Approvals(name)
+            }
+            AddClient(_) | Revoke(_) => Subject::Clients,
+            Join(_) | Leave(_) => Subject::Group,
+            Freeze(_) | FreezeAlone(_) | Thaw(_) => Subject::Freezes,
+            CoolOff(_) | EndCoolingOff(_) => Subject::CoolingOff,
+            RequireHybrid | EndHybrid => Subject::HybridRule,
+            GiveMandate(_) | RenewMandate | EndMandate => Subject::Mandate,
+            StartBackups | RenewBackups | StopBackups => Subject::Backups,
+            AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => {
+                Subject::Roster
+            }
+        }]
+    }
+
+    /// Returns the waiting decisions that share a subject with this one.
+    pub(super) fn rivals(&self, decision: Decision) -> Vec<Decision> {
+        let subjects = self.subjects(decision);
+        let waiting = self.waiting.iter().map(|waiting| waiting.decision);
+        waiting.filter(|other| self.subjects(*other).iter().any(|s| subjects.contains(s))).collect()
+    }
+
+    pub(super) fn held_by(&self, node: Node) -> impl Iterator<Item = Name> {
+        self.living().filter(move |(.., v)| v.committee.nodes.has(node)).map(|(name, ..)| name)
+    }
+
+    fn signed(&self, decision: Decision) -> Waiting {
+        Waiting {
+            decision,
+            signers: self.signers(Some(decision)),
+            since: self.now,
+            is_contested: false,
+        }
+    }
+
+    /// Returns the cluster with a decision in effect.
+    pub(crate) fn after(&self, decision: Decision) -> Self {
+        let mut after = self.clone();
+        after.apply(self.signed(decision));
+        after
+    }
+
+    /// Puts a decision into effect.
+    pub(crate) fn apply(&mut self, Waiting { decision, signers, since, .. }: Waiting) {
+        if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
+            self.key_mut(name).apply(decision, since + WEEK);
+        }
+        match decision {
+            Create(name, scheme, committee) | Import(name, scheme, committee) => {
+                self.keys.insert(name, Key::new(name, scheme));
+                self.add_version(name, committee);
+            }
+            Rotate(name) => self.add_version(name, self.keys[&name].newest().committee),
+            Refresh(name) | ScheduleRefresh(name) => {
+                self.reshare(|key, v| (key == name).then_some(v.committee))
+            }
+            Move(name, to) => self.reshare(|key, _| (key == name).then_some(to)),
+            Drain(from, to) => self.reshare(|_, Version { committee, .. }| {
+                let nodes = committee.nodes.without(from).with(to);
+                committee.nodes.has(from).then_some(Committee { nodes, ..*committee })
+            }),
+            Repair => self.reshare(|_, v| (v.replaced.count() > 0).then_some(v.committee)),
+            AddClient(party) => _ = self.clients.insert(party),
+            Revoke(party) => _ = self.revoked.insert(party),
+            Join(party) => _ = self.members.insert(party),
+            Leave(party) => _ = self.members.remove(&party),
+            Freeze(target) => _ = self.freezes.insert(target, None),
+            FreezeAlone(target) => {
+                let freeze = LoneFreeze { author: signers[0], until: since + LONE_FREEZE };
+                self.freezes.insert(target, Some(freeze));
+            }
+            Thaw(target) => _ = self.freezes.remove(&target),
+            CoolOff(name) => _ = self.cooling.insert(name),
+            EndCoolingOff(name) => _ = self.cooling.remove(&name),
+            RequireHybrid | EndHybrid => self.requires_hybrid = decision == RequireHybrid,
+            GiveMandate(committee) => {
+                self.mandate =
+                    Some(Mandate { signers: signers.into(), committee, is_stranded: false })
+            }
+            RenewMandate => self.mandate.iter_mut().for_each(|m| m.signers.extend(signers)),
+            EndMandate => self.mandate = None,
+            StartBackups | RenewBackups => self.backups = Some(signers),
+            StopBackups => self.backups = None,
+            _ if decision.is_roster() => self.change_roster(decision),
+            _ => {}
+        }
+        if matches!(decision, Join(_) | Leave(_)) {
+            self.bound = self.members.clone();
+        }
+    }
+
+    pub(crate) fn add_version(&mut self, name: Name, committee: Committee) {
+        self.births += 1;
+        let (birth, holders, replaced) = (self.births, committee.nodes, Nodes::default());
+        let key = self.key_mut(name);
+        let number = key.versions.last().map_or(1, |newest| newest.number + 1);
+        key.versions.push(Version {
+            birth,
+            number,
+            committee,
+            holders,
+            replaced,
+            deletion: None,
+            former: Vec::new(),
+            alternatives: Vec::new(),
+        });
+        key.rotation = None;
+    }
+
+    /// Gives new shares to each version for which `target` names a committee.
+    pub(super) fn reshare(&mut self, target: impl Fn(Name, &Version) -> Option<Committee>) {
+        for (name, key) in &mut self.keys {
+            for version in &mut key.versions {
+                let Some(committee) = target(*name, version) else { continue };
+                let copies = self.copy.iter_mut().filter_map(|copy| copy.keys.get_mut(name));
+                for copy in
+                    copies.flat_map(|key| &mut key.versions).filter(|v| v.birth == version.birth)
+                {
+                    copy.alternatives.push(committee);
+                }
+                version.former.push(std::mem::replace(&mut version.committee, committee));
+                version.holders = committee.nodes.minus(self.away);
+                version.replaced = Nodes::default();
+            }
+        }
+    }
+
+    fn change_roster(&mut self, decision: Decision) {
+        // The manual says to fetch again: an older copy names parties that have left.
+        self.copy = None;
+        self.keys.values_mut().for_each(|key| key.export = None);
+        match decision {
+            AddNode(node) => {
+                (self.nodes, self.indices) = (self.nodes.with(node), self.indices.with(node))
+            }
+            RemoveNode(node) => {
+                self.nodes = self.nodes.without(node);
+                self.retire(node);
+            }
+            ReplaceNode(node) => self.retire(node),
+            ReplaceOperator(seat) => {
+                let leaver = self.operators[seat];
+                self.operators[seat] = self.operators.into_iter().fold(0, usize::max) + 1;
+                self.freezes.retain(|_, lone| lone.is_none_or(|freeze| freeze.author != leaver));
+            }
+            _ => {}
+        }
+    }
+
+    fn retire(&mut self, node: Node) {
+        self.away = self.away.without(node);
+        if let Some(mandate) = &mut self.mandate {
+            mandate.is_stranded |= mandate.committee.nodes.has(node);
+        }
+        for key in self.keys.values_mut() {
+            if let Some(rotation) = &mut key.rotation {
+                rotation.is_disturbed |= rotation.committee.nodes.has(node);
+            }
+            for version in key.versions.iter_mut().filter(|v| v.committee.nodes.has(node)) {
+                version.holders = version.holders.without(node);
+                version.replaced = version.replaced.with(node);
+            }
+        }
+    }
+}
+
+impl Key {
+    fn new(name: Name, scheme: Scheme) -> Self {
+        Self {
+            scheme,
+            versions: Vec::new(),
+            grants: [Grantee::Ann].into(),
+            approvals: [].into(),
+            is_disabled: false,
+            deletion: None,
+            has_alias: false,
+            is_exportable: scheme == Scheme::Decrypt && name != Name::Shop,
+            export: None,
+            rotation: None,
+            has_refreshes: false,
+            is_overruled: false,
+            may_skip_numbers: false,
+        }
+    }
+
+    /// Applies the part of a decision that concerns only this key.
+    fn apply(&mut self, decision: Decision, in_a_week: u64) {
+        match decision {
+            ScheduleRotation(_) => {
+                self.rotation =
+                    Some(Rotation { is_disturbed: false, committee: self.newest().committee })
+            }
+            ScheduleRefresh(_) => self.has_refreshes = true,
+            Export(_) => self.export = Some(in_a_week),
+            CloseExport(_) => self.export = None,
+            Disable(_) => self.is_disabled = true,
+            Enable(_) => self.is_disabled = false,
+            Alias(_) => self.has_alias = true,
+            Delete(_) => self.deletion = Some(in_a_week),
+            CancelDeletion(_) => self.deletion = None,
+            DeleteVersion(_) => self.versions[0].deletion = Some(in_a_week),
+            Grant(_, grantee) => {
+                self.grants.retain(|other| other.party() != grantee.party());
+                self.grants.insert(grantee);
+            }
+            AddCaller(_, grantee) => _ = self.grants.insert(grantee),
+            Ungrant(_, grantee) => self.grants.retain(|other| other.party() != grantee.party()),
+            RequireApproval(_, scope) => _ = self.approvals.insert(scope),
+            EndApproval(_, scope) => _ = self.approvals.remove(&scope),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! Which steps people can take. The product must carry out each of them.
+//!
+//! Nothing here takes a key below its threshold, except a loss that a recovery mends.
+
+use super::{Key, Model, Refusal, Subject};
+use crate::step::{
+    Committee,
+    Decision::{self, *},
+    Grantee, Name, Node, Party, Scheme, Step, Target, User,
+};
+
+/// Bounds the cost of the checks after each step.
+const MAX_VERSIONS: usize = 3;
+
+impl Model {
+    pub(crate) fn is_possible(&self, step: Step) -> bool {
+        match step {
+            Step::Inbox(Create(Name::Shop, ..)) => false,
+            Step::Inbox(decision) => self.can_decide(decision),
+            // One file moves one version.
+            Step::File(Move(name, _) | Refresh(name))
+            | Step::Unsubmitted(Move(name, _) | Refresh(name))
+                if self.keys.get(&name).is_some_and(|key| key.versions.len() > 1) =>
+            {
+                false
+            }
+            Step::File(decision) | Step::Unsubmitted(decision) | Step::Withdrawn(decision) => {
+                has_file(decision) && self.can_decide(decision)
+            }
+            Step::Holder(decision) => self.can_decide(decision) && self.is_mandated(decision),
+            Step::Veto(decision) => {
+                self.waiting.iter().any(|w| w.decision == decision && !w.is_contested)
+            }
+            Step::Stop(node) => {
+                self.running().has(node)
+                    && self.away.count() < 2
+                    && self.running().count() > 3
+                    && self.can_lose(node)
+            }
+            Step::Start(node) => self.away.has(node),
+            Step::RestartCoordinator => true,
+            Step::Wait | Step::Month => self.stuck().is_none(),
+            Step::Fetch => {
+                self.backups.is_some() && !self.are_backups_paused() && !self.keys.is_empty()
+            }
+            Step::Rescue(_) => self.living().next().is_some(),
+            Step::Restore(_) => self
+                .copy
+                .as_ref()
+                .is_some_and(|copy| copy.keys.values().any(|key| key.deletion.is_none())),
+        }
+    }
+
+    /// Returns a waiting decision that could not be carried out now, as when its nodes are away.
+    pub(crate) fn stuck(&self) -> Option<Decision> {
+        let mut later = self.clone();
+        for waiting in later.pass(super::WAIT) {
+            let needs_nodes = self.subjects(waiting.decision).iter().any(|subject| {
+                matches!(subject, Subject::Shares(_) | Subject::Roster | Subject::Backups)
+            });
+            if needs_nodes && !later.fits(waiting.decision) {
+                return Some(waiting.decision);
+            }
+            later.apply(waiting);
+        }
+        None
+    }
+
+    fn can_decide(&self, decision: Decision) -> bool {
+        let may_contest = matches!(decision, Grant(..) | Ungrant(..));
+        // A drain has orders only for the keys that exist.
+        let outgrows_drain = matches!(decision, Create(..) | Import(..) | Move(..))
+            && self.waiting.iter().any(|waiting| matches!(waiting.decision, Drain(..)));
+        self.fits(decision)
+            && !self.awaits(decision)
+            && !outgrows_drain
+            && (may_contest || self.rivals(decision).is_empty())
+    }
+
+    fn fits(&self, decision: Decision) -> bool {
+        match decision {
+            Create(name, scheme, committee) | Import(name, scheme, committee) => {
+                !self.keys.contains_key(&name) && self.can_create(scheme, committee)
+            }
+            Thaw(target) => self.freezes.contains_key(&target),
+            EndCoolingOff(name) => self.cooling.contains(&name),
+            _ if decision.key().is_some_and(|name| !self.fits_key(name, decision)) => false,
+            Drain(from, to) => self.can_drain(from, to),
+            Repair => {
+                let mut damaged = self.living().filter(|(.., v)| v.replaced.count() > 0).peekable();
+                damaged.peek().is_some()
+                    && damaged.all(|(name, _, v)| {
+                        self.keys[&name].can_move() && self.are_running(v.committee)
+                    })
+            }
+            AddClient(party) => !self.clients.contains(&party),
+            Revoke(party) => party != Party::Ann && self.is_client(party),
+            Join(party) => self.is_client(party) && !self.members.contains(&party),
+            Leave(party) => self.members.contains(&party),
+            Freeze(target) | FreezeAlone(target) => {
+                let is_stranger = matches!(target, Target::Client(party) if !self.is_client(party));
+                !self.freezes.contains_key(&target) && !is_stranger
+            }
+            CoolOff(name) => !self.cooling.contains(&name),
+            RequireHybrid => !self.requires_hybrid,
+            EndHybrid => self.requires_hybrid,
+            GiveMandate(committee) => {
+                self.mandate.as_ref().is_none_or(|mandate| mandate.is_stranded)
+                    && self.are_running(committee)
+                    && !self.requires_hybrid
+            }
+            RenewMandate => {
+                self.is_mandate_paused() && self.mandate.as_ref().is_some_and(|m| !m.is_stranded)
+            }
+            EndMandate => self.mandate.is_some(),
+            StartBackups => self.backups.is_none() && self.is_whole(),
+            RenewBackups => self.are_backups_paused(),
+            StopBackups => self.backups.is_some(),
+            AddNode(node) => !self.indices.has(node) && self.indices.has(node - 1),
+            RemoveNode(node) => {
+                self.nodes.has(node)
+                    && self.nodes.count() > 5
+                    && self.held_by(node).next().is_none()
+            }
+            ReplaceNode(node) => {
+                self.nodes.has(node)
+                    && self.can_lose(node)
+                    && self.running().without(node).count() >= 3
+            }
+            _ => true,
+        }
+    }
+
+    fn fits_key(&self, name: Name, decision: Decision) -> bool {
+        let Some(key) = self.keys.get(&name).filter(|key| !self.is_past(key.deletion)) else {
+            return false;
+        };
+        let newest = key.newest();
+        let is_whole = key.versions.iter().all(|v| self.are_running(v.committee));
+        let can_rotate = key.can_move()
+            && key.versions.len() < MAX_VERSIONS
+            && key.scheme != Scheme::Rsa
+            && key.grants.contains(&Grantee::Ann)
+            && self.can_create(key.scheme, newest.committee);
+        match decision {
+            CancelDeletion(_) => key.deletion.is_some(),
+            _ if key.deletion.is_some() => false,
+            Rotate(_) => can_rotate,
+            ScheduleRotation(_) => can_rotate && key.rotation.is_none(),
+            Refresh(_) => {
+                let Committee { threshold, nodes } = newest.committee;
+                let can_spare = !key.scheme.is_hybrid()
+                    && nodes.minus(self.away).count() > threshold.max(nodes.count() - 2);
+                key.can_move() && (is_whole || can_spare)
+            }
+            ScheduleRefresh(_) => key.can_move() && is_whole && !key.has_refreshes,
+            Move(_, to) => {
+                key.can_move()
+                    && !key.scheme.is_hybrid()
+                    && to != newest.committee
+                    && self.are_running(to)
+            }
+            Export(_) => {
+                key.is_exportable
+                    && key.can_move()
+                    && !key.is_disabled
+                    && newest.replaced.count() == 0
+            }
+            CloseExport(_) => key.export.is_some(),
+            Disable(_) => !key.is_disabled,
+            Enable(_) => key.is_disabled,
+            Alias(_) => !key.has_alias,
+            DeleteVersion(_) => key.versions.len() > 1 && key.versions[0].deletion.is_none(),
+            Grant(_, to) => {
+                !key.grants.contains(&to) && to.party().is_none_or(|party| self.is_client(party))
+            }
+            AddCaller(_, to) => {
+                let has_other = key.grants.iter().any(|other| other.party() == to.party());
+                has_other && !key.grants.contains(&to) && self.is_client(Party::Gateway)
+            }
+            Ungrant(_, from) => key.grants.contains(&from),
+            RequireApproval(_, scope) => !key.approvals.contains(&scope),
+            EndApproval(_, scope) => key.approvals.contains(&scope),
+            ApproveUse(_) => {
+                let Committee { threshold, nodes } = newest.committee;
+                matches!(key.scheme, Scheme::Decrypt | Scheme::Hybrid)
+                    && 2 * newest.holders.minus(self.away).count() >= nodes.count() + threshold
+                    && self.refusal(User::Ann, name, newest) == Some(Refusal::Unapproved)
+            }
+            _ => true,
+        }
+    }
+
+    fn is_mandated(&self, decision: Decision) -> bool {
+        let Some(mandate) = self.mandate.as_ref().filter(|_| !self.is_mandate_paused()) else {
+            return false;
+        };
+        if decision.key() != Some(Name::Shop)
+            || self.is_frozen(Name::Shop, Party::Ann)
+            || self.cooling.contains(&Some(Name::Shop))
+            || !self.rivals(decision).is_empty()
+        {
+            return false;
+        }
+        let key = || &self.keys[&Name::Shop];
+        match decision {
+            Create(_, scheme, committee) => committee == mandate.committee && !scheme.is_hybrid(),
+            Rotate(_) => key().newest().committee == mandate.committee,
+            Disable(_) | Delete(_) => !key().has_alias,
+            Ungrant(_, Grantee::Group) => true,
+            Enable(_) | CancelDeletion(_) | Grant(_, Grantee::Group) => !key().is_overruled,
+            _ => false,
+        }
+    }
+
+    pub(super) fn can_create(&self, scheme: Scheme, committee: Committee) -> bool {
+        let is_forbidden = self.requires_hybrid && matches!(scheme, Scheme::Decrypt | Scheme::Wrap);
+        // A hybrid key needs more nodes than its threshold to wrap, and to be backed up.
+        let fits = !scheme.is_hybrid() || (committee.threshold, committee.nodes.count()) == (3, 5);
+        self.are_running(committee) && !self.are_backups_paused() && !is_forbidden && fits
+    }
+
+    fn can_drain(&self, from: Node, to: Node) -> bool {
+        let mut held = self.living().filter(|(.., v)| v.committee.nodes.has(from)).peekable();
+        // With a time for single keys, only a part of the drain would wait.
+        (self.cooling.is_empty() || self.cooling.contains(&None))
+            && held.peek().is_some()
+            && held.all(|(name, _, version)| {
+                let (key, nodes) = (&self.keys[&name], version.committee.nodes);
+                key.can_move()
+                    && !key.scheme.is_hybrid()
+                    && !nodes.has(to)
+                    && nodes.without(from).with(to).is_within(self.running())
+            })
+    }
+
+    fn can_lose(&self, node: Node) -> bool {
+        self.living().all(|(.., v)| {
+            v.holders.minus(self.away).without(node).count() >= v.committee.threshold
+        })
+    }
+
+    fn are_running(&self, committee: Committee) -> bool {
+        committee.nodes.is_within(self.running())
+    }
+
+    fn is_client(&self, party: Party) -> bool {
+        self.clients.contains(&party) && !self.revoked.contains(&party)
+    }
+}
+
+impl Key {
+    fn can_move(&self) -> bool {
+        self.export.is_none() && self.deletion.is_none()
+    }
+}
+
+/// Returns whether a decision can be written down without taking effect.
+fn has_file(decision: Decision) -> bool {
+    !matches!(
+        decision,
+        Freeze(_)
+            | FreezeAlone(_)
+            | ApproveUse(_)
+            | RenewMandate
+            | Create(Name::Shop, ..)
+            | Create(_, Scheme::Rsa, _)
+    )
+}

@@ -1,0 +1,337 @@
+//! The steps of a life. Their `Debug` form is the line that a failure prints and a replay reads.
+
+use std::fmt;
+
+/// One thing that happens to a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// One operator proposes it, and another approves it.
+    Inbox(Decision),
+    /// Two operators sign its file, and submit it.
+    File(Decision),
+    /// The holder of the mandate orders it.
+    Holder(Decision),
+    /// Two operators sign its file, and nobody submits it.
+    Unsubmitted(Decision),
+    /// One operator proposes it, and takes it back.
+    Withdrawn(Decision),
+    /// One operator stops it while it waits.
+    Veto(Decision),
+    Stop(Node),
+    Start(Node),
+    RestartCoordinator,
+    /// A cooling-off time passes.
+    Wait,
+    /// A cooling-off time passes, and then forty days.
+    Month,
+    /// An operator copies the backup.
+    Fetch,
+    /// A recovery from the disks of the running nodes.
+    Rescue(Confirm),
+    /// All servers are lost. Custodians restore the last copy of the backup.
+    Restore(Confirm),
+}
+
+/// When operators confirm a recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirm {
+    AtOnce,
+    AfterEnablingKeys,
+}
+
+/// Declares [`Decision`] and [`Kind`] together, so that no list of kinds can lack one.
+macro_rules! decisions {
+    ($($(#[$doc:meta])* $name:ident $(($($field:ty),*))?,)*) => {
+        /// What operators, a holder or an approver sign.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Decision { $($(#[$doc])* $name $(($($field),*))?,)* }
+
+        /// A decision without its arguments.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum Kind { $($name,)* }
+
+        impl Kind {
+            pub(crate) const ALL: &[Self] = &[$(Self::$name,)*];
+        }
+
+        impl Decision {
+            pub(crate) fn kind(self) -> Kind {
+                match self { $(Self::$name { .. } => Kind::$name,)* }
+            }
+        }
+    };
+}
+
+decisions! {
+    Create(Name, Scheme, Committee),
+    Import(Name, Scheme, Committee),
+    Rotate(Name),
+    ScheduleRotation(Name),
+    Refresh(Name),
+    ScheduleRefresh(Name),
+    Move(Name, Committee),
+    /// Moves all shares from the first node to the second.
+    Drain(Node, Node),
+    /// Gives shares to the successors of replaced nodes.
+    Repair,
+    Export(Name),
+    CloseExport(Name),
+    Disable(Name),
+    Enable(Name),
+    Alias(Name),
+    Delete(Name),
+    CancelDeletion(Name),
+    /// Deletes the first version.
+    DeleteVersion(Name),
+    AddClient(Party),
+    Revoke(Party),
+    /// A grant for one of the gateway's callers replaces that for the other.
+    Grant(Name, Grantee),
+    AddCaller(Name, Grantee),
+    Ungrant(Name, Grantee),
+    /// Adds a member to the group, or appoints its issuer.
+    Join(Party),
+    Leave(Party),
+    /// A freeze with a quorum's signatures.
+    Freeze(Target),
+    FreezeAlone(Target),
+    Thaw(Target),
+    /// Sets the cooling-off time of a key, or of the cluster.
+    CoolOff(Option<Name>),
+    EndCoolingOff(Option<Name>),
+    RequireApproval(Name, Scope),
+    EndApproval(Name, Scope),
+    ApproveUse(Name),
+    RequireHybrid,
+    EndHybrid,
+    GiveMandate(Committee),
+    RenewMandate,
+    EndMandate,
+    StartBackups,
+    RenewBackups,
+    StopBackups,
+    AddNode(Node),
+    RemoveNode(Node),
+    ReplaceNode(Node),
+    /// Gives one of the three seats to a new operator.
+    ReplaceOperator(usize),
+    Seal,
+}
+
+impl Decision {
+    /// Returns the one key that it is about.
+    pub(crate) fn key(self) -> Option<Name> {
+        use Decision::*;
+        match self {
+            Create(name, ..)
+            | Import(name, ..)
+            | Rotate(name)
+            | ScheduleRotation(name)
+            | Refresh(name)
+            | ScheduleRefresh(name)
+            | Move(name, _)
+            | Export(name)
+            | CloseExport(name)
+            | Disable(name)
+            | Enable(name)
+            | Alias(name)
+            | Delete(name)
+            | CancelDeletion(name)
+            | DeleteVersion(name)
+            | Grant(name, _)
+            | AddCaller(name, _)
+            | Ungrant(name, _)
+            | RequireApproval(name, _)
+            | EndApproval(name, _)
+            | ApproveUse(name)
+            | Freeze(Target::Key(name))
+            | FreezeAlone(Target::Key(name))
+            | Thaw(Target::Key(name)) => Some(name),
+            CoolOff(name) | EndCoolingOff(name) => name,
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_roster(self) -> bool {
+        use Decision::*;
+        matches!(self, AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal)
+    }
+}
+
+/// A key's name. Only the holder of the mandate creates `Shop`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Name {
+    A,
+    B,
+    C,
+    Shop,
+}
+
+impl Name {
+    pub(crate) const ALL: [Self; 4] = [Self::A, Self::B, Self::C, Self::Shop];
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(["key-a", "key-b", "key-c", "shop/key"][*self as usize])
+    }
+}
+
+/// A kind of key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scheme {
+    Decrypt,
+    Wrap,
+    Derive,
+    Hybrid,
+    HybridWrap,
+    Ed25519,
+    P256,
+    Secp256k1,
+    Rsa,
+}
+
+impl Scheme {
+    pub(crate) const ALL: [Self; 9] = {
+        use Scheme::*;
+        [Decrypt, Wrap, Derive, Hybrid, HybridWrap, Ed25519, P256, Secp256k1, Rsa]
+    };
+
+    pub(crate) fn is_hybrid(self) -> bool {
+        matches!(self, Self::Hybrid | Self::HybridWrap)
+    }
+
+    pub(crate) fn signs(self) -> bool {
+        matches!(self, Self::Ed25519 | Self::P256 | Self::Secp256k1 | Self::Rsa)
+    }
+}
+
+/// A client that operators know. `Ann` is granted each new key, and holds the mandate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Party {
+    Ann,
+    Gateway,
+    Eve,
+    Issuer,
+}
+
+impl Party {
+    pub(crate) const ALL: [Self; 4] = [Self::Ann, Self::Gateway, Self::Eve, Self::Issuer];
+}
+
+impl fmt::Display for Party {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(["client", "gateway", "eve", "issuer"][*self as usize])
+    }
+}
+
+/// Whom a grant names. `Billing` and `Reports` are callers that the gateway states in a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Grantee {
+    Ann,
+    Billing,
+    Reports,
+    Eve,
+    Group,
+}
+
+impl Grantee {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Ann, Self::Billing, Self::Reports, Self::Eve, Self::Group];
+
+    pub(crate) fn party(self) -> Option<Party> {
+        match self {
+            Self::Ann => Some(Party::Ann),
+            Self::Billing | Self::Reports => Some(Party::Gateway),
+            Self::Eve => Some(Party::Eve),
+            Self::Group => None,
+        }
+    }
+
+    pub(crate) fn caller(self) -> Option<&'static str> {
+        match self {
+            Self::Billing => Some("billing"),
+            Self::Reports => Some("reports"),
+            _ => None,
+        }
+    }
+}
+
+/// Who tries to use keys: each grantee, and for the group a machine that the issuer has admitted.
+pub(crate) type User = Grantee;
+
+/// What a freeze stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Target {
+    All,
+    Key(Name),
+    Client(Party),
+}
+
+/// Whose uses need an approval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope {
+    Everybody,
+    Group,
+}
+
+/// A node's index, from 1 to 7.
+pub(crate) type Node = u8;
+
+/// A set of nodes.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Nodes(u8);
+
+impl Nodes {
+    pub(crate) fn iter(self) -> impl DoubleEndedIterator<Item = Node> {
+        (1..8).filter(move |node| self.has(*node))
+    }
+
+    pub(crate) fn has(self, node: Node) -> bool {
+        self.0 & (1 << node) != 0
+    }
+
+    pub(crate) fn count(self) -> usize {
+        self.iter().count()
+    }
+
+    pub(crate) fn with(self, node: Node) -> Self {
+        Self(self.0 | (1 << node))
+    }
+
+    pub(crate) fn without(self, node: Node) -> Self {
+        Self(self.0 & !(1 << node))
+    }
+
+    pub(crate) fn minus(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    pub(crate) fn is_within(self, other: Self) -> bool {
+        self.minus(other).0 == 0
+    }
+}
+
+impl FromIterator<Node> for Nodes {
+    fn from_iter<I: IntoIterator<Item = Node>>(nodes: I) -> Self {
+        nodes.into_iter().fold(Self::default(), Self::with)
+    }
+}
+
+impl fmt::Debug for Nodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.iter().map(|node| node.to_string()).collect::<Vec<_>>().join(","))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Committee {
+    pub(crate) threshold: usize,
+    pub(crate) nodes: Nodes,
+}
+
+impl fmt::Debug for Committee {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {:?}", self.threshold, self.nodes)
+    }
+}

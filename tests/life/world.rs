@@ -1,0 +1,253 @@
+//! The real cluster: processes of nodes and a coordinator, and the commands that people run.
+
+pub(crate) mod time;
+pub(crate) mod users;
+
+use crate::{
+    failure::{Check, Failure, Result},
+    step::Node,
+};
+use serde_json::Value;
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    env,
+    fs::{self, File},
+    io::Write,
+    path::PathBuf,
+    process::{Child, Command, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+use tempfile::TempDir;
+use time::Clock;
+use tokio::net::TcpSocket;
+
+pub(crate) struct World {
+    pub(crate) clock: Clock,
+    /// The running servers, by their homes.
+    servers: BTreeMap<String, Process>,
+    /// Keeps other tests away from the servers' ports.
+    ports: RefCell<Vec<TcpSocket>>,
+    pub(crate) dir: TempDir,
+}
+
+/// A process that ends with this value.
+pub(crate) struct Process {
+    child: Child,
+    line: String,
+    output: [tempfile::NamedTempFile; 2],
+}
+
+/// What a command has done.
+#[derive(Debug)]
+pub(crate) struct Ran {
+    line: String,
+    pub(crate) code: i32,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+}
+
+impl World {
+    pub(crate) fn start() -> Result<Self> {
+        let dir = tempfile::Builder::new().prefix("life-").tempdir().expect("a scratch folder");
+        let mut world = Self {
+            clock: Clock::new(dir.path()),
+            servers: [].into(),
+            ports: RefCell::default(),
+            dir,
+        };
+        world.run("quorate cluster init --local 5 --threshold 3 --operators 3 --coordinators 1 --dir c").ok()?;
+        world.ports = quorate_tests::reserve_configured(&world.path("c")).into();
+        for entry in fs::read_dir(world.path("c"))? {
+            let entry = entry?;
+            fs::rename(entry.path(), world.dir.path().join(entry.file_name()))?;
+        }
+        (1..=5).for_each(|node| world.start_server(&format!("node-{node}")));
+        world.start_server("coordinator");
+        Ok(world)
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Runs `quorate` in a home, with JSON as its output.
+    pub(crate) fn quorate(&self, home: &str, arguments: &str) -> Ran {
+        self.run(&format!("quorate --home {home} --output json {arguments}"))
+    }
+
+    pub(crate) fn run(&self, line: &str) -> Ran {
+        self.finish(self.spawn(line))
+    }
+
+    /// Starts one of the programs. Spaces separate the arguments.
+    pub(crate) fn spawn(&self, line: &str) -> Process {
+        let mut words = line.split_whitespace();
+        let name = words.next().expect("a line names its program");
+        let mut command = Command::new(match env::var_os("QUORATE_BIN") {
+            Some(folder) => PathBuf::from(folder).join(name),
+            None => quorate_tests::binary(name),
+        });
+        self.clock.wind(&mut command);
+        let output =
+            [(); 2].map(|()| tempfile::NamedTempFile::new_in(&self.dir).expect("a scratch file"));
+        let [stdout, stderr] = output.each_ref().map(|file| file.reopen().expect("a scratch file"));
+        command
+            .args(words)
+            .current_dir(&self.dir)
+            .env("TOKIO_WORKER_THREADS", "1")
+            .env_remove("QUORATE_STRICT");
+        let child = command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).spawn();
+        Process { child: child.expect("the program starts"), line: line.into(), output }
+    }
+
+    /// Waits for the end of a process, and adds its output to the transcript.
+    pub(crate) fn finish(&self, mut process: Process) -> Ran {
+        let begun = Instant::now();
+        let code = process.child.wait().expect("a child can be waited for").code().unwrap_or(-1);
+        let read = |file| String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned();
+        let [stdout, stderr] = process.output.each_ref().map(read);
+        let line = process.line.clone();
+        let brief = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+        self.note(&format!(
+            "$ {line}\n{stderr}{brief}\nexit {code} after {} ms",
+            begun.elapsed().as_millis()
+        ));
+        Ran { line, code, stdout, stderr }
+    }
+
+    pub(crate) fn note(&self, text: &str) {
+        let file = File::options().create(true).append(true).open(self.path("transcript"));
+        file.and_then(|mut file| writeln!(file, "{text}")).expect("a scratch file");
+    }
+
+    pub(crate) fn start_server(&mut self, home: &str) {
+        let program = if home == "coordinator" { "coordinator" } else { "node" };
+        self.servers
+            .insert(home.into(), self.spawn(&format!("quorate-{program} run --home {home}")));
+    }
+
+    /// Kills a server, if it runs.
+    pub(crate) fn stop_server(&mut self, home: &str) {
+        if let Some(mut server) = self.servers.remove(home) {
+            server.child.kill().expect("a child can be killed");
+            self.finish(server);
+        }
+    }
+
+    pub(crate) fn stop_all(&mut self) {
+        while let Some(home) = self.servers.keys().next().cloned() {
+            self.stop_server(&home);
+        }
+    }
+
+    /// Returns the options that give a new server an address.
+    pub(crate) fn address(&self) -> Result<String> {
+        let socket = quorate_tests::reserve(([127, 0, 0, 1], 0).into())?;
+        let address = socket.local_addr()?;
+        self.ports.borrow_mut().push(socket);
+        Ok(format!("--endpoint {address} --listen {address}"))
+    }
+
+    /// Returns the options that describe a new node.
+    pub(crate) fn place(&self, node: Node) -> Result<String> {
+        let land = ["DE", "CH", "NO", "CA", "SG", "IS", "JP"][usize::from(node) - 1];
+        let name = format!("node-{node}-{}", self.ports.borrow().len());
+        let place = format!("--provider host-{node} --home-jurisdiction {land} --location {land}");
+        Ok(format!("--index {node} --name {name} {place} {}", self.address()?))
+    }
+
+    /// Lets time pass, and the servers do what is then due.
+    pub(crate) fn pass(&self, seconds: u64) {
+        // A jump would make the calls time out that are under way.
+        self.wait_until_idle();
+        self.note(&format!("{seconds} seconds pass"));
+        self.clock.advance(seconds);
+        thread::sleep(Duration::from_millis(50));
+        self.wait_until_idle();
+    }
+
+    pub(crate) fn wait_until_idle(&self) {
+        let (begun, mut idle) = (Instant::now(), 0);
+        while idle < 3 && begun.elapsed() < Duration::from_secs(10) {
+            idle = if self.servers.values().any(Process::is_busy) { 0 } else { idle + 1 };
+            thread::sleep(Duration::from_millis(6));
+        }
+    }
+}
+
+impl Process {
+    /// Returns whether a thread runs, or waits for a processor or the disk.
+    fn is_busy(&self) -> bool {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        threads.into_iter().flatten().flatten().any(|thread| {
+            let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.contains(") R ") || stat.contains(") D ")
+        })
+    }
+
+    pub(crate) fn has_ended(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Ran {
+    pub(crate) fn ok(self) -> Result<Self> {
+        self.exits(&[0])
+    }
+
+    pub(crate) fn exits(self, codes: &[i32]) -> Result<Self> {
+        if codes.contains(&self.code) {
+            return Ok(self);
+        }
+        let Self { line, code, stderr, .. } = self;
+        let last = stderr.lines().last().unwrap_or_default();
+        Err(Failure::new(
+            Check::Command,
+            format!("`{line}` exits with {code}, not {codes:?}: {last}"),
+        ))
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap_or_default()
+    }
+
+    /// Returns the digits that the command has printed after some words.
+    pub(crate) fn digits_after(&self, words: &str) -> Result<String> {
+        let missing =
+            || Failure::new(Check::Command, format!("`{}` prints no `{words}`", self.line));
+        self.all_digits_after(words).next().ok_or_else(missing)
+    }
+
+    pub(crate) fn all_digits_after(&self, words: &str) -> impl Iterator<Item = String> {
+        let rests = [&self.stdout, &self.stderr]
+            .into_iter()
+            .flat_map(move |text| text.split(words).skip(1));
+        let found =
+            rests.map(|rest| rest.chars().take_while(char::is_ascii_hexdigit).collect::<String>());
+        found.filter(|digits| digits.len() >= 8)
+    }
+
+    /// Returns the ID of the order that the command has made.
+    pub(crate) fn order(&self) -> Result<String> {
+        self.digits_after("\"order\": \"")
+    }
+}
+
+/// Returns the elements of a JSON array.
+pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -1,0 +1,196 @@
+//! Applications that use keys through the SDK.
+
+use super::{World, time::now};
+use crate::step::{Name, Node, Nodes, Scheme, User};
+use quorate_client::{
+    Claims, Client, Deadline, EncryptionContext, Error, Fault, Home, Key, KeyName, KeyVersion,
+    NodeIndex, NodesTransport, rsa,
+    transport::{BoxFuture, Details, Question, Records, Replies, ReplyOutcome, Transport},
+    types::authority::Seal,
+};
+use quorate_rpc::v1;
+use std::sync::{Arc, Mutex};
+
+pub(crate) const MESSAGE: &[u8] = b"salaries";
+
+/// What an application has stored with a key version.
+pub(crate) struct Data {
+    pub(crate) key: Key,
+    /// A ciphertext or a derived secret. Of a key that signs, only the public key is kept.
+    pub(crate) bytes: Option<Vec<u8>>,
+}
+
+pub(crate) struct Application {
+    /// Works through the coordinator.
+    pub(crate) client: Client,
+    /// Works through the survey.
+    surveyor: Client,
+    survey: Arc<Survey>,
+}
+
+impl Application {
+    /// Keeps `client` if there is one: applications run for years.
+    pub(crate) fn open(
+        world: &World,
+        user: User,
+        operator: &str,
+        client: Option<Client>,
+    ) -> Result<Self, Error> {
+        let home = world.path(&home(user));
+        let operator = Home::open(world.path(operator))?;
+        let (cluster, identity) = (operator.cluster(), Home::open(&home)?.identity(None)?);
+        let survey = Arc::new(Survey {
+            reader: NodesTransport::new(&operator.identity(None)?, cluster.roster())?,
+            nodes: NodesTransport::new(&identity, cluster.roster())?,
+            asked: Mutex::default(),
+            served: Mutex::default(),
+        });
+        let claims = Claims::from_pairs(user.caller().map(|caller| ("caller", caller)))
+            .expect("a valid claim");
+        let builder = || Client::builder().home(&home).clock(now);
+        let client = client.map_or_else(|| builder().build(), Ok)?.with_claims(claims.clone());
+        let state = tempfile::tempdir_in(&world.dir).expect("a scratch folder").keep();
+        let surveyor = builder().state(state).cluster(cluster.clone()).transport(survey.clone());
+        Ok(Self { client, surveyor: surveyor.build()?.with_claims(claims), survey })
+    }
+
+    /// Looks a version up, also one that this user may not see.
+    pub(crate) async fn key(&self, name: Name, version: u32) -> Result<Key, Error> {
+        let version = KeyVersion::new(version).expect("versions begin at 1");
+        self.surveyor.key_version(&name.to_string(), version).await
+    }
+
+    /// Sends one use to each of these nodes. Returns those that serve it, and its result.
+    pub(crate) async fn survey(
+        &self,
+        nodes: Vec<Node>,
+        scheme: Scheme,
+        data: &mut Data,
+    ) -> (Nodes, Result<bool, Error>) {
+        *self.survey.asked.lock().expect("no panic") = nodes;
+        let result = data.open(&self.surveyor, scheme).await;
+        (std::mem::take(&mut self.survey.served.lock().expect("no panic")), result)
+    }
+}
+
+pub(crate) fn home(user: User) -> String {
+    user.party().map_or("machine".into(), |party| party.to_string())
+}
+
+impl Data {
+    /// Uses the key, and returns whether the result is right. The first use stores the data.
+    pub(crate) async fn open(&mut self, client: &Client, scheme: Scheme) -> Result<bool, Error> {
+        let (key, context) = (&self.key, &EncryptionContext::default());
+        Ok(match scheme {
+            Scheme::Decrypt | Scheme::Wrap | Scheme::Hybrid | Scheme::HybridWrap => {
+                let sealed = match &self.bytes {
+                    Some(sealed) => sealed,
+                    None => self.bytes.insert(client.encrypt(key, MESSAGE, context).await?),
+                };
+                *client.decrypt(sealed, context).await? == MESSAGE
+            }
+            Scheme::Derive => {
+                let (secrets, _) = client.derive_with_report(key, &[MESSAGE], context).await?;
+                let secret = secrets[0].expose();
+                self.bytes.get_or_insert_with(|| secret.into()) == secret
+            }
+            Scheme::Ed25519 => key
+                .verify_signature(MESSAGE, &client.sign(key.name().as_str(), MESSAGE).await?)
+                .is_ok(),
+            Scheme::P256 | Scheme::Secp256k1 => key
+                .verify_ecdsa(MESSAGE, &client.sign_ecdsa(key.name().as_str(), MESSAGE).await?)
+                .is_ok(),
+            Scheme::Rsa => {
+                let message = rsa::Message::of(rsa::Padding::Pkcs1, rsa::Hash::Sha256, MESSAGE);
+                key.verify_rsa(&message, &client.sign_rsa(key.name().as_str(), &message).await?)
+                    .is_ok()
+            }
+        })
+    }
+}
+
+/// A transport that asks every node, where the SDK would stop at a quorum or at a refusal.
+/// It reads keys as an operator, so that only the nodes' own checks can refuse a use.
+struct Survey {
+    reader: NodesTransport,
+    nodes: NodesTransport,
+    /// The SDK gets the answers in this sequence, and combines the first `t`.
+    asked: Mutex<Vec<Node>>,
+    served: Mutex<Nodes>,
+}
+
+impl Transport for Survey {
+    fn party(&self) -> String {
+        self.nodes.party()
+    }
+
+    fn is_relay(&self) -> bool {
+        false
+    }
+
+    fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
+        self.reader.rosters(deadline)
+    }
+
+    fn key(
+        &self,
+        name: KeyName,
+        version: Option<KeyVersion>,
+        fresh: bool,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
+        self.reader.key(name, version, fresh, deadline)
+    }
+
+    fn seal_part(
+        &self,
+        request: v1::SealRequest,
+        known: Seal,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        self.reader.seal_part(request, known, deadline)
+    }
+
+    fn evaluate(
+        &self,
+        question: Question,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Replies, Fault>> {
+        Box::pin(async move { Ok(self.evaluate_with(question, Vec::new(), deadline).await?.0) })
+    }
+
+    fn evaluate_with(
+        &self,
+        question: Question,
+        statements: Vec<Vec<u8>>,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<(Replies, Details), Fault>> {
+        Box::pin(async move {
+            let (mut replies, mut details) = (Replies::default(), Details::new());
+            let asked = self.asked.lock().expect("no panic").clone();
+            for node in asked {
+                let index = NodeIndex::new(node.into()).expect("indices begin at 1");
+                if question.avoid.contains(&index) {
+                    continue;
+                }
+                let single = Question { committee: vec![index], want: 1, ..question.clone() };
+                let (reply, detail) =
+                    self.nodes.evaluate_with(single, statements.clone(), deadline).await?;
+                if reply
+                    .answers
+                    .iter()
+                    .any(|answer| matches!(answer.outcome, ReplyOutcome::Sealed(_)))
+                {
+                    let mut served = self.served.lock().expect("no panic");
+                    *served = served.with(node);
+                }
+                if question.committee.contains(&index) {
+                    replies.answers.extend(reply.answers);
+                    replies.failures.extend(reply.failures);
+                    details.extend(detail);
+                }
+            }
+            Ok((replies, details))
+        })
+    }
+}
