@@ -27,6 +27,28 @@ tests:
           - { labels: '{alertname="QuorateNoCoordinator"}', value: 1 }
           - { labels: '{alertname="QuorateNoNode"}', value: 1 }
           - { labels: '{alertname="QuorateProgramDown"}', value: 1 }
+  - name: operators decide
+    interval: 1m
+    input_series:
+      - { series: 'quorate_node_serving{job="nodes",instance="n"}', values: 1x1500 }
+      - { series: 'quorate_node_freezes{job="nodes",instance="n"}', values: 0x10 1x10 0x1480 }
+      - { series: 'quorate_node_waiting_orders{job="nodes",instance="n"}', values: 0x10 2x10 0x1480 }
+      - { series: 'quorate_node_backup_order_seconds{job="nodes",instance="n"}', values: 0x10 600x1490 }
+      - { series: 'quorate_node_operators_version{job="nodes",instance="n"}', values: 1x10 4x1490 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="QuorateFrozen"}', value: 1 }
+          - { labels: '{alertname="QuorateOrderWaiting"}', value: 1 }
+          - { labels: '{alertname="QuorateCustodiansChanged"}', value: 1 }
+          - { labels: '{alertname="QuorateOperatorsChanged"}', value: 1 }
+      - expr: *firing
+        eval_time: 25h
+        exp_samples: []
   - name: another service's outage
     interval: 1m
     input_series:

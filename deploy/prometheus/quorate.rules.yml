@@ -46,6 +46,30 @@ groups:
         annotations:
           summary: Nobody may use a key any more
           description: "{{ $value }} keys have a version whose last grant has ended. `quorate key list` names them, `quorate key grant KEY --client NAME` opens them again."
+      - alert: QuorateFrozen
+        expr: max(quorate_node_freezes) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A key, a client or everything is frozen
+          description: "`quorate freeze list` says who has frozen what, why, and until when."
+      - alert: QuorateOrderWaiting
+        expr: max(quorate_node_waiting_orders) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: An order waits for its cooling-off
+          description: "Read it with `quorate order waiting`. If nobody expects it, `quorate order veto` stops it."
+      - alert: QuorateCustodiansChanged
+        expr: max(changes(quorate_node_backup_order_seconds[1d])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A new order says which custodians can restore which keys
+          description: "`quorate backup status` names them, and `quorate order list` the signers."
+      - alert: QuorateOperatorsChanged
+        expr: max(changes(quorate_node_operators_version[1d])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The operators or their quorum have changed
+          description: "`quorate cluster show` has the change and its signers."
       - alert: QuorateGrantEnds
         expr: max(quorate_node_keys_with_ending_grants) > 0
         for: 15m

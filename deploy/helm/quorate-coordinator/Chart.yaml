@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate-coordinator
 description: Runs one Quorate coordinator, between clients and nodes
-version: 0.1.1
-appVersion: 0.1.1
+version: 0.1.2
+appVersion: 0.1.2
 kubeVersion: ">=1.29.0-0"
