@@ -42,6 +42,8 @@ labels! {
     SECOND_GENERATOR = "group/second-generator.";
     /// Hash that stands for a point of P-256 or secp256k1 in a field of 32 bytes.
     CURVE_POINT = "curve/point.";
+    /// The seed and the blocks of a hedged generator.
+    HEDGE = "hedge.";
     /// TDH2: key that wraps the payload key, and key commitment.
     TDH2_DEM = "tdh2/dem.";
     /// TDH2: challenge of a ciphertext's proof.
@@ -344,6 +346,8 @@ labels! {
     SIG_ECDSA_HELLO = "sig/ecdsa-hello.";
     /// Signature: a secret that hedges a node's offers. It never leaves the node.
     SIG_ECDSA_HEDGE = "sig/ecdsa-hedge.";
+    /// Signature: the secret behind a node's hedged generators. It never leaves the node.
+    SIG_HEDGE = "sig/hedge.";
     /// Signature: a prepare answer, by a receiver.
     SIG_PREPARE = "sig/prepare.";
     /// Signature: the ML-KEM key of an attempt, by a receiver.

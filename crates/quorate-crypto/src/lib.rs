@@ -39,6 +39,8 @@ pub mod frost;
 pub mod group;
 pub mod hash;
 mod hashed;
+#[doc(hidden)]
+pub mod hedge;
 pub mod hybrid;
 pub mod index;
 pub mod kem;

@@ -9,6 +9,7 @@ use super::{
 use crate::{
     curve::{Curve, CurvePoint, CurveSecret},
     hash::{Label, hash32},
+    hedge::hedged,
     index::{MAX_COMMITTEE, ShareIndex, Threshold},
     secret::SecretBytes,
     sign::{IdentityKey, PublicKey},
@@ -128,6 +129,21 @@ impl Signer {
     /// # Errors
     /// [`AttemptError::Signers`], [`AttemptError::Batch`].
     pub fn begin(
+        &self,
+        id: &[u8],
+        signers: &[(ShareIndex, PublicKey)],
+        task: Task,
+        rng: &mut impl CryptoRng,
+    ) -> Result<(Attempt, Vec<Letter>), AttemptError> {
+        // A carrier that predicts the ephemeral keys could read and forge this node's letters.
+        let indices = signers.iter().flat_map(|(index, _)| index.get().to_be_bytes());
+        let (indices, work) = (indices.collect::<Vec<u8>>(), task.encode());
+        let context: [&[u8]; 5] = [self.share.expose(), &self.epoch, id, &indices, &work];
+        let mut coins = hedged(&self.identity, &self.fingerprint, &context, rng);
+        self.begin_unhedged(id, signers, task, &mut coins)
+    }
+
+    pub(super) fn begin_unhedged(
         &self,
         id: &[u8],
         signers: &[(ShareIndex, PublicKey)],

@@ -75,7 +75,7 @@ fn repeated(quorum: &Quorum, id: &[u8], round: usize) -> Run {
     let mut run = Run::default();
     for (signer, (index, _)) in quorum.fork().signers.iter().zip(&quorum.members) {
         let rng = &mut StdRng::seed_from_u64(index.get().into());
-        let (attempt, letters) = signer.begin(id, &quorum.members, SIGN, rng).unwrap();
+        let (attempt, letters) = signer.begin_unhedged(id, &quorum.members, SIGN, rng).unwrap();
         run.attempts.push((*index, attempt));
         run.letters.extend(letters);
     }
@@ -97,6 +97,27 @@ fn nonces_depend_on_attempt_and_share() {
     let before = commitment(&quorum);
     quorum.signers[0] = quorum.signers[0].fork(Some(&[5; 32]));
     assert_ne!(commitment(&quorum), before);
+}
+
+/// The carrier knows the generator's output. It may also have the node's identity key, or its share.
+#[test]
+fn predictable_generator_gives_no_key_of_letters() {
+    let quorum = Quorum::cold(Curve::P256, 2);
+    let ephemeral = |signer: &Signer, members: &[_], id: &[u8], seed| {
+        let begun = signer.begin(id, members, SIGN, &mut StdRng::seed_from_u64(seed));
+        begun.unwrap().1[0].bytes[..32].to_vec()
+    };
+    let (victim, members) = (&quorum.signers[0], &quorum.members[..]);
+    let point = ephemeral(victim, members, b"one", 0);
+    assert_eq!(ephemeral(victim, members, b"one", 0), point);
+    assert_ne!(ephemeral(victim, members, b"one", 1), point);
+    assert_ne!(ephemeral(victim, members, b"two", 0), point);
+    assert_ne!(ephemeral(&victim.fork(Some(&[5; 32])), members, b"one", 0), point);
+    let (other, t) = (IdentityKey::from_seed(&[3; 32]), Threshold::new(2, 5).unwrap());
+    let share = share(Curve::P256, 2, INDICES[0]);
+    let thief = Signer::new(&other, &CLUSTER, b"epoch", &quorum.key, t, quorum.first(), &share);
+    let members = [(quorum.first(), other.public()), members[1]];
+    assert_ne!(ephemeral(&thief, &members, b"one", 0), point);
 }
 
 #[test]

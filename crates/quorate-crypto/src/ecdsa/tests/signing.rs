@@ -124,7 +124,8 @@ fn presigned_digests_would_allow_a_forgery() {
 fn letters_keep_their_format() {
     let quorum = Quorum::cold(Curve::P256, 2).earlier();
     let mut rng = StdRng::seed_from_u64(4);
-    let (_, hellos) = quorum.signers[0].begin(b"request", &quorum.members, SIGN, &mut rng).unwrap();
+    let (_, hellos) =
+        quorum.signers[0].begin_unhedged(b"request", &quorum.members, SIGN, &mut rng).unwrap();
     let hello = hex::encode(digest(&hellos[0].bytes));
     let offer = Quorum::offered().until(2, SIGN).target().bytes.len();
     for quorum in Curve::ALL.map(Quorum::warm_v1) {
