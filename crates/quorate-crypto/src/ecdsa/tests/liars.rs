@@ -104,6 +104,16 @@ fn malformed_letters_name_the_liar() {
 }
 
 #[test]
+fn overlong_letter_is_not_even_opened() {
+    let quorum = Quorum::warm(Curve::P256);
+    // The cipher's tag takes 16 bytes.
+    let of_length = |len: usize| quorum.until(2, SIGN).forge(|body| body.resize(len - 16, 0));
+    let refusal = of_length(MAX_LETTER_LEN + 1).refusal();
+    assert_eq!(refusal, Some(AttemptError::Unreadable(quorum.first())));
+    assert_blamed(&quorum, of_length(MAX_LETTER_LEN), 0);
+}
+
+#[test]
 fn wrong_share_is_noticed_before_any_partial() {
     for mut quorum in Curve::ALL.map(Quorum::warm) {
         quorum.signers[0] = quorum.signers[0].fork(Some(&[5; 32]));

@@ -50,6 +50,39 @@ fn false_offers_brought_in_advance_do_no_harm() {
 }
 
 #[test]
+fn false_offers_take_little_room_and_never_count() {
+    let ([key, _], nodes) = two_keys();
+    let (liar, rng) = (key.first(), &mut StdRng::seed_from_u64(10));
+    key.sign(DIGEST);
+    let paired = nodes[1].offer_hashes(liar);
+    let mut offer = nodes[1].offer(liar, rng);
+    // Offers of a wrong length displace nothing, and the pair outlasts one that is no list of points.
+    for malformed in [&offer[1..], &offer[2..], &vec![0; offer.len()]] {
+        assert!(!nodes[1].accept(liar, malformed, rng));
+        assert_eq!(nodes[1].offer_hashes(liar), paired);
+    }
+    assert_eq!(foreseen(&key), SetUp::Done);
+    offer.rotate_left(32);
+    assert!(nodes[1].accept(liar, &offer, rng));
+    assert_eq!(foreseen(&key), SetUp::Missing, "only two offers are kept");
+}
+
+#[test]
+fn erased_offer_keeps_no_seeds_and_no_pair() {
+    let ([key, _], _) = two_keys();
+    let mut late = key.until(1, SIGN);
+    let hello = late.target().clone();
+    let set_up = |run: &Run| run.attempts[1].1.set_up(hello.from, &hello.bytes);
+    let probe = probe(&key);
+    assert_eq!(set_up(&late), SetUp::Done);
+    assert_eq!(probe.refusal(), Some(AttemptError::Lie(key.first())));
+    assert_eq!(set_up(&late), SetUp::Missing);
+    // This attempt computes the seeds again before it learns that the offer is erased.
+    assert_eq!(late.refusal(), Some(AttemptError::Stale(key.first())));
+    assert!(!key.victim().is_paired(key.first()));
+}
+
+#[test]
 fn renewal_draws_new_secrets_under_any_generator() {
     let ([key, _], nodes) = two_keys();
     let offer = || nodes[1].offer(key.first(), &mut StdRng::seed_from_u64(0));

@@ -154,6 +154,22 @@ pub(super) mod tests {
         }
     }
 
+    #[test]
+    fn one_bad_point_or_length_spoils_an_offer() {
+        let route = &[1; 32];
+        let (secrets, offer) = OfferSecrets::draw(route, &mut Stream::new(Label::ECDSA_COINS, &[]));
+        let own = Routed { route, offer: &offer };
+        let takes = |offer: &[u8]| secrets.complete(own, Routed { route, offer }).is_some();
+        assert!(takes(&offer));
+        assert!(!takes(&offer[..OFFER_LEN - 64]) && !takes(&[&offer[..], &offer[..64]].concat()));
+        // `A`, the first `r_0` and the last `r_1`, each as the identity and as no point.
+        for (at, byte) in [0, 32, OFFER_LEN - 32].into_iter().flat_map(|at| [(at, 0), (at, 0xff)]) {
+            let mut changed = offer.clone();
+            changed[at..at + 32].fill(byte);
+            assert!(!takes(&changed), "{byte} at {at}");
+        }
+    }
+
     /// A batch without numbered outputs gives such a receiver equal seeds in all transfers.
     #[test]
     fn repeated_and_reflected_points_give_distinct_seeds() {

@@ -166,6 +166,32 @@ mod tests {
         check_products::<k256::Secp256k1>();
     }
 
+    /// Each message would pass if its number were reduced: it is zero, or Bob's bit there is.
+    #[test]
+    fn numbers_beyond_the_order_are_refused() {
+        let (chosen, rows, delta) = extended();
+        let takes = |message: &[u8]| receive::<NistP256>(&chosen, message.try_into().unwrap());
+        let mut order = encode_scalar::<NistP256>(&-Scalar::ONE);
+        order[31] += 1;
+        let mut honest = Vec::new();
+        multiply::<NistP256>(&rows, delta, &[Scalar::ZERO; 3], &mut honest);
+        let mut message = honest.clone();
+        assert!(takes(&message).is_some());
+        message[CORRECTIONS_LEN..][..32].copy_from_slice(&order);
+        assert!(takes(&message).is_none(), "η");
+
+        let t_0 = pads::<NistP256>(&rows, 0);
+        let j = chosen.choices().position(|x_j| !bool::from(x_j)).unwrap();
+        for (correction, is_scalar) in [([0; 32], true), (order, false)] {
+            let mut message = honest[..CORRECTIONS_LEN].to_vec();
+            message[96 * j..][..32].copy_from_slice(&correction);
+            let challenge = Challenge::<NistP256>::new(&rows, &message);
+            message.extend([0; 32]);
+            message.extend(challenge.digest(t_0.iter().map(|t_0| challenge.times(t_0))));
+            assert_eq!(takes(&message).is_some(), is_scalar);
+        }
+    }
+
     /// Alice uses another input in one row, and proves as if Bob's bit there were 0.
     #[test]
     fn changed_row_is_caught_or_has_no_effect() {

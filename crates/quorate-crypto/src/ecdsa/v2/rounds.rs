@@ -318,3 +318,36 @@ impl<'a> Fields<'a> {
         field
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::curve::CurveSecret;
+    use p256::{NistP256, ProjectivePoint, Scalar};
+
+    /// Commitments keep a liar from cancelling the others' nonce points, so the test sets their sum.
+    #[test]
+    fn nonce_points_must_not_cancel() {
+        let key = CurveSecret::from_bytes(Curve::P256, &[1; 32]).unwrap().public();
+        let refusal = |nonce_point: ProjectivePoint| {
+            let signers = vec![ShareIndex::new(1).unwrap()];
+            let plan = Plan { hash: [0; 32], signers, position: 0, task: Task::Presign(1) };
+            let secrets =
+                Secrets { inputs: [Scalar::ONE; 2], mask: Scalar::ONE, sums: [Scalar::ONE; 2] };
+            let slot = Slot::<NistP256> {
+                number: [0; 8],
+                secrets: Box::new(Zeroizing::new(secrets)),
+                points: [nonce_point, affine::<NistP256>(&key).into()],
+                salt: [0; 32],
+                blinds: Zeroizing::default(),
+                chosen: Vec::new(),
+            };
+            let session = Session { plan, key, peers: Vec::new() };
+            let state =
+                ExpectProducts { session, slots: vec![slot], commitments: vec![Vec::new()] };
+            Box::new(state).advance(&[]).err()
+        };
+        assert_eq!(refusal(ProjectivePoint::GENERATOR), None);
+        assert_eq!(refusal(ProjectivePoint::IDENTITY), Some(AttemptError::Inconsistent));
+    }
+}
