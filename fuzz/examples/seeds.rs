@@ -28,6 +28,8 @@ fn main() -> io::Result<()> {
         let corpus = here.join("corpus").join(target);
         if target == "ceremony" {
             write(&corpus, ceremony::runs())?;
+        } else if target == "ecdsa_letters" {
+            write(&corpus, quorate_crypto::ecdsa::fuzz::seeds())?;
         } else {
             write(&corpus, formats.iter().cloned())?;
         }

@@ -16,6 +16,8 @@ mod arithmetic;
 mod attempt;
 mod engine;
 mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzz;
 mod greeting;
 mod letter;
 mod partial;
