@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
 mod certificates;
+mod engine;
 mod faults;
 mod pairing;
 

@@ -112,8 +112,9 @@ pub mod internal {
         deletions::{delete_versions, keep_versions, not_scheduled},
         findings::{
             Known, about_keys, age, backups::findings as backup_findings,
-            ends::findings as end_findings, findings, logs::findings as log_findings,
-            of_keys as key_findings, out_of_reach, schedules as schedule_finding,
+            ends::findings as end_findings, engine::finding as engine_finding, findings,
+            logs::findings as log_findings, of_keys as key_findings, out_of_reach,
+            schedules as schedule_finding,
         },
         hybrid::hybrid_committee,
         refreshes::{cannot_list, is_gap},

@@ -20,6 +20,7 @@ pub(crate) mod submit;
 mod withdrawals;
 
 pub use arrivals::OrderCursor;
+pub(crate) use authority::EarlierReleases;
 pub use authority::{Current, Difference, Disputed, NodeStanding, Proof, SealDraft};
 pub use branches::Branch;
 pub use clients::{AccessOrders, ClientEntry, NEVER};

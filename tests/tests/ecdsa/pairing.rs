@@ -26,6 +26,8 @@ fn signers_pair_unasked_and_sign_without_presignatures() {
     restart(&mut cluster);
     wait_for("pairs after a restart", || pairs() == Some(2));
 
+    // A new cluster refuses the first engine before any key demands that.
+    run(&cluster, "client key show root | grep 'nodes refuse the first ECDSA engine'");
     fails(&cluster, "operator key require plain --no-presignatures", 2, "is for ECDSA keys");
     let script = "operator key require root --no-presignatures --no-first-engine
         operator key show root | grep 'no presignatures, no first engine'

@@ -75,7 +75,8 @@ pub(crate) enum Cluster {
     /// Void what former operators and nodes sign from now on, and keep what is in effect
     ///
     /// The commands that change operators or nodes do this themselves. Run it once after an
-    /// upgrade, and whenever `quorate cluster status` asks for it.
+    /// upgrade, and whenever `quorate cluster status` asks for it. The first seal also ends the
+    /// first ECDSA engine, for all keys and for good.
     Seal(ClusterSeal),
     /// Show, begin or end the rule that new keys outlast a quantum computer
     Hybrid(ClusterHybrid),

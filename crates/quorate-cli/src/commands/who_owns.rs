@@ -14,7 +14,10 @@ use crate::{
         output::{Render, Report, joined},
         text_file,
     },
-    render::destruction::{self, Destruction, Receipts},
+    render::{
+        destruction::{self, Destruction, Receipts},
+        engine::FirstEngine,
+    },
     time::now,
 };
 use clap::Args;
@@ -80,9 +83,17 @@ struct CustodyReport {
     details: Result<(KeyCustody, History, Receipts), Error>,
 }
 
+impl CustodyReport {
+    fn first_engine(&self) -> Option<FirstEngine> {
+        self.owners.first_engine(self.details.as_ref().ok().and_then(|details| details.0.state()))
+    }
+}
+
 impl Render for CustodyReport {
     fn text(&self) -> String {
-        let owners = self.owners.text();
+        let mut owners = self.owners.text();
+        owners
+            .extend(self.first_engine().and_then(|e| e.warning()).map(|line| format!("\n{line}")));
         let (custody, history, receipts) = match &self.details {
             Ok(details) => details,
             Err(error) => {
@@ -104,7 +115,8 @@ impl Render for CustodyReport {
     }
 
     fn json(&self) -> Value {
-        let owners = self.owners.json();
+        let engine = self.first_engine().as_ref().map(FirstEngine::json);
+        let owners = joined([self.owners.json(), engine.into()]);
         let mut report = match &self.details {
             Ok((custody, history, receipts)) => {
                 let destructions = Destruction::in_custody(custody, receipts);

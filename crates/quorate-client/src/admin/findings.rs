@@ -6,6 +6,7 @@ pub(super) mod backups;
 pub(super) mod canaries;
 pub(super) mod drains;
 pub(super) mod ends;
+pub(super) mod engine;
 pub(super) mod generations;
 mod keys;
 pub(super) mod logs;

@@ -165,6 +165,7 @@ impl Admin<'_> {
         found.extend(Box::pin(drains::findings(operator, &keys, &reach)).await);
         found.extend(approvals);
         found.extend(cooling.findings());
+        found.extend(super::findings::engine::of_listed(&cluster, &keys));
         found.extend(seal::findings(&cluster, &standings));
         found.extend(oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now)));
         found.extend(backups::findings(&backups, &cluster, &keys, now));

@@ -7,6 +7,7 @@ mod sealing;
 
 pub use current::Current;
 pub use proof::{NodeStanding, Proof};
+pub(crate) use sealing::EarlierReleases;
 pub use sealing::{Difference, Disputed, SealDraft};
 
 use super::Operator;

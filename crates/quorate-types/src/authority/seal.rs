@@ -190,6 +190,14 @@ impl Cluster {
         self.sealing_roster().nonce.starts_with(&MARKER)
     }
 
+    /// Returns whether nodes refuse the first ECDSA engine for every key. Every release that knows
+    /// seals has the second, so a signer that states the first in a sealed cluster lies or must be
+    /// upgraded.
+    #[must_use]
+    pub fn refuses_first_engine(&self) -> bool {
+        self.has_seal()
+    }
+
     /// Returns whether the newest seal voids the signatures of all former operators and nodes.
     #[doc(hidden)]
     #[must_use]

@@ -42,6 +42,13 @@ impl Demands {
         [COSIGNATURES, CANARIES, PUBLISH_AHEAD, PRESIGNATURES, FIRST_ENGINE].contains(&tag)
     }
 
+    /// Returns whether a listed tag states [`Self::no_first_engine`]. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuses_first_engine(tag: &str, value: &str) -> bool {
+        (tag, value) == (FIRST_ENGINE, REFUSED)
+    }
+
     /// Returns whether the version before the newest signs in its place.
     #[must_use]
     pub fn holds_back(self, newest: KeyVersion) -> bool {

@@ -21,6 +21,7 @@ use crate::{
     render::{
         self,
         destruction::{self, Destruction, Receipts},
+        engine::FirstEngine,
         key_state::{reported_json, reported_lines},
         version_deletions,
     },
@@ -321,6 +322,11 @@ impl ShowReport {
         self.state.as_ref().is_some_and(State::is_deleted)
     }
 
+    fn first_engine(&self) -> Option<FirstEngine> {
+        let state = self.state.as_ref().map(|state| &state.reported.state);
+        FirstEngine::new(&self.cluster, &self.key, state)
+    }
+
     fn backup_lines(&self) -> Vec<String> {
         let backups = self.backups();
         let mut lines =
@@ -400,6 +406,7 @@ impl Render for ShowReport {
             }
             lines.extend(doubts.iter().map(|line| format!("  UNPROVEN      {line}")));
         }
+        lines.extend(self.first_engine().as_ref().map(FirstEngine::line));
         lines.extend(self.backup_lines());
         lines.extend(rights::lines(&self.versions));
         if let Some(History { rotation, ends, exports }) = &self.history {
@@ -430,7 +437,12 @@ impl Render for ShowReport {
                 "destructions": destructions.iter().map(Destruction::json).collect::<Value>(),
                 "signed_receipts": destruction::signed_json(&self.cluster, receipts),
             });
-            json!({ "state": joined([reported_json(reported), more]) })
+            let mut state = joined([reported_json(reported), more]);
+            // The cluster's seal makes this demand for every ECDSA key.
+            state["no_first_engine"] = (reported.state.demands().no_first_engine
+                || matches!(self.first_engine(), Some(FirstEngine::Refused)))
+            .into();
+            json!({ "state": state })
         });
         let history = match &self.history {
             None => json!({ "imported": is_imported(key) }),
@@ -451,6 +463,7 @@ impl Render for ShowReport {
             json!({ "approvals": approvals }),
             json!({ "freezes": self.freezes.iter().map(Frozen::line).collect::<Vec<_>>() }),
             state.into(),
+            self.first_engine().as_ref().map(FirstEngine::json).into(),
             json!({ "rights": rights::json(&self.versions), "backup": self.backups().json() }),
             history,
             rotation.map(|rotation| json!({ "schedule": rotation.json() })).into(),

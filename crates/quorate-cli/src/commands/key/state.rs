@@ -239,7 +239,7 @@ pub(crate) struct KeyRequire {
     /// Nodes refuse the weaker ECDSA engine of earlier releases; upgrade all of them first
     #[arg(long, conflicts_with = "first_engine")]
     pub(crate) no_first_engine: bool,
-    /// Allow that engine again
+    /// Allow that engine again; a sealed cluster refuses it all the same
     #[arg(long)]
     pub(crate) first_engine: bool,
     #[command(flatten)]
@@ -281,6 +281,9 @@ pub(crate) async fn require(cx: &Context, args: &KeyRequire) -> Result<StateRepo
     }
     if args.no_first_engine {
         require_ecdsa(&key, "--no-first-engine").await?;
+    }
+    if args.first_engine && key.operator.cluster().refuses_first_engine() {
+        eprintln!("warning: the cluster is sealed, so nodes go on refusing the first engine");
     }
     demands.no_first_engine =
         args.no_first_engine || (demands.no_first_engine && !args.first_engine);

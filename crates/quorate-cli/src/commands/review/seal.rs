@@ -52,6 +52,10 @@ fn contents(roster: &Roster, draft: &SealDraft) -> Vec<String> {
     let entries = count(draft.entries().count(), "order or epoch stays", "orders and epochs stay");
     let mut lines =
         vec![format!("  SEALS        {entries} valid; former signers count for no others")];
+    if draft.is_first {
+        let text = "the first ECDSA engine: nodes that are not upgraded sign with ECDSA no more";
+        lines.push(format!("  ENDS         {text}"));
+    }
     if !draft.silent.is_empty() {
         let silent = render::nodes(roster, &draft.silent);
         lines.push(format!("  NO REPORT    from {silent}: what is held only there is left out"));

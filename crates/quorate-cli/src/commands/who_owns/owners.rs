@@ -7,13 +7,13 @@ use crate::{
     },
     failure::Failure,
     io::output::{Render, joined},
-    render::{self, backups::Recovered},
+    render::{self, backups::Recovered, engine::FirstEngine},
 };
 use quorate_client::{
     Client, Key,
     admin::internal::{Backups, KeyBackups},
 };
-use quorate_types::Cluster;
+use quorate_types::{Cluster, SetKeyState};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -59,6 +59,10 @@ impl Owners {
         let versions = || self.versions.iter().map(Key::public);
         let seats = render::hybrid::seat_sentences(&self.cluster, versions());
         render::hybrid::protection(versions()).into_iter().chain(seats).collect()
+    }
+
+    pub(super) fn first_engine(&self, state: Option<&SetKeyState>) -> Option<FirstEngine> {
+        FirstEngine::new(&self.cluster, &self.key, state)
     }
 
     fn holders(&self) -> (Vec<String>, Value) {

@@ -4,7 +4,7 @@ use super::{NextRoster, RosterChangeError};
 use crate::{
     admin::{Notice, findings::node_names},
     error::Error,
-    operator::{Operator, SealDraft},
+    operator::{EarlierReleases, Operator, SealDraft},
 };
 use quorate_types::{Hash, Roster, VerifiedOrder, authority::seal::changes_signers};
 use std::collections::BTreeSet;
@@ -59,6 +59,7 @@ impl SealState {
 pub(super) struct Exceptions {
     adopted: Vec<String>,
     excepted: Vec<String>,
+    earlier: EarlierReleases,
 }
 
 impl NextRoster {
@@ -80,6 +81,12 @@ impl NextRoster {
     /// Seals although fewer than its threshold of this key's nodes answer.
     pub fn seal_excepting(&mut self, key: &str) {
         self.explicit_seal.get_or_insert_default().excepted.push(key.to_owned());
+    }
+
+    /// Seals although a node or a coordinator states an earlier release. A node that really runs one
+    /// ignores the seal, and makes no ECDSA signature with the others any more.
+    pub fn seal_despite_earlier(&mut self) {
+        self.explicit_seal.get_or_insert_default().earlier = EarlierReleases::Ignored;
     }
 }
 
@@ -157,8 +164,9 @@ async fn drafted(
 ) -> Result<SealDraft, RosterChangeError> {
     let adopted = explicit.map_or(&[][..], |seal| &seal.adopted);
     let is_named = |hash: &Hash, named: &String| hash.to_string().starts_with(named);
-    let draft =
-        operator.draft_seal(next, &|hash| adopted.iter().any(|a| is_named(hash, a))).await?;
+    let adopts = |hash: &Hash| adopted.iter().any(|a| is_named(hash, a));
+    let earlier = explicit.map(|seal| seal.earlier).unwrap_or_default();
+    let draft = operator.draft_seal_with(next, &adopts, earlier).await?;
     // A mistyped hash must not look like an adoption.
     let is_found = |named: &&String| draft.entries().any(|hash| is_named(hash, named));
     if let Some(named) = adopted.iter().find(|named| !is_found(named)) {
@@ -186,7 +194,7 @@ pub(super) async fn review(operator: &Operator, next: &Roster) -> SealState {
 
 async fn compare(operator: &Operator, next: &Roster) -> Result<SealState, Error> {
     let sealed = operator.sealed_entries(next.nonce).await?;
-    let own = operator.draft_seal(next, &|hash| sealed.contains(hash)).await?;
+    let own = redraft(operator, next, &sealed).await?;
     let known: BTreeSet<&Hash> = own.entries().collect();
     let previous = operator.cluster().sealing_roster().nonce;
     let previous = operator.sealed_entries(previous).await.unwrap_or_default();
@@ -197,6 +205,15 @@ async fn compare(operator: &Operator, next: &Roster) -> Result<SealState, Error>
     let unconfirmed = held.values().filter(|nodes| nodes.len() < 2).count();
     let late = late_orders(operator, next, &sealed, &own).await?;
     Ok(SealState::Compared { own, unconfirmed, late })
+}
+
+/// Drafts a written seal again. A node that states an earlier release must not spoil the comparison.
+async fn redraft(
+    operator: &Operator,
+    next: &Roster,
+    sealed: &BTreeSet<Hash>,
+) -> Result<SealDraft, Error> {
+    operator.draft_seal_with(next, &|hash| sealed.contains(hash), EarlierReleases::Ignored).await
 }
 
 /// Refuses to submit a roster that would void orders which have taken effect since it was written.
@@ -210,7 +227,7 @@ pub(super) async fn refuse_outdated(
     }
     let late = async {
         let sealed = operator.sealed_entries(next.nonce).await?;
-        let own = operator.draft_seal(next, &|hash| sealed.contains(hash)).await?;
+        let own = redraft(operator, next, &sealed).await?;
         let late = late_orders(operator, next, &sealed, &own).await?;
         Ok::<_, Error>((late, own.short_keys))
     };

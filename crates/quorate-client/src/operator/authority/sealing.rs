@@ -33,6 +33,8 @@ pub struct SealDraft {
     pub silent: Vec<NodeIndex>,
     /// Keys of which fewer than `t` members signed one.
     pub short_keys: BTreeSet<KeyName>,
+    /// Whether the cluster has no seal yet, so that this one ends the first ECDSA engine.
+    pub is_first: bool,
     seal: Seal,
 }
 
@@ -73,6 +75,16 @@ impl SealDraft {
     }
 }
 
+/// What becomes of a first seal while a party is said to run an earlier release. That is the unsigned
+/// word of one node or coordinator, so it must not be able to prevent the seal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum EarlierReleases {
+    #[default]
+    Refused,
+    /// Such a node counts as silent.
+    Ignored,
+}
+
 /// The nodes that report each entry.
 type Reports = BTreeMap<Entry, Vec<NodeIndex>>;
 
@@ -106,7 +118,16 @@ impl Operator {
         next: &Roster,
         adopts: &(dyn Fn(&Hash) -> bool + Sync),
     ) -> Result<SealDraft, Error> {
-        let (reports, answered) = self.inventories().await?;
+        self.draft_seal_with(next, adopts, EarlierReleases::Refused).await
+    }
+
+    pub(crate) async fn draft_seal_with(
+        &self,
+        next: &Roster,
+        adopts: &(dyn Fn(&Hash) -> bool + Sync),
+        earlier: EarlierReleases,
+    ) -> Result<SealDraft, Error> {
+        let (reports, answered) = self.inventories(earlier).await?;
         // Liars can state any threshold, but they are fewer than the true one.
         let proven = reports.iter().filter_map(|(entry, nodes)| {
             let threshold = usize::from(entry.epoch.as_ref()?.threshold);
@@ -162,7 +183,8 @@ impl Operator {
         self.examine_orders(&mut sealing, &orders).await?;
         let short_keys = self.examine_epochs(&mut sealing, &epochs, &reports, &silent).await?;
         let seal = Seal::new(&sealing.entries).map_err(|e| Error::Invalid(e.to_string()))?;
-        Ok(SealDraft { differences: sealing.differences, silent, short_keys, seal })
+        let is_first = !cluster.has_seal();
+        Ok(SealDraft { differences: sealing.differences, silent, short_keys, is_first, seal })
     }
 
     /// Stores a seal at the nodes, which must have it before they get its roster.
@@ -216,7 +238,7 @@ impl Operator {
     pub(crate) async fn inventoried_orders(
         &self,
     ) -> Result<(Vec<NodeIndex>, BTreeMap<Hash, usize>), Error> {
-        let (reports, answered) = self.inventories().await?;
+        let (reports, answered) = self.inventories(EarlierReleases::Refused).await?;
         let mut orders = BTreeMap::new();
         for (entry, nodes) in reports.into_iter().filter(|(entry, _)| entry.epoch.is_none()) {
             *orders.entry(entry.hash).or_default() += if entry.is_held { 0 } else { nodes.len() };
@@ -241,13 +263,19 @@ impl Operator {
     }
 
     /// Reads all inventories. Also returns the nodes that have signed theirs to the end.
-    async fn inventories(&self) -> Result<(Reports, Answers<Acknowledgement>), Error> {
+    async fn inventories(
+        &self,
+        earlier: EarlierReleases,
+    ) -> Result<(Reports, Answers<Acknowledgement>), Error> {
         let probe = About::Orders(Vec::new(), Committees::None);
         let mut answered: Answers<Acknowledgement> = self.ask_nodes(probe.clone(), None).await?;
-        if !self.cluster().has_seal()
+        if earlier == EarlierReleases::Refused
+            && !self.cluster().has_seal()
             && (answered.has_older_release() || self.has_older_coordinator(probe).await)
         {
-            let text = "a node or a coordinator runs an earlier release, which knows no seals";
+            let text = "a node or a coordinator runs an earlier release, which knows no seals: \
+                        upgrade it; if it is upgraded, it lies, and `quorate cluster seal \
+                        --despite-earlier` goes on without it";
             return Err(Error::Invalid(text.into()));
         }
         let mut reports = Reports::new();

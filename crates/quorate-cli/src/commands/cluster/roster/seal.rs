@@ -13,6 +13,9 @@ pub(crate) struct ClusterSeal {
     /// Seal although fewer than its threshold of this key's nodes answer
     #[arg(long, value_name = "KEY")]
     pub(crate) except: Vec<String>,
+    /// Seal although a node or a coordinator states an earlier release, as one that lies could
+    #[arg(long)]
+    pub(crate) despite_earlier: bool,
     #[command(flatten)]
     pub(crate) how: Changing,
 }
@@ -21,6 +24,9 @@ pub(crate) struct ClusterSeal {
 pub(crate) async fn run(cx: &Context, args: &ClusterSeal) -> Result<RosterReport, Failure> {
     change(cx, &args.how.out, !args.how.yes, |next| {
         next.seal();
+        if args.despite_earlier {
+            next.seal_despite_earlier();
+        }
         args.except.iter().for_each(|key| next.seal_excepting(key));
         Ok(args.adopt.iter().try_for_each(|hash| next.seal_adopting(hash))?)
     })
