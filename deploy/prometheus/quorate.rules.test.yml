@@ -49,6 +49,23 @@ tests:
       - expr: *firing
         eval_time: 25h
         exp_samples: []
+  - name: a signer fails one check
+    interval: 1m
+    input_series:
+      - { series: 'quorate_node_serving{job="nodes",instance="n"}', values: 1x90 }
+      - { series: 'quorate_node_signer_failures_total{job="nodes",instance="n",peer="2"}', values: 0x10 1x80 }
+      - { series: 'quorate_node_signer_pause_seconds{job="nodes",instance="n",peer="2"}', values: 0x90 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="QuorateSignerFails"}', value: 1 }
+      - expr: *firing
+        eval_time: 80m
+        exp_samples: []
   - name: another service's outage
     interval: 1m
     input_series:

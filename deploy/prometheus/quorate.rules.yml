@@ -158,6 +158,12 @@ groups:
         annotations:
           summary: An identity has two histories
           description: "An old disk image was put back, or a node was copied. `quorate cluster status` names it; replace its identity."
+      - alert: QuorateSignerFails
+        expr: increase(quorate_node_signer_failures_total[1h]) > 0 or quorate_node_signer_pause_seconds > 0
+        labels: { severity: critical }
+        annotations:
+          summary: An ECDSA signer has failed a check
+          description: "{{ $labels.instance }} accuses node {{ $labels.peer }}, and pauses signing with it. One of the two lies or has bad hardware; replace a node that several accuse."
       - alert: QuorateLogFalsified
         expr: quorate_node_peer_log_alarm{kind!="withheld"} == 1
         labels: { severity: critical }

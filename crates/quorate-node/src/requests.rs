@@ -282,14 +282,17 @@ fn detail(local: &Local, request: &Authentic, why: Why) -> Vec<u8> {
 }
 
 fn evaluate(requests: &Requests, request: &Authentic, logged: &Logged) -> Result<Reply, Fault> {
-    let Granted { key, task, seat, .. } = &logged.granted;
+    let Granted { key, task, seat, vouched, .. } = &logged.granted;
     let (epoch, words) = match task {
         Task::Partials(items) => return partials(requests, request, key, (items, seat)),
         Task::Draw(order) => (order.epoch, signing::draw(&requests.keys, request, key, order)),
         Task::Sign(signing) => {
             (signing.epoch(), signing::sign(&requests.keys, request, key, signing))
         }
-        Task::Ecdsa(job) => (job.epoch(), ecdsa::execute(&requests.keys, request, key, job)),
+        Task::Ecdsa(job) => {
+            let issuer = vouched.as_ref().map(|vouched| vouched.issuer);
+            (job.epoch(), ecdsa::execute(&requests.keys, request, issuer, key, job))
+        }
         Task::Rsa(job) => (job.epoch(), rsa::sign(&requests.keys, key, job)),
     };
     reply_with(requests, request, epoch, words)

@@ -45,6 +45,13 @@ pub(crate) const EXCHANGE_IDLE: Duration = Duration::from_secs(15);
 pub(crate) const EXCHANGE_LIFETIME: Duration = Duration::from_secs(60);
 /// The pause between searches for expired exchanges and presignatures, each of which reads all.
 pub(crate) const ECDSA_SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause with a peer after its first failed check, which may be a fault of its hardware.
+pub(crate) const FIRST_SIGNER_PAUSE: Duration = Duration::from_secs(1);
+/// The length at which that pause stops doubling. A repaired peer waits no longer.
+pub(crate) const LONGEST_SIGNER_PAUSE: Duration = Duration::from_secs(3600);
+/// The time after a pause in which another failure doubles it. Waiting for its end gives a liar
+/// fewer guesses than the longest pause does.
+pub(crate) const SIGNER_PROBATION: Duration = Duration::from_secs(24 * 3600);
 
 // Cosigning
 

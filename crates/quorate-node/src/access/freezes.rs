@@ -64,11 +64,17 @@ pub(crate) fn drop_frozen_issuers(
 ) -> Result<Option<Frozen>, Fault> {
     let mut found = None;
     for membership in std::mem::take(vouched) {
-        match find(access, None, Some(&membership.issuer))? {
+        match of_issuer(access, &membership.issuer)? {
             Some(frozen) => found = Some(frozen),
             None => vouched.push(membership),
         }
     }
+    Ok(found)
+}
+
+/// Returns the freeze of an issuer, in the words that its clients read.
+pub(crate) fn of_issuer(access: &Access, issuer: &PublicKey) -> Result<Option<Frozen>, Fault> {
+    let found = find(access, None, Some(issuer))?;
     Ok(found.map(|f| Frozen::new("this client's issuer", &f.by, &f.reason, f.until)))
 }
 

@@ -117,7 +117,14 @@ impl Api {
         tokio::spawn(async move {
             let begun = Instant::now();
             let _turn = lanes.enter(exchange.client(), exchange.set_up()).await;
-            let _ = spawn_blocking(move || exchange.compute()).await;
+            let checking = core.clone();
+            let round = spawn_blocking(move || {
+                if let Some(core) = checking.upgrade() {
+                    rounds::abort_if_stopped(&core.requests, &exchange);
+                }
+                exchange.compute();
+            });
+            let _ = round.await;
             if let Some(core) = core.upgrade() {
                 core.local.metrics.time(ROUNDS_LABEL, begun.elapsed());
             }

@@ -8,6 +8,7 @@ mod exchange;
 mod items;
 mod lanes;
 mod pairing;
+mod pauses;
 mod presignatures;
 mod tables;
 
@@ -27,7 +28,7 @@ use crate::{
 use exchange::Product;
 use items::Work;
 use quorate_crypto::{
-    Threshold,
+    PublicKey, Threshold,
     ecdsa::{Partial, Signer},
 };
 use quorate_rpc::Fault;
@@ -46,7 +47,14 @@ type Words = Result<Vec<[u8; 32]>, Denial>;
 pub(crate) const ROUNDS_LABEL: &str = "rounds";
 
 /// Executes a logged request. The answer to one with rounds only says that the node waits.
-pub(crate) fn execute(keys: &Keys, request: &Authentic, key: &ReadyKey, job: &Job) -> Words {
+/// `issuer` has signed the statement on which the request's grant depends.
+pub(crate) fn execute(
+    keys: &Keys,
+    request: &Authentic,
+    issuer: Option<PublicKey>,
+    key: &ReadyKey,
+    job: &Job,
+) -> Words {
     let local = &*keys.local;
     let tasks = match &job.work {
         Work::Presigned(messages) => return sign_presigned(keys, request, job, messages),
@@ -57,13 +65,20 @@ pub(crate) fn execute(keys: &Keys, request: &Authentic, key: &ReadyKey, job: &Jo
         new_signer(local, scope, items::share(key, scope)?)?.with_pairs(&keys.pairing.pairs);
     // The epoch's existing signer is preferred, since it holds the pairs with earlier releases.
     let signer = keys.ecdsa.signer(scope, fresh, local.now());
-    let signer = signer.allowing_first_engine(!key.demands().no_first_engine);
-    let opened = Exchange::begin(local, request, job, &signer, tasks)
+    let signer = signer.allowing_first_engine(!refuses_first_engine(local, key));
+    let opened = Exchange::begin(keys, request, issuer, job, &signer, tasks)
         .map_err(|_| bad_item(0))
         .and_then(|exchange| keys.ecdsa.open(exchange));
     // The epoch may have ended since the decision, when there was nothing to remove yet.
     prune_scope(keys, scope);
     opened.map(|()| unfinished(EcdsaStatus::Waiting(local.index()), job.words))
+}
+
+/// Returns whether the node refuses to sign with a peer that states the first engine.
+///
+/// Only what operators have signed counts here, and never the release that a node states.
+fn refuses_first_engine(local: &Local, key: &ReadyKey) -> bool {
+    local.cluster().refuses_first_engine() || key.demands().no_first_engine
 }
 
 fn new_signer(local: &Local, scope: &Scope, share: &Share) -> Result<Signer, Denial> {

@@ -9,7 +9,7 @@ use crate::{
 };
 use prometheus_client::{
     encoding::{EncodeLabelSet, text::encode},
-    metrics::{family::Family, gauge::Gauge},
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::{Registry, Unit},
 };
 use quorate_rpc::{Class, Stats};
@@ -63,6 +63,7 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
         "Repeated steps and exports that the audit log already has",
         unlogged_repeats.clone(),
     );
+    register_signers(&mut table, core);
     // The rest are plain gauges, whose values are read now.
     for (name, help, value) in [
         (
@@ -157,6 +158,23 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
     table
 }
 
+/// Adds the failed checks and the pause of each other node. Each has its series from the start, or
+/// Prometheus would see no increase at its first failure.
+fn register_signers(table: &mut Registry, core: &Core) {
+    let failures = Family::<SignerLabel, Counter>::default();
+    let seconds = Family::<SignerLabel, Gauge>::default();
+    let (local, pauses) = (&*core.local, &core.keys.pairing.pauses);
+    let (cluster, now) = (local.cluster(), local.now().steady);
+    for node in cluster.roster().nodes.iter().filter(|node| node.index != local.index()) {
+        let label = SignerLabel { peer: node.index.get() };
+        let left = pauses.remaining(&node.identity, now).as_millis().div_ceil(1000);
+        failures.get_or_create(&label).inc_by(pauses.failures(&node.identity));
+        seconds.get_or_create(&label).set(i64::try_from(left).unwrap_or(i64::MAX));
+    }
+    table.register("signer_failures", "ECDSA letters of a peer that have failed a check", failures);
+    table.register("signer_pause_seconds", "Time until the node signs with a peer again", seconds);
+}
+
 fn log_alarms(cosigner: &Cosigner) -> Family<PeerLabels, Gauge> {
     let alarms = Family::<PeerLabels, Gauge>::default();
     // Other calls report an unreadable store.
@@ -201,6 +219,11 @@ fn quarantine_reasons(status: &QuarantineStatus) -> Family<ReasonLabel, Gauge> {
 struct PeerLabels {
     peer: u16,
     kind: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct SignerLabel {
+    peer: u16,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -1,9 +1,11 @@
 //! ECDSA at whole nodes.
 
 mod carrier;
+mod liars;
 mod pairing;
 mod rig;
 mod simulation;
+mod stops;
 
 use super::fixture::{LIMITS, key, public};
 use crate::{

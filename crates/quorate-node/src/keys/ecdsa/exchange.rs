@@ -2,12 +2,12 @@
 //!
 //! An attempt is consumed by each round, so repeated letters can never compute a round twice.
 
-use super::{items::Job, tables::SignerSet};
+use super::{items::Job, pauses::Pauses, tables::SignerSet};
 use crate::{
     access::Authentic,
     clock::Now,
     entropy,
-    local::Local,
+    keys::Keys,
     sync::lock,
     timing::{EXCHANGE_IDLE, EXCHANGE_LIFETIME},
 };
@@ -35,6 +35,8 @@ const OFFER: u32 = u32::MAX;
 
 pub(crate) struct Exchange {
     pub(crate) request: Authentic,
+    /// The issuer of the statement on which the request's grant depends.
+    pub(crate) issuer: Option<PublicKey>,
     pub(super) signers: Arc<SignerSet>,
     /// The number of words in the answer, after its status.
     pub(super) words: usize,
@@ -46,6 +48,7 @@ pub(crate) struct Exchange {
     peers: Vec<NodeIndex>,
     /// The peers without a pair at the beginning.
     unpaired: Vec<NodeIndex>,
+    pauses: Arc<Pauses>,
     begun: Duration,
     state: Mutex<State>,
 }
@@ -91,26 +94,24 @@ pub(crate) enum Progress {
 
 impl Exchange {
     pub(super) fn begin(
-        local: &Local,
+        keys: &Keys,
         request: &Authentic,
+        issuer: Option<PublicKey>,
         job: &Job,
         signer: &Signer,
         tasks: &[Task],
     ) -> Result<Self, AttemptError> {
         let members = &job.signers.members;
-        let mut round = Round::default();
-        for (number, task) in (0u32..).zip(tasks) {
-            // The number keeps a carrier from swapping letters between attempts of one request.
-            let id = [&request.hash.0[..], &number.to_be_bytes()].concat();
-            let (attempt, letters) = signer.begin(&id, members, *task, &mut entropy::rng())?;
-            round.add(number, attempt, letters);
-        }
-        round.detach_offers();
-        let node = local.index();
+        let (node, begun) = (keys.local.index(), keys.local.now().steady);
+        let pauses = Arc::clone(&keys.pairing.pauses);
+        let stage = match check_pauses(&pauses, members, begun) {
+            Ok(()) => Stage::Collecting(Round::first(request, members, signer, tasks)?),
+            Err(status) => Stage::Ended(Err(status)),
+        };
         let peers: Vec<_> = members.iter().map(|(peer, _)| *peer).filter(|p| *p != node).collect();
-        let begun = local.now().steady;
         Ok(Self {
             request: request.clone(),
+            issuer,
             signers: Arc::clone(&job.signers),
             words: job.words,
             released: OnceLock::new(),
@@ -118,8 +119,9 @@ impl Exchange {
             node,
             unpaired: peers.iter().copied().filter(|peer| !signer.is_paired(*peer)).collect(),
             peers,
+            pauses,
             begun,
-            state: Mutex::new(State { stage: Stage::Collecting(round), touched: begun }),
+            state: Mutex::new(State { stage, touched: begun }),
         })
     }
 
@@ -176,8 +178,9 @@ impl Exchange {
         let Stage::Queued(round) = &mut state.stage else { return };
         let round = mem::take(round);
         state.stage = Stage::Computing;
+        let now = state.touched;
         drop(state);
-        let next = self.advance(round).unwrap_or_else(|status| Stage::Ended(Err(status)));
+        let next = self.advance(round, now).unwrap_or_else(|status| Stage::Ended(Err(status)));
         let mut state = lock(&self.state);
         // If the exchange has ended meanwhile, only the signer's new pairs remain of this work.
         if matches!(state.stage, Stage::Computing) {
@@ -186,7 +189,9 @@ impl Exchange {
         self.changed.notify_waiters();
     }
 
-    fn advance(&self, mut round: Round) -> Result<Stage, EcdsaStatus> {
+    fn advance(&self, mut round: Round, now: Duration) -> Result<Stage, EcdsaStatus> {
+        // Otherwise a liar could keep open requests in store for its pause.
+        check_pauses(&self.pauses, &self.signers.members, now)?;
         let mut next = Round { number: round.number + 1, ..Round::default() };
         let mut product = Product::default();
         for (number, attempt) in (0..).zip(round.attempts) {
@@ -198,7 +203,7 @@ impl Exchange {
                 body.extend(round.inbox.get(&(peer, OFFER)).into_iter().flatten());
                 letters.push(Letter::new(peer, self.node, body));
             }
-            match attempt.advance(&letters).map_err(|error| self.status_of(error))? {
+            match attempt.advance(&letters).map_err(|error| self.note_error(error, now))? {
                 Step::Continue(attempt, letters) => next.add(number, attempt, letters),
                 Step::Presigned(presignatures) => product.presignatures.extend(presignatures),
                 Step::Signed(partial) => product.partials.push(partial),
@@ -212,9 +217,15 @@ impl Exchange {
         })
     }
 
-    fn status_of(&self, error: AttemptError) -> EcdsaStatus {
+    /// Logs an attempt's error, pauses its culprit, and returns the status for the client.
+    fn note_error(&self, error: AttemptError, now: Duration) -> EcdsaStatus {
+        let mut pause_seconds = None;
         let status = match error {
-            AttemptError::Lie(peer) => EcdsaStatus::Accuses(peer),
+            AttemptError::Lie(peer) => {
+                let liar = self.signers.members.iter().find(|(member, _)| *member == peer);
+                pause_seconds = liar.map(|(_, key)| self.pauses.note_failure(*key, now).as_secs());
+                EcdsaStatus::Accuses(peer)
+            }
             AttemptError::Inconsistent => EcdsaStatus::Spoiled,
             AttemptError::Outdated(peer) => {
                 tracing::warn!(key = %self.signers.scope.key, %error, "cannot sign with a peer");
@@ -223,7 +234,7 @@ impl Exchange {
             // A carrier can cause the others, so they blame nobody.
             _ => return EcdsaStatus::Waiting(error.peer().unwrap_or(self.node)),
         };
-        tracing::warn!(key = %self.signers.scope.key, %error, "a signer has failed a check");
+        tracing::warn!(key = %self.signers.scope.key, %error, pause_seconds, "a signer has failed a check");
         status
     }
 
@@ -252,7 +263,7 @@ impl Exchange {
     }
 
     /// Drops attempts and results.
-    pub(super) fn abort(&self) {
+    pub(crate) fn abort(&self) {
         drop(self.end(self.node));
     }
 
@@ -262,7 +273,36 @@ impl Exchange {
     }
 }
 
+/// Repeats the accusation of a paused signer. Clients then avoid that pair of nodes, whereas a
+/// refusal would have them avoid this node: a liar could exclude every honest one that way.
+fn check_pauses(
+    pauses: &Pauses,
+    members: &[(NodeIndex, PublicKey)],
+    now: Duration,
+) -> Result<(), EcdsaStatus> {
+    let paused = members.iter().find(|(_, identity)| !pauses.remaining(identity, now).is_zero());
+    paused.map_or(Ok(()), |(peer, _)| Err(EcdsaStatus::Accuses(*peer)))
+}
+
 impl Round {
+    /// Begins an attempt for each task.
+    fn first(
+        request: &Authentic,
+        members: &[(NodeIndex, PublicKey)],
+        signer: &Signer,
+        tasks: &[Task],
+    ) -> Result<Self, AttemptError> {
+        let mut round = Self::default();
+        for (number, task) in (0u32..).zip(tasks) {
+            // The number keeps a carrier from swapping letters between attempts of one request.
+            let id = [&request.hash.0[..], &number.to_be_bytes()].concat();
+            let (attempt, letters) = signer.begin(&id, members, *task, &mut entropy::rng())?;
+            round.add(number, attempt, letters);
+        }
+        round.detach_offers();
+        Ok(round)
+    }
+
     fn add(&mut self, number: u32, attempt: Attempt, letters: Vec<Letter>) {
         self.attempts.push(attempt);
         self.outbox.extend(letters.into_iter().map(|letter| SealedLetter {

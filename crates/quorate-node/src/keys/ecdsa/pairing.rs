@@ -1,5 +1,6 @@
 //! The node's pairs with other signers: with whom it needs one, and when they must be renewed.
 
+use super::pauses::Pauses;
 use crate::{
     local::Local,
     records::{self, Read},
@@ -11,11 +12,12 @@ use quorate_store::Store;
 use quorate_types::{EpochPublic, NodeIndex};
 use std::{
     collections::BTreeSet,
-    sync::{Mutex, OnceLock},
+    sync::{Arc, Mutex, OnceLock},
 };
 
 pub(crate) struct Pairing {
     pub(crate) pairs: Pairs,
+    pub(crate) pauses: Arc<Pauses>,
     /// The members of the ECDSA committees that the store had at the first question.
     stored: OnceLock<BTreeSet<NodeIndex>>,
     /// The members of those that have come into force in this process.
@@ -25,7 +27,7 @@ pub(crate) struct Pairing {
 impl Pairing {
     pub(crate) fn new(local: &Local) -> Self {
         let pairs = Pairs::new(&local.identity, local.fingerprint().as_bytes(), local.index());
-        Self { pairs, stored: OnceLock::new(), joined: Mutex::default() }
+        Self { pairs, pauses: Arc::default(), stored: OnceLock::new(), joined: Mutex::default() }
     }
 
     /// Must follow the commit of each ceremony step, before the key is loaded again.

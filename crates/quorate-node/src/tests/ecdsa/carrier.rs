@@ -3,8 +3,12 @@
 use super::rig::{Opened, PAIR, Rig, hash, index, message, status};
 use crate::{
     api::Api,
-    tests::fixture::{Ask, public},
+    tests::{
+        board::{HOUR, draft, freeze, post},
+        fixture::{Ask, public},
+    },
 };
+use quorate_board::freeze::Target;
 use quorate_crypto::ecdsa::{MAX_LETTER_LEN, digest};
 use quorate_quorum::{
     Outcome,
@@ -163,4 +167,26 @@ async fn letters_need_cosignatures_and_the_first_carrier() {
         let closed = api.close_rounds(public(COORDINATOR), CloseRequest { request, late: 0 }).await;
         assert_eq!(closed.unwrap_err().kind, FaultKind::PermissionDenied);
     }
+}
+
+#[tokio::test]
+async fn frozen_node_answers_letters_with_its_refusal() {
+    let rig = Rig::new(Suite::EcdsaSecp256k1);
+    let [api, _] = handlers(&rig);
+    let ask = rig.ask(PAIR, vec![message(b"m")]);
+    let begun = api.begin_rounds(public(COORDINATOR), envelope(&ask), Deadline::after(PATIENT));
+    let request = begun.await.unwrap().request;
+    rig.send(&[1], &ask);
+    let letters = rig.letters(&[1], &ask, 0).into_iter().map(|(_, letter)| letter).collect();
+    let frozen = draft(&rig.world, freeze(Target::Everything, "theft"), HOUR);
+    post(rig.core(0), &frozen, &[101]).unwrap();
+    let advance = AdvanceRequest { request, letters, wait_millis: 1000, ..Default::default() };
+    let answer = loop {
+        let response = api.advance_rounds(public(COORDINATOR), advance.clone()).await.unwrap();
+        assert!(response.letters.is_empty());
+        if let Some(answer) = response.answer {
+            break answer;
+        }
+    };
+    assert!(matches!(answer.outcome, Some(node_answer::Outcome::Refusal(_))));
 }

@@ -83,7 +83,7 @@ impl Rig {
         self.order(Action::SetKeyState(state));
     }
 
-    fn order(&self, action: Action) {
+    pub(super) fn order(&self, action: Action) {
         let order = self.world.signed(self.world.order(action, Hash::default()), &[101, 102]);
         for node in &self.world.nodes {
             orders::submit(&node.core.orders, &order.to_bytes()).unwrap();
@@ -131,6 +131,7 @@ impl Rig {
             let delivery =
                 AdvanceRequest { round, letters: letters.collect(), ..Default::default() };
             exchange.deliver(delivery.clone(), self.core(node).local.now());
+            rounds::abort_if_stopped(&self.core(node).requests, &exchange);
             exchange.compute();
             assert!(!exchange.deliver(delivery, self.core(node).local.now()));
         }
