@@ -12,6 +12,7 @@ pub(crate) mod holding;
 mod nonces;
 pub(crate) mod outlook;
 mod ready;
+pub(crate) mod renewals;
 pub(crate) mod rsa;
 pub(crate) mod seat;
 pub(crate) mod share_age;
@@ -28,6 +29,7 @@ use nonces::{NonceLimits, Nonces};
 use outlook::Outlooks;
 use quorate_crypto::Threshold;
 use quorate_types::{BootId, KeyName};
+use renewals::RenewalCache;
 use std::sync::{Arc, Mutex};
 
 /// What the node keeps in memory about its keys.
@@ -40,6 +42,7 @@ pub(crate) struct Keys {
     pub(crate) pairing: ecdsa::Pairing,
     pub(crate) committees: CommitteeCache,
     pub(crate) outlooks: Outlooks,
+    renewals: RenewalCache,
     /// The cached number of keys that lack a share here; `None` after a change.
     shareless: Mutex<Option<u64>>,
     /// The cached number of served key versions; `None` after a change.
@@ -64,6 +67,7 @@ impl Keys {
             pairing: ecdsa::Pairing::new(local),
             committees: CommitteeCache::default(),
             outlooks: Outlooks::default(),
+            renewals: RenewalCache::default(),
             shareless: Mutex::default(),
             served: Mutex::default(),
             threshold: Mutex::default(),

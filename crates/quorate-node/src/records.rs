@@ -19,7 +19,7 @@ mod versions;
 
 pub(crate) use attempts::{
     attempt, attempts, erase_attempt, load_for_step, load_public, load_state, pieces_for_step,
-    put_changes, readable_share, seed_for_step, share_with_pieces, stored_share,
+    put_changes, readable_share, received_epoch, seed_for_step, share_with_pieces, stored_share,
 };
 pub(crate) use buckets::{FEW_BUCKETS, listed_in_buckets};
 pub(crate) use clients::{ClientStatus, client, clients, delete_client, put_client};

@@ -148,6 +148,8 @@ pub use requests::{
 };
 pub use statements::approval::Unapproved;
 #[doc(hidden)]
+pub use statements::renewal_report;
+#[doc(hidden)]
 pub use statements::share_age;
 #[doc(hidden)]
 pub use statements::share_repair;

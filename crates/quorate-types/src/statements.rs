@@ -6,6 +6,8 @@ pub mod custody;
 pub mod inquiry;
 pub mod refusal_detail;
 #[doc(hidden)]
+pub mod renewal_report;
+#[doc(hidden)]
 pub mod share_age;
 pub mod share_proof;
 #[doc(hidden)]

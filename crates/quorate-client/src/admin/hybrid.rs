@@ -4,11 +4,8 @@ use super::{Admin, AdminError, Notice, chain::Chain};
 use crate::{key::Key, timing::RULE_LOOKUP};
 use quorate_types::{
     Committee, CreateKey, KeyName, Layer, LayerError, Purpose, history::Topic,
-    layer::MAX_LAYERED_COMMITTEE, seating::MAX_HOLDERS,
+    layer::MAX_LAYERED_COMMITTEE, seating::MAX_MOVED_HOLDERS,
 };
-
-/// The most holders that a move may lead to. The rest of a seating is left for recoveries.
-const MAX_MOVED_HOLDERS: usize = MAX_HOLDERS / 2;
 
 impl Admin<'_> {
     /// Decides whether new versions are hybrid: as `wanted`, or else if their predecessor is or a

@@ -4,7 +4,7 @@ use super::Api;
 use crate::{
     core::Core,
     custody::{canaries, key_view, share_proofs},
-    keys::share_age,
+    keys::{renewals, share_age},
     repairs,
 };
 use quorate_rpc::Fault;
@@ -14,6 +14,7 @@ use quorate_rpc::v1::{
 };
 use quorate_types::{
     Format,
+    renewal_report::RenewalQuery,
     share_age::AgeQuery,
     share_repair::{LossEvidence, MendRequest},
 };
@@ -65,6 +66,8 @@ impl Shares for Api {
 fn answer(core: &Core, query: &[u8]) -> Result<Vec<u8>, Fault> {
     if AgeQuery::from_bytes(query).is_ok() {
         share_age::answer(&core.local, query)
+    } else if RenewalQuery::from_bytes(query).is_ok() {
+        renewals::answer(&core.keys, query)
     } else if let Ok(request) = MendRequest::from_bytes(query) {
         share_proofs::mend(&core.custody, &request.nonce).map(|()| Vec::new())
     } else if let Ok(evidence) = LossEvidence::from_bytes(query) {

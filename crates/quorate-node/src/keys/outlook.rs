@@ -1,7 +1,7 @@
 //! Finds keys whose grants have expired or expire soon, for lists and metrics. The same pass
-//! dates the oldest share.
+//! dates the oldest share, and counts open renewals.
 
-use super::{Keys, share_age};
+use super::{Keys, renewals, share_age};
 use crate::{
     access,
     lifecycle::{states, versions},
@@ -77,6 +77,8 @@ pub(crate) struct Counted {
     pub(crate) closed: u64,
     /// The time from which the age of the oldest share counts.
     pub(crate) oldest_share: Option<Millis>,
+    /// Identities that have left the roster, but not the committees of this node's shares.
+    pub(crate) open_renewals: u64,
 }
 
 /// The latest count, cached because counting reads every key.
@@ -119,6 +121,7 @@ pub(crate) fn count(keys: &Weak<Keys>) -> Read<bool> {
     }
     let Some(keys) = keys.upgrade() else { return Ok(false) };
     counted.oldest_share = share_age::oldest(&*keys.local.store)?.map(|dated| dated.since);
+    counted.open_renewals = renewals::report(&keys)?.former.len() as u64;
     // Publish only complete counts, so that alerts do not flap during a pass.
     *lock(&keys.outlooks.0) = counted;
     Ok(true)

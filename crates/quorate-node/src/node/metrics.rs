@@ -150,6 +150,16 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
                 .oldest_share
                 .map_or(0, |since| local.now().wall.0.saturating_sub(since.0) / 1000),
         ),
+        (
+            "identity_age_seconds",
+            "Time since the first roster with this identity",
+            identity_age(core),
+        ),
+        (
+            "open_renewals",
+            "Former identities that are still in the committees of this node's shares",
+            outlook.open_renewals,
+        ),
     ] {
         let gauge: Gauge = Gauge::default();
         gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
@@ -194,6 +204,12 @@ fn operators_version(cluster: &quorate_types::Cluster) -> u64 {
     let signers = |version| cluster.roster_at(version).map(|(r, _)| (&r.operators, r.quorum));
     let changed = (2..=cluster.roster().version).rfind(|at| signers(*at) != signers(at - 1));
     changed.unwrap_or(1).into()
+}
+
+fn identity_age(core: &Core) -> u64 {
+    let (cluster, now) = (core.local.cluster(), core.local.now().wall);
+    let first = cluster.joined_at(&core.local.me.identity).and_then(|at| cluster.roster_at(at));
+    first.map_or(0, |(roster, _)| now.0.saturating_sub(roster.written_at.0) / 1000)
 }
 
 fn backup_ordered(core: &Core) -> Option<u64> {

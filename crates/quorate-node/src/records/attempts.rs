@@ -2,7 +2,7 @@
 
 use super::{
     Read, RecordError, attempt_key, epochs, get, head, head_order, named, newest, order, put_order,
-    record, schedules, tag, version_key, versions_prefix,
+    record, schedules, tag, tagged, version_key, versions_prefix,
 };
 use quorate_ceremony::{
     Attempt, Change, Changes, Request, SecretKind, Subject, VersionState, receiving_seed,
@@ -10,7 +10,7 @@ use quorate_ceremony::{
 };
 use quorate_crypto::{SecretScalar, group::Group, kem::Seed, layer::LayerSecret};
 use quorate_store::{Batch, EpochId, Store, StoreError, Tree};
-use quorate_types::{ChainId, Format, KeyName, KeyVersion, share_proof::ShareId};
+use quorate_types::{ChainId, EpochPublic, Format, KeyName, KeyVersion, share_proof::ShareId};
 use std::collections::BTreeSet;
 
 /// Loads the state of a key version with the secrets of an attempt, and the current share.
@@ -236,6 +236,18 @@ pub(crate) fn attempt(
     number: u64,
 ) -> Read<Option<Attempt>> {
     get(store, Tree::Records, &attempt_key(tag::ATTEMPT, name, version, number), "attempt")
+}
+
+/// Returns the epoch for which the node has signed a receipt in an attempt. `place` is a
+/// [`version_key`] with any tag.
+pub(crate) fn received_epoch(
+    store: &dyn Store,
+    place: &[u8],
+    number: u64,
+) -> Read<Option<EpochPublic>> {
+    let key = tagged(tag::ATTEMPT, &[&place[1..], &number.to_be_bytes()[..]].concat());
+    let attempt: Option<Attempt> = get(store, Tree::Records, &key, "attempt")?;
+    Ok(attempt.as_ref().and_then(Attempt::receipt).map(|receipt| receipt.public.clone()))
 }
 
 /// Returns the stored share of exactly this epoch with its group, whether it is served or pending.

@@ -11,6 +11,8 @@ use quorate_crypto::seats::MAX_SEATS;
 
 /// The most entries of a seating.
 pub const MAX_HOLDERS: usize = 256;
+/// The most holders that a move may lead to. The rest of a seating is left for recoveries.
+pub const MAX_MOVED_HOLDERS: usize = MAX_HOLDERS / 2;
 
 /// A node with the seat that it holds, or has held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -5,6 +5,7 @@ use quorate_crypto::schnorr::KnowledgeProof;
 use quorate_types::{
     canary::{CanaryReport, TimeStamp},
     custody::{KeyView, challenge, digest},
+    renewal_report::{FormerMember, RenewalQuery, RenewalReport, SeatingUse},
     share_age::{AgeQuery, AgeReport, DatedShare},
     share_proof::{Presence, ShareId, ShareQuery, ShareReport},
     share_repair::{LossEvidence, MendRequest},
@@ -86,6 +87,12 @@ fn custody_formats_are_pinned() {
     let dated =
         DatedShare { share: share.clone(), since: quorate_types::Millis(1_800_000_000_000) };
     pinned_format("share-age-report", &attest(1, b"?", AgeReport(Some(dated))));
+    pinned_format("renewal-query", &RenewalQuery { nonce: NONCE });
+    let former = vec![FormerMember { identity: public(2), versions: 3, example: share.clone() }];
+    let fullest_seating =
+        Some(SeatingUse { key: share.key.clone(), version: share.version, holders: 6, seats: 5 });
+    let report = RenewalReport { roster: Hash([4; 32]), former, fullest_seating };
+    pinned_format("renewal-report", &attest(1, b"?", report));
     pinned_format(
         "share-query-prove",
         &ShareQuery::Prove { nonce: NONCE, shares: vec![share.clone()] },

@@ -1,0 +1,5 @@
+#![no_main]
+
+use quorate_types::renewal_report::RenewalQuery;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::format::<RenewalQuery>(data));
