@@ -113,7 +113,7 @@ pub mod internal {
         findings::{
             Known, about_keys, age, backups::findings as backup_findings,
             ends::findings as end_findings, engine::finding as engine_finding, findings,
-            logs::findings as log_findings, of_keys as key_findings, out_of_reach,
+            identities, logs::findings as log_findings, of_keys as key_findings, out_of_reach,
             schedules as schedule_finding,
         },
         hybrid::hybrid_committee,

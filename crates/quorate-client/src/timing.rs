@@ -169,7 +169,7 @@ pub(crate) const ACCOUNT_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limit for all those calls, so that a node cannot prolong them by listing further papers.
 pub(crate) const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time in which nodes must find their oldest share. They read one small record for each key.
+/// The time in which nodes must find their oldest share, or open renewals. They read each key for it.
 pub(crate) const SHARE_AGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 // Backups.

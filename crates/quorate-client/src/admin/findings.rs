@@ -1,5 +1,5 @@
 //! Finds a cluster's problems and single points of failure, each with the command that fixes it.
-//! Only `age`, `drains` and `seal` ask the cluster itself.
+//! Only `age`, `drains`, `identities` and `seal` ask the cluster itself.
 
 pub mod age;
 pub(super) mod backups;
@@ -8,6 +8,7 @@ pub(super) mod drains;
 pub(super) mod ends;
 pub(super) mod engine;
 pub(super) mod generations;
+pub mod identities;
 mod keys;
 pub(super) mod logs;
 pub mod out_of_reach;

@@ -3,12 +3,15 @@
 use super::{
     Admin, Finding,
     backups::Backups,
-    findings::{Known, age, backups, canaries, drains, ends, findings, logs, out_of_reach, seal},
+    findings::{
+        Known, age, backups, canaries, drains, ends, findings, identities, logs, out_of_reach, seal,
+    },
     hint,
     refreshes::cannot_list,
 };
 use crate::{
     error::Error,
+    evidence::custody::Identities,
     network::api::{ListedKey, NodeStatus},
     operator::{KeyFilter, ScheduleScope},
 };
@@ -36,6 +39,8 @@ pub struct Health {
     pub canaries: Canaries,
     /// The share that has gone longest without a refresh, if the nodes tell.
     pub oldest_share: Option<DatedShare>,
+    /// The ages of the nodes' identities, and the open renewals.
+    pub identities: Identities,
     /// The facts about backups. Not a stable interface.
     #[doc(hidden)]
     pub backups: Backups,
@@ -61,8 +66,8 @@ impl Health {
 }
 
 impl Admin<'_> {
-    /// Examines nodes, coordinators, keys, schedules, seal, canaries, logs and backups. It also works during
-    /// an outage, and then lists what it could not check.
+    /// Examines nodes, coordinators, keys, schedules, seal, renewals, canaries, logs and backups. It
+    /// also works during an outage, and then lists what it could not check.
     pub async fn health(&self) -> Health {
         let status = self.operator.status().await;
         let version = status.as_ref().ok().map(|status| status.roster_version);
@@ -88,6 +93,7 @@ impl Admin<'_> {
             ending,
             standings,
             oldest,
+            renewed,
             freezes,
             mandates,
             approvals,
@@ -102,6 +108,7 @@ impl Admin<'_> {
             Box::pin(operator.schedule_ends(ScheduleScope::FirstGaps)),
             seal::fetch(operator),
             age::fetch(operator, &obstacles),
+            Box::pin(identities::fetch(operator, &obstacles)),
             Box::pin(operator.freezes()),
             Box::pin(operator.mandates()),
             Box::pin(operator.approval_findings()),
@@ -120,6 +127,7 @@ impl Admin<'_> {
         let (keys, next_page) = listed.map_err(|e| note("the keys", e)).unwrap_or_default();
         let standings = standings.map_err(|e| note("the seal", e)).unwrap_or_default();
         let oldest_share = oldest.map_err(|e| note("the age of shares", e)).unwrap_or_default();
+        let renewed = renewed.map_err(|e| note("for open renewals", e));
         let cooling = cooling.map_err(|e| note("for waiting orders", e)).unwrap_or_default();
         let freezes = freezes.map_err(|e| note("for freezes", e)).unwrap_or_default();
         if next_page.is_some() {
@@ -168,6 +176,8 @@ impl Admin<'_> {
         found.extend(super::findings::engine::of_listed(&cluster, &keys));
         found.extend(seal::findings(&cluster, &standings));
         found.extend(oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now)));
+        let identities = renewed.unwrap_or_else(|()| Identities::from_rosters(&cluster));
+        found.extend(identities::findings(&identities));
         found.extend(backups::findings(&backups, &cluster, &keys, now));
         // Only operators may ask the witnesses.
         found.extend(alarms.map(|all| logs::findings(roster, &all)).unwrap_or_default());
@@ -183,6 +193,7 @@ impl Admin<'_> {
             keys,
             canaries,
             oldest_share,
+            identities,
             backups,
         }
     }

@@ -1,8 +1,11 @@
-//! Evidence of who holds a key: canaries, legal processes, custody statements, proofs of shares.
+//! Evidence of who holds a key: canaries, legal processes, custody statements, proofs of shares,
+//! and the ages of identities.
 
-mod age;
 mod canaries;
+mod identities;
+mod reports;
 
+pub use identities::{Identities, Lack, NodeIdentity, OpenRenewal};
 pub use quorate_quorum::share_audit::{Loss, NodeTally, ShareAudit, Shortfall};
 pub use quorate_types::{
     Appointment, Canaries, Canary, CanaryError, CanaryState, CustodyError, CustodyStatement,

@@ -1,4 +1,4 @@
-//! Asks the nodes for their oldest shares.
+//! Asks nodes for signed reports about all their shares, such as the oldest one.
 
 use crate::{
     error::Error,
@@ -11,7 +11,7 @@ use quorate_types::{
     Attested, Format, NodeIndex,
     share_age::{AgeQuery, AgeReport, DatedShare},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
 
 impl Operator {
@@ -23,41 +23,54 @@ impl Operator {
     /// [`Error::Party`] if none of them answers, as those of earlier releases do not.
     #[doc(hidden)]
     pub async fn oldest_share(&self, nodes: &[NodeIndex]) -> Result<Option<DatedShare>, Error> {
-        let ask = |coordinator| self.oldest_share_through(coordinator, nodes);
+        let question = AgeQuery { nonce: rand::random() }.to_bytes();
+        let reports = self.signed_reports::<AgeReport>(&question, nodes).await?;
+        // Each share has several holders, so a node that fails hides none.
+        Ok(reports.into_values().filter_map(|report| report.0).min_by_key(|dated| dated.since))
+    }
+
+    /// Returns the answers that these nodes sign to a question with a nonce. Fails if there is none.
+    pub(super) async fn signed_reports<T: Format>(
+        &self,
+        question: &[u8],
+        nodes: &[NodeIndex],
+    ) -> Result<BTreeMap<NodeIndex, T>, Error> {
+        let ask = |coordinator| self.reports_through::<T>(coordinator, question, nodes);
         first_success(self.links().coordinators.clone(), |_| true, ask).await
     }
 
-    async fn oldest_share_through(
+    async fn reports_through<T: Format>(
         &self,
         coordinator: Arc<CoordinatorTransport>,
+        question: &[u8],
         nodes: &[NodeIndex],
-    ) -> Result<Option<DatedShare>, Error> {
-        let question = AgeQuery { nonce: rand::random() }.to_bytes();
+    ) -> Result<BTreeMap<NodeIndex, T>, Error> {
         let deadline = Deadline::after(SHARE_AGE_TIMEOUT);
         let mut calls = JoinSet::new();
         for node in nodes.iter().copied() {
-            let (relay, question) = (Arc::clone(&coordinator), question.clone());
+            let (relay, question) = (Arc::clone(&coordinator), question.to_vec());
             calls.spawn(async move { relay.ask_shares(node, &question, deadline).await });
         }
+        let answers = calls.join_all().await;
         let cluster = self.cluster();
         let verify = |bytes: Vec<u8>| {
-            let report = Attested::<AgeReport>::from_bytes(&bytes).ok();
+            let report = Attested::<T>::from_bytes(&bytes).ok();
             report
-                .filter(|report| report.answers(&question, cluster.fingerprint(), cluster.roster()))
+                .filter(|report| report.answers(question, cluster.fingerprint(), cluster.roster()))
                 .ok_or_else(|| Fault::unavailable("a node's answer does not verify"))
         };
-        let mut reports = Vec::new();
+        let mut reports = BTreeMap::new();
         let mut failure = None;
-        for answer in calls.join_all().await {
+        for answer in answers {
             match answer.and_then(verify) {
-                Ok(report) => reports.push(report.body.0),
+                // A report counts for its signer, whichever node the coordinator was to ask.
+                Ok(report) => reports.extend([(report.node, report.body)]),
                 Err(fault) => failure = Some(fault),
             }
         }
         match failure {
-            // Each share has several holders, so a node that fails hides none.
             Some(fault) if reports.is_empty() => Err(Error::party(coordinator.party(), fault)),
-            _ => Ok(reports.into_iter().flatten().min_by_key(|dated| dated.since)),
+            _ => Ok(reports),
         }
     }
 }
