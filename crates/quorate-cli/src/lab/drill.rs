@@ -1,11 +1,13 @@
 //! `quorate drill`: rehearses the seizure and the loss of nodes, and a restore, without harm to the cluster.
 //!
 //! `seize` and `lose` use keys through the ordinary SDK (`trial`), over a transport that reaches only some
-//! nodes (`subset`). A seizure also copies nodes (`copies`) and interpolates their shares (`haul`).
+//! nodes (`subset`). A seizure also copies nodes (`copies`), interpolates their shares (`haul`) and counts
+//! their `identities`.
 
 mod copies;
 mod demands;
 mod haul;
+mod identities;
 pub(crate) mod lose;
 pub(crate) mod restore;
 pub(crate) mod seize;
@@ -55,7 +57,7 @@ pub struct DrillScope {
     /// Add a pair to the requests' context, for grants that require it; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub context: Vec<String>,
-    /// Exit with code 6 if a key is exposed or out of reach
+    /// Exit with code 6 if a key is exposed, also by seized identities, or out of reach
     #[arg(long)]
     pub check: bool,
 }

@@ -3,7 +3,7 @@
 use crate::{failure::Failure, io::partial::Scratch};
 use quorate_client::{IdentityKey, NodesTransport};
 use quorate_node::{Config, node::SeizedNode};
-use quorate_types::{Cluster, Endpoint, NodeEntry};
+use quorate_types::{Cluster, Endpoint, NodeEntry, cluster_bundle};
 use std::{
     fs, io,
     net::{Ipv4Addr, SocketAddr},
@@ -88,13 +88,17 @@ async fn start_copy(home: &Path, copy: &Path) -> Result<SeizedNode, Failure> {
     config.listen = SocketAddr::from((ADDRESS, 0));
     // The key is read in place, so a copy that SIGKILL leaves behind stays sealed.
     config.kek = original.kek.clone();
+    // A node that has joined by the cluster's bundle has no other roster file.
+    let bundle = home.join(cluster_bundle::FILE);
+    let roster =
+        if !original.roster.exists() && bundle.exists() { &bundle } else { &original.roster };
     let failed = |error| Failure::io(format_args!("copying {}", home.display()), &error);
     let mut attempt = 1;
     loop {
         fs::create_dir(copy).map_err(failed)?;
         check_room(&original.store, copy).map_err(failed)?;
         fs::copy(&original.identity, &config.identity).map_err(failed)?;
-        fs::copy(&original.roster, &config.roster).map_err(failed)?;
+        fs::copy(roster, &config.roster).map_err(failed)?;
         copy_tree(&original.store, &config.store).map_err(failed)?;
         match SeizedNode::start(copy, config.clone()).await {
             Ok(node) => return Ok(node),

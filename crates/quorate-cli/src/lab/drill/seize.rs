@@ -1,6 +1,9 @@
 //! `quorate drill seize`: what the disks and keys of some nodes yield, and which traces a use leaves.
 
-use super::{DrillScope, copies::Copies, haul::Haul, short_table, subset::Subset, trial::Trial};
+use super::{
+    DrillScope, copies::Copies, haul::Haul, identities::SeizedIdentities, short_table,
+    subset::Subset, trial::Trial,
+};
 use crate::{
     context::{self, Context},
     failure::Failure,
@@ -73,9 +76,15 @@ async fn seize(
         progress.show(&format!("trying {} …", haul.public.key));
         attacks.push(adversary.attack(haul, attacks.len() < args.scope.tries).await?);
     }
-    let seized = copies.nodes.iter().map(|node| node.handle().entry()).collect();
+    let seized: Vec<_> = copies.nodes.iter().map(|node| node.handle().entry()).collect();
     let (cluster, logged) = (copies.cluster()?, logged(copies)?);
-    Ok(Seizure { cluster, seized, attacks, logged, scope: &args.scope }.report())
+    // Old copies cannot know that their identities have left the roster since.
+    let known =
+        home.map(Home::cluster).filter(|own| own.roster().version > cluster.roster().version);
+    let hauls = attacks.iter().map(|attack| &attack.haul);
+    let identities = SeizedIdentities::new(known.unwrap_or(&cluster), &seized, hauls);
+    let attacks = &attacks[..];
+    Ok(Seizure { cluster, seized, attacks, identities, logged, scope: &args.scope }.report())
 }
 
 /// Takes a path as it is, and looks for a name or an index where `quorate dev` puts the homes.
@@ -232,7 +241,8 @@ impl Attack {
 struct Seizure<'a> {
     cluster: Arc<Cluster>,
     seized: Vec<&'a NodeEntry>,
-    attacks: Vec<Attack>,
+    attacks: &'a [Attack],
+    identities: SeizedIdentities<'a>,
     logged: Vec<Logged<'a>>,
     scope: &'a DrillScope,
 }
@@ -259,9 +269,14 @@ impl Seizure<'_> {
 
     fn verdict(&self) -> String {
         let total = count(self.keys(|_| true), "key", "keys");
-        match self.keys(Attack::is_exposed) {
-            0 => format!("These nodes hold shares of {total}, and yield none"),
-            exposed => format!(
+        match (self.keys(Attack::is_exposed), self.identities.endangered_keys()) {
+            (0, 0) => format!("These nodes hold shares of {total}, and yield none"),
+            (0, endangered) => format!(
+                "ENDANGERED: these shares yield no key, but the identities reach the threshold of \
+                 {endangered} of {total}. With a coordinator or one operator's key, their holder can \
+                 take part in the next refresh as those nodes"
+            ),
+            (exposed, _) => format!(
                 "EXPOSED: these nodes yield {exposed} of {total}, and no other node would log a use"
             ),
         }
@@ -278,6 +293,7 @@ impl Render for Seizure<'_> {
             let rows: Vec<_> = self.attacks.iter().flat_map(Attack::rows).collect();
             parts.push(short_table(&head, rows.into_iter()));
         }
+        parts.push(self.identities.text());
         let seats = self.seats();
         if !seats.is_empty() {
             let rows = seats.iter().map(|((key, version), (seats, t))| {
@@ -310,6 +326,7 @@ impl Render for Seizure<'_> {
         });
         json!({
             "hybrid": seats.collect::<Vec<_>>(),
+            "identities": self.identities.json(),
             "seized": self.seized.iter().map(|node| node.index.get()).collect::<Vec<_>>(),
             "keys": self.attacks.iter().map(Attack::json).collect::<Vec<_>>(),
             "exposed": self.keys(Attack::is_exposed),
@@ -318,7 +335,8 @@ impl Render for Seizure<'_> {
     }
 
     fn ends(&self) -> Option<Failure> {
-        self.scope.attention(self.keys(Attack::is_exposed), &self.verdict())
+        let endangered = self.keys(Attack::is_exposed).max(self.identities.endangered_keys());
+        self.scope.attention(endangered, &self.verdict())
     }
 }
 
