@@ -143,6 +143,26 @@ tests:
       - expr: *firing
         eval_time: 70m
         exp_samples: []
+  - name: an identity grows old, and a renewal stalls
+    interval: 1m
+    input_series:
+      - { series: 'quorate_node_serving{job="nodes",instance="n"}', values: 1x1600 }
+      - { series: 'quorate_coordinator_schedules_overdue{job="relays",instance="c"}', values: 0x1600 }
+      - { series: 'quorate_node_identity_age_seconds{job="nodes",instance="n"}', values: 34552800+60x1600 }
+      - { series: 'quorate_node_open_renewals{job="nodes",instance="n"}', values: 1x1500 0x100 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 1450m
+        exp_samples:
+          - { labels: '{alertname="QuorateIdentityOld"}', value: 1 }
+          - { labels: '{alertname="QuorateRenewalOpen"}', value: 1 }
+      - expr: *firing
+        eval_time: 1550m
+        exp_samples:
+          - { labels: '{alertname="QuorateIdentityOld"}', value: 1 }
   - name: a gateway loses its quorum
     interval: 1m
     input_series:

@@ -112,6 +112,20 @@ groups:
         annotations:
           summary: A share is older than 400 days
           description: "`quorate cluster status` names its key, and `quorate share refresh --all` replaces it."
+      - alert: QuorateIdentityOld
+        expr: quorate_node_identity_age_seconds > 400 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A node's identity is older than 400 days
+          description: "Every copy of the disk of {{ $labels.instance }} from that time still counts. `quorate cluster renew` ends that."
+      - alert: QuorateRenewalOpen
+        expr: max(quorate_node_open_renewals) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: A renewal has been open for a day
+          description: "Shares remain in a committee with an identity that has left the roster. `quorate cluster status` says what the renewal lacks."
       - alert: QuorateShareLost
         expr: max by (node) (quorate_coordinator_shares_lost) > 0
         labels: { severity: critical }

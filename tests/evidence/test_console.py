@@ -86,6 +86,7 @@ def test_overview_separates_verified_from_reported(page: Browser, url: str) -> N
     assert page.texts("#nodes .trust") == ["Roster verified", "Health reported"]
     assert "Switzerland: node-2 serving" in page.evaluate("document.querySelector('.map svg').ariaLabel")
     page.wait_for("#endings", "A grant of payroll ends\nin 9 days")
+    page.wait_for("#identities", "node-1\nNext to renew\n0 days old")
     assert "token" not in page.evaluate("location.href")
     origins = page.evaluate("performance.getEntriesByType('resource').map(r => new URL(r.name).origin)")
     assert set(origins) == {url.partition("/#")[0]}

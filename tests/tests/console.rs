@@ -85,6 +85,7 @@ fn operator_sees_everything(console: &Console) {
     });
     assert_eq!(state["roster"]["nodes"][1]["location"], "CH");
     assert!(state["feeds"]["logs"]["data"][2]["size"].as_u64() > Some(0), "{state}");
+    assert_eq!(state["feeds"]["identities"]["data"]["due_next"], 1, "{state}");
     let list = &console.get("/api/keys?q=B%C3%9CRO+%26").1["data"];
     assert_eq!([&list["found"], &list["total"]], [1, 2]);
     let (_, key) = console.get("/api/key?name=payroll");

@@ -33,6 +33,7 @@ mod history;
 mod holders;
 mod hybrid_keys;
 mod hybrid_use;
+mod identities;
 mod image;
 mod inbox;
 mod install;

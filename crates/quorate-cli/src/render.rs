@@ -11,6 +11,7 @@ pub(crate) mod engine;
 mod freezes;
 pub(crate) mod history;
 pub(crate) mod hybrid;
+pub(crate) mod identities;
 pub(crate) mod inbox;
 pub(crate) mod key_state;
 mod mandates;

@@ -1,6 +1,7 @@
 //! `quorate who-owns`: a key's custody as text, as JSON and as a signed page.
 
 mod history;
+mod identities;
 mod json;
 pub(crate) mod owners;
 mod page;
@@ -8,20 +9,21 @@ mod sections;
 
 use self::{history::History, owners::Owners, sections::Section};
 use crate::{
-    context::Context,
+    context::{Context, Reader},
     failure::{Failure, code},
     io::{
         output::{Render, Report, joined},
         text_file,
     },
     render::{
+        self,
         destruction::{self, Destruction, Receipts},
         engine::FirstEngine,
     },
     time::now,
 };
 use clap::Args;
-use quorate_client::{Client, Error};
+use quorate_client::{Client, Error, custody::Identities};
 use quorate_types::{CustodyError, Fingerprint, KeyCustody, VerifiedStatement};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -52,7 +54,7 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         return Ok(verify(cx, args, file)?.report());
     }
     let name = args.key.as_deref().unwrap_or_default();
-    let client = cx.client()?;
+    let Reader { client, operator } = cx.reader()?;
     // This comes first, because it also brings the pins up to date that `Owners` reads.
     let custody = client.custody(name).await;
     let owners = Owners::read(&client, name).await?;
@@ -74,13 +76,14 @@ pub(crate) async fn run(cx: &Context, args: &WhoOwns) -> Result<Report, Failure>
         Some(state) => client.destruction_receipts(state).await?,
         None => Receipts::default(),
     };
-    Ok(CustodyReport { owners, details: Ok((custody, history, receipts)) }.report())
+    let identities = Box::pin(identities::read(operator.as_ref(), &custody)).await;
+    Ok(CustodyReport { owners, details: Ok((custody, history, receipts, identities)) }.report())
 }
 
 struct CustodyReport {
     owners: Owners,
     /// The facts that need the cluster, or the reason why they are unknown.
-    details: Result<(KeyCustody, History, Receipts), Error>,
+    details: Result<(KeyCustody, History, Receipts, Identities), Error>,
 }
 
 impl CustodyReport {
@@ -94,7 +97,7 @@ impl Render for CustodyReport {
         let mut owners = self.owners.text();
         owners
             .extend(self.first_engine().and_then(|e| e.warning()).map(|line| format!("\n{line}")));
-        let (custody, history, receipts) = match &self.details {
+        let (custody, history, receipts, identities) = match &self.details {
             Ok(details) => details,
             Err(error) => {
                 let owners = [vec![owners], self.owners.hybrid_lines()].concat().join("\n");
@@ -103,6 +106,7 @@ impl Render for CustodyReport {
         };
         let destructions = Destruction::in_custody(custody, receipts);
         let mut shown = sections::details(custody, now(), &destructions);
+        shown.push(identities::section(identities));
         shown.push(Section::list("Last uses", history.use_lines(custody)));
         shown.push(Section::list("Legal processes", history.legal_lines(custody)));
         let caveat = match custody.confirmed_at() {
@@ -118,10 +122,11 @@ impl Render for CustodyReport {
         let engine = self.first_engine().as_ref().map(FirstEngine::json);
         let owners = joined([self.owners.json(), engine.into()]);
         let mut report = match &self.details {
-            Ok((custody, history, receipts)) => {
+            Ok((custody, history, receipts, identities)) => {
                 let destructions = Destruction::in_custody(custody, receipts);
                 let proof = json!({
                     "destructions": destructions.iter().map(Destruction::json).collect::<Value>(),
+                    "identities": render::identities::json(identities, now()),
                     "signed_receipts": destruction::signed_json(&custody.cluster, receipts),
                 });
                 let details = json::details(custody, now(), Some(&destructions));

@@ -9,8 +9,13 @@ use super::{
 };
 use crate::timing::{CONSOLE_BRISK, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW};
 use quorate_client::{
-    Error, ListedKey, NodeStatus, Operator, admin::internal::Backups, board::FreezeList,
-    custody::Canaries,
+    Error, ListedKey, NodeStatus, Operator,
+    admin::{
+        hint,
+        internal::{Backups, identities},
+    },
+    board::FreezeList,
+    custody::{Canaries, Identities},
 };
 use quorate_types::PartyName;
 use serde_json::Value;
@@ -34,6 +39,7 @@ pub(super) struct Sources {
     pub(super) uses: Feed<Window>,
     pub(super) canaries: Feed<Canaries>,
     pub(super) backups: Feed<Backups>,
+    pub(super) identities: Feed<Identities>,
     pub(super) freezes: Feed<FreezeList>,
     pub(super) pending: Feed<Value>,
     pub(super) waiting: Feed<Value>,
@@ -55,6 +61,7 @@ impl Sources {
             uses: Feed::new(),
             canaries: Feed::new(),
             backups: Feed::new(),
+            identities: Feed::new(),
             freezes: Feed::new(),
             pending: Feed::new(),
             waiting: Feed::new(),
@@ -86,6 +93,7 @@ impl Sources {
             self.repeat(&self.keys, CONSOLE_BRISK, || operator.listed_keys()),
             self.repeat(&self.canaries, CONSOLE_SLOW, || operator.client().canaries()),
             self.repeat(&self.backups, CONSOLE_SLOW, || self.fetch_backups()),
+            self.repeat(&self.identities, CONSOLE_SLOW, || self.fetch_identities()),
             self.repeat(&self.freezes, CONSOLE_BRISK, || operator.freezes()),
             self.repeat(&self.pending, CONSOLE_BRISK, || board::pending(operator)),
             self.follow_uses(),
@@ -118,6 +126,11 @@ impl Sources {
     async fn fetch_backups(&self) -> Result<Backups, Error> {
         let status = self.nodes.value().unwrap_or_default();
         Ok(Backups::read(&self.operator, None, &status).await)
+    }
+
+    async fn fetch_identities(&self) -> Result<Identities, Error> {
+        let obstacles = hint::obstacles(&self.nodes.value().unwrap_or_default());
+        identities::fetch(&self.operator, &obstacles).await
     }
 
     async fn repeat<T, F>(&self, feed: &Feed<T>, interval: Duration, fetch: impl Fn() -> F)

@@ -1,13 +1,13 @@
 //! The document from which the page draws everything but keys. It is built from memory alone.
 
 use super::{board, evidence, keys, orders::Schedule, sources::Sources};
-use crate::{io::output::joined, time::now};
+use crate::{io::output::joined, render, time::now};
 use quorate_client::{
     ListedKey, NodeStatus,
     admin::{
         Finding,
         hint::{self, Hint},
-        internal::{Known, backup_findings, findings, notice_horizon, out_of_reach},
+        internal::{Known, backup_findings, findings, identities, notice_horizon, out_of_reach},
     },
 };
 use quorate_types::{NodeEntry, Roster};
@@ -35,6 +35,7 @@ pub(super) fn json(sources: &Sources) -> Value {
     });
     let backups = sources.backups.value().unwrap_or_default();
     found.extend(backup_findings(&backups, &cluster, &keys, now()));
+    found.extend(sources.identities.value().iter().flat_map(|all| identities::findings(all)));
     out_of_reach::revise(&mut found, &nodes, &keys);
     found.sort_by_key(|finding| Reverse(finding.severity));
     let is_out_of_reach = out_of_reach::applies(&nodes, &keys);
@@ -47,6 +48,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         "uses": sources.uses.json(|window| window.json(&orders)),
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
         "freezes": sources.freezes.json(|list| board::freezes(list, &orders)),
+        "identities": sources.identities.json(|all| render::identities::json(all, now())),
         "pending": sources.pending.json(Value::clone),
         "backups": sources.backups.json(|b| joined([b.json(), json!({ "line": b.line(now()) })])),
     });

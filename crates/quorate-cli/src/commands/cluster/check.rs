@@ -7,11 +7,15 @@ use crate::{
     io::output::{Output, Render, joined},
     ordering::admin,
     render,
+    time::{now, seconds},
 };
 use clap::Args;
-use quorate_client::admin::{
-    Finding, Threshold,
-    internal::{self, Known, findings},
+use quorate_client::{
+    admin::{
+        Finding, Threshold,
+        internal::{self, Known, findings, identities::too_old},
+    },
+    custody::Identities,
 };
 use quorate_types::{Committee, Ownership, Roster};
 use serde_json::{Value, json};
@@ -27,6 +31,9 @@ pub(crate) struct ClusterCheck {
     /// Exit with code 6 if there is a problem of at least this severity
     #[arg(long, value_name = "SEVERITY", num_args = 0..=1, default_missing_value = "warning")]
     pub(crate) check: Option<CheckLevel>,
+    /// Warn of a node whose identity is older than this, such as 120d (default: no limit)
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    pub(crate) max_identity_age: Option<u32>,
 }
 
 /// # Errors
@@ -47,17 +54,20 @@ pub(crate) async fn run(cx: &Context, args: &ClusterCheck) -> Result<CheckReport
         },
         (None, Err(_)) => return Err(Failure::usage("use --threshold T")),
     };
-    let (findings, unchecked, omitted) = match operator {
+    let (mut findings, unchecked, omitted, identities) = match operator {
         Ok(operator) => {
             // A caller that may not read the nodes' status still gets the other findings.
             let health = admin(&operator).health().await;
-            (health.findings, health.unchecked, health.omitted)
+            (health.findings, health.unchecked, health.omitted, health.identities)
         }
         Err(failure) => {
             let gap = format!("the cluster was not contacted: {failure}");
-            (findings(Known::from_roster(roster)), vec![gap], Vec::new())
+            let identities = Identities::from_rosters(home.cluster());
+            (findings(Known::from_roster(roster)), vec![gap], Vec::new(), identities)
         }
     };
+    findings.extend(args.max_identity_age.and_then(|limit| too_old(&identities, limit, now())));
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let report = CheckReport {
         roster: roster.clone(),
         committee,

@@ -7,7 +7,7 @@ use crate::{
     io::output::{Render, count, table},
     ordering::admin,
     render,
-    time::now,
+    time::{now, seconds},
 };
 use clap::Args;
 use quorate_client::{
@@ -15,7 +15,7 @@ use quorate_client::{
     admin::{
         Finding, Health,
         hint::{self, Hint},
-        internal::{age, out_of_reach},
+        internal::{age, identities, out_of_reach},
     },
     board::Inbox,
 };
@@ -27,6 +27,9 @@ pub(crate) struct ClusterStatus {
     /// Exit with code 6 if there is a problem of at least this severity
     #[arg(long, value_name = "SEVERITY", num_args = 0..=1, default_missing_value = "warning")]
     pub(crate) check: Option<CheckLevel>,
+    /// Warn of a node whose identity is older than this, such as 120d (default: no limit)
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    pub(crate) max_identity_age: Option<u32>,
 }
 
 /// # Errors
@@ -37,6 +40,9 @@ pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusRepo
     let (admin, inbox) = (admin(&operator), Inbox::new(&operator));
     let (mut health, pending) = tokio::join!(admin.health_with(Ok(status.nodes)), inbox.findings());
     health.add_findings(pending);
+    let too_old = |limit| identities::too_old(&health.identities, limit, now());
+    let too_old = args.max_identity_age.and_then(too_old);
+    health.add_findings(Vec::from_iter(too_old));
     health.note_coordinator_roster(status.roster_version);
     Ok(StatusReport {
         coordinator: status.coordinator,
@@ -69,6 +75,7 @@ impl Render for StatusReport {
             vec![format!("coordinator {} {}", self.coordinator, self.software), table(&rows)];
         lines.extend(summary(nodes, &health.keys, self.threshold));
         lines.push(format!("backups: {}", health.backups.line(now())));
+        lines.extend(render::identities::lines(&health.identities, now()));
         let is_out_of_reach = out_of_reach::applies(nodes, &health.keys);
         let is_in_findings = |node: &NodeStatus| is_out_of_reach && out_of_reach::covers(node);
         for node in nodes.iter().filter(|n| !n.detail.is_empty() && !is_in_findings(n)) {
@@ -90,6 +97,7 @@ impl Render for StatusReport {
             "canaries": render::canaries::all_json(&health.canaries, health.cluster.roster(), now()),
             "threshold": self.threshold,
             "oldest_share": health.oldest_share.as_ref().map(|oldest| age::json(oldest, now())),
+            "identities": render::identities::json(&health.identities, now()),
             "backups": health.backups.json(),
             "unchecked": health.unchecked,
             "findings": health.findings.iter().map(Finding::json).collect::<Vec<_>>(),

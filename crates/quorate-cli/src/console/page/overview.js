@@ -6,7 +6,7 @@ import { usesTable } from "./evidence.js";
 import { map } from "./map.js";
 import {
   card, count, custodians, empty, heading, isCurrent, keyLink, nodeName, note, number, place, reported, status,
-  time, verified,
+  time, utc, verified,
 } from "./parts.js";
 import { cure, ranked, sentence, verdict } from "./verdict.js";
 
@@ -42,6 +42,7 @@ export function overview(state) {
     card({ id: "activity", title: "The last hour", trust: verified(), feeds: [feeds.uses] }, uses && chart(uses.chart)),
     h("div.columns", { id: "outlook" }, !tone && others, endingsCard(state), feeds.moves && movesCard(state)),
     backupsCard(feeds.backups),
+    identitiesCard(feeds.identities),
     card(
       { id: "latest", title: "Latest uses", trust: verified(), feeds: [feeds.uses] },
       uses && usesTable(state, "latest", uses.recent),
@@ -85,7 +86,7 @@ function worstCard(finding) {
 function findingsCard(feeds, findings, worst) {
   const item = (finding) =>
     h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
-  const sources = ["nodes", "keys", "uses", "canaries", "backups", "logs", "freezes", "waiting"].flatMap((name) => feeds[name] ?? []);
+  const sources = ["nodes", "keys", "uses", "canaries", "backups", "identities", "logs", "freezes", "waiting"].flatMap((name) => feeds[name] ?? []);
   return card(
     { id: "findings", title: worst ? "Other findings" : "Findings", trust: reported(), feeds: sources },
     h("ul.list", findings.map(item)),
@@ -107,6 +108,26 @@ function backupsCard(feed) {
     { id: "backups", title: "Backups", trust: [verified("Custodians verified"), reported("Age reported")], feeds: [feed] },
     feed.data && content(feed.data),
   );
+}
+
+function identitiesCard(feed) {
+  const age = (due) => ({ node, name, days }) =>
+    h("li", h("div", h("strong", name), node === due && note("Next to renew")), h("div.end", `${count(days, "day")} old`));
+  const renewal = ({ old, since, unconfirmed, text }) =>
+    h(
+      "li",
+      h("div", h("strong", `The renewal of ${old.name}`), note(sentence(text))),
+      h("div.end", status("warn", unconfirmed ? "not proven closed" : "open"), note("began ", time(since))),
+    );
+  const content = ({ nodes, due_next: due, copies_count_since: since, open_renewals: open }) => [
+    h(
+      "p.prose",
+      `No refresh changes a node's identity. Copies of disks made since ${utc(since).slice(0, 10)} `,
+      open ? "still count." : "may still count; only operators see which renewals are closed.",
+    ),
+    h("ul.list", (open ?? []).map(renewal), nodes.map(age(due))),
+  ];
+  return card({ id: "identities", title: "Identities", trust: verified(), feeds: [feed] }, feed.data && content(feed.data));
 }
 
 const ENDINGS = {

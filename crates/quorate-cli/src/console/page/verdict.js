@@ -58,7 +58,7 @@ function headline({ unusable, feeds }, finding) {
 
 /** Begins a text with a capital, unless its first word may be a name or a command. */
 export const sentence = (text) =>
-  text.replace(/^(the|keys?|none|no|one|all|uses|start|keep|see|if|ask|check|give|every|its|order|read|only|that) /, (word) => word[0].toUpperCase() + word.slice(1));
+  text.replace(/^(the|keys?|none|no|one|all|uses|start|keep|see|if|ask|check|give|every|its|order|read|only|that|move|shares|roster) /, (word) => word[0].toUpperCase() + word.slice(1));
 
 /** A finding's cure, with its commands marked. A command ends at punctuation or at a verb. */
 export function cure({ mend, view }) {

@@ -1,0 +1,84 @@
+//! Shows the ages of identities, open renewals, and since when copies of disks count.
+
+use crate::io::output::count;
+use quorate_client::custody::{Identities, Lack, NodeIdentity, OpenRenewal};
+use quorate_types::Millis;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Sums up the identities for a status, whose findings name the open renewals.
+pub(crate) fn lines(identities: &Identities, now: Millis) -> Vec<String> {
+    let mut by_age = BTreeMap::<u64, Vec<&str>>::new();
+    for identity in &identities.current {
+        by_age.entry(identity.days(now)).or_default().push(identity.node.name.as_str());
+    }
+    let mut ages: Vec<String> = (by_age.iter().rev())
+        .map(|(days, names)| match by_age.len() {
+            1 => format!("all {}", age(*days)),
+            _ => format!("{} {}", names.join(", "), age(*days)),
+        })
+        .collect();
+    ages.extend(identities.due_next().map(|next| format!("next to renew is {}", next.node.name)));
+    vec![format!("identities: {}", ages.join("; ")), copies(identities)]
+}
+
+/// For example: `3 days old`.
+pub(crate) fn age(days: u64) -> String {
+    format!("{} old", count(days, "day", "days"))
+}
+
+/// Says since when copies count.
+pub(crate) fn copies(identities: &Identities) -> String {
+    let since = identities.copies_count_since();
+    match identities.is_checked {
+        true => format!("copies of disks made since {since} still count"),
+        false => format!(
+            "copies of disks made since {since} may still count; only the nodes' reports to an \
+             operator show which renewals are closed"
+        ),
+    }
+}
+
+pub(crate) fn json(identities: &Identities, now: Millis) -> Value {
+    // Null if the nodes were not asked. An empty list would claim that all are closed.
+    let open = identities.open.iter().map(|open| renewal(open, now));
+    let open: Option<Value> = identities.is_checked.then(|| open.collect());
+    let seating = identities.fullest_seating.as_ref().map(|used| {
+        json!({
+            "key": used.key.as_str(), "version": used.version.get(), "holders": used.holders,
+            "renewals_left": used.renewals_left(),
+        })
+    });
+    json!({
+        "nodes": identities.current.iter().map(|node| identity(node, now)).collect::<Value>(),
+        "due_next": identities.due_next().map(|next| next.node.index.get()),
+        "copies_count_since": identities.copies_count_since().0,
+        "open_renewals": open,
+        "fullest_seating": seating,
+    })
+}
+
+fn identity(identity: &NodeIdentity, now: Millis) -> Value {
+    let node = &identity.node;
+    json!({
+        "node": node.index.get(), "name": node.name.as_str(), "identity": node.identity.to_string(),
+        "roster_version": identity.roster_version, "since": identity.since.0,
+        "days": identity.days(now),
+    })
+}
+
+fn renewal(renewal: &OpenRenewal, now: Millis) -> Value {
+    let lacks = renewal.lacks.iter().map(|(node, lack)| {
+        let (word, versions) = match lack {
+            Lack::Move { versions, .. } => ("move", Some(versions)),
+            Lack::Roster => ("roster", None),
+            _ => ("report", None),
+        };
+        json!({ "node": node.index.get(), "lacks": word, "versions": versions })
+    });
+    json!({
+        "old": identity(&renewal.old, now), "roster_version": renewal.roster_version,
+        "since": renewal.since.0, "unconfirmed": renewal.is_unconfirmed(),
+        "waits_for": lacks.collect::<Value>(), "text": renewal.lacking(),
+    })
+}
