@@ -30,7 +30,8 @@ pub enum Drill {
     /// Copy nodes and try to use keys with the copies alone
     ///
     /// The drill needs the nodes' homes and key-encryption keys on this machine, and only reads
-    /// them. It does not contact the cluster, prints no secret, and removes the copies.
+    /// them. It prints no secret, and removes the copies. Only --outside contacts the cluster, to read
+    /// the owner's rule.
     Seize(DrillSeize),
     /// Show which keys work, and can be moved, without a jurisdiction, a provider or a node
     ///

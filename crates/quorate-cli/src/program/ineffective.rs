@@ -64,7 +64,6 @@ const RULES: &[Rule] = &[
             "dev",
             "completions",
             "man",
-            "drill seize",
             "cluster init",
             "cluster show",
             "operator keygen",
@@ -88,6 +87,12 @@ const RULES: &[Rule] = &[
         ],
         options: &["coordinator", "direct", "node", "unproven", "ask_approval"],
         applies: ALWAYS,
+        why: "this command does not contact a cluster",
+    },
+    Rule {
+        commands: &["drill seize"],
+        options: &["coordinator", "direct", "node", "unproven", "ask_approval"],
+        applies: |line| !line.has("outside"),
         why: "this command does not contact a cluster",
     },
     Rule {

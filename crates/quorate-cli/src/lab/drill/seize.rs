@@ -27,8 +27,11 @@ use std::{
 #[non_exhaustive]
 pub struct DrillSeize {
     /// A node's home; or its name or index, if its home is beside --home
-    #[arg(required = true, value_name = "NODE|DIR")]
+    #[arg(required_unless_present = "outside", value_name = "NODE|DIR")]
     pub nodes: Vec<PathBuf>,
+    /// Seize all nodes that are not the owner's own; their homes must be beside --home
+    #[arg(long, conflicts_with = "nodes")]
+    pub outside: bool,
     /// Make the copies below this directory (default: the one for temporary files)
     #[arg(long, value_name = "DIR")]
     pub scratch: Option<PathBuf>,
@@ -39,17 +42,33 @@ pub struct DrillSeize {
 pub(super) async fn run(cx: &Context, args: &DrillSeize) -> Result<Report, Failure> {
     // A node's administrator may have no home of a client or an operator.
     let home = cx.home.is_some().then(|| cx.home()).transpose()?;
+    let nodes = if args.outside { outside_nodes(cx).await? } else { args.nodes.clone() };
     // This process is about to hold shares, like a node.
     quorate_node::harden::harden().map_err(Failure::new)?;
     let mut copies = Copies::new(&args.scratch.clone().unwrap_or_else(std::env::temp_dir))?;
     // No `?` here: the copies must be stopped and removed after a failure too.
-    let report = seize(&mut copies, home.as_ref(), args).await;
+    let report = seize(&mut copies, &nodes, home.as_ref(), args).await;
     copies.remove().await?;
     report
 }
 
+/// Names the nodes that the owner's rule leaves outside.
+async fn outside_nodes(cx: &Context) -> Result<Vec<PathBuf>, Failure> {
+    let client = cx.client()?;
+    let Some(rule) = Box::pin(client.owner_rule()).await? else {
+        return Err(Failure::usage(
+            "no rule names the owner's own nodes: name the nodes to seize, or see `quorate cluster \
+             owner`",
+        ));
+    };
+    let cluster = client.cluster();
+    let outside = cluster.roster().nodes.iter().filter(|node| !rule.nodes.contains(&node.identity));
+    Ok(outside.map(|node| node.name.as_str().into()).collect())
+}
+
 async fn seize(
     copies: &mut Copies,
+    nodes: &[PathBuf],
     home: Option<&Home>,
     args: &DrillSeize,
 ) -> Result<Report, Failure> {
@@ -57,7 +76,7 @@ async fn seize(
     let identity = home.map(context::identity).transpose()?;
     let mut progress = Progress::new();
     // Work on copies, so that the drill cannot change the real nodes.
-    for node in &args.nodes {
+    for node in nodes {
         progress.show(&format!("copying {} …", node.display()));
         copies.add(&find_home(node, home)?).await?;
     }
@@ -84,7 +103,7 @@ async fn seize(
     let hauls = attacks.iter().map(|attack| &attack.haul);
     let identities = SeizedIdentities::new(known.unwrap_or(&cluster), &seized, hauls);
     let attacks = &attacks[..];
-    Ok(Seizure { cluster, seized, attacks, identities, logged, scope: &args.scope }.report())
+    Ok(Seizure { cluster, seized, attacks, identities, logged, args }.report())
 }
 
 /// Takes a path as it is, and looks for a name or an index where `quorate dev` puts the homes.
@@ -244,7 +263,7 @@ struct Seizure<'a> {
     attacks: &'a [Attack],
     identities: SeizedIdentities<'a>,
     logged: Vec<Logged<'a>>,
-    scope: &'a DrillScope,
+    args: &'a DrillSeize,
 }
 
 impl Seizure<'_> {
@@ -316,7 +335,9 @@ impl Render for Seizure<'_> {
             ));
         }
         let verdict = self.verdict();
-        parts.push(format!("{verdict}.\nThe copies are removed. The cluster was not contacted."));
+        let contact =
+            if self.args.outside { "only asked for the owner's rule" } else { "not contacted" };
+        parts.push(format!("{verdict}.\nThe copies are removed. The cluster was {contact}."));
         parts.join("\n\n")
     }
 
@@ -336,7 +357,7 @@ impl Render for Seizure<'_> {
 
     fn ends(&self) -> Option<Failure> {
         let endangered = self.keys(Attack::is_exposed).max(self.identities.endangered_keys());
-        self.scope.attention(endangered, &self.verdict())
+        self.args.scope.attention(endangered, &self.verdict())
     }
 }
 
