@@ -11,6 +11,7 @@ mod field;
 mod hash;
 mod invariants;
 mod step;
+mod thief;
 mod world;
 
 use checked::{Action, Checked};
