@@ -7,8 +7,8 @@ use crate::{
     state::{Forgery, Frozen, VersionState},
 };
 use quorate_types::{
-    Action, Format, Hash, KeyRecord, NodeIndex, Order, Part, Subject, VerifiedOrder, Writer,
-    order::order_hash, schedule,
+    Action, Format, Hash, KeyRecord, NodeIndex, Order, Part, Subject, VerifiedEpoch, VerifiedOrder,
+    Writer, order::order_hash, schedule,
 };
 
 /// Rebuilds the plan of the stored attempt. In a reshare, `parent` must be the record of the epoch
@@ -158,6 +158,46 @@ pub(crate) fn own_answer(
         Some(_) => Err(Fault::NotMine { what: "prepare answer" }),
         None => Err(Fault::TooEarly { missing: "prepare" }),
     }
+}
+
+/// Checks the signatures in this node's name in the record of an epoch that it is about to adopt.
+///
+/// The state has the attempt of another number, so only the history can tell what the node has signed.
+/// This is an alarm and no barrier: a forger with `q` other identities leaves the node's name out.
+pub(crate) fn own_signatures(
+    me: &Me<'_>,
+    state: &VersionState,
+    epoch: &VerifiedEpoch,
+) -> Result<(), Fault> {
+    let (record, public, history) = (epoch.record(), epoch.public(), &state.standing);
+    let is_known = history.in_force.is_some_and(|e| e.number >= public.epoch.number);
+    if is_known || !is_member(me, epoch) {
+        return Ok(());
+    }
+    // A node keeps what it has signed active until a higher epoch is in force.
+    let has_signed = match public.parent {
+        None => history.active.as_ref().is_some_and(|a| a.certificate.public == *public),
+        Some(_) => history.holds_active(public.epoch),
+    };
+    // Only a valid signature freezes the key. Anybody can add an invalid one to a record.
+    let active = record.actives.iter().find(|s| s.node == me.index);
+    if !has_signed && active.is_some_and(|s| public.verifies_active(s)) {
+        return Err(impersonated(Forgery::Active, record));
+    }
+    // A receipt can outlive its attempt, so only a live attempt proves that the node gave none.
+    let gave_none =
+        history.live(public.epoch.number).is_some_and(|l| l.epoch != Some(public.epoch));
+    let receipt = record.certificate.receipts.iter().find(|s| s.node == me.index);
+    if gave_none && receipt.is_some_and(|s| public.verifies_receipt(s)) {
+        return Err(impersonated(Forgery::Receipt, &record.certificate));
+    }
+    Ok(())
+}
+
+/// Returns whether this node, with its identity, is in an epoch's committee.
+pub(crate) fn is_member(me: &Me<'_>, epoch: &VerifiedEpoch) -> bool {
+    let member = epoch.public().committee.member(me.index);
+    member.is_some_and(|m| m.identity == me.identity.public())
 }
 
 /// Builds the fault that freezes the key, with its evidence.

@@ -8,7 +8,7 @@ use crate::{
     message::{DealRequest, SignedDealing},
     state::{Attempt, Change, Dealt, SecretKind, VersionState},
 };
-use quorate_crypto::{dealing, sharing::Polynomial};
+use quorate_crypto::{SecretScalar, dealing, sharing::Polynomial};
 use quorate_types::{CeremonyStep, VerifiedEpoch};
 use rand_core::CryptoRng;
 
@@ -60,6 +60,10 @@ pub(crate) fn deal(
     }
 
     // All checks have passed. Only now does the step touch a secret.
+    // A generator that repeats itself must not give two lists the same polynomial or RSA pieces:
+    // the receivers of both would add up. The context binds the list.
+    let share = state.share_in_force.as_ref().map(SecretScalar::to_bytes).unwrap_or_default();
+    let rng = &mut dealing::hedged(me.identity, &[list.ctx().as_bytes(), &share[..]], rng);
     let polynomial = polynomial(state, &plan, rng)?;
     let identity = me.identity.public();
     let params = dealing_params(&plan, &list, me.index, identity.as_bytes())

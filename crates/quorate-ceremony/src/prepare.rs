@@ -12,7 +12,7 @@ use crate::{
 };
 use quorate_crypto::{
     EncodedPoint, SecretScalar,
-    dealing::commitment_hash,
+    dealing::{commitment_hash, hedged},
     kem::{Seed, draw_seed},
     sharing::Polynomial,
 };
@@ -57,7 +57,10 @@ pub(crate) fn prepare(
     current::may_begin(me, state, &plan)?;
     let mut adopted = Adopted::new(state);
     if let Some(descent) = &descent {
-        // A node that missed the parent's retire step catches up here.
+        // A node that missed the parent's retire step catches up here. That erases shares, so it
+        // looks for its own signatures as that step does.
+        current::own_signatures(me, state, descent.birth.epoch())?;
+        current::own_signatures(me, state, &descent.parent)?;
         adopted.take(me, state, &descent.birth, &descent.parent, now)?;
         if !adopted.history.descends(plan.number(), parent) {
             // The conductor is behind. The record lets it begin again from the newer epoch.
@@ -234,6 +237,8 @@ fn take_part(
     seed: Option<&Seed>,
     rng: &mut impl CryptoRng,
 ) -> Result<(PrepareAnswer, Vec<Change>), Fault> {
+    let id = plan.id();
+    let rng = &mut hedged(me.identity, &[id.hash().as_bytes()], rng);
     // A fresh key for each attempt: once it is erased, recorded dealings stay closed even to a
     // thief of the node's identity key.
     let ceremony_key = SecretScalar::random(rng);
@@ -244,7 +249,6 @@ fn take_part(
     let key_bytes = Zeroizing::new([&ceremony_key.to_bytes()[..], seed].concat());
     let mut changes = vec![Change::Seal(number, SecretKind::CeremonyKey, key_bytes)];
 
-    let id = plan.id();
     let identity = me.identity.public();
     let commitment = match plan.parent() {
         // The parent's commitments already fix this node's share, so it only offers to deal.

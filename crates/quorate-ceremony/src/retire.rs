@@ -4,7 +4,7 @@ use crate::{
     Fault,
     activate::own_receipt,
     chain::{Follow, Heads, follow},
-    current::impersonated,
+    current::{impersonated, is_member},
     member::{Done, Me},
     message::{RetireAnswer, RetireRequest},
     state::{Attempt, Change, EpochHistory, Forgery, Live, VersionState},
@@ -180,11 +180,6 @@ fn shares_below<'a>(
 
 fn threshold(epoch: &VerifiedEpoch) -> usize {
     epoch.public().committee.threshold().as_usize()
-}
-
-fn is_member(me: &Me<'_>, epoch: &VerifiedEpoch) -> bool {
-    let member = epoch.public().committee.member(me.index);
-    member.is_some_and(|m| m.identity == me.identity.public())
 }
 
 /// Applies the record's order if the node missed it. A node that knows no order of the key begins

@@ -20,6 +20,7 @@
 
 mod annex;
 mod combine;
+mod hedge;
 mod owner;
 mod params;
 mod seal;
@@ -28,6 +29,8 @@ mod wire;
 
 pub use annex::{Annex, AnnexShape};
 pub use combine::{CombineDealingsError, Weights, combine_public, combine_share};
+#[doc(hidden)]
+pub use hedge::hedged;
 pub use owner::{deal_owned, deal_owned_annexed};
 pub use params::{DealingParams, ParamsError, Receivers};
 pub use seal::{BadValue, SEALED_LEN};

@@ -174,6 +174,8 @@ labels! {
     POSSESSION_CHALLENGE = "possession/challenge.";
     /// Dealing: the ephemeral secret.
     DEALING_EPHEMERAL_SECRET = "dealing/ephemeral-secret.";
+    /// Dealing: the hedged randomness of a member's ceremony key and polynomial.
+    DEALING_HEDGE = "dealing/hedge.";
     /// Dealing: the randomness in an owner's dealing of an imported key.
     DEALING_OWNER = "dealing/owner.";
     /// Dealing: binding and key of one value sealed to one receiver.

@@ -185,17 +185,17 @@ fn two_conductors_at_once_move_the_shares_once() {
 }
 
 #[test]
-fn old_image_deals_nothing_and_is_repaired() {
+fn old_image_deals_nothing_and_freezes_the_key() {
     let mut world = World::new();
     let mut key = Key::born(&mut world);
     let image = world.disk(4).clone();
     key.reshare(&mut world, &SAME);
     *world.disk(4) = image;
-    // It still thinks that the birth's epoch is in force; the next reshare tells it.
-    let moved = key.reshare(&mut world, &SAME);
-    assert!(moved.absent.is_empty() && moved.unerased.is_empty());
-    key.is_whole(&world, &[3, 4, 5]);
-    assert_eq!(world.disk(4).secrets(), 2);
+    // The next reshare shows it signatures of its own that it cannot tell from a thief's.
+    let moved = key.reshare(&mut world, &To { q: 4, ..SAME });
+    assert_eq!(moved.absent, [4]);
+    assert_eq!(world.state(4, 1).frozen.map(|frozen| frozen.what), Some(Forgery::Active));
+    key.is_whole(&world, &[2, 3, 5]);
 }
 
 /// Two conductors with different receipts make two certificates of one epoch. Nodes deal on the
