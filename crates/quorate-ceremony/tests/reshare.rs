@@ -2,12 +2,16 @@
 
 mod adversary;
 mod attacks;
+mod checks;
 mod happy;
+mod hedging;
 mod hybrid;
 mod key;
+mod lure;
 mod quantum;
 mod restart;
 mod rotation;
 mod rsa;
 mod schedule;
 mod secrecy;
+mod thefts;

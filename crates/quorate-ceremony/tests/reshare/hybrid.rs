@@ -39,7 +39,7 @@ pub(crate) fn seat(world: &World, key: &Key, node: u16) -> Option<SeatSecret> {
     world.nodes[&index(node)].disk.pieces(&subject(1), key.number())?.hybrid().cloned()
 }
 
-fn hybrid(world: &mut World) -> Key {
+pub(crate) fn hybrid(world: &mut World) -> Key {
     let order = genesis(world, Purpose::Decrypt, true);
     let outcome = world.conduct(&order);
     created(order, outcome)

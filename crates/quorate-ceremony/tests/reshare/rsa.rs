@@ -45,7 +45,7 @@ fn import(world: &mut World, cheat: impl Fn(&mut Annex)) -> (VerifiedOrder, Outc
     (order, outcome)
 }
 
-fn imported(world: &mut World) -> Key {
+pub(crate) fn imported(world: &mut World) -> Key {
     let (order, outcome) = import(world, |_| {});
     let birth = born(outcome);
     Key { newest: birth.clone(), birth, order, earlier: Vec::new() }
