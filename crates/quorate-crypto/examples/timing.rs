@@ -15,8 +15,10 @@ use quorate_crypto::{
     ecdsa::{Pairs, Signer, Step, Task},
     group::decode_point,
     rsa::{Hash, Item, Layout, Message, Padding, Pieces, PrivateKey, Seats, Sharing},
-    tdh2::{Binding, Verified, encapsulate, partial, partial_batch, verify},
+    subsets::{SeatSecret, SetKeys},
+    tdh2::{Binding, Verified, encapsulate, hybrid, partial, partial_batch, verify},
     voprf::{BlindedElement, evaluate},
+    wrap::Scope,
 };
 use rand::RngExt;
 use std::{
@@ -64,6 +66,10 @@ fn main() {
     for (name, operation) in Rsa::OPERATIONS {
         let t = test_timed(Scalar::ZERO, samples / 50, |share| rsa.time(share, operation));
         println!("RSA-2048, {name}, pieces 0 or random: |t| = {t:.2}");
+        worst = worst.max(t);
+    }
+    for (name, t) in test_seats(samples / 4, &binding, &verified) {
+        println!("hybrid keys, {name}, contributions 0 or random: |t| = {t:.2}");
         worst = worst.max(t);
     }
     let leak = test(Scalar::ONE, samples / 20, |s| leaky(s.expose(), &point));
@@ -158,6 +164,35 @@ impl Rsa {
         black_box(operation(self, black_box(&pieces)));
         start.elapsed()
     }
+}
+
+/// Tests what a node does with the secrets of its seat, at 3 of 5.
+fn test_seats(
+    samples: usize,
+    binding: &Binding<'_>,
+    verified: &Verified,
+) -> [(&'static str, f64); 2] {
+    // Six sets of three contributions, which all repeat the bytes of `share`.
+    let seat = |share: &SecretScalar| {
+        let contributions = share.to_bytes().repeat(6 * 3);
+        SeatSecret::from_stored(&[&[0x80, 3, 5, 0], &contributions[..]].concat()).unwrap()
+    };
+    let scope = Scope::new(&[7; 32], b"key", 1, b"");
+    let wrap = test_timed(Scalar::ZERO, samples, |share| {
+        let seat = seat(share);
+        let start = Instant::now();
+        black_box(scope.values(&SetKeys::new(black_box(&seat)), &[1; 16]).collect::<Vec<_>>());
+        start.elapsed()
+    });
+    // A client chooses the capsule, and one that was made for no key takes ML-KEM's rejection.
+    let slot = [0x5a; hybrid::SLOT_LEN];
+    let decrypt = test_timed(Scalar::ZERO, samples, |share| {
+        let key = seat(share).seat_key();
+        let start = Instant::now();
+        black_box(hybrid::share(binding, b"label", verified, (0, &slot), black_box(&key)));
+        start.elapsed()
+    });
+    [("values to wrap", wrap), ("share of a slot", decrypt)]
 }
 
 fn test<T>(fixed: Scalar, samples: usize, operation: impl Fn(&SecretScalar) -> T) -> f64 {

@@ -151,3 +151,71 @@ fn a_repeating_generator_repeats_no_capsule() {
             && capsule(&node, b"1") != capsule(&client, b"1")
     );
 }
+
+#[test]
+fn wrong_or_missing_contributions_make_no_seat() {
+    let layout = Layout::new(2, 3).unwrap();
+    let (sharing, _) = create(layout, true);
+    let draw = |seat: usize| {
+        let identity = IdentityKey::from_seed(&[seat as u8; 32]);
+        Contributions::draw(layout, seat, b"attempt", &identity, &mut rng())
+    };
+    let dealers = [0, 1, 2].map(draw);
+    let announced = dealers.each_ref().map(|dealer| dealer.announce(true));
+    assert!(Sharing::from_announcements(layout, &announced[1..]).is_none());
+    let bytes = announced[1].to_bytes();
+    assert!(Announcement::from_bytes(layout, 1, false, &bytes).is_none());
+    let unreduced = [&bytes[..64], &[0xff; kem::KEY_LEN]].concat();
+    assert!(Announcement::from_bytes(layout, 1, true, &unreduced).is_none());
+
+    let mut contents: Vec<_> = dealers.iter().map(|dealer| dealer.content(0)).enumerate().collect();
+    assert!(SeatSecret::from_contributions(&sharing, 0, &contents).is_ok());
+    assert!(SeatSecret::from_contributions(&sharing, 0, &contents[..2]).is_err());
+    assert!(!announced[1].is_kept_by(0, &contents[1].1[..32]));
+    // The first slot is that of the set of seats 0 and 1.
+    contents[1].1[0] ^= 1;
+    assert!(!announced[1].is_kept_by(0, &contents[1].1));
+    assert!(SeatSecret::from_contributions(&sharing, 0, &contents).is_err());
+}
+
+#[test]
+fn changed_secrets_fit_no_commitment() {
+    let layout = Layout::new(2, 4).unwrap();
+    let (sharing, seats) = create(layout, false);
+    let sets: Vec<_> = seats[0].iter().collect();
+    let (set, secret) = sets[0];
+    assert!(sharing.commits_to(set, secret) && !sharing.commits_to(sets[1].0, secret));
+    assert!(!sharing.commits_to(set, &[secret, &[0]].concat()));
+
+    // A wrong copy comes first, and the right one is taken.
+    let mut copies: Vec<_> = (1..4).map(|seat| (seat, seats[seat].copies(layout, 0))).collect();
+    copies[0].1[0] ^= 1;
+    assert!(SeatSecret::from_copies(&sharing, 0, &copies).unwrap().is_of(&sharing, 0));
+    copies[1].1[0] ^= 1;
+    assert_eq!(SeatSecret::from_copies(&sharing, 0, &copies).unwrap_err(), set);
+
+    let mut stored = seats[0].to_stored();
+    assert!(SeatSecret::from_stored(&stored[..stored.len() - 1]).is_none());
+    stored[4] ^= 1;
+    assert!(!SeatSecret::from_stored(&stored).unwrap().is_of(&sharing, 0));
+    stored[3] = 4;
+    assert!(SeatSecret::from_stored(&stored).is_none());
+}
+
+#[test]
+fn short_or_malformed_answers_of_seats_are_refused() {
+    let layout = Layout::new(2, 3).unwrap();
+    let (scope, (sharing, seats)) = (Scope::new(&[1; 32], b"key", 1, b""), create(layout, true));
+    let own = |seat: usize| scope.values(&SetKeys::new(&seats[seat]), &[2; 16]).collect::<Vec<_>>();
+    let values = Values::join(layout, &[(0, &own(0)[..]), (1, &own(1)[..])]).unwrap();
+    assert!(values.agree_with(2, &own(2)) && !values.agree_with(2, &own(2)[..1]));
+
+    assert!(SeatCombiner::new(&[1, 1]).is_none());
+    assert!(SeatCombiner::new(&[0, 1]).unwrap().key(&[[1; 32], [0xff; 32]]).is_none());
+    // The proof of a ciphertext covers every byte of its slots.
+    let y = EncodedPoint::new(SecretScalar::random(&mut rng()).public()).unwrap();
+    let binding = Binding::new(&[1; 32], b"key", 1, &y);
+    let (ciphertext, mut slots, _) = hybrid::encapsulate(&binding, &sharing, b"", b"", &mut rng());
+    *slots.last_mut().unwrap() ^= 1;
+    assert!(tdh2::verify(&binding, b"", &hybrid::bound_header(b"", &slots), &ciphertext).is_err());
+}

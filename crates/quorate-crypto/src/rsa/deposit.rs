@@ -250,6 +250,7 @@ mod tests {
             &depot.join(set, &[(all[0], depot.whole(&pieces, set).unwrap())]).unwrap()[..],
             piece
         );
+        assert!(depot.are_of(1, &pieces) && !depot.are_of(0, &pieces));
         for k in [2, 3, 16] {
             let threshold = Threshold::new(k, 16).unwrap();
             let split = depot.split(&pieces, set, threshold, &all, b"scope").unwrap();
@@ -263,6 +264,11 @@ mod tests {
                 depot.verify(set, threshold, &split.commitments, *index, part)
             };
             assert!(fits(set, &parts[0]) && fits(set, &parts[15]) && !fits(other, &parts[0]));
+            // A leading zero leaves the number as it is, and a coefficient of zero the polynomial.
+            let longer = (parts[0].0, Secret::new([&[0], &parts[0].1[..]].concat()));
+            assert!(!fits(set, &longer));
+            let higher = [&split.commitments[..], &[0; 255], &[1]].concat();
+            assert!(!depot.verify(set, threshold, &higher, parts[0].0, &parts[0].1));
             parts[0].1[100] ^= 1;
             assert!(!fits(set, &parts[0]) && depot.join(set, &parts[..k]).is_none());
         }

@@ -150,3 +150,57 @@ fn the_lowest_signer_is_right_for_any_offset() {
         assert_eq!(moved.verify_partial(signers, 0, &item, &partial.unwrap()), Ok(()), "{high}");
     }
 }
+
+#[test]
+fn dealings_of_other_keys_layouts_or_counts_do_not_combine() {
+    let (parent, all) = (Committee::deal(&KEY, layout(2, 3)).sharing, seats(&[0, 1, 2]));
+    let [own, wider] = [3, 4].map(|n| KEY.deal(layout(2, n), &mut rng()).dealing().clone());
+    let other_key = rsa::PublicKey::new(parent.key().modulus(), &[3]).unwrap();
+    let foreign = Dealing::from_bytes(&other_key, layout(2, 3), &own.to_bytes()).unwrap();
+    let refusal = |parent: Option<&Sharing>, dealings: &[&Dealing]| {
+        Sharing::combine(parent, dealings.iter().copied()).unwrap_err()
+    };
+    assert_eq!(refusal(Some(&parent), &[&own, &wider]), ShareError::Mismatch);
+    assert_eq!(refusal(Some(&parent), &[&own, &foreign]), ShareError::Mismatch);
+    assert_eq!(refusal(Some(&parent), &[&foreign]), ShareError::Mismatch);
+    // More summands than dealers could overflow a piece.
+    assert_eq!(refusal(Some(&parent), &[&own; 4]), ShareError::Quorum);
+    assert_eq!(refusal(None, &[&own; 2]), ShareError::Quorum);
+    assert_eq!(refusal(None, &[]), ShareError::Quorum);
+    assert_eq!(foreign.verify(&parent, all, 0), Err(ShareError::Mismatch));
+    assert_eq!(own.verify(&parent, seats(&[0]), 0), Err(ShareError::Quorum));
+    for before in [&[0, 1][..], &[0, 1, 1], &[0, 1, 3], &[0, 1, 2, 2]] {
+        assert!(parent.reseated(before).is_none(), "{before:?}");
+    }
+}
+
+#[test]
+fn pieces_of_another_shape_are_neither_added_nor_used() {
+    let committee = Committee::deal(&KEY, layout(2, 3));
+    let (sharing, own) = (&committee.sharing, &committee.pieces[0]);
+    let mut stored = own.to_stored();
+    stored[3] = 1;
+    let sum = Pieces::from_stored(&stored).unwrap();
+    assert_eq!(Pieces::combine([own, &sum]).unwrap_err(), ShareError::Mismatch);
+    assert_eq!(Pieces::combine([own, &committee.pieces[1]]).unwrap_err(), ShareError::Mismatch);
+    assert_eq!(Pieces::combine([own; 8]).unwrap_err(), ShareError::Quorum);
+
+    let (set, piece) = own.iter().next().unwrap();
+    let check = |set, piece: &[u8]| sharing.check_pieces([(set, piece)]);
+    assert_eq!(check(set, piece), Ok(()));
+    assert_eq!(check(seats(&[0]), piece), Err(ShareError::Mismatch));
+    assert_eq!(check(set, &piece[1..]), Err(ShareError::Malformed));
+    assert_eq!(check(set, &[&[8], &piece[1..]].concat()), Err(ShareError::Malformed));
+
+    // Signing compares no piece with its commitment, so only the shape stops these.
+    let longer = [&own.to_stored()[..], &[0, 0]].concat();
+    let of_three = [&[3, 3, 0], piece].concat();
+    for stored in [longer, of_three] {
+        let signed = Pieces::from_stored(&stored).unwrap().sign(
+            sharing,
+            seats(&[0, 1]),
+            &committee.item(b""),
+        );
+        assert_eq!(signed, Err(ShareError::Mismatch));
+    }
+}
