@@ -10,6 +10,7 @@ mod choices;
 mod consent;
 mod orders;
 mod roster;
+mod rsa_seats;
 mod signed;
 
 pub use berth::{Berth, SignedBerth};

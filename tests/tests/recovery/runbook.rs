@@ -203,6 +203,7 @@ fn paper_and_backup_outlast_ransomware() {
         assert_has(&review, part);
     }
     assert!(!review.contains("it acts at once, until"), "{review}");
+    assert_has(&review, "until `quorate share refresh` has run for: rsa-2048");
     // Bob's signature completes the keys' orders, but he has not dropped the freeze.
     assert_has(&ends(&reader.attempt().output().unwrap(), NO_QUORUM), "no key is enabled before");
     assert_has(&ends(&reader.cluster.decrypt(&first), REFUSED), "disabled");

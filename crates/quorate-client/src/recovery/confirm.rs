@@ -99,6 +99,8 @@ pub struct Review {
     pub known_until: Millis,
     /// The versions that are not back.
     pub awaited: Vec<VersionId>,
+    /// The RSA versions that are back, and not refreshed since: [`Outlook::old_pieces`].
+    pub old_pieces: Vec<VersionId>,
     /// The freezes, rules and mandates that were in force. Not a stable interface.
     #[doc(hidden)]
     pub restrictions: Restrictions,
@@ -171,6 +173,11 @@ impl Review {
         if back.is_empty() {
             return Err(RecoveryError::NothingBack);
         }
+        let old_pieces = (back.iter())
+            .filter(|to| to.committee.layer().is_some_and(|layer| layer.rsa_public_key().is_some()))
+            .filter(|to| !holdings.has_moved(to))
+            .map(|to| (to.name.clone(), to.version))
+            .collect();
 
         let (plan, mut found) = (recovery.plan(), sources.remains);
         // Confirmations lack signatures by design, so they are not searched.
@@ -220,6 +227,7 @@ impl Review {
             unproven: outlook.unproven,
             known_until: outlook.known_until,
             awaited: awaited.into_iter().map(|to| (to.name.clone(), to.version)).collect(),
+            old_pieces,
             restrictions,
             late_postings,
             unexpired,

@@ -13,6 +13,9 @@ pub struct Outlook {
     pub cluster: Cluster,
     /// The versions that come back.
     pub saved: Vec<VersionShares>,
+    /// Those of them that are RSA keys. Their pieces come back unchanged, so that old copies count
+    /// again until the next refresh.
+    pub old_pieces: Vec<VersionId>,
     /// The versions with too few shares.
     pub lost: Vec<VersionShares>,
     /// The keys that stay out, because their deletion was due at these times.
@@ -67,6 +70,7 @@ impl Outlook {
         let mut outlook = Self {
             cluster: survey.cluster().clone(),
             saved: Vec::new(),
+            old_pieces: Vec::new(),
             lost: Vec::new(),
             deleted: BTreeMap::new(),
             undeleted: BTreeMap::new(),
@@ -91,6 +95,8 @@ impl Outlook {
             match fate {
                 Fate::Saved => {
                     outlook.saved.push(shares());
+                    let is_rsa = survey.versions()[id].birth().public().scheme().is_rsa();
+                    outlook.old_pieces.extend(is_rsa.then(|| id.clone()));
                     let deletion = survey.state(&id.0).version_deletions().remove(&id.1);
                     outlook.doomed_versions.extend(deletion.map(|at| (id.clone(), at)));
                 }

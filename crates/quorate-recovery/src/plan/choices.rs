@@ -29,6 +29,7 @@ pub struct Choices {
     /// again, as before that seal.
     pub accept_lost_seal: bool,
     /// Permits one provider or jurisdiction to hold `t` shares, also of keys whose orders did not.
+    /// Also permits a second seat of an RSA key for a node, if no committee avoids that.
     pub danger_concentrated: bool,
     /// Confirms that the loss of one jurisdiction may make keys unusable, likewise.
     pub acknowledge_fragile: bool,

@@ -3,7 +3,9 @@
 //! Both are ordinary orders, so released clients follow them. A move's nonce names its key's hold, and
 //! a node takes no share before it has applied that.
 
-use super::{Choices, PlanError, carried::Head, roster::successors};
+use super::{
+    Choices, PlanError, carried::Head, roster::successors, rsa_seats::without_second_seat,
+};
 use crate::survey::{Survey, Version};
 use quorate_crypto::hash::{Label, hash32};
 use quorate_types::{
@@ -152,7 +154,15 @@ impl<'a> Drafter<'a> {
         let (public, terms) = (version.newest().public(), version.newest().terms());
         let committee = match version.seats() {
             Some(seats) => seats.successors(&self.roster.nodes)?,
-            None => successors(version.committee_among(self.roster.nodes.len()), self.roster)?,
+            None => {
+                let first =
+                    successors(version.committee_among(self.roster.nodes.len()), self.roster)?;
+                match without_second_seat(self.survey, version, self.roster, first.clone()) {
+                    // The only other choice would be to lose the key.
+                    Err(_) if self.choices.danger_concentrated => first,
+                    chosen => chosen?,
+                }
+            }
         };
         Ok(Action::Reshare(Reshare {
             name: public.key.clone(),

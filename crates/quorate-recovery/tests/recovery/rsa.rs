@@ -229,3 +229,38 @@ fn an_rsa_key_comes_back_in_the_shape_that_was_saved() {
     let ordered = world.recover();
     recover(&ordered, &ordered.custodians(&[1, 2]), &root);
 }
+
+/// Plans a recovery without some nodes. Returns its members, or the refusal.
+fn planned(world: &World, without: &[u8], is_waived: bool) -> Result<Vec<u16>, String> {
+    let (mut file, mut choices) = (world.files.clone(), choices());
+    (1..=5).filter(|n| !without.contains(n)).for_each(|node| file.add(&berth(node, 10 + node)));
+    choices.without = without.iter().map(|node| index(*node)).collect();
+    choices.danger_concentrated = is_waived;
+    let plan = Plan::write(&world.cluster, &mut file, choices).map_err(|e| e.to_string())?;
+    let Action::Reshare(to) = &plan.moves()[0].action else { panic!("not a move") };
+    Ok(to.committee.indices().map(NodeIndex::get).collect())
+}
+
+/// At two of three, the pieces of two seats are the key.
+#[test]
+fn second_recovery_gives_no_node_another_seat() {
+    let mut world = World::new();
+    let (root, generation) = (world.import_rsa("root"), world.order_backups(1));
+    let saved = moved_to(&mut world, &root, &[1, 2, 3]);
+    world.back_up(&generation, &[1, 2], &[&saved]);
+    assert_eq!(planned(&world, &[2], false), Ok(vec![1, 3, 4]));
+
+    // A first recovery, which never finished, has given node 4 the seat of node 1.
+    let committee = committee(&[2, 3, 4], 2).continuing(&saved.public().committee).unwrap();
+    let order = world.reshare(&saved, committee).record.order;
+    let mut order = Order::from_bytes(&order.0.body).unwrap();
+    order.nonce[..4].copy_from_slice(b"QRCV");
+    world.files.add(&SignedOrder(world.signed(Label::SIG_ORDER, &order)));
+
+    assert_eq!(planned(&world, &[], false), Ok(vec![1, 2, 3]));
+    assert_eq!(planned(&world, &[1], false), Ok(vec![2, 3, 4]));
+    assert_eq!(planned(&world, &[2], false), Ok(vec![1, 3, 5]));
+    let refusal = planned(&world, &[2, 5], false).unwrap_err();
+    assert!(refusal.contains("node 4 would get the RSA pieces of a second seat"), "{refusal}");
+    assert_eq!(planned(&world, &[2, 5], true), Ok(vec![1, 3, 4]));
+}

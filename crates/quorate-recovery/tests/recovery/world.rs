@@ -483,7 +483,7 @@ impl World {
         self.cluster.roster().operators[..2].iter().map(|operator| key_of(&operator.key))
     }
 
-    fn signed(&self, label: Label, body: &impl Format) -> Signed {
+    pub(crate) fn signed(&self, label: Label, body: &impl Format) -> Signed {
         let mut signed = Signed::unsigned(body.to_bytes());
         self.quorum().for_each(|key| signed.sign(&key, label, self.cluster.fingerprint()));
         signed

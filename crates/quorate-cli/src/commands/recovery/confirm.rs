@@ -2,8 +2,8 @@
 
 use super::{
     outlook::{
-        UNPROVEN, damage_line, listed, order_title, partly_signed_lines, reach_line, short, some,
-        strings, title, versions_json, word,
+        OLD_PIECES, UNPROVEN, damage_line, listed, order_title, partly_signed_lines, reach_line,
+        short, some, strings, title, versions_json, word,
     },
     run::{indices, receiving_line},
     step_line,
@@ -203,6 +203,7 @@ impl Render for ConfirmReport {
             _ => format!("{} enabled", count(enabled, "key is", "keys are")),
         }];
         lines.extend(listed("not back", review.awaited.iter().map(title)));
+        lines.extend(listed(OLD_PIECES, review.old_pieces.iter().map(title)));
         let unproven = result.unproven.iter().map(|(key, reason)| format!("{key} ({reason})"));
         lines.extend(listed("NOT PROVEN", unproven));
         let unrenewed = result.unrenewed.iter().map(|order| order.short());
@@ -249,6 +250,7 @@ impl Render for ConfirmReport {
             "mandates": strings(review.restrictions.mandates.iter().map(|p| p.hash())),
             "unrenewed": strings(&result.unrenewed),
             "complete": result.is_in_effect() && review.is_complete(),
+            "old_pieces": versions_json(&review.old_pieces),
             "unsettled": strings(&review.unsettled),
             "known_until": review.known_until.0,
             "left_out": strings(&review.left_out),

@@ -15,6 +15,8 @@ use std::{collections::BTreeMap, fmt::Display, path::Path};
 /// The most items of a list in text. JSON has them all.
 const SHOWN: usize = 8;
 pub(super) const UNPROVEN: &str = "signed, but not proven in effect; they only take away";
+pub(super) const OLD_PIECES: &str = "WARNING: RSA pieces come back unchanged, so old disks and \
+    copies add up with the new nodes until `quorate share refresh` has run for";
 
 /// Lists the first items, and counts the others.
 pub(super) fn some<T: Display>(items: impl IntoIterator<Item = T>) -> String {
@@ -105,6 +107,7 @@ pub(super) fn custodians(generation: &Generation) -> String {
 
 pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
     let mut lines = saved_lines(outlook);
+    lines.extend(listed(OLD_PIECES, outlook.old_pieces.iter().map(title)));
     let lost = outlook.lost.iter().map(|shares| {
         let (version, found, needed) = (title(&shares.id), shares.found, shares.threshold);
         if found < needed {
@@ -218,6 +221,7 @@ pub(super) fn json(outlook: &Outlook) -> Value {
     let doubts = &outlook.doubts;
     json!({
         "saved": outlook.saved.iter().map(shares).collect::<Vec<_>>(),
+        "old_pieces": versions_json(&outlook.old_pieces),
         "lost": outlook.lost.iter().map(shares).collect::<Vec<_>>(),
         "deleted": dated(&outlook.deleted),
         "deletion_dropped": dated(&outlook.undeleted),

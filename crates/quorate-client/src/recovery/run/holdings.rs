@@ -25,9 +25,14 @@ impl Holdings {
     /// Returns whether `q` members prove their share, or `t` if the version has moved on since.
     pub(in crate::recovery) fn is_back(&self, to: &Reshare) -> bool {
         self.result(to).is_some_and(|result| {
-            let has_moved = result.share.epoch.number - to.first_number >= NUMBERS_PER_ORDER;
-            result.proven.len() >= if has_moved { result.threshold } else { to.q.into() }
+            result.proven.len() >= if self.has_moved(to) { result.threshold } else { to.q.into() }
         })
+    }
+
+    /// Returns whether a later order has made the version's newest epoch.
+    pub(in crate::recovery) fn has_moved(&self, to: &Reshare) -> bool {
+        let number = self.result(to).map(|result| result.share.epoch.number);
+        number.is_some_and(|number| number - to.first_number >= NUMBERS_PER_ORDER)
     }
 
     /// Returns the members without a proof.
