@@ -194,6 +194,8 @@ pub fn can_give(notice: &Notice) -> bool {
         Notice::Rule(_) | Notice::Mandate(_) => true,
         Notice::HybridRule(rule) => !rule.is_required,
         Notice::ApprovalRule(rule) => !rule.replaces.is_empty(),
+        // Any rule may replace one that named other nodes.
+        Notice::OwnerRule(_) => true,
         _ => false,
     }
 }
@@ -207,6 +209,7 @@ pub fn restricts(notice: &Notice) -> bool {
             | Notice::Rule(_)
             | Notice::HybridRule(_)
             | Notice::ApprovalRule(_)
+            | Notice::OwnerRule(_)
             | Notice::Mandate(_)
             | Notice::EndMandate(_)
     )

@@ -7,6 +7,7 @@ use crate::{
     hybrid,
     mandate::{self, Mandates},
     notice::{Notice, Section},
+    owner,
     posting::{Posting, SignedPosting, VerifiedPosting},
     sheet::{Held, Sheet},
 };
@@ -62,6 +63,7 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
             sheet.0.insert(hash, held);
         }
     }
+    let owner = owner::in_force(&sheet, |hash| passed.contains(hash));
     let (freezes, mandates) = (Freezes::new(&sheet), Mandates::new(&sheet));
     let (waits, approvals) = (longest_waits(&sheet, &passed), ended_approvals(&sheet, &passed));
     let hybrid = hybrid::in_force(&sheet, |hash| passed.contains(hash));
@@ -70,6 +72,7 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
         Notice::Rule(_) => waits.contains(hash),
         Notice::HybridRule(_) => hybrid == Some(*hash),
         Notice::ApprovalRule(rule) => rule.needed > 0 && !approvals.contains(hash),
+        Notice::OwnerRule(_) => owner.is_some_and(|(rule, _)| rule.posting.hash() == *hash),
         Notice::Mandate(given) => {
             let is_due = |held: &Held| Ok::<_, Infallible>(waited.contains(&held.posting.hash()));
             let Ok(last) = mandate::in_force(mandates.of_prefix(&given.prefix), now, is_due);

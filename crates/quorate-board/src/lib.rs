@@ -47,6 +47,10 @@ pub mod notice;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod owner;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod posting;
 
 /// Not a stable interface.

@@ -117,6 +117,9 @@ notices! {
     18 => Announcement(crate::cooling::Announcement),
     19 => HybridRule(crate::hybrid::Rule),
 
+    // The owner's rule, from 24
+    24 => OwnerRule(crate::owner::Rule),
+
     // The inbox, from 32
     32 => Proposal(crate::inbox::Proposal),
     33 => Response(crate::inbox::Response),

@@ -91,3 +91,42 @@ fn frame_keeps_its_bytes() {
     let frame = Lasting { signed: SignedPosting(Signed::unsigned(vec![7])), has_passed: true };
     assert_eq!(hex::encode(frame.to_bytes()), "514c504f00010000000107000001");
 }
+
+#[test]
+fn recovery_keeps_own_nodes_with_their_owner() {
+    use quorate_board::owner;
+    use quorate_types::{Part, Reader, Writer, owner::OwnerError};
+    let cluster = cluster();
+    let nodes = &cluster.roster().nodes;
+    let threshold = u16::try_from(nodes.len() - 1).unwrap();
+    let rule = owner::Rule::new(vec![nodes[0].identity, nodes[1].identity], threshold);
+    let first = frame(1, Notice::OwnerRule(rule), QUORUM, true);
+    let end = |passed| frame(2, Notice::OwnerRule(owner::Rule::default()), QUORUM, passed);
+    assert_eq!(acting(&[&first, &end(false)]), [first.signed.hash()]);
+
+    let mut next = cluster.roster().clone();
+    next.version += 1;
+    for (node, seed) in next.nodes.iter_mut().zip(201..) {
+        node.identity = IdentityKey::from_seed(&[seed; 32]).public();
+    }
+    let check =
+        |next: &_, frames: Vec<Lasting>| owner::check_recovery(&cluster, next, frames.into_iter());
+    let own = check(&next, vec![first.clone()]).unwrap().unwrap();
+    assert_eq!(own.own(&next), [nodes[0].index, nodes[1].index]);
+    next.nodes[0].provider = "Somebody Else".parse().unwrap();
+    assert!(matches!(
+        check(&next, vec![first.clone(), end(false)]),
+        Err(OwnerError::Successor(..))
+    ));
+    assert_eq!(check(&next, vec![first, end(true)]), Ok(None));
+
+    let (notice, mut w) =
+        (Notice::OwnerRule(owner::Rule::new(vec![nodes[0].identity], 4)), Writer::new());
+    notice.write(&mut w);
+    let bytes = w.finish();
+    assert_eq!(
+        hex::encode(&bytes),
+        format!("180001{}0004", hex::encode(nodes[0].identity.as_bytes()))
+    );
+    assert_eq!(Notice::read(&mut Reader::new(&bytes)), Ok(notice));
+}

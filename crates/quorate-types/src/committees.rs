@@ -4,6 +4,7 @@ pub mod coalition;
 pub mod committee;
 pub mod exposure;
 pub mod layer;
+pub mod owner;
 pub mod place;
 pub mod placement;
 pub mod seating;

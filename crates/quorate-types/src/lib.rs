@@ -18,7 +18,7 @@
 //! * **Requests:** [`suite`], [`scheme`], [`request`], [`claims`], [`legal`], [`signing`],
 //!   [`ecdsa`], [`rsa_signing`], [`ciphertext`], [`answer`]
 //! * **Committees:** [`committee`], its [`layer`], its choice [`placement`], and its checks
-//!   [`coalition`], [`exposure`] and [`place`]
+//!   [`coalition`], [`exposure`], [`owner`] and [`place`]
 //! * **Orders:** [`order`] and [`action`], with a module for each large action: [`reshare`],
 //!   [`rotate`], [`import`], [`export`], [`key_state`], [`version_deletion`],
 //!   [`access`], [`group`], [`fork`]; their
@@ -129,7 +129,7 @@ mod statements;
 
 // The folders are private, so a module keeps its public path wherever its file is.
 pub use cluster::{attested, operator_card, roster, roster_chain, roster_fork};
-pub use committees::{coalition, committee, exposure, layer, place, placement, seating};
+pub use committees::{coalition, committee, exposure, layer, owner, place, placement, seating};
 pub use encoding::{armor, codec, text};
 #[doc(hidden)]
 pub use epochs::schedule;

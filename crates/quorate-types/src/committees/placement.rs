@@ -6,7 +6,10 @@
 
 use crate::{
     cluster::roster::Roster,
-    committees::committee::{Committee, CommitteeError, Member},
+    committees::{
+        committee::{Committee, CommitteeError, Member},
+        owner::OwnNodes,
+    },
     ids::NodeIndex,
 };
 use quorate_crypto::Threshold;
@@ -70,6 +73,8 @@ pub struct Placement {
     candidates: Vec<Candidate>,
     /// For each holder: whether it is a jurisdiction, and not a provider.
     is_jurisdiction: Vec<bool>,
+    /// The holders that stand for all own nodes and for all outside nodes, under the owner's rule.
+    sides: Vec<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +109,25 @@ impl Placement {
             let member = Member { index: node.index, identity: node.identity };
             candidates.push(Candidate { member, load, holders });
         }
-        Self { candidates, is_jurisdiction }
+        Self { candidates, is_jurisdiction, sides: Vec::new() }
+    }
+
+    /// Gives neither the owner's nodes nor the others a threshold of seats. A jurisdiction that has
+    /// only own nodes may be needed for a quorum, since the owner's rule means just that.
+    #[must_use]
+    pub fn with_own_nodes(mut self, own: &OwnNodes) -> Self {
+        let is_outside = |candidate: &Candidate| !own.contains(&candidate.member.identity);
+        for (holder, is_jurisdiction) in self.is_jurisdiction.iter_mut().enumerate() {
+            let mut outside = self.candidates.iter().filter(|candidate| is_outside(candidate));
+            *is_jurisdiction &= outside.any(|candidate| candidate.holders.contains(&holder));
+        }
+        self.sides = vec![self.is_jurisdiction.len(), self.is_jurisdiction.len() + 1];
+        self.is_jurisdiction.extend([false, false]);
+        for candidate in &mut self.candidates {
+            let side = self.sides[usize::from(is_outside(candidate))];
+            candidate.holders.insert(side);
+        }
+        self
     }
 
     /// Chooses a committee, and adds one key to the load of each member.
@@ -128,7 +151,9 @@ impl Placement {
             per_provider.min(if shape.acknowledge_fragile { size } else { size - t });
         let limit =
             |is_jurisdiction: &bool| if *is_jurisdiction { per_jurisdiction } else { per_provider };
-        let room: Vec<usize> = self.is_jurisdiction.iter().map(limit).collect();
+        let mut room: Vec<usize> = self.is_jurisdiction.iter().map(limit).collect();
+        // No order waives the owner's rule.
+        self.sides.iter().for_each(|side| room[*side] = t - 1);
         // A node counts for up to three holders, so an early choice can block all later ones. Loads
         // would repeat that choice, so the second half of the attempts ignores them.
         let seats = (0..ATTEMPTS)

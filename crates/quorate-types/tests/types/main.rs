@@ -16,6 +16,7 @@ mod hardware;
 mod key_state;
 mod keyfile;
 mod order;
+mod owner;
 mod request;
 mod roster;
 mod roster_fork;
