@@ -15,7 +15,7 @@ use crate::{
     local::{Local, locks::Subject as Lock},
     log::{AuditLog, repeats, unlogged},
     orders::{self, Orders, forks},
-    quarantine, records, repairs,
+    owner, quarantine, records, repairs,
 };
 use quorate_ceremony::{
     Change, Fault as StepFault, Findings, Me, Request, Step, StepKind, Subject, VersionState,
@@ -202,6 +202,7 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
         let admission = admission.and_then(|()| {
             authority::hybrid::check_step(local, &item.subject, &item.request, &state)
                 .and_then(|()| authority::moves::check_step(local, &item.request, &state))
+                .and_then(|()| check_owner(local, &item.request, &state))
                 .and_then(|()| check_mandate(core, &item.request, &state))
                 .map_err(|refused| (fault::ORDER, refused))
         });
@@ -218,6 +219,24 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
         }
     }
     Ok((admitted, refused))
+}
+
+/// Holds the committee of a step to the owner's rule, which can arrive between two steps.
+fn check_owner(local: &Local, request: &Request, state: &VersionState) -> Result<(), Fault> {
+    let parent = match request {
+        // The step verifies this record, and the next one deals only a share of the epoch in force.
+        Request::Prepare(prepare) => prepare.descent.as_ref().map(|descent| descent.parent()),
+        Request::Deal(_) => state.in_force(),
+        _ => return Ok(()),
+    };
+    if owner::posting(local)?.is_none() {
+        return Ok(());
+    }
+    // The step itself refuses an order that is invalid or missing.
+    let Some(next) = stated_committee(request, state) else { return Ok(()) };
+    // The creation of a version that exists only repeats an answer.
+    let before = parent.or(state.in_force()).map(|record| &record.certificate.public.committee);
+    owner::check_committee(local, before, &next)
 }
 
 /// Judges a holder's order before a first step would store it, or record a fork for it.

@@ -16,6 +16,7 @@ use crate::{
 use quorate_board::{
     Held, Notice, Section, Sheet,
     cooling::{self, Announcement, MUST_WAIT, Stage, Waits, latest_vetoes},
+    owner,
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
@@ -191,12 +192,15 @@ fn update(local: &Local, counts: &mut Counts, sheets: &[Arc<Sheet>], now: Now) -
     for (_, veto) in latest_vetoes(&sheets[0]).into_values().filter(|(_, v)| now.wall <= v.until) {
         vetoes.entry(veto.order).or_default().push(veto.by);
     }
+    // The owner's rule gives nothing where it replaces none, so it passes without a wait.
+    let first = owner::in_force(&sheets[0], |hash| counts.marks.get(hash) == Some(&Mark::Passed));
+    let first = first.map(|(held, _)| held.posting.hash());
     let mut gone: BTreeSet<Hash> = counts.marks.keys().copied().collect();
     let mut changes = Vec::new();
     for (hash, held) in sheets.iter().flat_map(|sheet| &sheet.0).filter(|(_, h)| is_counted(h, now))
     {
         gone.remove(hash);
-        let mark = next_mark(local, counts, held, &vetoes, now);
+        let mark = next_mark(local, counts, held, &vetoes, first == Some(*hash), now);
         if counts.marks.get(hash) != Some(&mark) {
             changes.push((*hash, Some(mark)));
         }
@@ -226,6 +230,7 @@ fn next_mark(
     counts: &Counts,
     held: &Held,
     vetoes: &BTreeMap<Option<Hash>, Vec<PublicKey>>,
+    needs_no_wait: bool,
     now: Now,
 ) -> Mark {
     let running = counts.running_time(now.steady);
@@ -247,8 +252,8 @@ fn next_mark(
         return if vetoes.contains_key(&Some(subject)) { Mark::Vetoed } else { mark };
     }
     // An announcement never passes by itself, so a veto counts until the order is applied.
-    let wait =
-        (!matches!(notice, Notice::Announcement(_))).then(|| counts.waits.for_posting(notice));
+    let wait = (!matches!(notice, Notice::Announcement(_)))
+        .then(|| if needs_no_wait { 0 } else { counts.waits.for_posting(notice) });
     let mut against = Vec::new();
     if wait != Some(0) {
         against.extend([None, Some(subject)].iter().filter_map(|on| vetoes.get(on)).flatten());

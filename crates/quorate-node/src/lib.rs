@@ -35,6 +35,7 @@ mod local;
 mod log;
 pub mod node;
 mod orders;
+mod owner;
 mod papers;
 mod postings;
 mod quarantine;
@@ -63,4 +64,6 @@ pub use setup::kek::{KekError, open_identity};
 pub use setup::kek_command;
 #[doc(hidden)]
 pub use setup::own_freezes;
+#[doc(hidden)]
+pub use setup::release;
 pub use setup::{config, enrol, founding, harden, home, init, kek, probe};

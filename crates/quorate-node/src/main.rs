@@ -8,6 +8,7 @@ extern crate quorate_host;
 
 mod freeze_commands;
 mod recovery_commands;
+mod release_command;
 
 use clap::{Args, Parser, Subcommand};
 use quorate_crypto::PublicKey;
@@ -85,6 +86,12 @@ enum Command {
     /// Ends the freezes of this node's administrator, or one of them.
     #[command(after_help = examples::THAW)]
     Thaw(freeze_commands::ThawArgs),
+    /// Lets one of the owner's own nodes serve after a start, while no other own node runs.
+    ///
+    /// You vouch that its disk is not an old image, which the outside nodes alone cannot prove. The
+    /// release lasts until the node's next start.
+    #[command(after_help = examples::RELEASE)]
+    Release(HomeArgs),
     /// Brings keys back from old disks or custodians, on a node with a new identity.
     #[command(subcommand, after_help = examples::RECOVERY)]
     Recovery(recovery_commands::Command),
@@ -114,6 +121,8 @@ mod examples {
   quorate-node freeze --home /var/lib/quorate --key payroll --hours 12 --reason audit";
     pub(super) const THAW: &str = "Examples:
   quorate-node thaw --home /var/lib/quorate";
+    pub(super) const RELEASE: &str = "Examples:
+  quorate-node release --home /var/lib/quorate";
     pub(super) const RECOVERY: &str = "Examples:
   quorate-node recovery prepare --home new --from old --out node-3.qvol
   quorate-node recovery deal recovery --home new --from old";
@@ -237,6 +246,7 @@ fn main() -> ExitCode {
         Command::CheckKek(args) => check_kek(&args),
         Command::Freeze(args) => freeze_commands::freeze(args),
         Command::Thaw(args) => freeze_commands::thaw(args),
+        Command::Release(args) => release_command::run(&args),
         Command::Recovery(command) => recovery_commands::run(command),
         Command::Config => {
             print!("{}", Config::MANUAL);

@@ -7,6 +7,7 @@
 mod health;
 pub(crate) mod metrics;
 mod own_freezes;
+mod release;
 mod seized;
 mod services;
 pub(crate) mod startup;
@@ -179,10 +180,13 @@ impl Node {
             tokio::task::spawn_blocking(move || prepare(&home, &config, evaluator, failed))
         };
         let (core, store) = prepared.await.map_err(|_| StartError::Ended)??;
+        let released = crate::setup::release::read(home);
         let node = serve(core, store, &config, limits, failed).await?;
         let (core, store) = (&node.core, &node.store);
         tokio::spawn(tree::index(Arc::downgrade(&core.local), node.stop.clone()));
         let follow = own_freezes::follow(Arc::downgrade(&core.access), home.to_owned());
+        tokio::spawn(node.stop.clone().run_until_cancelled_owned(follow));
+        let follow = release::follow(Arc::downgrade(core), home.to_owned(), released);
         tokio::spawn(node.stop.clone().run_until_cancelled_owned(follow));
         if let Some(settings) = archive {
             let archiver =

@@ -6,6 +6,9 @@
 //! sighting contains only progress statements that this node signed, so a peer can withhold one but
 //! cannot forge one. Hiding an old image takes `t − 1` peers.
 //!
+//! Under the owner's rule that many peers can all be outside nodes. So an own node also waits for
+//! another own node, or for its administrator.
+//!
 //! A node that is found to be behind remains in quarantine **permanently**, across restarts. It
 //! cannot know which dealings, receipts and activations it has signed since the image, nor which
 //! epoch numbers it has used. The remedy is a new identity (`quorate cluster replace`), which costs
@@ -21,6 +24,7 @@ use crate::{
     authority::Authority,
     keys::Keys,
     local::Local,
+    owner,
     records::{Read, RecordError, tag, tagged},
     sync::lock,
 };
@@ -68,7 +72,7 @@ impl Quarantine {
             keys: Arc::clone(keys),
             authority: Arc::clone(authority),
             life,
-            findings: Mutex::new(Findings { by: BTreeSet::new(), proof }),
+            findings: Mutex::new(Findings { proof, ..Findings::default() }),
             sightings: Mutex::default(),
         })
     }
@@ -76,6 +80,11 @@ impl Quarantine {
     /// Returns the peers that have confirmed the store.
     pub(crate) fn confirming_peers(&self) -> Vec<NodeIndex> {
         lock(&self.findings).by.iter().copied().collect()
+    }
+
+    /// Lets this process do without the sighting of another own node.
+    pub(crate) fn release(&self) {
+        lock(&self.findings).is_released = true;
     }
 
     pub(crate) fn behind(&self) -> Option<Behind> {
@@ -89,6 +98,8 @@ struct Findings {
     by: BTreeSet<NodeIndex>,
     /// The proof that the store is behind, once a peer has shown one.
     proof: Option<Behind>,
+    /// Whether the owner's rule asks for no further sighting.
+    is_released: bool,
 }
 
 /// The proof that this node is behind: its own progress statement, and a conflicting one that a
@@ -118,6 +129,8 @@ pub(crate) enum QuarantineStatus {
         /// The number of peers that the key with the greatest threshold needs.
         needed: usize,
     },
+    /// Only outside nodes have confirmed the store of this own node.
+    AwaitsOwnNode,
     /// The node is behind, and remains in quarantine permanently.
     Behind(Box<Behind>),
 }
@@ -132,15 +145,39 @@ pub(crate) fn check(quarantine: &Quarantine, threshold: Option<Threshold>) -> Re
     let findings = lock(&quarantine.findings);
     // The node counts itself, so a threshold of `t` needs `t − 1` peers.
     let needed = threshold.map_or(0, peers);
-    if findings.proof.is_none() && findings.by.len() >= needed {
-        return Ok(());
-    }
-    let status = match &findings.proof {
-        Some(behind) => QuarantineStatus::Behind(Box::new(behind.clone())),
-        None => QuarantineStatus::Waiting { confirmed: findings.by.len(), needed },
-    };
+    let (confirmed, proof) = (findings.by.len(), findings.proof.clone());
     drop(findings);
+    let status = match proof {
+        Some(behind) => QuarantineStatus::Behind(Box::new(behind)),
+        None if confirmed < needed => QuarantineStatus::Waiting { confirmed, needed },
+        None if threshold.is_some() && awaits_own_node(quarantine)? => {
+            QuarantineStatus::AwaitsOwnNode
+        }
+        None => return Ok(()),
+    };
     Err(Fault::new(FaultKind::Quarantined, describe(&quarantine.local, &status)))
+}
+
+/// Returns whether this is an own node that only outside nodes have confirmed.
+fn awaits_own_node(quarantine: &Quarantine) -> Result<bool, Fault> {
+    let (local, cluster) = (&*quarantine.local, quarantine.local.cluster());
+    let roster = cluster.roster();
+    let is_confirmed = |node: NodeIndex| lock(&quarantine.findings).by.contains(&node);
+    {
+        let findings = lock(&quarantine.findings);
+        // Nearly always all peers have confirmed the store, and no rule can ask for more.
+        let has_answered = |node: NodeIndex| node == local.index() || findings.by.contains(&node);
+        if findings.is_released || roster.nodes.iter().all(|node| has_answered(node.index)) {
+            return Ok(false);
+        }
+    }
+    let Some(own) = owner::nodes(local, &cluster)? else { return Ok(false) };
+    if own.contains(&local.me.identity) && !own.own(roster).into_iter().any(is_confirmed) {
+        return Ok(true);
+    }
+    // The question is about this start, so the answer lasts.
+    quarantine.release();
+    Ok(false)
 }
 
 fn peers(threshold: Threshold) -> usize {
@@ -168,10 +205,12 @@ pub(crate) fn status(quarantine: &Quarantine) -> QuarantineStatus {
     let peer_count = quarantine.local.cluster().roster().nodes.len().saturating_sub(1);
     // A node without keys needs one confirmation, unless it has no peers.
     let needed = quarantine.keys.greatest_threshold().map_or(1.min(peer_count), peers);
-    if confirmed >= needed {
-        QuarantineStatus::Free
-    } else {
+    if confirmed < needed {
         QuarantineStatus::Waiting { confirmed, needed }
+    } else if awaits_own_node(quarantine).unwrap_or(true) {
+        QuarantineStatus::AwaitsOwnNode
+    } else {
+        QuarantineStatus::Free
     }
 }
 
@@ -184,6 +223,12 @@ pub(crate) fn describe(local: &Local, status: &QuarantineStatus) -> String {
                 "in quarantine since its start: {confirmed} of {needed} peers have reported its \
                  last checkpoint; a coordinator delivers their reports"
             );
+        }
+        QuarantineStatus::AwaitsOwnNode => {
+            return "in quarantine since its start: only outside nodes have reported its last \
+                    checkpoint; start another of the owner's nodes, or vouch for this disk: \
+                    quorate-node release"
+                .into();
         }
         QuarantineStatus::Behind(behind) => behind,
     };

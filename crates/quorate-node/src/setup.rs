@@ -15,4 +15,6 @@ pub mod kek_command;
 pub mod own_freezes;
 pub mod probe;
 pub(crate) mod receiving;
+#[doc(hidden)]
+pub mod release;
 pub(crate) mod restrictions;

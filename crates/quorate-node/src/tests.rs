@@ -30,6 +30,7 @@ mod item_digests;
 mod mandates;
 mod metrics;
 mod orders;
+mod owner;
 mod power;
 mod quarantine;
 mod readers;

@@ -7,7 +7,7 @@ use quorate_host::sync::{self, lock};
 use quorate_quorum::Pool;
 use quorate_quorum::cooling::must_wait;
 use quorate_rpc::{
-    Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
+    Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{PutRosterRequest, RosterRequest, RosterResponse, orders_client::OrdersClient},
 };
 use quorate_types::{Cluster, Format, NodeIndex, RosterError, SignedRoster, roster::MAX_CHAIN};
@@ -196,8 +196,10 @@ impl Nodes {
                 })
             };
             let mut outcome = send().await;
-            // A node that has missed a roster's cooling-off takes its peers' word for it.
-            if outcome.failures.iter().any(|(_, fault)| must_wait(fault)) {
+            // A node that has missed a roster's cooling-off, or the end of a rule that forbade the
+            // roster, takes its peers' word for it.
+            let needs_peers = |f: &Fault| must_wait(f) || f.kind == FaultKind::FailedPrecondition;
+            if outcome.failures.iter().any(|(_, fault)| needs_peers(fault)) {
                 let hashes = (reached + 1..=upto).filter_map(|v| Some(cluster.roster_at(v)?.1));
                 self.vouch_through(pool, node, &hashes.collect::<Vec<_>>(), deadline).await;
                 outcome = send().await;

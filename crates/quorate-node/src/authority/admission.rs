@@ -5,6 +5,7 @@ use crate::{
     cooling,
     keys::Keys,
     local::Local,
+    owner,
     records::{self, Read},
     sync::lock,
 };
@@ -161,7 +162,9 @@ fn is_vouched(authority: &Authority, hash: &Hash, key: Option<&KeyName>) -> Resu
     let local = &*authority.local;
     let peers = authority.vouched.peers(hash, &local.cluster().roster_hash());
     // Finding the threshold can read all keys, so it waits for an order that needs it.
-    Ok(peers > 0 && peers >= threshold(&authority.keys, key).map_err(|e| e.fault(local))?)
+    Ok(peers > 0
+        && peers >= threshold(&authority.keys, key).map_err(|e| e.fault(local))?
+        && !owner::could_be_outside(local, peers)?)
 }
 
 /// Refuses an order unless the node may take all of it.

@@ -7,6 +7,7 @@ use super::{Authority, admission};
 use crate::{
     lifecycle::states,
     local::Local,
+    owner,
     records::{self, Read},
     sync::lock,
     timing::HIGHEST_THRESHOLD_AGE,
@@ -89,7 +90,7 @@ pub(crate) fn include_honest(
     let local = &*authority.local;
     let failed = |e: records::RecordError| e.fault(local);
     // Finding a threshold can read all keys, so each step waits until it is needed.
-    if peers == 0 {
+    if peers == 0 || owner::could_be_outside(local, peers)? {
         return Ok(false);
     }
     if peers >= local.cluster().roster().nodes.len() - 1 {

@@ -1,7 +1,7 @@
 //! The postings in a dealer's policy: the freezes and rules that guard a key.
 
 use super::Authority;
-use crate::{cooling, local::Local, records::tag, sync::lock};
+use crate::{cooling, local::Local, owner, records::tag, sync::lock};
 use quorate_board::{
     Held, Notice, Section,
     cooling::{replaced_rules, rules},
@@ -52,8 +52,10 @@ fn is_extended(local: &Local) -> Result<bool, Fault> {
 }
 
 /// Names the postings that guard a key here. Freezes of clients come last, and may not all fit.
-pub(super) fn state(local: &Local, name: &KeyName) -> Result<Vec<Stated>, Fault> {
-    let mut postings = approval_rules(local, name)?;
+pub(crate) fn state(local: &Local, name: &KeyName) -> Result<Vec<Stated>, Fault> {
+    // The owner's rule needs upgraded nodes in any case, and must not rest on a coordinator's report.
+    let mut postings = Vec::from_iter(owner::posting(local)?);
+    postings.extend(approval_rules(local, name)?);
     if is_extended(local)? {
         postings.extend(cooling_rules(local, name)?);
         postings.extend(freezes(local, name)?);

@@ -17,6 +17,8 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 pub(crate) struct Board {
     sheets: [RwLock<Option<Arc<Sheet>>>; Section::ALL.len()],
     writers: [Mutex<()>; Section::ALL.len()],
+    /// The owner's rules among the many postings of their section.
+    pub(crate) owner_rules: Derived<Sheet>,
 }
 
 impl Board {

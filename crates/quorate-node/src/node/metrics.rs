@@ -220,7 +220,7 @@ fn backup_ordered(core: &Core) -> Option<u64> {
 fn quarantine_reasons(status: &QuarantineStatus) -> Family<ReasonLabel, Gauge> {
     let current = match status {
         QuarantineStatus::Free => None,
-        QuarantineStatus::Waiting { .. } => Some("waiting"),
+        QuarantineStatus::Waiting { .. } | QuarantineStatus::AwaitsOwnNode => Some("waiting"),
         QuarantineStatus::Behind(behind) => Some(behind.split().id()),
     };
     let reasons = Family::<ReasonLabel, Gauge>::default();

@@ -31,7 +31,10 @@ impl SeizedNode {
     /// # Errors
     /// As [`Node::start`].
     pub async fn start(home: &Path, config: Config) -> Result<Self, StartError> {
-        Node::start(home, config, Arc::new(Honest)).await.map(Self)
+        let node = Node::start(home, config, Arc::new(Honest)).await?;
+        // Whoever has the disk is its administrator.
+        node.core.quarantine.release();
+        Ok(Self(node))
     }
 
     /// The running node.
@@ -50,6 +53,14 @@ impl SeizedNode {
     #[must_use]
     pub fn cluster(&self) -> Arc<Cluster> {
         self.0.core.local.cluster()
+    }
+
+    /// The owner's own nodes, if the store has a rule about them.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub fn own_nodes(&self) -> Result<Option<quorate_types::owner::OwnNodes>, Fault> {
+        crate::owner::nodes(&self.0.core.local, &self.cluster())
     }
 
     /// Confirms to another copy that its store is current. An adversary signs that without looking.

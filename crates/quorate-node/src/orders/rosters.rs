@@ -8,7 +8,7 @@ use crate::{
     authority::{peers, seals},
     cooling,
     local::Local,
-    orders,
+    orders, owner,
     records::{self, RecordError},
     sync::lock,
 };
@@ -83,6 +83,12 @@ pub(crate) fn put(orders: &Orders, rosters: &[Vec<u8>]) -> Result<u32, Fault> {
         let wait = cooling::unless_vetoed(local, &hash, cooling::waits(local)?.longest())?;
         if wait > 0 && !peers::has_waited(&orders.authority, &hash, None)? {
             cooling::check(local, &hash, wait)?;
+        }
+        // A node that was away may have a rule that has ended, and learns that only under the new roster.
+        if let Err(fault) = owner::check_roster(local, &longer)
+            && !peers::has_waited(&orders.authority, &hash, None)?
+        {
+            return Err(fault);
         }
         take(orders, longer)?;
         let version = local.cluster().roster().version;

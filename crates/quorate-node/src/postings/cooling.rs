@@ -11,7 +11,7 @@ use crate::{
 use quorate_board::{
     Held, Notice, Section, Sheet,
     cooling::{Announcement, Stage, Stages, latest_vetoes, replaced_rules, rules, subject, vetoes},
-    hybrid,
+    hybrid, owner,
     sheet::{MAX_ORDERS_PER_SIGNER, MAX_PER_SIGNER},
 };
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
@@ -165,7 +165,8 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
     let earlier =
         vetoes(sheet).map(|(held, _)| held.posting.hash()).filter(|h| !latest.contains(h));
     let has_passed = |hash: &Hash| cooling::has_passed(&core.local, hash);
-    let replaced = replaced_rules(sheet, has_passed);
+    let mut replaced = replaced_rules(sheet, has_passed);
+    replaced.extend(owner::replaced_rules(sheet, has_passed));
     earlier.chain(replaced).chain(hybrid::replaced_rules(sheet, has_passed)).collect()
 }
 
@@ -197,6 +198,16 @@ pub(crate) fn count(core: &Core) -> u64 {
     });
     let stages = stages.flat_map(|stages| stages.0.into_values());
     stages.filter(|stage| matches!(stage, Stage::Waits(_) | Stage::Due)).count() as u64
+}
+
+/// States which of the listed postings have passed, and nothing of what waits.
+pub(super) fn passed(core: &Core, listed: &[&Held]) -> Result<Vec<u8>, Fault> {
+    if !listed.is_empty() {
+        cooling::settled(&core.local, |_, _| ())?;
+    }
+    let hashes = listed.iter().map(|held| held.posting.hash());
+    let passed = hashes.filter(|hash| cooling::has_passed(&core.local, hash));
+    Ok(Stages(passed.map(|hash| (hash, Stage::Passed)).collect()).to_bytes())
 }
 
 /// Returns the stages of the listed postings. The rules bring those of other sections that wait.

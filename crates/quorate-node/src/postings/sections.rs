@@ -1,7 +1,7 @@
 //! The rules that each section adds to those of the board.
 
 use crate::{core::Core, views::readers::Reader};
-use quorate_board::{Held, Notice, Section, Sheet, cooling::Stages, freeze::Freezes, inbox::Form};
+use quorate_board::{Held, Notice, Section, Sheet, freeze::Freezes, inbox::Form};
 use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
 use quorate_types::{Format, GroupName, Hash, Order, SignedMembership, Terms};
@@ -31,6 +31,10 @@ pub(super) fn concerns(
         Section::Mandates => super::mandates::concerns(core, held, client, groups),
         Section::Approvers | Section::Uses => {
             super::approvals::concerns(core, held, client, groups, statements)
+        }
+        // Whoever may use a key may know who else could.
+        Section::Cooling => {
+            held.confirmed.is_some() && matches!(held.posting.notice(), Notice::OwnerRule(_))
         }
         // All else is for operators.
         _ => false,
@@ -72,9 +76,9 @@ pub(super) fn annex(
         // The administrator's freezes can name the keys of other tenants.
         Section::Freezes if *reader != Reader::Party => Ok(Vec::new()),
         Section::Freezes => Ok(crate::access::freezes::unposted(&core.access)?.to_bytes()),
-        // A client sees no rule, and so nothing of what waits in other sections.
+        // A client sees only the owner's rule, and nothing of what waits in other sections.
         Section::Cooling | Section::Waiting if *reader != Reader::Party => {
-            Ok(Stages::default().to_bytes())
+            super::cooling::passed(core, listed)
         }
         Section::Cooling | Section::Waiting => super::cooling::annex(core, section, listed),
         Section::Mandates => super::mandates::annex(core, listed),

@@ -1,7 +1,7 @@
 //! Deals old disks to the nodes of a signed recovery, and readies the new home for its start.
 
 use super::{
-    DiskSummary, RecoveryError,
+    DiskSummary, RecoveryError, disk,
     old_home::{OldHome, read_chain},
 };
 use crate::setup::{
@@ -10,7 +10,7 @@ use crate::setup::{
     kek::{self, Membership},
     own_freezes, receiving, restrictions,
 };
-use quorate_board::lasting::Lasting;
+use quorate_board::{lasting::Lasting, owner};
 use quorate_host::tree;
 use quorate_recovery::{
     Choices, Consent, ConsentError, Remains, Signatures, SignedBerth, SignedInventory, epoch_id,
@@ -110,6 +110,13 @@ impl Dealing {
                 ));
             }
         }
+        // No signature covers the plan's postings, so the disks' own count too.
+        let mut on_disks = Remains::default();
+        for old in &old {
+            disk::add_postings(&old.store, &mut on_disks);
+        }
+        let cluster = consent.cluster();
+        owner::check_recovery(cluster, cluster.roster(), files.all().chain(on_disks.all()))?;
         let expects_disk = files.all().any(|disk: SignedInventory| {
             consent.cluster().entry_of(disk.author()).is_some_and(|old| old.index == node.index)
         });

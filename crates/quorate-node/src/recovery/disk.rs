@@ -116,7 +116,7 @@ fn add_orders(store: &dyn Store, cluster: &Cluster, remains: &mut Remains) -> Ve
 }
 
 /// Adds the postings that restrict or last, and returns those that have passed their cooling-off.
-fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Hash, Holds)> {
+pub(super) fn add_postings(store: &dyn Store, remains: &mut Remains) -> Vec<(Hash, Holds)> {
     let marks = Counts::load(store, Duration::ZERO).map(|counts| counts.marks).unwrap_or_default();
     let mut passed = Vec::new();
     for Stored { signed, confirmed, .. } in values(store, Tree::Orders, tag::POSTING) {

@@ -97,6 +97,9 @@ pub enum RecoveryError {
     /// The folder has no signed recovery that is valid now, or an old home is not of its cluster.
     #[error("{0}: {1}")]
     Refused(PathBuf, ConsentError),
+    /// The plan would take the keys out of the owner's rule.
+    #[error("nothing was dealt: {0}")]
+    Owner(#[from] quorate_types::owner::OwnerError),
     /// The plan does not give the new home a place.
     #[error(
         "the plan does not have the new node in {0}: give the operators its offer \
