@@ -65,6 +65,7 @@ mod hybrid;
 mod keys;
 mod many;
 mod notice;
+mod owner;
 mod plan;
 mod proposals;
 mod refreshes;
@@ -75,7 +76,7 @@ mod submission;
 mod values;
 mod versions;
 
-pub(crate) use findings::generations::findings as generation_findings;
+pub(crate) use findings::{generations::findings as generation_findings, short_list};
 
 pub use access::NewGrant;
 pub use batch::{Batch, BatchProgress};

@@ -11,10 +11,12 @@ mod hybrid;
 mod inbox;
 mod mandates;
 mod overtaken;
+mod owner;
 mod pending;
 
 pub use hybrid::HybridRule;
 pub use inbox::{Inbox, PendingOrders};
+pub use owner::OwnerRule;
 pub use pending::{Papers, Pending, Stage};
 
 pub use cooling::{CoolingOff, CoolingRule, Veto, Waiting};

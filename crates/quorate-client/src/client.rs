@@ -7,7 +7,9 @@ mod tls_root;
 
 use crate::{
     client::builder::ClientBuilder,
-    disk::{home::Home, journal::Journal, pins::Pins, statements::Statements},
+    disk::{
+        home::Home, journal::Journal, owner_rule::OwnerPin, pins::Pins, statements::Statements,
+    },
     error::Error,
     key::Key,
     network::routes::Routes,
@@ -59,6 +61,7 @@ pub(crate) struct Inner {
     pub(crate) journal: Option<Journal>,
     pub(crate) routes: Routes,
     pub(crate) pins: Pins,
+    pub(crate) owner_pin: OwnerPin,
     pub(crate) demands: KnownDemands,
     pub(crate) answers: AnswerOpener,
     pub(crate) nonces: NoncePool,

@@ -4,6 +4,7 @@ pub mod file;
 pub mod founding;
 pub mod home;
 pub(crate) mod journal;
+pub(crate) mod owner_rule;
 pub(crate) mod pins;
 pub(crate) mod pledges;
 pub(crate) mod state_folder;

@@ -277,6 +277,9 @@ pub(crate) const FEED_PAUSE: Duration = Duration::from_secs(1);
 /// The time after which a watch lists ended postings again: one can come and go between two readings.
 pub(crate) const FEED_ENDED_PAUSE: Duration = Duration::from_secs(30);
 
+/// The longest that a check waits for one node's word on the owner's rule. Then the pin counts.
+pub(crate) const OWNER_LOOKUP: Duration = Duration::from_secs(2);
+
 /// The longest that a draft waits to learn whether the cluster requires hybrid keys.
 pub(crate) const RULE_LOOKUP: Duration = Duration::from_secs(3);
 

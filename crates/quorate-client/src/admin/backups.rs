@@ -117,6 +117,12 @@ impl Backups {
         if 2 * obeying > self.registers.len() { State::On(account) } else { State::Paused(account) }
     }
 
+    /// Returns whether most nodes would deal a new key of this name to custodians.
+    pub(super) fn now_cover(&self, name: &KeyName) -> bool {
+        let order = self.papers.newest_backup().and_then(|decree| decree.backup());
+        matches!(self.state(), State::On(_)) && order.is_some_and(|o| o.coverage.includes(name))
+    }
+
     /// Returns the coordinator's report, if it is about the newest order.
     pub(super) fn current_folder(&self) -> Option<&BackupStatus> {
         let newest = self.papers.newest_backup()?.hash();

@@ -5,6 +5,7 @@ use crate::{network::api::KeySummary, operator::KeyFilter};
 use quorate_crypto::MAX_COMMITTEE;
 use quorate_types::{
     Committee, Member, NodeIndex, PartyName, Roster,
+    owner::{OwnNodes, OwnerError},
     placement::{Placement, Shape},
 };
 use std::collections::BTreeMap;
@@ -78,23 +79,35 @@ impl Admin<'_> {
         threshold: Option<u16>,
         tolerance: Tolerance,
     ) -> Result<Committee, AdminError> {
+        let rule = Box::pin(self.operator.client().owner_rule_among(&|_| true)).await;
+        let cluster = self.operator.cluster();
+        let roster = cluster.roster();
         let indices = match nodes {
             Nodes::All => &[][..],
             Nodes::Indices(indices) => indices,
             Nodes::Placed(size) => {
-                let mut shape = Shape::new(threshold.unwrap_or(size / 2 + 1), (*size).into());
+                let least = rule.as_ref().map_or(0, |rule| rule.nodes.threshold());
+                let got = threshold.unwrap_or(least.max(size / 2 + 1));
+                if let Some(rule) = rule.as_ref().filter(|_| got < least) {
+                    let (error, shape) =
+                        (OwnerError::Threshold { least, got }, (got.into(), (*size).into()));
+                    return Err(AdminError::Invalid(rule.refusal(roster, &error, shape, &[])));
+                }
+                let mut shape = Shape::new(got, (*size).into());
                 shape.danger_concentrated = tolerance.danger_concentrated;
                 shape.acknowledge_fragile = tolerance.acknowledge_fragile;
-                return self.place(shape).await;
+                return self.place(shape, rule.as_ref().map(|rule| &rule.nodes)).await;
             }
         };
-        let cluster = self.operator.cluster();
-        let roster = cluster.roster();
-        committee(roster, indices, threshold.ok_or(AdminError::NoThreshold(roster.nodes.len()))?)
+        let threshold = threshold.or(rule.as_ref().map(|rule| rule.nodes.threshold()));
+        let threshold = threshold.ok_or(AdminError::NoThreshold(roster.nodes.len()))?;
+        let committee = committee(roster, indices, threshold)?;
+        let objection = rule.and_then(|rule| rule.objection(roster, None, &committee));
+        objection.map_or(Ok(committee), |objection| Err(AdminError::Invalid(objection)))
     }
 
     /// Chooses among the nodes that serve.
-    async fn place(&self, shape: Shape) -> Result<Committee, AdminError> {
+    async fn place(&self, shape: Shape, own: Option<&OwnNodes>) -> Result<Committee, AdminError> {
         let cluster = self.operator.cluster();
         let roster = cluster.roster();
         let status = self.operator.status().await?;
@@ -112,7 +125,11 @@ impl Admin<'_> {
         if !absent.is_empty() {
             self.notice(Notice::NotServing(absent));
         }
-        let placed = Placement::new(roster, load).place(shape, &mut rand::rng());
+        let mut placement = Placement::new(roster, load);
+        if let Some(own) = own {
+            placement = placement.with_own_nodes(own);
+        }
+        let placed = placement.place(shape, &mut rand::rng());
         let committee = placed.map_err(|error| AdminError::Placement(error.to_string()))?;
         self.notice(Notice::Placed(names(roster, |index| committee.member(index).is_some())));
         Ok(committee)

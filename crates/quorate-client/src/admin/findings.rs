@@ -230,7 +230,7 @@ fn overdue(node: &NodeStatus) -> Option<Finding> {
 /// Maximum number of names in a finding.
 const SHOWN: usize = 5;
 
-pub(super) fn short_list(names: &[&str]) -> String {
+pub(crate) fn short_list(names: &[&str]) -> String {
     let ellipsis = if names.len() > SHOWN { ", …" } else { "" };
     format!("{}{ellipsis}", names[..names.len().min(SHOWN)].join(", "))
 }

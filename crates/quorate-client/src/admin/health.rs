@@ -174,6 +174,7 @@ impl Admin<'_> {
         found.extend(approvals);
         found.extend(cooling.findings());
         found.extend(super::findings::engine::of_listed(&cluster, &keys));
+        found.extend(cooling.owner.iter().flat_map(|rule| rule.findings(roster, &keys)));
         found.extend(seal::findings(&cluster, &standings));
         found.extend(oldest_share.as_ref().and_then(|oldest| age::finding(oldest, now)));
         let identities = renewed.unwrap_or_else(|()| Identities::from_rosters(&cluster));

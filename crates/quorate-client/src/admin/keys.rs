@@ -163,10 +163,12 @@ impl Admin<'_> {
         let hybrid = self.settle_hybrid(&key.name, key.purpose, None, key.hybrid || was_hybrid);
         let key = &NewKey { hybrid: hybrid.await?, ..key.clone() };
         let committee = self.choose_committee(&key.nodes, threshold, key.tolerance).await?;
+        let acknowledge_fragile =
+            key.tolerance.acknowledge_fragile || self.excuses_site(&key.name, &committee).await?;
         let known = self.active_clients().await?;
         let grants = grants(&known, &key.clients, end_of_grants(key.grant_days, self.now()))?;
         // Failed attempts have used up epoch numbers, so start above those of earlier orders.
-        key.action(committee, first_number(heads), grants)
+        Ok(CreateKey { acknowledge_fragile, ..key.action(committee, first_number(heads), grants)? })
     }
 
     /// Refuses to create a version that exists, since the useless order would still enter the key's

@@ -143,6 +143,7 @@ impl Admin<'_> {
         roster.nonce = cluster.at(1).map_or(roster.nonce, |(genesis, _)| genesis.nonce);
         roster.check().map_err(RosterChangeError::invalid)?;
         self.refuse_pledged(&next.roster)?;
+        self.keep_owner_rule(&next.roster).await?;
         if !next.accept_lost_keys {
             self.refuse_lost_keys(&next.roster).await?;
         }
@@ -196,6 +197,11 @@ impl Admin<'_> {
             .max_by_key(|(present, needed)| needed.saturating_sub(*present))
             .unwrap_or((0, 1));
         Ok(SignedChain { chain: RosterChain(chain), signatures, needed })
+    }
+
+    async fn keep_owner_rule(&self, next: &Roster) -> Result<(), RosterChangeError> {
+        let objection = Box::pin(self.operator.owner_objection_to(next)).await;
+        objection.map_or(Ok(()), |objection| Err(RosterChangeError::Invalid(objection)))
     }
 
     fn require_operator(&self) -> Result<(), RosterChangeError> {

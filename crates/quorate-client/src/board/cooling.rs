@@ -41,6 +41,8 @@ pub struct CoolingOff {
     pub silent: Vec<Missing>,
     /// The nodes that answered.
     pub nodes: Vec<NodeIndex>,
+    /// The owner's rule, which nodes list with the waits.
+    pub owner: Option<super::OwnerRule>,
     /// The rule about hybrid keys, which nodes list with the waits.
     hybrid: super::HybridRule,
 }
@@ -168,7 +170,8 @@ impl Operator {
                 try_join_all(sections.map(|section| self.read_beside(section, patience))).await?;
         }
         let now = (self.client().0.clock)();
-        Ok(CoolingOff::new(&self.cluster(), &rules, &waiting, &others, [asked, now]))
+        let cooling = CoolingOff::new(&self.cluster(), &rules, &waiting, &others, [asked, now]);
+        Ok(CoolingOff { owner: self.client().owner_rule_in(&rules), ..cooling })
     }
 
     /// Reads a section, and calls directly the nodes that the coordinators keep silent.
@@ -272,6 +275,7 @@ impl CoolingOff {
         });
         Self {
             rules: rules.collect(),
+            owner: None,
             orders,
             vetoes: vetoes.collect(),
             silent: silent.collect(),

@@ -14,6 +14,7 @@ pub(super) fn losses(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Cons
     found.extend(mandates(scene, next));
     found.extend(rules::without_approvers(scene, leaves, Onset::WithEffect));
     found.extend(schedules(scene, current, next));
+    found.extend(own_successors(scene, current, next));
     found.extend(lone_acts(scene, current, next));
     found.extend(waiting_orders(scene, next));
     found.extend(proposals(scene, next));
@@ -59,6 +60,19 @@ fn schedules(scene: &Scene, current: &Roster, next: &Roster) -> Option<Consequen
     let keys: BTreeSet<_> = stopped.map(|listed| &listed.key).collect();
     let who = format!("the schedules of {}", names(&keys));
     (!keys.is_empty()).then(|| loss(who, "pause until their shares have left the retired nodes"))
+}
+
+/// Names the new identities that the owner's rule will count as own nodes, without a new posting.
+fn own_successors(scene: &Scene, current: &Roster, next: &Roster) -> Option<Consequence> {
+    let known = &scene.cooling.owner.as_ref()?.nodes;
+    let mut own = known.clone();
+    own.follow(current, next);
+    let new =
+        next.nodes.iter().filter(|n| own.contains(&n.identity) && !known.contains(&n.identity));
+    let new: Vec<_> = new.map(|node| &node.name).collect();
+    let who = format!("the new identity of {}", names(&new));
+    let remedy = "sign only if its card is from the owner's own administrator";
+    (!new.is_empty()).then(|| loss(who, "counts as an own node of the owner").with_remedy(remedy))
 }
 
 /// Names the freezes and vetoes that end with the operators who uphold them.

@@ -4,7 +4,7 @@ use super::{Consequence, Onset, Scene, names};
 use crate::{backup::withdraws, board::replacing_command};
 use quorate_board::{Notice, approvals::Approver};
 use quorate_recovery::BackupOrder;
-use quorate_types::{Grantee, mandate::Mandate};
+use quorate_types::{Action, Grantee, mandate::Mandate, owner::OwnNodes};
 
 pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
     let mandates = scene.mandates().map(|(_, mandate)| mandate);
@@ -26,9 +26,36 @@ pub(super) fn losses(scene: &Scene, notice: &Notice) -> Vec<Consequence> {
                 mandates.filter(|m| m.prefix == new.prefix && m.revision <= new.revision);
             replaced.flat_map(|old| mandate_change(old, new)).collect()
         }
+        Notice::OwnerRule(_) => scene.own_nodes.iter().flat_map(|own| shapes(scene, own)).collect(),
         // The others take nothing, or state their loss in full, as a freeze does.
         _ => Vec::new(),
     }
+}
+
+/// Names the mandates and schedules of versions whose committees the owner's rule forbids.
+fn shapes(scene: &Scene, own: &OwnNodes) -> Vec<Consequence> {
+    // Only honest nodes refuse a version that has no own member.
+    let remedy = format!("end it, and give it again with --threshold {}", own.threshold());
+    let loss = |who, what: String| {
+        Consequence::new(who, what, Onset::WithEffect).with_remedy(remedy.as_str())
+    };
+    let mandates = scene.mandates().map(|(_, mandate)| mandate);
+    let mandates = mandates.filter(|m| m.seats.iter().any(|s| own.check(&s.committee).is_err()));
+    let mandates = mandates.map(|mandate| {
+        let what = format!("has a mandate for {} whose committee nodes refuse", mandate.prefix);
+        loss(mandate.holder.to_string(), what)
+    });
+    let stopped = scene.schedules.iter().filter(|listed| {
+        listed.order.iter().any(|order| match &order.order().action {
+            Action::RotateKey(rotate) => own.check(&rotate.create.committee).is_err(),
+            _ => false,
+        })
+    });
+    let keys: Vec<_> = stopped.map(|listed| &listed.key).collect();
+    let who = format!("the schedule of versions of {}", names(&keys));
+    let schedules =
+        (!keys.is_empty()).then(|| loss(who, "has a committee that nodes refuse".into()));
+    mandates.chain(schedules).collect()
 }
 
 pub(super) fn mandate_end(mandate: &Mandate) -> Consequence {

@@ -18,6 +18,7 @@ use quorate_crypto::PublicKey;
 use quorate_recovery::VerifiedDecree;
 use quorate_types::{
     Action, Millis, Order, Roster, SetGroup, authority::proof::stated_effect, mandate::Mandate,
+    owner::OwnNodes,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -43,6 +44,8 @@ pub(super) struct Scene {
     pub(super) proposals: Vec<Pending>,
     /// The backup order, while nodes obey it.
     pub(super) backup: Option<VerifiedDecree>,
+    /// The own nodes that a posting names.
+    pub(super) own_nodes: Option<OwnNodes>,
     /// The parts that were needed, and did not arrive.
     pub(super) unread: BTreeSet<&'static str>,
 }
@@ -133,7 +136,16 @@ impl Scene {
 
     pub(super) async fn read_for_notice(&mut self, operator: &Operator, notice: &Notice) {
         let is_needed = matches!(notice, Notice::Mandate(_) | Notice::EndMandate(_));
-        self.note_mandates(read(is_needed, operator.client().mandates()).await);
+        if let Notice::OwnerRule(rule) = notice {
+            self.own_nodes = rule.nodes(&operator.cluster());
+        }
+        let is_shaped = self.own_nodes.is_some();
+        let (mandates, schedules) = tokio::join!(
+            read(is_needed || is_shaped, operator.client().mandates()),
+            read(is_shaped, operator.schedules(ScheduleScope::All)),
+        );
+        self.note_mandates(mandates);
+        self.schedules = self.note("schedules", schedules);
     }
 
     fn note_rules(&mut self, rules: Option<Vec<ApprovalRule>>) {

@@ -2,7 +2,7 @@
 
 use super::{Ordering, OrderingError, Outcome, Receipt, Review, State, warnings::LOWEST_THRESHOLD};
 use crate::board::{CoolingStage, MandateStage, Posted};
-use quorate_board::{Notice, Section, VerifiedPosting};
+use quorate_board::{Notice, Section, VerifiedPosting, cooling::restricts};
 
 impl Ordering<'_> {
     pub(super) async fn compare_posting(&self, posting: &VerifiedPosting, review: &mut Review) {
@@ -22,7 +22,8 @@ impl Ordering<'_> {
         }
     }
 
-    /// Judges what the nodes have signed about a posting. For a freeze or a veto it makes no call.
+    /// Judges what the nodes have signed about a posting. For a veto, and for a freeze that all nodes
+    /// hold, it makes no call.
     /// Not a stable interface.
     #[doc(hidden)]
     pub async fn posted(&self, posted: Posted) -> Outcome {
@@ -36,9 +37,30 @@ impl Ordering<'_> {
             }
             _ if posted.missing.len() >= too_many => State::Incomplete(OrderingError::NotSpread),
             Notice::Veto(_) => State::InEffect,
+            _ if Box::pin(self.misses_own_node(&posted)).await => {
+                State::Incomplete(OrderingError::NotSpread)
+            }
             _ => self.state_of_rule(&posted).await,
         };
         Outcome { state, receipt: Receipt::Posting(Box::new(posted)) }
+    }
+
+    /// Returns whether a restriction rests on the word of outside nodes.
+    async fn misses_own_node(&self, posted: &Posted) -> bool {
+        let notice = posted.posting.notice();
+        let cluster = self.operator.cluster();
+        // A freeze acts without a quorum.
+        let obeys = |node| {
+            let entry = posted.holders.get(&node);
+            entry.is_some_and(|e| e.confirmed.is_some() || matches!(notice, Notice::Freeze(_)))
+        };
+        let is_everywhere = cluster.roster().nodes.iter().all(|node| obeys(node.index));
+        if is_everywhere || !restricts(notice) || matches!(notice, Notice::Mandate(_)) {
+            return false;
+        }
+        let holds = |node| posted.holders.contains_key(&node);
+        let rule = self.operator.client().owner_rule_among(&holds).await;
+        rule.is_some_and(|rule| rule.awaited(cluster.roster(), obeys).is_some())
     }
 
     async fn state_of_rule(&self, posted: &Posted) -> State {

@@ -146,6 +146,10 @@ impl Ordering<'_> {
                 Box::pin(self.compare_posting(&posting, &mut review)).await;
             }
         }
+        if review.objection.is_none() {
+            let objection = Box::pin(self.operator.owner_objection(&review.papers)).await;
+            review.objection = objection.map(OrderingError::Objection);
+        }
         review.objection = caught_up.err().map(Into::into).or(review.objection);
         review.consequences = match consequences {
             Some(found) => found,

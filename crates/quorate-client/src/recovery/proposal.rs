@@ -6,9 +6,12 @@ use crate::{
     ssh_agent::SshAgent,
     timing::now,
 };
+use quorate_board::owner;
 use quorate_crypto::IdentityKey;
-use quorate_recovery::{Choices, Fate, Plan, Remains, VersionId, identifier, volume::Volume};
-use quorate_types::{Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
+use quorate_recovery::{
+    Choices, Fate, Plan, PlanError, Remains, VersionId, identifier, volume::Volume,
+};
+use quorate_types::{Action, Hash, KeyRecord, PartyName, SignedOrder, VerifiedOrder};
 use std::collections::BTreeSet;
 
 /// The fewest digits of a node's code that a signer enters: as many as `prepare` prints, since a
@@ -71,6 +74,7 @@ impl Proposal {
     pub fn new(sources: Sources, choices: Choices) -> Result<Self, RecoveryError> {
         let mut file = sources.remains;
         let plan = Plan::write(&sources.known, &mut file, choices)?;
+        keep_owner_rule(&plan, &file)?;
         Ok(Self { plan, unwritten: Some(file) })
     }
 
@@ -79,7 +83,10 @@ impl Proposal {
     /// # Errors
     /// [`RecoveryError::Plan`], [`RecoveryError::DamagedPlan`], [`RecoveryError::File`].
     pub fn read(folder: &Folder, home: &Home) -> Result<Self, RecoveryError> {
-        Ok(Self { plan: Plan::read(home.cluster(), &folder.plan_file()?)?, unwritten: None })
+        let file = folder.plan_file()?;
+        let plan = Plan::read(home.cluster(), &file)?;
+        keep_owner_rule(&plan, &file)?;
+        Ok(Self { plan, unwritten: None })
     }
 
     /// Returns the plan.
@@ -201,4 +208,22 @@ impl Proposal {
     fn pledge(&self, home: &Home) -> Pledge {
         Pledge::new(home.written_dir(), self.plan.roster().version)
     }
+}
+
+/// Refuses a plan that would take keys out of the owner's rule in its sources.
+fn keep_owner_rule(plan: &Plan, file: &Remains) -> Result<(), PlanError> {
+    let survey = plan.survey();
+    let own = owner::check_recovery(survey.cluster(), plan.roster(), file.all());
+    let own = own.map_err(|error| PlanError::Rule(error.to_string()))?;
+    // Members keep their indices, unless others take the places of nodes that are left out.
+    let Some(own) = own.filter(|_| !plan.choices().without.is_empty()) else { return Ok(()) };
+    for order in plan.moves() {
+        if let Action::Reshare(to) = &order.action
+            && let Some(version) = survey.versions().get(&(to.name.clone(), to.version))
+            && let Err(error) = own.check_move(version.committee(), &to.committee)
+        {
+            return Err(PlanError::Rule(format!("key {}: {error}; leave no node out", to.name)));
+        }
+    }
+    Ok(())
 }

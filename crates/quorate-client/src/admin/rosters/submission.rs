@@ -116,6 +116,10 @@ impl Admin<'_> {
         consent: RosterConsent,
     ) -> Result<(), RosterChangeError> {
         last_roster(chain).map_or(Ok(()), |next| self.refuse_pledged(&next))?;
+        let newest = self.operator.cluster().roster_hash();
+        if let Some(next) = last_roster(chain).filter(|next| next.previous == newest) {
+            self.keep_owner_rule(&next).await?;
+        }
         if consent.accept_lost_keys || ends_fork_with_same_nodes(chain) {
             return Ok(());
         }

@@ -134,6 +134,9 @@ impl Restore {
     /// [`BackupError::EndedSeed`], [`BackupError::Io`].
     pub fn deal(&self, seed: &Seed, digits: &str, now: Millis) -> Result<Dealt, BackupError> {
         self.check_digits(digits)?;
+        let cluster = self.consent.cluster();
+        quorate_board::owner::check_recovery(cluster, cluster.roster(), self.files.all())
+            .map_err(|error| BackupError::Invalid(error.to_string()))?;
         let key = seed.public();
         let papers = self.papers();
         let (account, name) = self.place(&papers, &key)?;

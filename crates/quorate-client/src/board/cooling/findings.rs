@@ -125,6 +125,8 @@ pub(super) fn describe(notice: Option<&Notice>) -> (String, bool) {
             format!("a shorter cooling-off of key {k}")
         }),
         Some(Notice::HybridRule(_)) => "the end of the rule about hybrid keys".into(),
+        Some(Notice::OwnerRule(rule)) if rule.is_end() => "the end of the owner's rule".into(),
+        Some(Notice::OwnerRule(_)) => "a rule that names the owner's nodes".into(),
         Some(notice) if notice.section() == quorate_board::Section::Mandates => "a mandate".into(),
         Some(_) => "a rule about approvals".into(),
     };

@@ -35,6 +35,7 @@ pub struct NodeStanding {
 impl Operator {
     /// Asks the nodes whether an order is in effect. What it gives needs `t` members of each committee
     /// concerned, what it withdraws `n − t + 1`, and the cancellation of a deletion `⌈(n + t)/2⌉`.
+    /// Under the owner's rule, only own nodes count for a withdrawal.
     ///
     /// # Errors
     /// [`Error::Party`] if no party relays the question.
@@ -52,11 +53,15 @@ impl Operator {
             (effect.withdraws, Claim::Withdraws, Holds::Withdrawals),
             (effect.gives || !effect.withdraws, Claim::Gives, Holds::Whole),
         ];
-        let shortfall =
+        let mut shortfall =
             claims.into_iter().filter(|(applies, ..)| *applies).find_map(|(_, claim, least)| {
                 self.shortfall(&answers, claim, key.is_some(), &holding(least))
             });
-        Ok(Proof { acknowledged: holding(Holds::Withdrawals), shortfall })
+        let acknowledged = holding(Holds::Withdrawals);
+        if shortfall.is_none() && effect.withdraws {
+            shortfall = self.own_shortfall(&answers, &acknowledged).await;
+        }
+        Ok(Proof { acknowledged, shortfall })
     }
 
     /// Asks the nodes whether they follow the newest roster. If it removes an operator, it needs
@@ -73,7 +78,10 @@ impl Operator {
         let before = cluster.roster_at(roster.version - 1).map(|(before, _)| &before.operators[..]);
         let removes = before.unwrap_or_default().iter().any(|o| !roster.keeps(o));
         let shortfall = match removes {
-            true => self.shortfall(&answers, Claim::RemovesOperator, false, &acknowledged),
+            true => match self.shortfall(&answers, Claim::RemovesOperator, false, &acknowledged) {
+                None => self.own_shortfall(&answers, &acknowledged).await,
+                short => short,
+            },
             false => acknowledged.is_empty().then(|| self.lacking(&answers, &acknowledged, 1)),
         };
         Ok((Proof { acknowledged, shortfall }, nodes))
@@ -143,13 +151,18 @@ impl Operator {
         let mut unproven = Vec::new();
         for orders in wanted.chunks(MAX_ORDERS) {
             let answers = self.ask_until_enough(orders.to_vec(), None).await?;
+            let has_answered = |node| answers.by.contains_key(&node);
+            let rule = Box::pin(self.client.owner_rule_among(&has_answered)).await;
             for (position, order) in orders.iter().enumerate() {
                 let holds =
                     |a: &Acknowledgement| a.holds.get(position) >= Some(&Holds::Withdrawals);
-                let holding =
+                let holding: BTreeSet<NodeIndex> =
                     answers.by.iter().filter(|(_, a)| holds(a)).map(|(n, _)| *n).collect();
+                let awaited = rule.as_ref().and_then(|rule| {
+                    rule.awaited(self.cluster().roster(), |node| holding.contains(&node))
+                });
                 let shortfall = self.shortfall(&answers, Claim::Withdraws, false, &holding);
-                unproven.extend(shortfall.map(|_| *order));
+                unproven.extend((shortfall.is_some() || awaited.is_some()).then_some(*order));
             }
         }
         Ok(unproven)
@@ -208,6 +221,25 @@ impl Operator {
                 (acknowledged.len() < needed).then(|| self.lacking(answers, acknowledged, needed))
             }
         }
+    }
+
+    /// Returns the error if a withdrawal rests on the word of outside nodes, which may all lie.
+    async fn own_shortfall(
+        &self,
+        answers: &Answers<Acknowledgement>,
+        acknowledged: &BTreeSet<NodeIndex>,
+    ) -> Option<Error> {
+        let cluster = self.cluster();
+        let roster = cluster.roster();
+        if acknowledged.len() == roster.nodes.len() {
+            return None;
+        }
+        // A node that hangs must not delay a revocation twice.
+        let has_answered = |node| answers.by.contains_key(&node);
+        let rule = Box::pin(self.client.owner_rule_among(&has_answered)).await?;
+        let missing = rule.awaited(roster, |node| acknowledged.contains(&node))?;
+        let (own, needed) = (rule.nodes.own(roster).len(), rule.nodes.blocking(roster));
+        Some(self.no_quorum(answers, &Shortfall { got: own - missing.len(), needed, missing }))
     }
 
     /// Returns the error for fewer than `needed` answers.

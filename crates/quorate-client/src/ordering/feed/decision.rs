@@ -67,6 +67,8 @@ pub enum DecisionKind {
     CoolingOff,
     /// A rule about hybrid keys.
     HybridRule,
+    /// A rule that names the owner's own nodes, or its end.
+    OwnerRule,
     /// A mandate, or its end.
     Mandate,
     /// A rule that demands approvals, or its end.
@@ -95,6 +97,7 @@ impl DecisionKind {
             Self::NodeFreeze => "node_freeze",
             Self::CoolingOff => "cooling_off",
             Self::HybridRule => "hybrid_rule",
+            Self::OwnerRule => "owner_rule",
             Self::Mandate => "mandate",
             Self::Approvers => "approvers",
             Self::Backup => "backup_order",
@@ -114,6 +117,7 @@ impl DecisionKind {
             Notice::HybridRule(_) => Self::HybridRule,
             Notice::Mandate(_) | Notice::EndMandate(_) => Self::Mandate,
             Notice::ApprovalRule(_) => Self::Approvers,
+            Notice::OwnerRule(_) => Self::OwnerRule,
             _ => Self::Proposal,
         }
     }

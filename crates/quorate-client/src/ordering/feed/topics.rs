@@ -41,6 +41,7 @@ fn concerns(decision: &Decision, topic: &Topic) -> bool {
             Notice::Freeze(freeze) => is_frozen(&freeze.target),
             Notice::Rule(rule) => key.is_some() && rule.key.as_ref().or(key) == key,
             Notice::Mandate(mandate) => is_under(&mandate.prefix) || is_named(&mandate.holder),
+            Notice::OwnerRule(_) => key.is_some(),
             Notice::EndMandate(end) => is_under(&end.prefix),
             Notice::ApprovalRule(rule) => {
                 key == Some(&rule.key) || rule.grantee.iter().any(is_named)

@@ -13,7 +13,7 @@ use quorate_board::{
     lasting::{self, Lasting},
 };
 use quorate_recovery::{Recovery, last_recovery};
-use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, VerifiedOrder};
+use quorate_types::{Cluster, Format, Grantee, Hash, KeyName, NodeIndex, VerifiedOrder};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// The fewest digits that name a restriction to drop.
@@ -105,9 +105,22 @@ impl Restrictions {
         recovery: &Recovery,
     ) -> Result<Vec<Hash>, RecoveryError> {
         let needed = blocking(operator, recovery);
+        let cluster = operator.cluster();
+        let own = self.renewed.iter().find_map(|posting| match posting.notice() {
+            Notice::OwnerRule(rule) => rule.nodes(&cluster),
+            _ => None,
+        });
+        // Under the owner's rule, the word of outside nodes must not end the freeze of the own ones.
+        let own = own.map(|own| (own.own(cluster.roster()), own.blocking(cluster.roster())));
+        let are_enough = |nodes: Vec<NodeIndex>| {
+            nodes.len() >= needed
+                && own.as_ref().is_none_or(|(own, blocking)| {
+                    own.iter().filter(|node| nodes.contains(node)).count() >= *blocking
+                })
+        };
         let mut open = Vec::new();
         for old in &self.renewed {
-            if !renew(operator, anew(old.notice()), needed).await? {
+            if !renew(operator, anew(old.notice()), &are_enough).await? {
                 open.push(old.hash());
             }
         }
@@ -144,12 +157,19 @@ fn in_force(
     lasting::in_force(cluster, &frames, now())
 }
 
-/// Returns whether `needed` nodes have confirmed the notice.
-async fn renew(operator: &Operator, notice: Notice, needed: usize) -> Result<bool, RecoveryError> {
+/// Returns whether enough nodes have confirmed the notice.
+async fn renew(
+    operator: &Operator,
+    notice: Notice,
+    are_enough: &(dyn Fn(Vec<NodeIndex>) -> bool + Sync),
+) -> Result<bool, RecoveryError> {
     let reading = operator.client().read_board(notice.section(), None).await?;
-    let confirmations = |hash| reading.holders(hash).filter(|(_, e)| e.confirmed.is_some()).count();
+    let confirmers = |hash| {
+        let confirmed = reading.holders(hash).filter(|(_, entry)| entry.confirmed.is_some());
+        confirmed.map(|(node, _)| node).collect::<Vec<_>>()
+    };
     let mut postings = reading.postings.values();
-    if postings.any(|p| covers(p.notice(), &notice) && confirmations(p.hash()) >= needed) {
+    if postings.any(|p| covers(p.notice(), &notice) && are_enough(confirmers(p.hash()))) {
         return Ok(true);
     }
     // The operator has reviewed this notice, and signs no other.
@@ -164,7 +184,8 @@ async fn renew(operator: &Operator, notice: Notice, needed: usize) -> Result<boo
         let life = ORDER_LIFE.min(Duration::from_millis(notice.max_life()));
         operator.draft_posting(notice, life).await?
     };
-    Ok(operator.post(&signed).await?.confirmations() >= needed)
+    let holders = operator.post(&signed).await?.holders.into_iter();
+    Ok(are_enough(holders.filter(|(_, e)| e.confirmed.is_some()).map(|(node, _)| node).collect()))
 }
 
 /// Returns a notice without its references to the old board.

@@ -1,0 +1,189 @@
+//! The rule under which no key can be used without one of its owner's nodes (`docs/owner.md`).
+
+mod checks;
+mod findings;
+#[cfg(test)]
+mod tests;
+
+use super::{Posted, Reading};
+use crate::{client::Client, error::Error, operator::Operator, timing::OWNER_LOOKUP};
+use quorate_board::{
+    Notice, Section, VerifiedPosting,
+    cooling::Stage,
+    owner::{self, Rule},
+};
+use quorate_crypto::PublicKey;
+use quorate_quorum::cooling::stages;
+use quorate_recovery::last_recovery;
+use quorate_rpc::Fault;
+use quorate_types::{Cluster, Hash, NodeIndex, owner::OwnNodes};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// The owner's rule, with the nodes' signed word on it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwnerRule {
+    /// The hash of its posting.
+    pub order: Hash,
+    /// The own nodes, and the least threshold of a key.
+    pub nodes: OwnNodes,
+    /// The nodes that enforce it.
+    pub enforced_by: Vec<NodeIndex>,
+    /// The nodes that answered, and do not.
+    pub lacking: Vec<NodeIndex>,
+}
+
+impl Client {
+    /// Asks every node for the owner's rule, and pins it in the home. Once it is pinned, only the word
+    /// of an own node changes or ends it, so it is also returned while no node answers.
+    ///
+    /// # Errors
+    /// Fails if no node answers and no rule is pinned, unless the cluster is too old to have a board.
+    pub async fn owner_rule(&self) -> Result<Option<OwnerRule>, Error> {
+        match self.read_board(Section::Cooling, None).await {
+            Ok(reading) => Ok(self.owner_rule_in(&reading)),
+            Err(error) => self.known_owner_rule().map(Some).ok_or(error),
+        }
+    }
+
+    /// Returns the pinned rule, without asking any node.
+    #[must_use]
+    pub fn known_owner_rule(&self) -> Option<OwnerRule> {
+        self.owner_rule_in(&Reading::default())
+    }
+
+    /// Asks only some nodes, and only briefly. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn owner_rule_among(
+        &self,
+        is_asked: &(dyn Fn(NodeIndex) -> bool + Sync),
+    ) -> Option<OwnerRule> {
+        let query = Box::pin(self.board_query(Section::Cooling, None));
+        let Ok(Ok(query)) = tokio::time::timeout(OWNER_LOOKUP, query).await else {
+            return self.known_owner_rule();
+        };
+        let ask = |node, call| async move {
+            let silence = || Fault::unavailable("no answer in time");
+            if !is_asked(node) {
+                return Err(silence());
+            }
+            let reply = tokio::time::timeout(OWNER_LOOKUP, self.call_board(node, &call)).await;
+            reply.unwrap_or_else(|_| Err(silence()))
+        };
+        let (cluster, last) = (self.cluster(), Reading::default());
+        self.owner_rule_in(&Box::pin(Reading::read(&cluster, &query, &last, ask)).await)
+    }
+
+    /// Judges a reading of the rules by the pin, and moves the pin on.
+    pub(super) fn owner_rule_in(&self, reading: &Reading) -> Option<OwnerRule> {
+        let cluster = self.cluster();
+        let (pinned, views) = (self.0.owner_pin.get(&cluster), views(reading));
+        let posting = believed(&cluster, reading, &views, pinned.clone())?;
+        if pinned.is_none_or(|pinned| pinned.hash() != posting.hash()) {
+            self.0.owner_pin.set(posting.signed());
+        }
+        let order = posting.hash();
+        let enforces = |node: &NodeIndex| views.get(node).is_some_and(|view| view.posting == order);
+        let (enforced_by, lacking) = reading.by.keys().copied().partition(enforces);
+        Some(OwnerRule { order, nodes: own_nodes(&cluster, &posting)?, enforced_by, lacking })
+    }
+}
+
+impl Operator {
+    /// Signs and posts the rule that names the own nodes by their identities. No key may then have a
+    /// lower `threshold`, and the roster has fewer outside nodes than that. The rule needs a quorum's
+    /// signatures, and waits for any cooling-off if it replaces another.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the roster cannot keep the rule; fails if no node takes it.
+    pub async fn name_own_nodes(
+        &self,
+        own: &[PublicKey],
+        threshold: u16,
+        life: Duration,
+    ) -> Result<Posted, Error> {
+        let rule = Rule::new(own.to_vec(), threshold);
+        if rule.is_end() {
+            return Err(Error::Invalid("the owner's rule names no node".into()));
+        }
+        let signed = self.draft_posting(Notice::OwnerRule(rule.clone()), life).await?;
+        match checks::rule_objection(&self.cluster(), &rule) {
+            Some(objection) => Err(Error::Invalid(objection)),
+            None => self.post(&signed).await,
+        }
+    }
+
+    /// Signs and posts the end of the owner's rule. It needs a quorum's signatures, and waits for any
+    /// cooling-off.
+    ///
+    /// # Errors
+    /// Fails if no node takes it.
+    pub async fn end_owner_rule(&self, life: Duration) -> Result<Posted, Error> {
+        self.post(&self.draft_posting(Notice::OwnerRule(Rule::default()), life).await?).await
+    }
+}
+
+/// The rule or the end that decides at one node.
+struct View {
+    posting: Hash,
+    has_passed: bool,
+}
+
+fn views(reading: &Reading) -> BTreeMap<NodeIndex, View> {
+    let views = stages(reading).filter_map(|(node, stages)| {
+        let has_passed = |hash: &Hash| stages.0.get(hash) == Some(&Stage::Passed);
+        let posting = owner::deciding(&reading.sheet_of(node), has_passed)?.0.posting.hash();
+        Some((node, View { posting, has_passed: has_passed(&posting) }))
+    });
+    views.collect()
+}
+
+/// Goes from the pinned posting to the latest one that the rule before it lets the nodes prove. Outside
+/// nodes can show an end that operators have signed and then vetoed, so their word ends nothing.
+fn believed(
+    cluster: &Cluster,
+    reading: &Reading,
+    views: &BTreeMap<NodeIndex, View>,
+    pinned: Option<Arc<VerifiedPosting>>,
+) -> Option<Arc<VerifiedPosting>> {
+    let roster = cluster.roster();
+    // A recovery begins with an empty board, and operators may have dropped the rule.
+    let is_outlived = |posting: &VerifiedPosting| {
+        let own = own_nodes(cluster, posting).map(|own| own.own(roster)).unwrap_or_default();
+        own.iter().any(|node| reading.by.contains_key(node))
+            && posting.posting().roster_version < last_recovery(cluster, roster.version)
+    };
+    let mut current = pinned.filter(|posting| !is_outlived(posting));
+    let rank = |posting: &VerifiedPosting| (posting.posting().issued_at, posting.hash());
+    let stated = views.values().filter_map(|view| reading.postings.get(&view.posting));
+    let stated: BTreeMap<_, _> = stated.filter(|p| p.had_quorum()).map(|p| (rank(p), p)).collect();
+    let sheet = reading.sheet();
+    for (later, posting) in stated {
+        if current.as_deref().is_some_and(|current| later <= rank(current)) {
+            continue;
+        }
+        let hash = posting.hash();
+        let passed = views.iter().filter(|(_, view)| view.posting == hash && view.has_passed);
+        let passed: Vec<NodeIndex> = passed.map(|(node, _)| *node).collect();
+        let is_proven = match current.as_deref().and_then(|current| own_nodes(cluster, current)) {
+            // The second case is that of a home which has slept until all those own nodes had left.
+            Some(own) => {
+                own.own(roster).iter().any(|node| passed.contains(node))
+                    || passed.len() >= usize::from(own.threshold()).min(roster.nodes.len())
+            }
+            None => {
+                own_nodes(cluster, posting).is_some()
+                    && sheet.0.get(&hash).is_some_and(|held| held.confirmed.is_some())
+            }
+        };
+        if is_proven {
+            current = Some(Arc::clone(posting));
+        }
+    }
+    current
+}
+
+fn own_nodes(cluster: &Cluster, posting: &VerifiedPosting) -> Option<OwnNodes> {
+    let Notice::OwnerRule(rule) = posting.notice() else { return None };
+    rule.nodes(cluster)
+}

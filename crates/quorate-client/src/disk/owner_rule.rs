@@ -1,0 +1,46 @@
+//! The newest posting about the owner's rule that a client has believed. Without it, outside nodes and
+//! a coordinator could silence the own nodes, and deny that there is a rule.
+
+use super::{file, home::Home};
+use quorate_board::{SignedPosting, VerifiedPosting, posting::TITLE};
+use quorate_host::sync::lock;
+use quorate_types::{Cluster, armor};
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex},
+};
+
+const FILE: &str = "owner.rule";
+/// The largest file, in bytes: the largest posting fits.
+const MAX_FILE: u64 = 256 * 1024;
+
+/// The pinned posting: in the home, and in memory for a client that can write none.
+pub(crate) struct OwnerPin {
+    path: Option<PathBuf>,
+    last: Mutex<Option<SignedPosting>>,
+}
+
+impl OwnerPin {
+    pub(crate) fn new(home: Option<&Home>) -> Self {
+        Self { path: home.map(|home| home.written_dir().join(FILE)), last: Mutex::default() }
+    }
+
+    /// Returns the later of the two, since other processes write the file too.
+    pub(crate) fn get(&self, cluster: &Cluster) -> Option<Arc<VerifiedPosting>> {
+        let text = self.path.as_ref().and_then(|path| file::read(path, MAX_FILE).ok()?);
+        let stored = text.and_then(|text| armor::read::<SignedPosting>(TITLE, &text).ok());
+        let last = lock(&self.last).clone();
+        let signed = stored.iter().chain(&last);
+        let valid = signed.filter_map(|signed| VerifiedPosting::verify(cluster, signed).ok());
+        valid.max_by_key(|posting| (posting.posting().issued_at, posting.hash())).map(Arc::new)
+    }
+
+    pub(crate) fn set(&self, posting: &SignedPosting) {
+        *lock(&self.last) = Some(posting.clone());
+        if let Some(path) = &self.path
+            && let Err(error) = file::replace(path, armor::write(TITLE, posting).as_bytes(), 0o644)
+        {
+            tracing::warn!(%error, "the owner's rule is not pinned in the home");
+        }
+    }
+}
