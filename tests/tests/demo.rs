@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 
 /// Every line that is a check. What they do is in `crates/quorate-cli/src/lab/demo.rs`; here it is
 /// held that none is left out.
-const CHECKS: usize = 14;
+const CHECKS: usize = 16;
 
 #[test]
 fn the_demonstration_holds_and_fits_a_page() {
@@ -37,6 +37,8 @@ fn the_demonstration_holds_and_fits_a_page() {
         "All five nodes are wiped",
         "until the operator confirms",
         "the same client decrypts the same file",
+        "all three providers' disks are seized",
+        "They yield nothing of a key made under the rule",
     ] {
         assert!(text.contains(told), "{told}: {text}");
     }

@@ -100,6 +100,12 @@ pub(crate) async fn hand_on(
     out: &OrderOut,
     instead: &str,
 ) -> Result<Handed, Failure> {
+    // A home that has never seen the owner's rule leaves this to the next signer and the nodes.
+    if (matches!(papers, Papers::Posting(_)) || operator.client().known_owner_rule().is_some())
+        && let Some(objection) = Box::pin(operator.owner_objection(papers)).await
+    {
+        return Err(Failure::usage(objection));
+    }
     let quorum = operator.cluster().roster().quorum;
     if let Some(file) = &out.order_out {
         write(file, papers)?;

@@ -18,6 +18,7 @@ mod mandates;
 mod moves;
 pub(crate) mod ordered;
 mod orders;
+pub(crate) mod owner;
 mod parties;
 pub(crate) mod postings;
 mod public_keys;

@@ -6,6 +6,7 @@ mod hybrid;
 pub(crate) mod init;
 pub(crate) mod members;
 mod newcomer;
+mod owner;
 pub(crate) mod plan;
 pub(crate) mod roster;
 pub(crate) mod show;
@@ -16,6 +17,7 @@ use self::{
     hybrid::ClusterHybrid,
     init::ClusterInit,
     members::{ClusterCoordinator, ClusterOperator},
+    owner::ClusterOwner,
     plan::ClusterApply,
     roster::{
         ClusterSign, ClusterSubmit,
@@ -78,6 +80,8 @@ pub(crate) enum Cluster {
     /// upgrade, and whenever `quorate cluster status` asks for it. The first seal also ends the
     /// first ECDSA engine, for all keys and for good.
     Seal(ClusterSeal),
+    /// Show, begin, change or end the rule that no key is used without one of the owner's nodes
+    Owner(ClusterOwner),
     /// Show, begin or end the rule that new keys outlast a quantum computer
     Hybrid(ClusterHybrid),
 }
@@ -102,6 +106,7 @@ impl Cluster {
             Self::Resolve(args) => boxed(roster::resolve::run(cx, args)),
             Self::Sign(args) => boxed(roster::sign(cx, args)),
             Self::Submit(args) => boxed(roster::submit(cx, args)),
+            Self::Owner(args) => boxed(owner::run(cx, args)),
             Self::Plan => boxed(plan::plan(cx)),
             Self::Apply(args) => boxed(plan::apply(cx, args)),
             Self::Hybrid(args) => boxed(hybrid::run(cx, args)),

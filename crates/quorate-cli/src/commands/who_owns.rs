@@ -3,6 +3,7 @@
 mod history;
 mod identities;
 mod json;
+mod own_nodes;
 pub(crate) mod owners;
 mod page;
 mod sections;

@@ -3,6 +3,7 @@
 
 mod ending;
 mod evil;
+mod owner;
 mod story;
 
 use self::{
@@ -116,10 +117,11 @@ impl Stage {
         self.one_lies(&key).await?;
         self.coordinator_lies(&key).await?;
         self.restart().await?;
-        // Last, the loss of every node.
+        // Then the loss of every node.
         let custodians = self.back_up().await?;
         self.wipe_and_restore(&custodians).await?;
-        self.cluster.stop().await;
+        // Last, all providers at once. That stops the cluster.
+        self.seize_providers().await?;
         self.story.end()
     }
 
@@ -134,27 +136,23 @@ impl Stage {
         self.cluster.start_coordinator().await?;
         self.cluster.settle().await?;
         let home = Home::open(self.cluster.home("client")).map_err(Error::from)?;
-        for node in &home.cluster().roster().nodes {
-            self.story.detail(&format!(
-                "{}  {:<24} {}",
-                node.name,
-                node.provider.as_str(),
-                node.location
-            ));
+        for pair in home.cluster().roster().nodes.chunks(2) {
+            let nodes = pair.iter().map(|node| {
+                format!("{}  {:<24} {}", node.name, node.provider.as_str(), node.location)
+            });
+            self.story.detail(&nodes.collect::<Vec<_>>().join("      "));
         }
         self.story.work("the nodes make a key together …");
         // The operator orders the key, and the client fetches and verifies it.
         let operator = Context::from_home(self.cluster.home("operator-1"));
         commands::key::create::create(&operator, &new_key("demo", Purpose::Decrypt, None)).await?;
         let key = self.client()?.key("demo").await?;
-        let public = hex::encode(key.public().public_key());
         self.story.check(
             &format!(
                 "A key was created split: {THRESHOLD} of {NODES} use it, nobody has ever held it."
             ),
             true,
         )?;
-        self.story.detail(&format!("public key {}…, signed by all {NODES} nodes", &public[..16]));
         Ok(key)
     }
 

@@ -172,6 +172,7 @@ mod tests {
             "cluster remove index",
             "cluster replace index",
             "cluster endpoint index",
+            "cluster owner own",
             "key create committee",
             "key rotate committee",
             "key schedule-rotation committee",

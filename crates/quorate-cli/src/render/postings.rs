@@ -30,6 +30,7 @@ pub(super) fn content(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<Strin
         Notice::HybridRule(rule) => super::hybrid::rule(*rule),
         Notice::Veto(veto) => super::cooling::veto(veto),
         Notice::Announcement(announced) => super::cooling::announcement(announced, cluster),
+        Notice::OwnerRule(rule) => super::owner::rule(rule, cluster),
         Notice::Mandate(mandate) => super::mandates::mandate(mandate, cluster),
         Notice::EndMandate(end) => super::mandates::end(end),
         Notice::ApprovalRule(rule) => super::approvals::rule(rule),

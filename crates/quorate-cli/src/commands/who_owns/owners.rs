@@ -1,5 +1,6 @@
 //! The part of a key's custody that needs no grant: its certificates, and the backup orders.
 
+use super::own_nodes::Dependence;
 use crate::{
     commands::key::{
         backups,
@@ -24,6 +25,8 @@ pub(crate) struct Owners {
     versions: Vec<Key>,
     exports: Exports,
     backups: Backups,
+    /// `None` without a rule that names the owner's nodes.
+    dependence: Option<Dependence>,
 }
 
 impl Owners {
@@ -31,9 +34,12 @@ impl Owners {
         let key = client.key(name).await?;
         let cluster = client.cluster();
         let versions = client.versions(&key).await?;
-        let (exports, backups) =
-            tokio::join!(Exports::read(client, &versions), Box::pin(backups::read_signed(client)));
-        Ok(Self { cluster, key, versions, exports, backups: backups? })
+        let (exports, backups, dependence) = tokio::join!(
+            Exports::read(client, &versions),
+            Box::pin(backups::read_signed(client)),
+            Box::pin(Dependence::read(client, &versions)),
+        );
+        Ok(Self { cluster, key, versions, exports, backups: backups?, dependence })
     }
 
     pub(super) fn custodians(&self) -> KeyBackups<'_> {
@@ -78,14 +84,23 @@ impl Render for Owners {
         let imported = self.versions.iter().filter(|version| is_imported(version));
         let mut outside = self.exports.lines();
         outside.extend(imported.map(|version| imported_line(&self.key, version)));
-        let mut lines = vec![match outside[..] {
-            [] => custodians.headline().unwrap_or_else(|| format!("Nobody alone owns {name}.")),
-            _ => format!("Whoever has {name} outside of its nodes can use it alone, unseen:"),
-        }];
+        let mut lines = Vec::new();
+        if let Some(dependence) = &self.dependence {
+            let has_ways_around = !outside.is_empty() || !custodians.is_unrecoverable();
+            lines.push(dependence.headline(name.as_str(), has_ways_around));
+            lines.extend(dependence.exceptions(name.as_str()));
+            lines.extend(custodians.headline());
+        } else {
+            lines.push(match outside[..] {
+                [] => custodians.headline().unwrap_or_else(|| format!("Nobody alone owns {name}.")),
+                _ => format!("Whoever has {name} outside of its nodes can use it alone, unseen:"),
+            });
+        }
         // The warnings go directly below the headline, before the reassuring details.
         lines.extend(outside.into_iter().rev());
         lines.extend(custodians.unknown_line());
         lines.extend(self.recovered().as_ref().map(Recovered::sentence));
+        lines.extend(self.dependence.iter().flat_map(|d| d.node_lines(self.cluster.roster())));
         lines.extend(self.holders().0);
         lines.extend(custodians.custodian_lines());
         lines.join("\n")
@@ -96,6 +111,7 @@ impl Render for Owners {
             "key": self.key.name().as_str(),
             "imported": self.versions.iter().any(is_imported),
             "exports": self.exports.json(),
+            "owner": self.dependence.as_ref().map(|d| d.json(self.cluster.roster())),
             "backup": self.custodians().json(),
             "recovered": self.recovered().as_ref().map(Recovered::json),
         });

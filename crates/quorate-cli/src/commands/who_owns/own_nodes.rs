@@ -1,0 +1,147 @@
+//! Says whether a key can be used without one of its owner's nodes, and since when it cannot.
+//!
+//! Each version is judged by its committees, not by the rule: a reshare keeps the public key, so
+//! whoever once had enough shares has the version for good.
+
+use crate::{
+    io::output::joined,
+    render::{self, version_title},
+};
+use quorate_client::{Client, Key, board::OwnerRule};
+use quorate_types::{Action, Hash, Roster, VerifiedOrder, history::Topic, owner::OwnNodes};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The owner's rule, and what it has done for each version of a key.
+pub(super) struct Dependence {
+    rule: OwnerRule,
+    versions: Vec<(u32, Since)>,
+}
+
+/// The time since which a version has needed an own node, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Since {
+    /// Outside nodes alone can use it today.
+    Never,
+    /// This epoch. Before it, outside nodes had enough shares, or were ordered to get them.
+    Epoch(u64),
+    /// This epoch at least. The orders before it could not be read.
+    Unread(u64),
+    Creation,
+}
+
+impl Dependence {
+    /// Returns `None` if no rule is known.
+    pub(super) async fn read(client: &Client, versions: &[Key]) -> Option<Self> {
+        let rule = client.owner_rule_among(&|_| true).await?;
+        let topics = [Topic::Key(versions.first()?.name().clone())];
+        let orders = match client.chain_reader() {
+            Ok(reader) => reader.history(&topics).await.unwrap_or_default(),
+            Err(_) => Vec::new(),
+        };
+        let orders: BTreeMap<Hash, VerifiedOrder> =
+            orders.into_iter().map(|order| (order.hash(), order)).collect();
+        let judge = |key: &Key| (key.version().get(), since(&rule.nodes, key, &orders));
+        let versions = versions.iter().map(judge).collect();
+        Some(Self { rule, versions })
+    }
+
+    /// Returns the plain answer. `has_ways_around` announces the lines that follow it.
+    pub(super) fn headline(&self, name: &str, has_ways_around: bool) -> String {
+        let end = if has_ways_around { ", except in these ways:" } else { "." };
+        let needs = format!("Nobody can use {name} without a node of yours");
+        match self.versions.iter().map(|(_, since)| *since).min() {
+            Some(Since::Creation) => format!("{needs}, since its creation{end}"),
+            Some(Since::Epoch(_) | Since::Unread(_)) => {
+                format!("{needs} today, except in these ways:")
+            }
+            _ => format!("Outside nodes together can use {name} without a node of yours."),
+        }
+    }
+
+    /// Returns a line for each version that has not always needed an own node.
+    pub(super) fn exceptions(&self, name: &str) -> Vec<String> {
+        let t = self.rule.nodes.threshold();
+        let lines = self.versions.iter().filter_map(|(version, since)| {
+            let title = version_title(name, *version);
+            Some(match since {
+                Since::Creation => return None,
+                Since::Never => format!(
+                    "OUTSIDE     they have enough shares of {title}: quorate share reshare {name} \
+                     --threshold {t}; a hybrid version must be rotated and re-encrypted"
+                ),
+                Since::Epoch(epoch) => format!(
+                    "THE PAST    {title} has needed your nodes since epoch {epoch}; before that, \
+                     providers could have kept it"
+                ),
+                Since::Unread(epoch) => format!(
+                    "THE PAST    {title} has needed your nodes since epoch {epoch}; its moves \
+                     before that could not be read"
+                ),
+            })
+        });
+        lines.collect()
+    }
+
+    /// Names the own nodes, and those that have not confirmed the rule.
+    pub(super) fn node_lines(&self, roster: &Roster) -> Vec<String> {
+        let own = render::nodes(roster, &self.rule.nodes.own(roster));
+        let mut lines = vec![format!(
+            "Your nodes are {own}. A provider that hosts a client or a gateway can use its grants."
+        )];
+        lines.extend(render::owner::unconfirmed(&self.rule, roster));
+        lines
+    }
+
+    pub(super) fn json(&self, roster: &Roster) -> Value {
+        let versions = self.versions.iter().map(|(version, since)| {
+            let (word, epoch) = match since {
+                Since::Never => ("never", None),
+                Since::Epoch(epoch) => ("epoch", Some(epoch)),
+                Since::Unread(epoch) => ("unread", Some(epoch)),
+                Since::Creation => ("creation", None),
+            };
+            json!({ "version": version, "since": word, "epoch": epoch })
+        });
+        let versions = json!({ "versions": versions.collect::<Value>() });
+        joined([render::owner::json(&self.rule, roster), versions])
+    }
+}
+
+fn since(own: &OwnNodes, key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> Since {
+    let (public, birth) = (key.public(), key.verified().public());
+    if !own.are_needed_by(&public.committee) {
+        return Since::Never;
+    }
+    // One dealing is enough, so a move counts even if it has never finished.
+    let moves = orders.values().filter_map(VerifiedOrder::reshare);
+    let moves =
+        moves.filter(|to| to.version == public.version && to.public_key == *public.public_key());
+    let (safe, open): (Vec<_>, Vec<_>) = moves.partition(|to| own.are_needed_by(&to.committee));
+    let born_open = (!own.are_needed_by(&birth.committee)).then_some(birth.epoch.number);
+    let current = public.epoch.number;
+    match (open.iter().map(|to| to.first_number).chain(born_open).max(), is_unbroken(key, orders)) {
+        (None, true) => Since::Creation,
+        (None, false) => Since::Unread(current),
+        (Some(_), false) => Since::Epoch(current),
+        (Some(last), true) => {
+            let later = safe.iter().map(|to| to.first_number).filter(|first| *first > last);
+            Since::Epoch(later.fold(current, u64::min))
+        }
+    }
+}
+
+/// Returns whether each order from the version's birth to its current epoch is known. They name each
+/// other by hash, so nobody can withhold one unnoticed.
+fn is_unbroken(key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> bool {
+    let birth = key.verified().order();
+    // The order of a schedule stands in a chain of its own.
+    let is_scheduled = matches!(birth.order().action, Action::RotateKey(_));
+    let mut chain = std::iter::successors(Some(key.epoch().order()), |order| {
+        orders.get(&order.order().predecessor)
+    });
+    chain.any(|order| {
+        order.hash() == birth.hash()
+            || (is_scheduled && order.terms().is_some_and(|terms| terms.newest < key.version()))
+    })
+}
