@@ -120,6 +120,8 @@ impl Generator {
             }
             Import | RequireHybrid => return FAVOURED / 3,
             AddClient | EndHybrid => return 4 * FAVOURED,
+            NameOwner => return FAVOURED / 3,
+            EndOwner => return 4 * FAVOURED,
             Repair => return 6 * FAVOURED,
             RenewMandate | RenewBackups | CloseExport => return 16 * FAVOURED,
             Thaw | Enable => return 3 * FAVOURED,
@@ -239,6 +241,8 @@ fn decisions(kind: Kind, model: &Model) -> Vec<Decision> {
         Kind::ApproveUse => each(names, ApproveUse),
         Kind::RequireHybrid => vec![RequireHybrid],
         Kind::EndHybrid => vec![EndHybrid],
+        Kind::NameOwner => vec![NameOwner],
+        Kind::EndOwner => vec![EndOwner],
         Kind::GiveMandate => each(committees, GiveMandate),
         Kind::RenewMandate => vec![RenewMandate],
         Kind::EndMandate => vec![EndMandate],

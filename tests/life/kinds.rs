@@ -27,6 +27,7 @@ const _: fn(NoticeKind) -> &'static [Kind] = |notice| match notice {
     NoticeKind::Thaw => &[Thaw],
     NoticeKind::Rule => &[CoolOff, EndCoolingOff],
     NoticeKind::HybridRule => &[RequireHybrid, EndHybrid],
+    NoticeKind::OwnerRule => &[NameOwner, EndOwner],
     NoticeKind::Mandate => &[GiveMandate, RenewMandate],
     NoticeKind::EndMandate => &[EndMandate],
     NoticeKind::ApprovalRule => &[RequireApproval, EndApproval],

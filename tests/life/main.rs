@@ -78,6 +78,18 @@ fn a_forbidden_schedule_stops_no_move() {
     passes("forbidden", &["Inbox(RequireHybrid)", "Inbox(Move(A, 2 of 1,2,3,4))"]);
 }
 
+#[test]
+fn owners_rule_outlasts_a_replacement_and_a_recovery() {
+    let steps = [
+        "Inbox(NameOwner)",
+        "Inbox(ReplaceNode(1))",
+        "Inbox(Repair)",
+        "Rescue(AtOnce)",
+        "Inbox(Move(A, 4 of 1,2,3,4,5))",
+    ];
+    passes("owner", &steps);
+}
+
 /// Repeats steps that once failed, after those that give a key a schedule.
 fn passes(name: &str, steps: &[&str]) {
     let first = ["Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))", "Inbox(ScheduleRotation(A))"];

@@ -40,6 +40,8 @@ pub(crate) struct Model {
     pub(crate) freezes: BTreeMap<Target, Option<LoneFreeze>>,
     pub(crate) cooling: BTreeSet<Option<Name>>,
     requires_hybrid: bool,
+    /// The owner's rule is in force.
+    pub(crate) has_owner: bool,
     pub(crate) mandate: Option<Mandate>,
     /// A mandate names the group, even one that waits or has ended.
     has_had_mandate: bool,
@@ -131,6 +133,7 @@ pub(crate) enum Subject {
     Freezes,
     CoolingOff,
     HybridRule,
+    OwnerRule,
     Mandate,
     Backups,
     Roster,

@@ -104,6 +104,9 @@ decisions! {
     ApproveUse(Name),
     RequireHybrid,
     EndHybrid,
+    /// Names nodes 1 to 3 as the owner's own, with a least threshold of 4.
+    NameOwner,
+    EndOwner,
     GiveMandate(Committee),
     RenewMandate,
     EndMandate,

@@ -154,7 +154,11 @@ impl World {
     pub(crate) fn place(&self, node: Node) -> Result<String> {
         let land = ["DE", "CH", "NO", "CA", "SG", "IS", "JP"][usize::from(node) - 1];
         let name = format!("node-{node}-{}", self.ports.borrow().len());
-        let place = format!("--provider host-{node} --home-jurisdiction {land} --location {land}");
+        // The successor of an own node keeps its provider. These are the founders' in another spelling.
+        let founders = ["Rheinland-Rechenzentrum", "Helvetia-Hosting", "Nordlys-Cloud"];
+        let provider = founders.get(usize::from(node) - 1);
+        let provider = provider.map_or_else(|| format!("host-{node}"), ToString::to_string);
+        let place = format!("--provider {provider} --home-jurisdiction {land} --location {land}");
         Ok(format!("--index {node} --name {name} {place} {}", self.address()?))
     }
 

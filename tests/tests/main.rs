@@ -48,6 +48,7 @@ mod operators;
 mod ordering;
 mod orders;
 mod overview;
+mod owner;
 mod parties;
 mod partitions;
 mod platforms;

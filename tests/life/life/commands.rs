@@ -133,6 +133,8 @@ impl Life {
             }
             RequireHybrid => "cluster hybrid --require".into(),
             EndHybrid => "cluster hybrid --end".into(),
+            NameOwner => "cluster owner --own 1,2,3 --threshold 4".into(),
+            EndOwner => "cluster owner --end".into(),
             GiveMandate(committee) => format!(
                 "mandate give shop/ --client client --quota 20 --grant-within web --acknowledge-fragile {}",
                 placed(committee)

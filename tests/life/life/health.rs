@@ -47,8 +47,12 @@ impl Life {
                 .into_iter()
                 .chain(ends)
         });
-        let decisions =
-            model.cooling.iter().map(|name| EndCoolingOff(*name)).chain([EndHybrid]).chain(of_keys);
+        let decisions = model
+            .cooling
+            .iter()
+            .map(|name| EndCoolingOff(*name))
+            .chain([EndHybrid, EndOwner])
+            .chain(of_keys);
         // The status warns of a version until its date.
         let date = model.living().any(|(.., v)| v.deletion.is_some()).then_some(Step::Month);
         starts

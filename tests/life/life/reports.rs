@@ -119,6 +119,17 @@ impl Life {
             Status,
             "the nodes, and those that serve, are {shown:?}"
         );
+        if model.has_owner {
+            let rule = &self.read("cluster owner")?["owner"];
+            let nodes =
+                |field: &str| -> Nodes { list(&rule[field]).map(|n| number(n) as u8).collect() };
+            let expected = ((1..=3).collect(), model.running());
+            ensure!(
+                (nodes("own"), nodes("enforced_by")) == expected,
+                Status,
+                "the owner's rule is {rule}"
+            );
+        }
         let about = |subject: &'static str| {
             list(&status["findings"]).filter(move |f| f["about"] == subject).map(Value::to_string)
         };
@@ -254,6 +265,7 @@ fn event(decision: Decision) -> Option<&'static str> {
         CoolOff(_) | EndCoolingOff(_) => "cooling_off",
         RequireApproval(..) | EndApproval(..) => "approvers",
         RequireHybrid | EndHybrid => "hybrid_rule",
+        NameOwner | EndOwner => "owner_rule",
         GiveMandate(_) | EndMandate => "mandate",
         StartBackups | RenewBackups | StopBackups => "backup_order",
         AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => "roster",

@@ -76,6 +76,8 @@ impl Model {
             }
             Drain(from, _) => self.held_by(from).any(cools),
             Join(_) | Leave(_) => self.group_waits(decision, cools),
+            NameOwner => false,
+            EndOwner => !self.cooling.is_empty(),
             EndCoolingOff(None) | EndHybrid | GiveMandate(_) | StartBackups | AddNode(_)
             | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => {
                 !self.cooling.is_empty()
@@ -138,6 +140,7 @@ impl Model {
             Freeze(_) | FreezeAlone(_) | Thaw(_) => Subject::Freezes,
             CoolOff(_) | EndCoolingOff(_) => Subject::CoolingOff,
             RequireHybrid | EndHybrid => Subject::HybridRule,
+            NameOwner | EndOwner => Subject::OwnerRule,
             GiveMandate(_) | RenewMandate | EndMandate => Subject::Mandate,
             StartBackups | RenewBackups | StopBackups => Subject::Backups,
             AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => {
@@ -206,6 +209,7 @@ impl Model {
             CoolOff(name) => _ = self.cooling.insert(name),
             EndCoolingOff(name) => _ = self.cooling.remove(&name),
             RequireHybrid | EndHybrid => self.requires_hybrid = decision == RequireHybrid,
+            NameOwner | EndOwner => self.has_owner = decision == NameOwner,
             GiveMandate(committee) => {
                 self.mandate =
                     Some(Mandate { signers: signers.into(), committee, is_stranded: false })

@@ -2,15 +2,17 @@
 //!
 //! Nothing here takes a key below its threshold, except a loss that a recovery mends.
 
-use super::{Key, Model, Refusal, Subject};
+use super::{Key, Model, Refusal, Subject, Version};
 use crate::step::{
     Committee,
     Decision::{self, *},
-    Grantee, Name, Node, Party, Scheme, Step, Target, User,
+    Grantee, Name, Node, Nodes, Party, Scheme, Step, Target, User,
 };
 
 /// Bounds the cost of the checks after each step.
 const MAX_VERSIONS: usize = 3;
+/// The owner's rule names the nodes up to this one, and allows as many others.
+const OWN: Node = 3;
 
 impl Model {
     pub(crate) fn is_possible(&self, step: Step) -> bool {
@@ -72,9 +74,49 @@ impl Model {
         let outgrows_drain = matches!(decision, Create(..) | Import(..) | Move(..))
             && self.waiting.iter().any(|waiting| matches!(waiting.decision, Drain(..)));
         self.fits(decision)
+            && self.keeps_owner_rule(decision)
             && !self.awaits(decision)
             && !outgrows_drain
             && (may_contest || self.rivals(decision).is_empty())
+    }
+
+    /// New versions are judged by `can_create`.
+    fn keeps_owner_rule(&self, decision: Decision) -> bool {
+        let outside = |nodes: Nodes| nodes.iter().filter(|node| *node > OWN).count();
+        let own = |nodes: Nodes| nodes.count() - outside(nodes);
+        let may_move = |from: Committee, to: Committee| {
+            self.owner_allows(to)
+                || (to.threshold >= from.threshold
+                    && outside(to.nodes) <= outside(from.nodes)
+                    && own(to.nodes) <= own(from.nodes))
+        };
+        match decision {
+            // What waits was drafted without the rule.
+            NameOwner => {
+                !self.has_owner
+                    && self.waiting.is_empty()
+                    && own(self.nodes) == usize::from(OWN)
+                    && outside(self.nodes) <= usize::from(OWN)
+            }
+            EndOwner => self.has_owner,
+            _ if !self.has_owner => true,
+            Move(name, to) => self.keys[&name].versions.iter().all(|v| may_move(v.committee, to)),
+            Drain(from, to) => self.living().all(|(.., Version { committee, .. })| {
+                let nodes = committee.nodes.without(from).with(to);
+                !committee.nodes.has(from)
+                    || may_move(*committee, Committee { nodes, ..*committee })
+            }),
+            GiveMandate(committee) => self.owner_allows(committee),
+            RenewMandate => self.mandate.iter().all(|m| self.owner_allows(m.committee)),
+            AddNode(_) => outside(self.nodes) < usize::from(OWN),
+            RemoveNode(node) => node > OWN,
+            _ => true,
+        }
+    }
+
+    /// Neither side has more than three nodes, so the threshold alone decides.
+    fn owner_allows(&self, committee: Committee) -> bool {
+        !self.has_owner || committee.threshold > usize::from(OWN)
     }
 
     fn fits(&self, decision: Decision) -> bool {
@@ -217,7 +259,11 @@ impl Model {
         let is_forbidden = self.requires_hybrid && matches!(scheme, Scheme::Decrypt | Scheme::Wrap);
         // A hybrid key needs more nodes than its threshold to wrap, and to be backed up.
         let fits = !scheme.is_hybrid() || (committee.threshold, committee.nodes.count()) == (3, 5);
-        self.are_running(committee) && !self.are_backups_paused() && !is_forbidden && fits
+        self.are_running(committee)
+            && !self.are_backups_paused()
+            && !is_forbidden
+            && fits
+            && self.owner_allows(committee)
     }
 
     fn can_drain(&self, from: Node, to: Node) -> bool {

@@ -1,0 +1,124 @@
+//! Keys that need their owner's nodes: 4 of 6, with three operators, of whom two must sign.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use quorate_tests::{Cluster, binary, json, ok, stderr};
+use serde_json::{Value, json};
+use std::{
+    process::{Command, Output},
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+const ALICE: &str = "operator-1";
+const BOB: &str = "operator-2";
+const NO_QUORUM: i32 = 4;
+
+fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+    cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"")
+}
+
+fn report(cluster: &Cluster, line: &str) -> Value {
+    json(&run(cluster, ALICE, &format!("--output json {line}")))
+}
+
+/// Has Alice propose a command, and Bob approve it.
+fn order(cluster: &Cluster, line: &str) -> Output {
+    let proposed = report(cluster, line);
+    run(cluster, BOB, &format!("order approve {} --yes", proposed["order"].as_str().unwrap()))
+}
+
+fn administer(cluster: &Cluster, node: u16, args: &[&str]) -> Output {
+    let home = cluster.home(&format!("node-{node}"));
+    Command::new(binary("quorate-node")).args(args).arg("--home").arg(home).output().unwrap()
+}
+
+#[track_caller]
+fn has(text: &str, words: &str) {
+    assert!(text.contains(words), "no {words:?} in: {text}");
+}
+
+#[track_caller]
+fn fails(output: &Output, words: &str) {
+    assert!(!output.status.success(), "{}", stderr(output));
+    has(&stderr(output), words);
+}
+
+#[test]
+fn keys_need_their_owner() {
+    let mut cluster = Cluster::of(6).threshold(4).operators(3).start();
+    ok(&order(&cluster, "key create old --threshold 3 --client client"));
+    let early = report(&cluster, "key create early --threshold 3 --client client");
+    let too_low = run(&cluster, ALICE, "cluster owner --own 1,2,3 --threshold 3");
+    fails(&too_low, "the least threshold that keeps it is 4");
+    let approved = order(&cluster, "cluster owner --own node-1,node-2,3");
+    ok(&approved);
+    has(&stderr(&approved), "keys need one of the owner's nodes");
+
+    refuses_other_shapes(&cluster, early["order"].as_str().unwrap());
+    ok(&order(&cluster, "key create k --client client"));
+    tells_who_owns(&cluster);
+    let sealed = cluster.encrypt("k", b"payroll");
+
+    // The owner's administrators need no operator.
+    (1..=3).for_each(|node| _ = ok(&administer(&cluster, node, &["freeze", "--reason", "raid"])));
+    fails(&cluster.decrypt(&sealed), "raid");
+    ok(&administer(&cluster, 1, &["thaw"]));
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "payroll");
+
+    // Five nodes prove a withdrawal, unless the sixth is the owner's.
+    cluster.kill(3);
+    let withdrawn = order(&cluster, "key ungrant old --client client");
+    assert_eq!(withdrawn.status.code(), Some(NO_QUORUM), "{}", stderr(&withdrawn));
+    has(&stderr(&withdrawn), "node-3");
+    let frozen = run(&cluster, BOB, "freeze key old --reason leak");
+    assert_eq!(frozen.status.code(), Some(NO_QUORUM), "{}", stderr(&frozen));
+
+    // Without its site, the cluster cannot even make a home forget the rule.
+    (1..=2).for_each(|node| cluster.kill(node));
+    let rule = &report(&cluster, "cluster owner")["owner"];
+    assert_eq!((&rule["own"], &rule["confirmed"]), (&json!([1, 2, 3]), &json!(false)));
+    cluster.start_node(1);
+    let begun = Instant::now();
+    while !String::from_utf8_lossy(&administer(&cluster, 1, &["status"]).stdout).contains("release")
+    {
+        assert!(begun.elapsed() < Duration::from_secs(120), "node-1 does not await an own node");
+        sleep(Duration::from_millis(200));
+    }
+    assert!(!cluster.is_serving(1));
+    ok(&administer(&cluster, 1, &["release"]));
+    cluster.wait_until_serving();
+    assert_eq!(ok(&cluster.decrypt(&sealed)), "payroll");
+}
+
+/// `early` is a proposal from before the rule.
+fn refuses_other_shapes(cluster: &Cluster, early: &str) {
+    let nearest =
+        "the nearest shape that keeps it is 4 of 6: --threshold 4 --committee 1,2,3,4,5,6";
+    fails(&run(cluster, BOB, &format!("order approve {early} --yes")), nearest);
+    for line in [
+        "key create low --threshold 3 --danger-concentrated",
+        "key create low --threshold 3 --place=6",
+        "key rotate old",
+        "mandate give shop/ --client client --quota 9 --threshold 3",
+    ] {
+        fails(&run(cluster, ALICE, line), nearest);
+    }
+    let card = cluster.new_node(1, "rented");
+    let replace = format!("cluster replace 1 --node-file {}", card.display());
+    fails(&run(cluster, ALICE, &replace), "allows 3 outside nodes in the roster, got 4");
+}
+
+fn tells_who_owns(cluster: &Cluster) {
+    let owners = |key: &str| ok(&run(cluster, "client", &format!("who-owns {key}")));
+    let plain = "Nobody can use k without a node of yours, since its creation.";
+    assert_eq!(owners("k").lines().next(), Some(plain));
+    has(&owners("old"), "Outside nodes together can use old without a node of yours.");
+    has(&ok(&run(cluster, ALICE, "cluster status")), "outside nodes alone can use old:");
+
+    ok(&order(cluster, "share reshare old --threshold 4"));
+    has(&owners("old"), "before that, providers could have kept it");
+    fails(&run(cluster, ALICE, "share reshare old --threshold 3"), "the nearest shape");
+    ok(&order(cluster, "share refresh k"));
+    assert_eq!(owners("k").lines().next(), Some(plain));
+}
