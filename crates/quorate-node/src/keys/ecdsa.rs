@@ -78,7 +78,10 @@ pub(crate) fn execute(
 ///
 /// Only what operators have signed counts here, and never the release that a node states.
 fn refuses_first_engine(local: &Local, key: &ReadyKey) -> bool {
-    local.cluster().refuses_first_engine() || key.demands().no_first_engine
+    local.cluster().refuses_first_engine()
+        || key.demands().no_first_engine
+        // All other signers may be outside nodes, which is the case in which that engine leaks.
+        || !matches!(crate::owner::posting(local), Ok(None))
 }
 
 fn new_signer(local: &Local, scope: &Scope, share: &Share) -> Result<Signer, Denial> {

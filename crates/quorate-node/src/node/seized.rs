@@ -55,14 +55,6 @@ impl SeizedNode {
         self.0.core.local.cluster()
     }
 
-    /// The owner's own nodes, if the store has a rule about them.
-    ///
-    /// # Errors
-    /// Fails if the store cannot be read.
-    pub fn own_nodes(&self) -> Result<Option<quorate_types::owner::OwnNodes>, Fault> {
-        crate::owner::nodes(&self.0.core.local, &self.cluster())
-    }
-
     /// Confirms to another copy that its store is current. An adversary signs that without looking.
     ///
     /// # Errors

@@ -117,6 +117,10 @@ impl Operator {
 /// Returns why a roster cannot keep a rule.
 pub(super) fn rule_objection(cluster: &Cluster, rule: &Rule) -> Option<String> {
     let (own, roster): (OwnNodes, _) = (rule.nodes(cluster)?, cluster.roster());
+    // Before the first seal, a new node takes shares without its dealers' rules.
+    if !cluster.has_seal() {
+        return Some("the owner's rule needs a sealed roster: quorate cluster seal".into());
+    }
     let outside = own.outside(roster).len();
     let advice = format!("the least threshold that keeps it is {}", outside + 1);
     match own.check_roster(roster) {

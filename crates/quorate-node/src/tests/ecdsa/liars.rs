@@ -58,6 +58,17 @@ fn assert_signs(rig: &Rig) {
 }
 
 #[test]
+fn owners_rule_ends_the_first_engine() {
+    use crate::tests::{board, fixture::public};
+    let rig = Rig::new(Suite::EcdsaP256);
+    assert!(takes_first_engine(&rig));
+    let rule = quorate_board::owner::Rule::new(vec![public(1), public(3)], 2);
+    let rule = board::draft(&rig.world, quorate_board::Notice::OwnerRule(rule), board::HOUR);
+    board::post(rig.core(0), &rule, &[101, 102]).unwrap();
+    assert!(!takes_first_engine(&rig));
+}
+
+#[test]
 fn seal_ends_the_first_engine_for_good() {
     let mut rig = Rig::new(Suite::EcdsaSecp256k1);
     let mut demands = Demands::default();
