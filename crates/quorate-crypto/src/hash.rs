@@ -42,8 +42,6 @@ labels! {
     SECOND_GENERATOR = "group/second-generator.";
     /// Hash that stands for a point of P-256 or secp256k1 in a field of 32 bytes.
     CURVE_POINT = "curve/point.";
-    /// The seed and the blocks of a hedged generator.
-    HEDGE = "hedge.";
     /// TDH2: key that wraps the payload key, and key commitment.
     TDH2_DEM = "tdh2/dem.";
     /// TDH2: challenge of a ciphertext's proof.
@@ -174,7 +172,7 @@ labels! {
     POSSESSION_CHALLENGE = "possession/challenge.";
     /// Dealing: the ephemeral secret.
     DEALING_EPHEMERAL_SECRET = "dealing/ephemeral-secret.";
-    /// Dealing: the hedged randomness of a member's ceremony key and polynomial.
+    /// The hedged randomness of a member's ceremony key and polynomial, and of its ECDSA attempts.
     DEALING_HEDGE = "dealing/hedge.";
     /// Dealing: the randomness in an owner's dealing of an imported key.
     DEALING_OWNER = "dealing/owner.";
@@ -348,8 +346,6 @@ labels! {
     SIG_ECDSA_HELLO = "sig/ecdsa-hello.";
     /// Signature: a secret that hedges a node's offers. It never leaves the node.
     SIG_ECDSA_HEDGE = "sig/ecdsa-hedge.";
-    /// Signature: the secret behind a node's hedged generators. It never leaves the node.
-    SIG_HEDGE = "sig/hedge.";
     /// Signature: a prepare answer, by a receiver.
     SIG_PREPARE = "sig/prepare.";
     /// Signature: the ML-KEM key of an attempt, by a receiver.

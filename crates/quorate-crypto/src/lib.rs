@@ -39,8 +39,6 @@ pub mod frost;
 pub mod group;
 pub mod hash;
 mod hashed;
-#[doc(hidden)]
-pub mod hedge;
 pub mod hybrid;
 pub mod index;
 pub mod kem;

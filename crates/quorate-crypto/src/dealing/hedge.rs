@@ -1,4 +1,4 @@
-//! The randomness of a member in a ceremony.
+//! The randomness of a member in a ceremony, or in an ECDSA attempt.
 
 use crate::{
     IdentityKey, SecretBytes,
@@ -7,7 +7,7 @@ use crate::{
 };
 use rand_core::CryptoRng;
 
-/// Returns a generator for one step of a ceremony, after RFC 8937. Not a stable interface.
+/// Returns a generator for one step or attempt, after RFC 8937. Not a stable interface.
 ///
 /// ```text
 /// k       = H(dealing/hedge., fresh, identity's seed, occasion…)

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     curve::{Curve, CurvePoint, CurveSecret},
+    dealing::hedged,
     hash::{Label, hash32},
-    hedge::hedged,
     index::{MAX_COMMITTEE, ShareIndex, Threshold},
     secret::SecretBytes,
     sign::{IdentityKey, PublicKey},
@@ -138,8 +138,8 @@ impl Signer {
         // A carrier that predicts the ephemeral keys could read and forge this node's letters.
         let indices = signers.iter().flat_map(|(index, _)| index.get().to_be_bytes());
         let (indices, work) = (indices.collect::<Vec<u8>>(), task.encode());
-        let context: [&[u8]; 5] = [self.share.expose(), &self.epoch, id, &indices, &work];
-        let mut coins = hedged(&self.identity, &self.fingerprint, &context, rng);
+        let occasion: [&[u8]; 5] = [self.share.expose(), &self.epoch, id, &indices, &work];
+        let mut coins = hedged(&self.identity, &occasion, rng);
         self.begin_unhedged(id, signers, task, &mut coins)
     }
 
