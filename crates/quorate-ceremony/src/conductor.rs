@@ -47,6 +47,12 @@ pub struct Conductor {
     descent: Option<Box<Descent>>,
     /// Dealers that lied, or did not deal in time.
     excluded: BTreeSet<NodeIndex>,
+    /// The reason for which the last of them was excluded.
+    exclusion: Option<FailReason>,
+    /// Dealers that were late, and are left out for as long as the others suffice.
+    slow: BTreeSet<NodeIndex>,
+    /// The milliseconds after which a dealer counts as late.
+    dealer_patience: u64,
     /// Members that did not answer the survey. They are still asked, but not waited for.
     absent: BTreeSet<NodeIndex>,
     /// The number of times that each member has reported that a number is used.
@@ -141,6 +147,9 @@ impl Conductor {
             reported_used: BTreeMap::new(),
             descent: None,
             excluded: BTreeSet::new(),
+            exclusion: None,
+            slow: BTreeSet::new(),
+            dealer_patience: pace.patience,
             absent: BTreeSet::new(),
             surveys: 0,
             again_after: None,

@@ -13,8 +13,8 @@ use crate::{
 };
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    Cluster, EpochPublic, Format, KeyRecord, NodeIndex, SignedOrder, VerifiedEpoch, VerifiedKey,
-    VerifiedOrder, schedule,
+    Cluster, EpochPublic, Format, KeyRecord, Millis, NodeIndex, SignedOrder, VerifiedEpoch,
+    VerifiedKey, VerifiedOrder, schedule,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -258,17 +258,37 @@ impl Conductor {
         }
         // The context binds the dealers, so another set needs a new attempt and number.
         self.excluded.insert(dealer);
+        self.exclusion = Some(reason);
         self.attempt();
     }
 
-    /// Restarts a reshare without the dealers that have not answered. Returns whether it did.
-    pub(super) fn exclude_slow_dealers(&mut self) -> bool {
-        if !matches!(self.stage, Stage::ExpectDealings { .. }) || self.descent.is_none() {
+    /// Restarts a reshare without the dealers that are late. Returns whether it did.
+    pub(super) fn exclude_slow_dealers(&mut self, now: Millis) -> bool {
+        // Once the wait has grown to the step's time limit, that limit decides.
+        let has_grown_out =
+            self.dealer_patience > self.pace.patience && self.dealer_patience >= self.pace.give_up;
+        if !matches!(self.stage, Stage::ExpectDealings { .. })
+            || self.descent.is_none()
+            || self.round.age(now) < self.dealer_patience
+            || has_grown_out
+        {
             return false;
         }
-        self.excluded.extend(self.round.open().collect::<Vec<_>>());
+        self.slow.extend(self.round.open());
         self.attempt();
         true
+    }
+
+    /// Takes the late dealers back, with twice the time. Under load all dealers can be late, and a
+    /// replacement has few to spare: the new node holds no share.
+    pub(super) fn readmit_slow_dealers(&mut self) {
+        self.slow.clear();
+        self.dealer_patience = self.dealer_patience.max(1).saturating_mul(2);
+    }
+
+    /// Returns the nodes that the next attempt does not choose as dealers.
+    pub(super) fn left_out(&self) -> BTreeSet<NodeIndex> {
+        &self.excluded | &self.slow
     }
 
     /// Verifies a member's claim that an epoch above the parent is current.

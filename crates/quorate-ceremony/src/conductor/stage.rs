@@ -190,6 +190,9 @@ impl Conductor {
         let patient = self.round.age(now) < self.pace.patience;
         let waited = !patient || self.round.open().all(|n| self.absent.contains(&n));
         if waited && self.stage.is_ready(answered, &self.excluded) {
+            if !self.stage.is_ready(answered, &self.left_out()) {
+                self.readmit_slow_dealers();
+            }
             return self.next_stage();
         }
         // Too few are left without the members that call this number used, so believe them.
@@ -197,7 +200,7 @@ impl Conductor {
             return self.next_number();
         }
         // A reshare can choose other dealers, which is quicker than waiting for the time limit.
-        if !patient && self.exclude_slow_dealers() {
+        if self.exclude_slow_dealers(now) {
             return;
         }
         // The step is not complete. An empty arm keeps waiting, up to the time limit below.
@@ -221,7 +224,9 @@ impl Conductor {
                 let refusal = refusal.take();
                 let step = StepKind::Prepare;
                 let too_few = FailReason::TooFew { step, possible: answered, needed };
-                let reason = refusal.or_else(|| self.few_shares()).unwrap_or(too_few);
+                let reason = refusal.or_else(|| self.few_shares());
+                // With enough receivers and holders, the excluded dealers are what is lacking.
+                let reason = reason.or_else(|| self.exclusion.take()).unwrap_or(too_few);
                 return self.fail(reason);
             }
             Stage::ExpectStored { .. } if open > 0 => {}
@@ -329,7 +334,7 @@ impl Conductor {
         let most = if is_hybrid { usize::MAX } else { plan.least_dealers() };
         let dealers: Vec<_> = match plan.owner() {
             Some(_) => vec![NodeIndex::OWNER],
-            None => willing(&answers, &self.excluded).take(most).collect(),
+            None => willing(&answers, &self.left_out()).take(most).collect(),
         };
         // Nodes refuse a list with the answer of a node that neither deals nor receives.
         let takes_part = |a: &PrepareAnswer| {
