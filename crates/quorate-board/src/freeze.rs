@@ -28,6 +28,8 @@ pub enum Target {
     Key(KeyName),
     /// Every request of this client.
     Client(PublicKey),
+    /// Every ceremony that would give a share to the node with this identity. Uses go on.
+    Dealings(PublicKey),
 }
 
 impl Target {
@@ -38,6 +40,7 @@ impl Target {
             Self::Everything => true,
             Self::Key(name) => key == Some(name),
             Self::Client(frozen) => client == Some(frozen),
+            Self::Dealings(_) => false,
         }
     }
 
@@ -48,6 +51,7 @@ impl Target {
             Self::Everything => "every key",
             Self::Key(_) => "the key",
             Self::Client(_) => "this client",
+            Self::Dealings(_) => "dealing to a node",
         }
     }
 }
@@ -58,6 +62,7 @@ impl fmt::Display for Target {
             Self::Everything => f.write_str("every key"),
             Self::Key(name) => write!(f, "key {name}"),
             Self::Client(key) => write!(f, "client {key}"),
+            Self::Dealings(key) => write!(f, "dealing to the node {key}"),
         }
     }
 }
@@ -74,6 +79,10 @@ impl Part for Target {
                 w.u8(3);
                 key.write(w);
             }
+            Self::Dealings(key) => {
+                w.u8(4);
+                key.write(w);
+            }
         }
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
@@ -81,6 +90,7 @@ impl Part for Target {
             1 => Ok(Self::Everything),
             2 => Part::read(r).map(Self::Key),
             3 => Part::read(r).map(Self::Client),
+            4 => Part::read(r).map(Self::Dealings),
             other => Err(unknown("target of a freeze", other)),
         }
     }

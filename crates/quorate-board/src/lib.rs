@@ -55,6 +55,10 @@ pub mod posting;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod sequel;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod sheet;
 
 /// Not a stable interface.

@@ -111,6 +111,9 @@ notices! {
     1 => Freeze(crate::freeze::Freeze),
     2 => Thaw(crate::freeze::Thaw),
 
+    // Renewals, from 3
+    3 => Sequel(crate::sequel::Sequel),
+
     // Cooling-off, from 16
     16 => Rule(crate::cooling::Rule),
     17 => Veto(crate::cooling::Veto),

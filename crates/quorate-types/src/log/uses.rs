@@ -31,6 +31,9 @@ pub const MAX_CURSOR_USES: usize = 60_000;
 /// The prefix of the claims that state a legal process.
 pub const LEGAL_PREFIX: &str = "legal.";
 
+/// The marker in a query's nonce that asks for a former identity's log.
+const FORMER: &[u8] = b"old1";
+
 /// A log entry that records a request or an export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -199,6 +202,22 @@ impl UseQuery {
     #[must_use]
     pub fn wants_digests(&self) -> bool {
         self.nonce[8..16] == Self::WANTS_DIGESTS
+    }
+
+    /// Asks for the log of a former identity, which the node that has its index keeps. An earlier node
+    /// answers from its own log. Four bytes of the nonce stay random: such a log never changes.
+    /// Not a stable interface.
+    #[doc(hidden)]
+    pub fn ask_for_former(&mut self, identity: &PublicKey) {
+        self.nonce[16..20].copy_from_slice(FORMER);
+        self.nonce[20..28].copy_from_slice(&identity.as_bytes()[..8]);
+    }
+
+    /// Returns the first bytes of the former identity whose log is wanted. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn former(&self) -> Option<&[u8]> {
+        self.nonce[16..28].strip_prefix(FORMER)
     }
 
     /// Returns whether the query selects an entry of the log of `node`.

@@ -50,6 +50,18 @@ pub struct Seat {
     pub q: u16,
 }
 
+impl Seat {
+    /// Returns whether two seats differ at most in identities. Keys go only to identities of the newest
+    /// roster, and the roster that brings one has waited for its cooling-off.
+    fn is_like(&self, other: &Self) -> bool {
+        let (own, other_committee) = (&self.committee, &other.committee);
+        self.q == other.q
+            && own.threshold() == other_committee.threshold()
+            && own.indices().eq(other_committee.indices())
+            && own.seating().is_some() == other_committee.seating().is_some()
+    }
+}
+
 impl Part for Seat {
     fn write(&self, w: &mut Writer) {
         self.committee.write(w);
@@ -152,7 +164,8 @@ impl Mandate {
         self.prefix == other.prefix
             && self.holder.matches(&other.holder)
             && self.suites.iter().all(|suite| other.suites.contains(suite))
-            && self.seats == other.seats
+            && self.seats.len() == other.seats.len()
+            && self.seats.iter().zip(&other.seats).all(|(own, other)| own.is_like(other))
             && self.quota <= other.quota
             && (self.grant_within.is_none() || self.grant_within == other.grant_within)
             && other.until.is_none_or(|end| self.until.is_some_and(|own| own <= end))
