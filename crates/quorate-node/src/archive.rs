@@ -6,6 +6,7 @@
 //! [`Archive`] owns the reader of archived entries and the figures for metrics; [`Archiver`] is the
 //! task that writes.
 
+pub(crate) mod former;
 mod reader;
 mod settings;
 mod summaries;
@@ -45,6 +46,8 @@ pub(crate) struct Archive {
     quarantine: Arc<Quarantine>,
     /// Set if the node can read its archive.
     pub(crate) reader: OnceLock<Reader>,
+    /// The logs of the home's former identities.
+    pub(crate) former: OnceLock<former::FormerLogs>,
     /// The entries under the archive's checkpoint.
     pub(crate) entries: AtomicU64,
     /// Whether the last round has failed.
@@ -64,6 +67,7 @@ impl Archive {
             access: Arc::clone(access),
             quarantine: Arc::clone(quarantine),
             reader: OnceLock::default(),
+            former: OnceLock::default(),
             entries: AtomicU64::default(),
             is_failing: AtomicBool::default(),
         }

@@ -204,6 +204,7 @@ fn admitted(core: &Core, items: Vec<Item>) -> Result<(Vec<Loaded>, Vec<Answered>
                 .and_then(|()| authority::moves::check_step(local, &item.request, &state))
                 .and_then(|()| check_owner(local, &item.request, &state))
                 .and_then(|()| check_mandate(core, &item.request, &state))
+                .and_then(|()| check_halts(core, &item.request, &state))
                 .map_err(|refused| (fault::ORDER, refused))
         });
         let awaits = authority::inheritance::is_awaited(&core.authority, &item.request, &state);
@@ -237,6 +238,15 @@ fn check_owner(local: &Local, request: &Request, state: &VersionState) -> Result
     // The creation of a version that exists only repeats an answer.
     let before = parent.or(state.in_force()).map(|record| &record.certificate.public.committee);
     owner::check_committee(local, before, &next)
+}
+
+/// Obeys the freezes of dealings. The second step counts too, since a thief can prepare beforehand.
+fn check_halts(core: &Core, request: &Request, state: &VersionState) -> Result<(), Fault> {
+    let leads_to_dealing = matches!(request, Request::Prepare(_) | Request::Deal(_));
+    match leads_to_dealing.then(|| stated_committee(request, state)).flatten() {
+        Some(committee) => crate::access::freezes::check_receivers(&core.access, &committee),
+        None => Ok(()),
+    }
 }
 
 /// Judges a holder's order before a first step would store it, or record a fork for it.

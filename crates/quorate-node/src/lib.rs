@@ -29,6 +29,8 @@ mod cosigning;
 mod custody;
 mod deletion;
 mod entropy;
+#[doc(hidden)]
+pub mod erasure;
 mod keys;
 mod lifecycle;
 mod local;
@@ -66,4 +68,6 @@ pub use setup::kek_command;
 pub use setup::own_freezes;
 #[doc(hidden)]
 pub use setup::release;
+#[doc(hidden)]
+pub use setup::succession;
 pub use setup::{config, enrol, founding, harden, home, init, kek, probe};

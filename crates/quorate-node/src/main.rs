@@ -9,6 +9,7 @@ extern crate quorate_host;
 mod freeze_commands;
 mod recovery_commands;
 mod release_command;
+mod renewal_commands;
 
 use clap::{Args, Parser, Subcommand};
 use quorate_crypto::PublicKey;
@@ -21,6 +22,7 @@ use quorate_node::{
     init, kek,
     kek_command::KekCommand,
     probe,
+    succession::Succession,
 };
 use quorate_rpc::listen_address;
 use quorate_types::{
@@ -92,6 +94,17 @@ enum Command {
     /// release lasts until the node's next start.
     #[command(after_help = examples::RELEASE)]
     Release(HomeArgs),
+    /// Makes the node's next identity in the same home, and prints its card and its code.
+    ///
+    /// The node serves on. It switches by itself once operators have put the card into the roster with
+    /// `quorate cluster renew`, and keeps the old identity and store in HOME/former.
+    #[command(after_help = examples::RENEW)]
+    Renew(renewal_commands::RenewArgs),
+    /// Erases HOME/former once each of its shares has moved, and keeps its log for readers.
+    ///
+    /// The node must run. The command names the keys that have not moved, and then exits with 1.
+    #[command(after_help = examples::ERASE_FORMER)]
+    EraseFormer(renewal_commands::EraseArgs),
     /// Brings keys back from old disks or custodians, on a node with a new identity.
     #[command(subcommand, after_help = examples::RECOVERY)]
     Recovery(recovery_commands::Command),
@@ -123,6 +136,11 @@ mod examples {
   quorate-node thaw --home /var/lib/quorate";
     pub(super) const RELEASE: &str = "Examples:
   quorate-node release --home /var/lib/quorate";
+    pub(super) const RENEW: &str = "Examples:
+  quorate-node renew --home /var/lib/quorate
+  quorate-node renew --home /var/lib/quorate --roster roster.json";
+    pub(super) const ERASE_FORMER: &str = "Examples:
+  quorate-node erase-former --home /var/lib/quorate";
     pub(super) const RECOVERY: &str = "Examples:
   quorate-node recovery prepare --home new --from old --out node-3.qvol
   quorate-node recovery deal recovery --home new --from old";
@@ -247,6 +265,8 @@ fn main() -> ExitCode {
         Command::Freeze(args) => freeze_commands::freeze(args),
         Command::Thaw(args) => freeze_commands::thaw(args),
         Command::Release(args) => release_command::run(&args),
+        Command::Renew(args) => renewal_commands::renew(&args),
+        Command::EraseFormer(args) => renewal_commands::erase(&args),
         Command::Recovery(command) => recovery_commands::run(command),
         Command::Config => {
             print!("{}", Config::MANUAL);
@@ -434,31 +454,41 @@ async fn serve(home: &Path, config: Config) -> ExitCode {
         (Ok(terminate), Ok(interrupt)) => (terminate, interrupt),
         (Err(error), _) | (_, Err(error)) => return Failure(error.into(), FAIL_STOP).report(),
     };
-    // A start can wait indefinitely for the cluster's bundle, so signals must interrupt it.
-    let node = tokio::select! {
-        started = Node::start(home, config, Arc::new(Honest)) => match started {
-            Ok(node) => node,
-            Err(error) => return Failure::from_start(error).report(),
-        },
-        _ = terminate.recv() => return ExitCode::SUCCESS,
-        _ = interrupt.recv() => return ExitCode::SUCCESS,
-    };
-    let damage = tokio::select! {
-        () = node.failed() => {
-            // No destructor may touch the disk.
-            print_error("a write to the store has failed; nothing more is written");
-            std::process::exit(FAIL_STOP.into());
+    let succession = Succession::new(home, &config);
+    loop {
+        // A start can wait indefinitely for the cluster's bundle, so signals must interrupt it.
+        let node = tokio::select! {
+            started = Node::start(home, config.clone(), Arc::new(Honest)) => match started {
+                Ok(node) => node,
+                Err(error) => return Failure::from_start(error).report(),
+            },
+            _ = terminate.recv() => return ExitCode::SUCCESS,
+            _ = interrupt.recv() => return ExitCode::SUCCESS,
+        };
+        let end = tokio::select! {
+            () = node.failed() => {
+                // No destructor may touch the disk.
+                print_error("a write to the store has failed; nothing more is written");
+                std::process::exit(FAIL_STOP.into());
+            }
+            // The process goes on, so a renewal depends on no supervisor's policy.
+            () = node.renewed(&succession) => None,
+            error = node.damaged() => Some(Err(error)),
+            _ = terminate.recv() => Some(Ok(())),
+            _ = interrupt.recv() => Some(Ok(())),
+        };
+        tracing::info!("draining");
+        node.stop().await;
+        match end {
+            None => {}
+            Some(Ok(())) => return ExitCode::SUCCESS,
+            // Damage in the old log allows a clean stop, but the exit code must still report it.
+            Some(Err(error)) => {
+                let code = u8::try_from(error.exit_code()).unwrap_or(FAIL_STOP);
+                return Failure(error.into(), code).report();
+            }
         }
-        error = node.damaged() => Some(error),
-        _ = terminate.recv() => None,
-        _ = interrupt.recv() => None,
-    };
-    tracing::info!("draining");
-    node.stop().await;
-    // Damage in the old log allows a clean stop, but the exit code must still report it.
-    let Some(error) = damage else { return ExitCode::SUCCESS };
-    let code = u8::try_from(error.exit_code()).unwrap_or(FAIL_STOP);
-    Failure(error.into(), code).report()
+    }
 }
 
 fn trace(config: &Config) -> Result<(), Box<dyn Error + Send + Sync>> {

@@ -17,7 +17,7 @@ pub use seized::{SeizedNode, SeizedShare};
 use crate::{
     access::{grantees, usage},
     api::Api,
-    archive::{self, Archiver},
+    archive::{self, Archiver, former::FormerLogs},
     clock::{self, SystemClock},
     core::{Core, CoreLimits},
     deletion::destroy,
@@ -34,9 +34,10 @@ use crate::{
         home::HomeError,
         kek::{self, KekError},
         receiving::ReceivingKey,
+        succession::Succession,
     },
     sync,
-    timing::STORE_RELEASE_POLL,
+    timing::{STORE_RELEASE_POLL, SUCCESSOR_POLL},
 };
 use quorate_rpc::{
     BoxFuture, Class, DescriptorError, Fault, FaultKind, Limits, ServeError, Server, ServerHandle,
@@ -169,6 +170,9 @@ impl Node {
         check_descriptors(&[&limits], OTHER_DESCRIPTORS)?;
         // Read these settings before the wait below, so that a mistake in them shows at once.
         let archive = archive::Settings::load(home).map_err(EnrolError::Home)?;
+        let succession = Succession::new(home, &config);
+        let switch = tokio::task::spawn_blocking(move || succession.switch());
+        switch.await.map_err(|_| StartError::Ended)??;
         founding::wait_for_cluster(home, &mut config).await?;
         // The store cancels this token after a failed write, which makes the program exit.
         let failed = CancellationToken::new();
@@ -181,6 +185,10 @@ impl Node {
         };
         let (core, store) = prepared.await.map_err(|_| StartError::Ended)??;
         let released = crate::setup::release::read(home);
+        core.archive.former.get_or_init(|| FormerLogs {
+            folder: home.join(archive::former::FOLDER),
+            archive: archive.as_ref().and_then(|settings| settings.readable.clone()),
+        });
         let node = serve(core, store, &config, limits, failed).await?;
         let (core, store) = (&node.core, &node.store);
         tokio::spawn(tree::index(Arc::downgrade(&core.local), node.stop.clone()));
@@ -400,6 +408,23 @@ impl NodeHandle {
             Some(error) => error,
             // The check has ended without finding damage.
             None => std::future::pending().await,
+        }
+    }
+
+    /// Returns once the roster names the home's next identity: the node should be stopped and started
+    /// again, which switches to it. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn renewed(&self, succession: &Succession) {
+        let mut has_warned = false;
+        loop {
+            match succession.commit(&self.core.local.cluster()) {
+                Ok(true) => return,
+                Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                    tracing::warn!(%error, "the node cannot switch to its next identity");
+                }
+                _ => {}
+            }
+            sleep(SUCCESSOR_POLL).await;
         }
     }
 

@@ -18,3 +18,5 @@ pub(crate) mod receiving;
 #[doc(hidden)]
 pub mod release;
 pub(crate) mod restrictions;
+#[doc(hidden)]
+pub mod succession;

@@ -148,6 +148,10 @@ pub(crate) const MAX_KEK_COMMAND_SECONDS: u64 = 600;
 /// The pause while that program ends after it has closed its output.
 pub(crate) const KEK_COMMAND_POLL: Duration = Duration::from_millis(5);
 
+/// The time between two looks at whether the roster names the home's next identity. From then on, keys
+/// have one node less until the switch.
+pub(crate) const SUCCESSOR_POLL: Duration = Duration::from_millis(500);
+
 /// The time between two looks at the administrator's file of freezes, which must act within a second.
 pub(crate) const OWN_FREEZE_POLL: Duration = Duration::from_millis(200);
 

@@ -147,7 +147,7 @@ impl Store for SalvagedStore {
 }
 
 /// Keeps a node from starting while its files are read, and refuses the store of a running one.
-fn lock_shared(dir: &Path) -> Result<Option<File>, StoreError> {
+pub(crate) fn lock_shared(dir: &Path) -> Result<Option<File>, StoreError> {
     // A copy of a store may lack the file, and a read-only medium may have no locks.
     let Ok(file) = File::open(dir.join(LOCK)) else { return Ok(None) };
     match flock(&file, FlockOperation::NonBlockingLockShared) {

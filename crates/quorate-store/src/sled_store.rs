@@ -90,6 +90,22 @@ impl SledStore {
         SalvagedStore::open(dir, &opening)
     }
 
+    /// Refuses the directory of a store that is open. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`StoreError::InUse`].
+    #[doc(hidden)]
+    pub fn must_be_closed(dir: &Path) -> Result<(), StoreError> {
+        crate::salvage::lock_shared(dir).map(drop)
+    }
+
+    /// Returns the file with the keys of all sealed records. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn key_file(dir: &Path) -> PathBuf {
+        crate::keyring::Keyring::path(dir)
+    }
+
     /// Writes the last manifest and unlocks the directory.
     ///
     /// # Errors

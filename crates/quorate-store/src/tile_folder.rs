@@ -139,13 +139,44 @@ impl TileFolder {
         }
     }
 
+    /// Returns the text of the checkpoint, unverified. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] if there is none.
+    #[doc(hidden)]
+    pub fn checkpoint(&self) -> Result<String, ArchiveError> {
+        let bytes = self.read(CHECKPOINT)?.ok_or_else(|| self.invalid(CHECKPOINT, MISSING))?;
+        String::from_utf8(bytes).map_err(|_| self.invalid(CHECKPOINT, "it is not UTF-8"))
+    }
+
+    /// Returns the hashes of a tile, unverified. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] if the tile cannot be read, or is too short.
+    #[doc(hidden)]
+    pub fn hashes(&self, tile: &Tile) -> Result<Vec<TreeHash>, ArchiveError> {
+        let (stored, bytes) = self.require(tile, Tile::path)?;
+        let (hashes, _): (&[TreeHash], _) = bytes.as_chunks();
+        let hashes = hashes.get(..usize::from(tile.width)).map(<[TreeHash]>::to_vec);
+        hashes.ok_or_else(|| self.invalid(&stored.path(), "it is too short"))
+    }
+
     fn hash_bundle(&self, tile: &Tile) -> Result<Vec<TreeHash>, ArchiveError> {
+        Ok(self.entries(tile)?.iter().map(|entry| leaf_hash(entry)).collect())
+    }
+
+    /// Returns the entries of a tile of level 0, unverified. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`ArchiveError`] if the bundle cannot be read, or is not whole.
+    #[doc(hidden)]
+    pub fn entries(&self, tile: &Tile) -> Result<Vec<Vec<u8>>, ArchiveError> {
         let (stored, bundle) = self.require(tile, Tile::entries_path)?;
         let (name, width) = (stored.entries_path(), usize::from(stored.width));
         match split_bundle(&bundle).filter(|entries| entries.len() == width) {
             Some(entries) => {
                 // The stored bundle can be wider than the tile that was asked for.
-                Ok(entries.into_iter().take(tile.width.into()).map(leaf_hash).collect())
+                Ok(entries.into_iter().take(tile.width.into()).map(<[u8]>::to_vec).collect())
             }
             None => Err(self.invalid(&name, format!("it must have {width} whole entries"))),
         }

@@ -10,7 +10,7 @@ use quorate_board::{
 };
 use quorate_crypto::PublicKey;
 use quorate_rpc::{Fault, FaultKind};
-use quorate_types::{KeyName, Millis, RefusalReason, Why, refusal_detail::Frozen};
+use quorate_types::{Committee, KeyName, Millis, RefusalReason, Why, refusal_detail::Frozen};
 use std::sync::{Arc, RwLock};
 
 const UNCONFIRMED: &str =
@@ -97,6 +97,19 @@ pub(crate) fn check_export(access: &Access, key: &KeyName) -> Result<(), Fault> 
 /// restrictions are not on the board yet, so they could not travel with the share.
 pub(crate) fn check_dealing(access: &Access, key: &KeyName) -> Result<(), Fault> {
     refuse(own(access, Some(key), None).or(unconfirmed(access)?))
+}
+
+/// Refuses a ceremony whose committee has an identity to which dealings are frozen. The committee
+/// decides, and not who answers: a thief would leave the suspect out, and use his other copies.
+pub(crate) fn check_receivers(access: &Access, committee: &Committee) -> Result<(), Fault> {
+    let Some(index) = posted(access)? else { return Ok(()) };
+    let now = access.local.now().wall;
+    let halt = committee.members().iter().find_map(|member| {
+        let frozen = describe(access, index.on(&Target::Dealings(member.identity), now)?)?;
+        let what = format!("dealing to node {}", member.index);
+        Some(Frozen::new(&what, &frozen.by, &frozen.reason, frozen.until))
+    });
+    refuse(halt)
 }
 
 /// Freezes everything until operators have confirmed the recovery that brought this node.

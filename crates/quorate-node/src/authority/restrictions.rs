@@ -99,7 +99,8 @@ fn freezes(local: &Local, name: &KeyName) -> Result<Vec<Held>, Fault> {
     let ranked = index.in_force(local.now().wall).filter_map(|held| {
         let Notice::Freeze(freeze) = held.posting.notice() else { return None };
         let is_of_client = matches!(freeze.target, Target::Client(_));
-        (is_of_client || freeze.target.covers(Some(name), None))
+        let is_halt = matches!(freeze.target, Target::Dealings(_));
+        (is_of_client || is_halt || freeze.target.covers(Some(name), None))
             .then_some(((is_of_client, held.confirmed.is_none()), held))
     });
     let mut ranked: Vec<_> = ranked.collect();

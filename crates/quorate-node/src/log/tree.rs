@@ -6,6 +6,7 @@ use quorate_audit::{
     LogCheckpoint, Note, ProofError, TreeHash, TreeHead, VerifierKey, batch_path, consistency_path,
     inclusion_path,
 };
+use quorate_crypto::IdentityKey;
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::{Batch, Found, LogError, Search, Store, StoreError, Tree};
 use quorate_types::{AuditEntry, Event, Format, HeadWithClaims};
@@ -29,9 +30,13 @@ pub(crate) fn head_at(log: &AuditLog, size: u64) -> Result<TreeHead, Fault> {
 
 /// Signs a log checkpoint. The head must come from the store: any other would be evidence of a fork.
 pub(crate) fn sign(local: &Local, head: TreeHead) -> Note {
-    let key = key(local);
+    sign_with(&key(local), &local.identity, head)
+}
+
+/// Does [`sign`] for the identity whose verifier key this is.
+pub(crate) fn sign_with(key: &VerifierKey, identity: &IdentityKey, head: TreeHead) -> Note {
     let text = LogCheckpoint::new(key.name(), head).text();
-    let signature = local.identity.sign_note(&text).expect("a node's origin has a note's prefix");
+    let signature = identity.sign_note(&text).expect("a node's origin has a note's prefix");
     let mut note = Note::new(text).expect("a checkpoint is three lines of printable text");
     note.add(key.signature(signature.0.to_vec()));
     note

@@ -101,6 +101,7 @@ pub(crate) fn find_place(
         None => Cluster::from_genesis(&chain.0),
     }
     .map_err(|error| EnrolError::Roster { path: path.clone(), error })?;
+    let cluster = super::succession::with_renewed(home, cluster);
     let public = identity.public();
     // A removed node must still start, so that it can learn which shares to erase.
     let me = match membership {

@@ -5,7 +5,7 @@ use quorate_host::durable;
 use std::{
     fs::{self, DirBuilder, File},
     io::{self, Read},
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 use thiserror::Error;
@@ -83,6 +83,26 @@ pub(crate) fn write_new(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Home
 /// Replaces a file atomically, and makes its content and name durable.
 pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), HomeError> {
     durable::replace(path, bytes, mode).map_err(HomeError::writing)
+}
+
+/// Overwrites and removes a file with a secret durably, if it exists.
+pub(crate) fn shred(path: &Path) -> Result<(), HomeError> {
+    let overwrite = || {
+        let length = fs::metadata(path)?.len();
+        // A key file is read-only.
+        let mut file = File::options().write(true).open(path).or_else(|_| {
+            fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+            File::options().write(true).open(path)
+        })?;
+        io::copy(&mut io::repeat(0).take(length), &mut file)?;
+        file.sync_all()?;
+        fs::remove_file(path)
+    };
+    let erased = match overwrite() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        erased => erased,
+    };
+    erased.and_then(|()| durable::sync_name(path)).map_err(HomeError::io("erase", path))
 }
 
 /// Reads a file of at most `max` bytes.

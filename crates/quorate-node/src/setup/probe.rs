@@ -76,7 +76,7 @@ pub async fn await_own_freezes(config: &Config, freezes: &[OwnFreeze]) -> Result
     Ok(false)
 }
 
-fn dial(config: &Config) -> Result<Channel, ProbeError> {
+pub(crate) fn dial(config: &Config) -> Result<Channel, ProbeError> {
     let identity =
         kek::open_identity(&config.identity, &kek::unlock(&config.kek, &config.identity)?)?;
     let address = reachable(config.listen).to_string();

@@ -9,7 +9,6 @@ use super::{
 };
 use crate::sync::lock;
 use quorate_crypto::{SecretBytes, envelope::Cost, hybrid::OpeningKey};
-use quorate_host::durable;
 use quorate_store::Kek;
 use quorate_types::{
     CodecError,
@@ -18,8 +17,6 @@ use quorate_types::{
 use rand::rngs::SysRng;
 use rand_core::UnwrapErr;
 use std::{
-    fs::{self, OpenOptions},
-    io::{self, Read},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
@@ -73,7 +70,7 @@ impl ReceivingKey {
         let mut copies = lock(&self.0);
         copies.key = None;
         if let Some(file) = &copies.file {
-            shred(file).map_err(HomeError::io("erase", file))?;
+            home::shred(file)?;
         }
         copies.file = None;
         Ok(())
@@ -104,18 +101,4 @@ pub(crate) fn read(home: &Path, kek: &Kek) -> Result<Option<OpeningKey>, KekErro
     let seed = <&[u8; 32]>::try_from(&seed[..])
         .map_err(|_| damaged(CodecError::invalid("receiving key", "has 32 bytes")))?;
     Ok(Some(OpeningKey::from_seed(seed)))
-}
-
-fn shred(path: &Path) -> io::Result<()> {
-    match OpenOptions::new().write(true).open(path) {
-        Ok(mut file) => {
-            let length = file.metadata()?.len().min(MAX_FILE);
-            io::copy(&mut io::repeat(0).take(length), &mut file)?;
-            file.sync_all()?;
-            fs::remove_file(path)?;
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => return Err(error),
-    }
-    durable::sync_name(path)
 }

@@ -8,7 +8,7 @@ use quorate_board::lasting::{self, Lasting};
 use quorate_recovery::Remains;
 use std::{fs, io, path::Path};
 
-const FILE: &str = "restrictions.qvol";
+pub(super) const FILE: &str = "restrictions.qvol";
 /// The largest file, in bytes: a full section of the largest postings.
 const MAX_FILE: u64 = 1 << 30;
 

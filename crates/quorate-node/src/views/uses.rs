@@ -5,6 +5,7 @@ mod search;
 mod sight;
 
 use crate::{
+    archive::former::FormerLog,
     core::Core,
     lifecycle::states,
     local::Local,
@@ -35,9 +36,13 @@ pub(crate) fn read(
     let query = authenticate(local, peer, request)?;
     // The reader who signed determines the visible entries, not the coordinator that relays.
     let mut sight = Sight::new(core, query.reader, &request.statements)?;
+    let mut former = query.former().map(|prefix| former_log(core, prefix)).transpose()?;
     let mut orders = Vec::new();
     if let Some(key) = &query.selection.key {
-        admit_key(local, &mut sight, key)?;
+        // A former identity may have served a key that was destroyed before this one's time.
+        if former.is_none() || !sight.owns(key)? {
+            admit_key(local, &mut sight, key)?;
+        }
         if query.with_orders {
             orders = committee_orders(&*local.store, key, query.selection.until)
                 .map_err(|e| e.fault(local))?;
@@ -45,20 +50,23 @@ pub(crate) fn read(
     }
     // The time comes first, so the tree has every entry that was durable by then.
     let at = local.now().wall;
-    let head = tree::head(&core.log)?;
-    let Hits { entries, rest, unseen_until } = search::run(core, &query, &mut sight, head.size)?;
+    let head = former.as_ref().map_or_else(|| tree::head(&core.log), |log| Ok(log.head))?;
+    let Hits { entries, rest, unseen_until } =
+        search::run(core, former.as_mut(), &query, &mut sight, head.size)?;
     let indices: Vec<u64> = entries.iter().map(|entry| entry.index).collect();
+    let proof = match &mut former {
+        _ if indices.is_empty() => Vec::new(),
+        Some(log) => log.prove(&indices)?,
+        None => tree::batch(&core.log, &indices, head.size)?,
+    };
     let page = UsePage {
         query: query.hash(),
         at,
         window: u64::try_from(local.window.as_millis()).unwrap_or(u64::MAX),
-        checkpoint: tree::sign(local, head).to_string(),
+        checkpoint: former
+            .map_or_else(|| tree::sign(local, head).to_string(), |log| log.checkpoint),
         archived_until: unseen_until,
-        proof: if indices.is_empty() {
-            Vec::new()
-        } else {
-            tree::batch(&core.log, &indices, head.size)?
-        },
+        proof,
         entries,
         rest,
         orders,
@@ -67,6 +75,11 @@ pub(crate) fn read(
     // The proof shows only that the entries exist. The signature holds the node to omissions too.
     let signature = local.identity.sign(Label::SIG_USE_PAGE, local.fingerprint().as_bytes(), &page);
     Ok(ReadUsesResponse { page, signature: signature.0.to_vec() })
+}
+
+fn former_log(core: &Core, prefix: &[u8]) -> Result<FormerLog, Fault> {
+    let none = || Fault::new(FaultKind::NotFound, "this node keeps no former log");
+    core.archive.former.get().ok_or_else(none)?.open(&core.local, prefix)
 }
 
 fn authenticate(

@@ -2,7 +2,7 @@
 //!
 //! They are shown only together with their use, so they need no rule of access of their own.
 
-use crate::core::Core;
+use crate::{archive::former::FormerLog, core::Core};
 use quorate_audit::TILE_WIDTH;
 use quorate_rpc::Fault;
 use quorate_types::{
@@ -29,16 +29,18 @@ impl<'a> Digests<'a> {
     /// logged the use, or the archive cannot be read.
     pub(super) fn before(
         &mut self,
+        mut former: Option<&mut FormerLog>,
         index: u64,
         logged: &LoggedUse,
     ) -> Result<Vec<PageEntry>, Fault> {
         let count = DigestList::entries_before(logged);
         let Some(start) = index.checked_sub(count as u64) else { return Ok(Vec::new()) };
-        if !(start..index).all(|index| self.stored.contains_key(&index)) {
+        if former.is_none() && !(start..index).all(|index| self.stored.contains_key(&index)) {
             self.read(start, count)?;
         }
         let entries = (start..index).map(|index| {
-            let leaf = self.stored.get(&index).cloned().or_else(|| self.archived(index))?;
+            let leaf = self.stored.get(&index).cloned();
+            let leaf = leaf.or_else(|| self.archived(former.as_deref_mut(), index))?;
             DigestList::from_leaf(&leaf).map(|_| PageEntry { index, leaf })
         });
         Ok(entries.collect::<Option<_>>().unwrap_or_default())
@@ -59,10 +61,13 @@ impl<'a> Digests<'a> {
         Ok(())
     }
 
-    fn archived(&mut self, index: u64) -> Option<Vec<u8>> {
+    fn archived(&mut self, former: Option<&mut FormerLog>, index: u64) -> Option<Vec<u8>> {
         let tile = index / TILE_WIDTH;
         if self.bundle.as_ref().is_none_or(|(cached, _)| *cached != tile) {
-            let leaves = self.core.archive.reader.get()?.bundle(&self.core.log, tile);
+            let leaves = match former {
+                Some(log) => log.bundle(tile),
+                None => self.core.archive.reader.get()?.bundle(&self.core.log, tile),
+            };
             self.bundle = Some((tile, leaves.unwrap_or_default()));
         }
         let (_, leaves) = self.bundle.as_ref()?;

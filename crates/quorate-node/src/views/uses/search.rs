@@ -2,12 +2,14 @@
 
 use super::{digests::Digests, sight::Sight};
 use crate::{
-    archive::Searched,
+    archive::{Searched, former::FormerLog},
     core::Core,
     local::Local,
     log::{AuditLog, tree},
     timing::PAGE_SEARCH,
 };
+use quorate_audit::TILE_WIDTH;
+use quorate_crypto::PublicKey;
 use quorate_rpc::Fault;
 use quorate_store::Search;
 use quorate_types::{
@@ -31,9 +33,10 @@ pub(super) struct Hits {
 /// Some entries that may match, in ascending order, and the indices that were searched for them.
 type Candidates = (Vec<(u64, Vec<u8>)>, Range<u64>);
 
-/// Searches the first `size` entries of the log.
+/// Searches the first `size` entries of the node's log, or of a former one.
 pub(super) fn run(
     core: &Core,
+    mut former: Option<&mut FormerLog>,
     query: &UseQuery,
     sight: &mut Sight<'_>,
     size: u64,
@@ -45,11 +48,14 @@ pub(super) fn run(
     let room = MAX_PAGE - if query.wants_digests() { MAX_ITEMS.div_ceil(PER_ENTRY) } else { 0 };
     let mut digests = Digests::new(core);
     let (mut searches, mut uses, mut bytes, mut is_full) = (0, 0, 0, false);
+    let author = former.as_ref().map_or(core.local.me.identity, |log| log.identity);
     let begun = Instant::now();
     while !hits.rest.is_empty() && !is_full {
         let first = core.local.store.audit_first();
         let next = if query.newest_first { hits.rest.end - 1 } else { hits.rest.start };
-        let (mut candidates, mut covered) = if next < first {
+        let (mut candidates, mut covered) = if let Some(log) = former.as_deref_mut() {
+            kept(&core.local, log, query, &mut hits, next)
+        } else if next < first {
             archived(core, query, &mut hits, first)?
         } else if searches < MAX_SEARCHES && (searches == 0 || hits.entries.is_empty()) {
             searches += 1;
@@ -64,9 +70,9 @@ pub(super) fn run(
             candidates.reverse();
         }
         for (index, leaf) in candidates {
-            if let Some(logged) = shown(&core.local, query, sight, &leaf)? {
+            if let Some(logged) = shown(&core.local, &author, query, sight, &leaf)? {
                 if query.wants_digests() {
-                    let before = digests.before(index, &logged)?;
+                    let before = digests.before(former.as_deref_mut(), index, &logged)?;
                     bytes += before.iter().map(|entry| entry.leaf.len()).sum::<usize>();
                     hits.entries.extend(before);
                 }
@@ -142,6 +148,24 @@ fn archived(
     }
 }
 
+/// Searches the bundle of a former log that has the entry `next`.
+fn kept(
+    local: &Local,
+    log: &mut FormerLog,
+    query: &UseQuery,
+    hits: &mut Hits,
+    next: u64,
+) -> Candidates {
+    let first = next - next % TILE_WIDTH;
+    let covered = hits.rest.start.max(first)..hits.rest.end.min(first + TILE_WIDTH);
+    let Some(leaves) = log.search(next / TILE_WIDTH, &query.selection) else {
+        hits.unseen_until = Some(local.now().wall);
+        // In a backward search, readers look for that time only on the last page.
+        return (Vec::new(), if query.newest_first { hits.rest.clone() } else { covered });
+    };
+    ((first..).zip(leaves).filter(|(index, _)| covered.contains(index)).collect(), covered)
+}
+
 /// Returns the time before which uses may be archived.
 fn archive_end(local: &Local, first: u64) -> Result<Millis, Fault> {
     let oldest = local.store.audit_read(first, 1).map_err(|e| local.store_fault(&e))?;
@@ -153,13 +177,14 @@ fn archive_end(local: &Local, first: u64) -> Result<Millis, Fault> {
 /// Returns the use in a leaf, if the query selects it and the reader may see it.
 fn shown(
     local: &Local,
+    author: &PublicKey,
     query: &UseQuery,
     sight: &mut Sight<'_>,
     leaf: &[u8],
 ) -> Result<Option<LoggedUse>, Fault> {
     let entry = AuditEntry::from_bytes(leaf).ok();
     match entry.and_then(|entry| LoggedUse::from_entry(local.fingerprint(), &entry)) {
-        Some(logged) if query.selects(&logged, &local.me.identity) => {
+        Some(logged) if query.selects(&logged, author) => {
             Ok(sight.sees(&logged)?.then_some(logged))
         }
         _ => Ok(None),

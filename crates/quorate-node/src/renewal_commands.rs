@@ -1,0 +1,84 @@
+//! `quorate-node renew` and `erase-former`: the administrator's part of a renewal.
+
+use super::{CONFIG, Failure, HomeArgs};
+use clap::Args;
+use quorate_board::sequel::code;
+use quorate_node::{
+    Config,
+    erasure::{Erasure, erase_former},
+    succession::Succession,
+};
+use quorate_types::{
+    KeyName,
+    armor::{self, Title},
+};
+use std::{path::PathBuf, process::ExitCode};
+
+/// The most versions that a refusal names.
+const SHOWN: usize = 20;
+
+#[derive(Args)]
+pub(super) struct RenewArgs {
+    #[command(flatten)]
+    home: HomeArgs,
+    /// The operators' roster.json that names the next identity, if no coordinator has brought it.
+    #[arg(long, value_name = "FILE")]
+    roster: Option<PathBuf>,
+}
+
+#[derive(Args)]
+pub(super) struct EraseArgs {
+    #[command(flatten)]
+    home: HomeArgs,
+    /// Erases this key's old shares without proof, once operators confirm that it lives on other
+    /// nodes, is destroyed, or was never created (repeat).
+    #[arg(long, value_name = "KEY")]
+    abandon: Vec<KeyName>,
+}
+
+pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
+    let home = &args.home.home;
+    let succession = Succession::new(home, &Config::load(home).map_err(Failure::from_config)?);
+    if let Some(file) = &args.roster {
+        succession.commit_file(file).map_err(Failure::config)?;
+        eprintln!("The node switches now, or at its next start.");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let card = succession.prepare().map_err(Failure::config)?;
+    // The card goes to stdout and advice to stderr, so the card can be redirected to a file.
+    print!("{}", armor::write(Title::NODE, &card));
+    eprintln!("code: {}", code(&card.entry.identity));
+    eprintln!(
+        "Send the card to an operator, and tell each signer the code yourself. The node serves on, \
+         and switches when their roster arrives. Once the keys have moved, run quorate-node \
+         erase-former."
+    );
+    if !succession.renews_kek() {
+        eprintln!("The key-encryption key is no key file in the home, so it stays the same.");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn erase(args: &EraseArgs) -> Result<ExitCode, Failure> {
+    let home = &args.home.home;
+    let config = Config::load(home).map_err(Failure::from_config)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let erasure =
+        runtime.map_err(Failure::config)?.block_on(erase_former(home, &config, &args.abandon));
+    match erasure.map_err(|error| Failure(error, CONFIG))? {
+        Erasure::Refused(needed) => {
+            let named = needed.iter().take(SHOWN).map(|(key, v)| format!("{key} version {v}"));
+            let text = format!(
+                "nothing is erased: this node has no record that these have moved ({} in all): {}. \
+                 Operators move them with quorate cluster renew; see --abandon for a key that this \
+                 node is not to hold",
+                needed.len(),
+                named.collect::<Vec<_>>().join(", ")
+            );
+            return Err(Failure(text.into(), 1));
+        }
+        Erasure::Nothing => println!("this home has no former identity to erase"),
+        _ => println!("the former identity and its shares are erased, and its log is kept"),
+    }
+    Ok(ExitCode::SUCCESS)
+}
