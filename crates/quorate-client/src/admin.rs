@@ -71,6 +71,7 @@ mod proposals;
 mod refreshes;
 mod rosters;
 mod rotations;
+pub(crate) mod sequel;
 mod shares;
 mod submission;
 mod values;

@@ -47,6 +47,8 @@ mod operation;
 pub mod operator;
 pub mod ordering;
 pub mod recovery;
+#[doc(hidden)]
+pub mod renewal;
 mod request;
 pub mod ssh_agent;
 mod timing;

@@ -86,13 +86,18 @@ pub struct SignedChain {
 /// A valid roster that loses no key without consent, before its seal. Not a stable interface.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct CheckedRoster(NextRoster);
+pub struct CheckedRoster(NextRoster, Vec<KeyAtRisk>);
 
 impl CheckedRoster {
     /// The roster, still without its seal.
     #[must_use]
     pub fn roster(&self) -> &Roster {
         &self.0.roster
+    }
+
+    /// The versions that keep exactly `t` proven shares.
+    pub(crate) fn without_spare(&self) -> &[KeyAtRisk] {
+        &self.1
     }
 }
 
@@ -144,17 +149,18 @@ impl Admin<'_> {
         roster.check().map_err(RosterChangeError::invalid)?;
         self.refuse_pledged(&next.roster)?;
         self.keep_owner_rule(&next.roster).await?;
-        if !next.accept_lost_keys {
-            self.refuse_lost_keys(&next.roster).await?;
-        }
-        Ok(CheckedRoster(next))
+        let without_spare = match next.accept_lost_keys {
+            true => Vec::new(),
+            false => self.refuse_lost_keys(&next.roster).await?,
+        };
+        Ok(CheckedRoster(next, without_spare))
     }
 
     /// The second half of [`Admin::draft_roster`]. Not a stable interface.
     #[doc(hidden)]
     pub async fn seal_roster(
         &self,
-        CheckedRoster(mut next): CheckedRoster,
+        CheckedRoster(mut next, _): CheckedRoster,
     ) -> Result<RosterDraft, RosterChangeError> {
         let seal = seal::attach(self.operator, &mut next).await?;
         seal.notice().into_iter().for_each(|notice| self.notice(notice));

@@ -158,6 +158,21 @@ impl Admin<'_> {
         chain: &Chain,
         shares: Option<&NewShares>,
     ) -> Result<Option<Order>, AdminError> {
+        let cluster = self.operator.cluster();
+        let again = self.rotation_under(heads, chain, shares, cluster.roster(), self.now()).await?;
+        Ok(again.map(|(rotate, refresh)| self.rotation_order(rotate, refresh, heads)))
+    }
+
+    /// Returns the schedule of [`Self::rotation_again`] with its refreshes, for an order under this
+    /// roster that is issued at `now`.
+    pub(super) async fn rotation_under(
+        &self,
+        heads: &Heads,
+        chain: &Chain,
+        shares: Option<&NewShares>,
+        roster: &Roster,
+        now: Millis,
+    ) -> Result<Option<(RotateKey, Option<Repeat>)>, AdminError> {
         let order = heads.rotation_order.as_ref().map(VerifiedOrder::order);
         let Some((order, before)) = order.zip(standing(heads)) else { return Ok(None) };
         let name = before.name();
@@ -171,15 +186,14 @@ impl Admin<'_> {
         wanted.times = Some(last.get() - next.get() + 1);
 
         let grants = self.unrevoked(&before.create.grants).await?;
-        let grants = still_valid(&grants, order.issued_at, self.now());
-        let cluster = self.operator.cluster();
+        let grants = still_valid(&grants, order.issued_at, now);
         let moved = self.move_since(before).await?;
         let Some(terms) = Terms::stated(&moved.as_ref().unwrap_or(order).action) else {
             return Ok(None);
         };
-        let mut new = as_before(&before.create, terms, cluster.roster())?;
+        let mut new = as_before(&before.create, terms, roster)?;
         if let Some(shares) = shares {
-            match shares.change.apply(cluster.roster(), terms.committee)? {
+            match shares.change.apply(roster, terms.committee)? {
                 Some((nodes, threshold)) => (new.nodes, new.threshold) = (nodes, Some(threshold)),
                 None if chain.head == heads.key => return Ok(None),
                 // The key moves, and the schedule must show that its signers know of that.
@@ -190,14 +204,14 @@ impl Admin<'_> {
         }
         // Fewer nodes or a higher threshold can leave less room for absences.
         let threshold = new.threshold.unwrap_or_default();
-        let least = committee(cluster.roster(), &new.nodes, threshold)?.least_q();
+        let least = committee(roster, &new.nodes, threshold)?.least_q();
         let room = u16::try_from(new.nodes.len()).unwrap_or(0).saturating_sub(least);
         new.tolerance.allow_absent = new.tolerance.allow_absent.min(room);
         let new = self.settled(&new, &newest).await?;
-        let create = new.action(cluster.roster(), &newest, next, chain.first_number, grants)?;
+        let create = new.action(roster, &newest, next, chain.first_number, grants)?;
         let rotate = schedule(create, &wanted, before.last())?;
-        let refresh = refresh_of_new_versions(order).filter(|repeat| self.now() < repeat.until);
-        Ok(Some(self.rotation_order(rotate, refresh, heads)))
+        let refresh = refresh_of_new_versions(order).filter(|repeat| now < repeat.until);
+        Ok(Some((rotate, refresh)))
     }
 
     /// Drafts the order that ends a key's schedule of versions.

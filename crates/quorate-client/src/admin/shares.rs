@@ -153,7 +153,7 @@ impl Admin<'_> {
 }
 
 /// Returns a move, whose committee still lacks its layer.
-fn reshare(
+pub(super) fn reshare(
     roster: &Roster,
     key: &Key,
     chain: &Chain,

@@ -38,7 +38,12 @@ fn mandates(scene: &Scene, next: &Roster) -> Vec<Consequence> {
         let signers = next.operator_signers(&posting.signed().0, Label::SIG_POSTING, fingerprint);
         let mut members = mandate.seats.iter().flat_map(|seat| seat.committee.members());
         let (cause, command) = if members.any(|m| next.node_by_identity(&m.identity).is_none()) {
-            let again = giving_command(prefix, &mandate.holder, mandate.quota, "");
+            let mut indices = mandate.seats.iter().flat_map(|seat| seat.committee.indices());
+            let again = if indices.all(|index| next.node(index).is_some()) {
+                "quorate cluster renew".into()
+            } else {
+                giving_command(prefix, &mandate.holder, mandate.quota, "")
+            };
             ("a node of its committees leaves", again)
         } else if signers.len() < usize::from(next.quorum) {
             ("too few of its signatures stay valid", format!("quorate mandate renew {prefix}"))

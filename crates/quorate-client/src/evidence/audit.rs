@@ -126,6 +126,7 @@ impl Client {
     pub async fn last_uses(&self, filter: &UseFilter, count: usize) -> Result<UseList, Error> {
         let count = count.min(MAX_PAGE);
         let mut logs = Logs::new(self, self.selection(filter).await?);
+        logs.add_former();
         let mut uses = logs.newest(count, filter.outcome).await?;
         // Each log has supplied its own newest uses, so together they can exceed `count`.
         uses.sort_by_key(|used| Reverse((used.at, used.id)));
@@ -148,8 +149,15 @@ impl Client {
         uses.retain(|used| filter.outcome.is_none_or(|outcome| used.outcome() == outcome));
         // A full list says nothing about the time before its oldest use.
         let since = uses.last().filter(|_| uses.len() == count).map(|oldest| oldest.at);
-        let departed = Departed::find(&logs.cluster, since.or(filter.since), filter.until, &[]);
+        let departed = logs.departed(since.or(filter.since), filter.until);
         Ok(UseList { uses, unread: logs.unread(), departed })
+    }
+
+    /// Returns whether a former identity's log can be read, which shows that `quorate-node erase-former`
+    /// has run in its home. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn has_former_log(&self, identity: &PublicKey) -> bool {
+        Logs::new(self, UseSelection::default()).finds_former(identity).await
     }
 
     /// Returns the part of a filter that each node can apply alone.

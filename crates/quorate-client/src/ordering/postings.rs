@@ -2,7 +2,11 @@
 
 use super::{Ordering, OrderingError, Outcome, Receipt, Review, State, warnings::LOWEST_THRESHOLD};
 use crate::board::{CoolingStage, MandateStage, Posted};
-use quorate_board::{Notice, Section, VerifiedPosting, cooling::restricts};
+use quorate_board::{
+    Notice, Section, VerifiedPosting,
+    cooling::restricts,
+    freeze::{Freeze, Target},
+};
 
 impl Ordering<'_> {
     pub(super) async fn compare_posting(&self, posting: &VerifiedPosting, review: &mut Review) {
@@ -34,6 +38,14 @@ impl Ordering<'_> {
         let state = match notice {
             _ if posted.lacks_signatures() && !matches!(notice, Notice::Freeze(_)) => {
                 State::Proposed
+            }
+            // Each dealer gives away its own share, so one node without the freeze can complete a theft.
+            Notice::Freeze(Freeze { target: Target::Dealings(suspect), .. }) => {
+                let cluster = self.operator.cluster();
+                match posted.missing.iter().all(|m| cluster.names(m.node.index, suspect)) {
+                    true => State::InEffect,
+                    false => State::Incomplete(OrderingError::NotSpread),
+                }
             }
             _ if posted.missing.len() >= too_many => State::Incomplete(OrderingError::NotSpread),
             Notice::Veto(_) => State::InEffect,

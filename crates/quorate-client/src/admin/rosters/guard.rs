@@ -21,8 +21,12 @@ use quorate_types::{NodeIndex, Roster};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Admin<'_> {
-    /// Checks the change from the operator's newest roster to `next`.
-    pub(super) async fn refuse_lost_keys(&self, next: &Roster) -> Result<(), RosterChangeError> {
+    /// Checks the change from the operator's newest roster to `next`. Returns the versions that it
+    /// leaves without a spare member.
+    pub(super) async fn refuse_lost_keys(
+        &self,
+        next: &Roster,
+    ) -> Result<Vec<KeyAtRisk>, RosterChangeError> {
         let cluster = self.operator.cluster();
         let roster = cluster.roster();
         // Compare identities: a replacement has the old node's index but none of its shares.
@@ -31,7 +35,7 @@ impl Admin<'_> {
             .map(|node| node.index.get().into())
             .collect();
         if leaving.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let risks =
             Risks::find(self.operator, &leaving).await.map_err(RosterChangeError::LossUnknown)?;
@@ -42,7 +46,7 @@ impl Admin<'_> {
             self.notice(Notice::StopsWrapping(risks.read_only));
         }
         if risks.keys.is_empty() {
-            return Ok(());
+            return Ok(risks.without_spare);
         }
         let reasons = (risks.reasons.iter())
             .map(|(node, reason)| format!("{} {reason}", node_names(roster, [node])))
@@ -68,6 +72,8 @@ fn mix_up(roster: &Roster, leaving: &BTreeSet<u32>, obstacles: &Obstacles) -> Op
 #[derive(Default)]
 struct Risks {
     keys: Vec<KeyAtRisk>,
+    /// The versions that keep exactly `t` proven shares.
+    without_spare: Vec<KeyAtRisk>,
     /// The members that stay and do not count, with the reason.
     reasons: BTreeMap<NodeIndex, String>,
     /// The hybrid keys that can wrap now, and afterwards only unwrap.
@@ -118,11 +124,15 @@ impl Risks {
         let present = result.failed.iter().filter(|(_, loss)| **loss != Loss::Departed);
         let is_touched = result.proven.iter().chain(present.map(|(node, _)| node)).any(leaves);
         let after = Holders::from_proofs(result, obstacles).without(|node| leaving.contains(&node));
-        if !is_touched || after.spare() >= 0 {
+        if !is_touched || after.spare() > 0 {
             return;
         }
-        let share = &result.share;
-        self.keys.push(KeyAtRisk { key: share.key.clone(), version: Some(share.version) });
+        let version =
+            KeyAtRisk { key: result.share.key.clone(), version: Some(result.share.version) };
+        if after.spare() == 0 {
+            return self.without_spare.push(version);
+        }
+        self.keys.push(version);
         for node in result.proven.iter().chain(result.failed.keys()).filter(|node| !leaves(node)) {
             let reason = match (result.failed.get(node), obstacles.get(node.get().into())) {
                 (Some(Loss::Departed), _) | (None, None) => continue,

@@ -131,7 +131,7 @@ impl Admin<'_> {
             None => true,
         };
         match last_roster(chain).filter(is_new) {
-            Some(next) => self.refuse_lost_keys(&next).await,
+            Some(next) => self.refuse_lost_keys(&next).await.map(drop),
             None => Ok(()),
         }
     }

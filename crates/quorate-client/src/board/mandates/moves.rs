@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_board::Notice;
 use quorate_types::{
-    Committee, Hash, KeyName, NodeIndex,
+    Committee, Hash, KeyName, Millis, NodeIndex, Roster,
     mandate::{Mandate, Seat},
     schedule::undoes,
 };
@@ -45,6 +45,34 @@ impl Admin<'_> {
             notices.push(Notice::Mandate(mandate));
         }
         Ok(notices)
+    }
+
+    /// Returns the mandates in force that name an identity which `roster` has replaced: each with the
+    /// identities of that roster, after the time at which it was given. One that names a removed node
+    /// needs a decision, and the status asks for it.
+    pub(crate) async fn mandates_following(
+        &self,
+        roster: &Roster,
+    ) -> Result<Vec<(Millis, Mandate)>, AdminError> {
+        let follow = |seat: &Seat| {
+            let before = &seat.committee;
+            let nodes: Vec<u16> = before.indices().map(NodeIndex::get).collect();
+            let after = committee(roster, &nodes, before.threshold().get()).ok()?;
+            let after =
+                if before.seating().is_some() { hybrid_committee(after).ok()? } else { after };
+            Some(Seat { committee: after, q: seat.q })
+        };
+        let listed = self.operator.client().mandates().await?;
+        let following = listed.iter().filter_map(|status| {
+            let mandate = in_force(status)?;
+            let seats: Vec<_> = mandate.seats.iter().map(follow).collect::<Option<_>>()?;
+            let mut pairs = seats.iter().zip(&mandate.seats);
+            let differs =
+                pairs.any(|(new, old)| new.committee.members() != old.committee.members());
+            differs
+                .then(|| (status.posting.posting().issued_at, Mandate { seats, ..mandate.clone() }))
+        });
+        Ok(following.collect())
     }
 
     /// Words a warning for each mandate that names a drained node, and that [`Self::mandates_after`]

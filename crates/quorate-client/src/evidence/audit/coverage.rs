@@ -76,9 +76,9 @@ impl Committees {
             }
         }
         let committees = self.candidates(used);
-        let granted = used.granted_by();
         // A replacement has the same index, but its log is not the former member's.
-        let has_logged = |m: &Member| granted.contains(&m.index) && logs.member(m.index) == Some(m);
+        let has_logged =
+            |m: &Member| used.entries.iter().any(|e| e.is_granted() && e.identity == m.identity);
         // An unread or archived log might contain the entry, so it must not cause an alarm.
         let may_have = |m: &Member| has_logged(m) || !logs.covers(m, used.at);
         let met = committees.iter().find(|committee| is_quorum(committee, has_logged));

@@ -2,11 +2,11 @@
 
 use crate::error::NodeRef;
 use quorate_crypto::PublicKey;
-use quorate_types::{Cluster, Millis};
+use quorate_types::{Cluster, Member, Millis};
 use std::{collections::BTreeMap, fmt};
 
-/// The nodes that served in a period and were then removed, replaced or recovered. No report has
-/// read their logs.
+/// The nodes that served in a period and were then removed, replaced or recovered, and whose logs
+/// the report has not read. A renewed node keeps its former logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Departed {
@@ -24,32 +24,55 @@ impl Departed {
         self.nodes.len() >= 2
     }
 
-    /// Finds those of a period. If a reader has `positions` in some logs, only those logs count.
+    /// Finds those of a period. If a reader has `positions` in some logs, only those logs count. The logs
+    /// of the `kept` identities have been read.
     pub(super) fn find(
         cluster: &Cluster,
         since: Option<Millis>,
         until: Option<Millis>,
         positions: &[(PublicKey, u64)],
+        kept: &[PublicKey],
     ) -> Option<Self> {
-        let rosters = (1..=cluster.roster().version).filter_map(|at| cluster.roster_at(at));
-        let rosters: Vec<_> = rosters.map(|(roster, _)| roster).collect();
-        let (mut joined, mut nodes, mut last) = (BTreeMap::new(), Vec::new(), None);
-        for (before, after) in rosters.iter().zip(rosters.iter().skip(1)) {
-            for node in &before.nodes {
-                let from = *joined.entry(node.identity).or_insert(before.written_at);
-                let is_concerned = match positions {
-                    [] => since < Some(after.written_at) && until.is_none_or(|until| from < until),
-                    _ => positions.iter().any(|(identity, _)| *identity == node.identity),
-                };
-                if is_concerned && after.nodes.iter().all(|next| next.identity != node.identity) {
-                    nodes.push(NodeRef::from_roster(before, node.index));
-                    last = last.max(Some(after.written_at));
-                }
-            }
-        }
-        last.map(|until| Self { nodes, until })
+        let mut left = departures(cluster, since, until, positions);
+        left.retain(|(node, ..)| !kept.contains(&node.identity));
+        let until = left.iter().map(|(.., written_at)| *written_at).max()?;
+        Some(Self { nodes: left.into_iter().map(|(_, node, _)| node).collect(), until })
     }
 }
+
+/// Returns the nodes that [`Departed::find`] is about, each with the time of the first roster without it.
+pub(super) fn departures(
+    cluster: &Cluster,
+    since: Option<Millis>,
+    until: Option<Millis>,
+    positions: &[(PublicKey, u64)],
+) -> Vec<(Member, NodeRef, Millis)> {
+    let rosters = (1..=cluster.roster().version).filter_map(|at| cluster.roster_at(at));
+    let rosters: Vec<_> = rosters.map(|(roster, _)| roster).collect();
+    let (mut joined, mut left) = (BTreeMap::new(), Vec::new());
+    for (before, after) in rosters.iter().zip(rosters.iter().skip(1)) {
+        for node in &before.nodes {
+            let from = *joined.entry(node.identity).or_insert(before.written_at);
+            let is_concerned = match positions {
+                [] => since < Some(after.written_at) && until.is_none_or(|until| from < until),
+                _ => positions.iter().any(|(identity, _)| *identity == node.identity),
+            };
+            if is_concerned && after.nodes.iter().all(|next| next.identity != node.identity) {
+                let member = Member { index: node.index, identity: node.identity };
+                left.push((member, NodeRef::from_roster(before, node.index), after.written_at));
+            }
+        }
+    }
+    left
+}
+
+/// Returns the time from which on a roster can have been written, if its leaving nodes served at `since`.
+pub(super) fn written_since(since: Option<Millis>) -> Option<Millis> {
+    since.map(|since| Millis(since.0.saturating_sub(ROSTER_DELAY)))
+}
+
+/// The milliseconds that are allowed for signing and delivering a roster after it was written.
+const ROSTER_DELAY: u64 = 30 * Millis::DAY;
 
 impl fmt::Display for Departed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,10 +1,8 @@
 //! The search of all logs for the uses of given ciphertexts and messages.
 
-use super::{Departed, Listed, Outcome, Sought, Unread, Use, UseFilter};
+use super::{Listed, Outcome, Sought, Unread, Use, UseFilter, departed, logs::Logs};
 use crate::{client::Client, error::Error};
-use quorate_types::{
-    Cluster, KeyName, KeyVersion, Millis, NodeIndex, Operation, digests::ItemDigest,
-};
+use quorate_types::{KeyName, KeyVersion, Millis, NodeIndex, Operation, digests::ItemDigest};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
@@ -145,7 +143,7 @@ impl Client {
         let doubts = [
             (!search.found.unread.is_empty()).then_some(Doubt::Unread),
             (!cluster.roster().is_operator(&self.identity())).then_some(Doubt::PartialView),
-            has_lost_log(&cluster, filter.since).then_some(Doubt::DepartedNode),
+            has_lost_log(&uses.logs, filter.since).then_some(Doubt::DepartedNode),
         ];
         Ok(search.finish(&doubts.into_iter().flatten().collect::<Vec<_>>()))
     }
@@ -266,12 +264,9 @@ fn is_quorum(used: &Use, nodes: &BTreeSet<NodeIndex>) -> bool {
 }
 
 /// Returns whether a node that has left may have logged a use since this time.
-fn has_lost_log(cluster: &Cluster, since: Option<Millis>) -> bool {
-    let written = since.map(|since| Millis(since.0.saturating_sub(ROSTER_DELAY)));
-    Departed::find(cluster, written, None, &[]).is_some()
+fn has_lost_log(logs: &Logs, since: Option<Millis>) -> bool {
+    logs.departed(departed::written_since(since), None).is_some()
 }
 
-/// The milliseconds that are allowed for signing and delivering a roster after it was written.
-const ROSTER_DELAY: u64 = 30 * Millis::DAY;
 /// The most matches that a search keeps, which bounds its memory.
 const MAX_MATCHES: usize = 100_000;

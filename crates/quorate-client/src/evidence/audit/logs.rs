@@ -1,7 +1,8 @@
 //! One pass over the logs of all nodes, each up to the size that its first page reports.
 
 use super::{
-    Outcome, Use, UseCursor,
+    Departed, Outcome, Use, UseCursor,
+    departed::{departures, written_since},
     page::{self, Verifier},
 };
 use crate::{
@@ -49,6 +50,8 @@ pub(super) struct Logs {
 
 struct Log {
     node: Member,
+    /// For a former identity's log, the node that has its index now. Only a renewed one has the log.
+    keeper: Option<Member>,
     /// The indices that remain. The end is open until the first page arrives.
     rest: Range<u64>,
     /// The node's time that the pass has reached.
@@ -84,6 +87,54 @@ impl Logs {
         }
     }
 
+    /// Adds the logs of the identities that have served in the period, and whose index is still in use.
+    pub(super) fn add_former(&mut self) {
+        for node in self.former_of_period() {
+            self.logs.extend(self.former_log(node));
+        }
+    }
+
+    fn former_of_period(&self) -> Vec<Member> {
+        let (since, until) = (written_since(self.selection.since), self.selection.until);
+        departures(&self.cluster, since, until, &[]).into_iter().map(|(node, ..)| node).collect()
+    }
+
+    fn former_log(&self, node: Member) -> Option<Log> {
+        let keeper = Some(*self.member(node.index)?);
+        Some(Log { keeper, ..Log::new(node) })
+    }
+
+    /// Asks for a former identity's log alone, and returns whether it is there.
+    pub(super) async fn finds_former(mut self, identity: &PublicKey) -> bool {
+        let entry = self.cluster.entry_of(identity);
+        let node = entry.map(|entry| Member { index: entry.index, identity: *identity });
+        self.logs = Vec::from_iter(node.and_then(|node| self.former_log(node)));
+        self.read(|_, query| {
+            query.indices = 0..0;
+            true
+        })
+        .await;
+        self.logs.iter().any(Log::is_read)
+    }
+
+    /// Returns the logs of a period that have left the cluster, except those that this pass has read.
+    pub(super) fn departed(
+        &self,
+        since: Option<Millis>,
+        until: Option<Millis>,
+    ) -> Option<Departed> {
+        let kept: Vec<_> =
+            self.logs.iter().filter(|log| log.is_read()).map(|log| log.node.identity).collect();
+        Departed::find(&self.cluster, since, until, &[], &kept)
+    }
+
+    /// Returns the former identities of the selected period whose logs this pass has not read.
+    pub(super) fn lost(&self) -> Vec<PublicKey> {
+        let former = self.former_of_period().into_iter();
+        let lost = former.filter(|node| !self.log(node).is_some_and(Log::is_read));
+        lost.map(|node| node.identity).collect()
+    }
+
     /// Begins the next pass at these positions, with the nodes of the newest known roster.
     pub(super) fn resume(&mut self, positions: &[(PublicKey, u64)]) {
         let before = mem::replace(self, Self::new(&self.client, self.selection.clone()));
@@ -105,8 +156,8 @@ impl Logs {
     }
 
     /// Returns whether this or an earlier pass has come beyond an entry.
-    pub(super) fn has_passed(&self, node: NodeIndex, index: u64) -> bool {
-        self.logs.iter().any(|log| log.node.index == node && index < log.rest.start)
+    pub(super) fn has_passed(&self, node: &PublicKey, index: u64) -> bool {
+        self.logs.iter().any(|log| log.node.identity == *node && index < log.rest.start)
     }
 
     /// Returns the time that all logs have reached; `None` at the end of the pass.
@@ -141,6 +192,7 @@ impl Logs {
         })
     }
 
+    /// Returns the node of the newest roster that has this index. Former logs come after theirs.
     pub(super) fn member(&self, index: NodeIndex) -> Option<&Member> {
         self.logs.iter().map(|log| &log.node).find(|node| node.index == index)
     }
@@ -159,7 +211,8 @@ impl Logs {
             }),
             (None, None) => None,
         };
-        self.logs.iter().filter_map(unread).collect()
+        // A replaced node has no former log, and that is no fault: see `departed`.
+        self.logs.iter().filter(|log| log.keeper.is_none()).filter_map(unread).collect()
     }
 
     /// Reads a page of each log that lags, so that all advance through time together.
@@ -177,10 +230,11 @@ impl Logs {
         outcome: Option<Outcome>,
     ) -> Result<Vec<Use>, Error> {
         let mut uses = HashMap::new();
-        let mut shown: HashMap<NodeIndex, HashSet<Hash>> = HashMap::new();
+        let mut shown: HashMap<PublicKey, HashSet<Hash>> = HashMap::new();
         let mut limit = u16::try_from(count).unwrap_or(u16::MAX);
         loop {
-            let needs_more = |log: &Log| shown.get(&log.node.index).map_or(0, HashSet::len) < count;
+            let needs_more =
+                |log: &Log| shown.get(&log.node.identity).map_or(0, HashSet::len) < count;
             if !self.logs.iter().any(|log| log.is_open() && needs_more(log)) {
                 return Ok(uses.into_values().collect());
             }
@@ -192,7 +246,7 @@ impl Logs {
             for used in read.await {
                 if outcome.is_none_or(|outcome| used.outcome() == outcome) {
                     // Count distinct requests, since a node logs a repeated one again.
-                    shown.entry(used.entries[0].node).or_default().insert(used.id);
+                    shown.entry(used.entries[0].identity).or_default().insert(used.id);
                     used.merge_into(&mut uses);
                 }
             }
@@ -253,10 +307,11 @@ impl Logs {
             selection.ids.sort_unstable();
             selection.ids.dedup();
             // The search has its own positions, so that it does not move those of this pass.
-            let logs = self
-                .logs
-                .iter()
-                .map(|log| Log { failure: log.failure.clone(), ..Log::new(log.node) });
+            let logs = self.logs.iter().map(|log| Log {
+                failure: log.failure.clone(),
+                keeper: log.keeper,
+                ..Log::new(log.node)
+            });
             let mut search = Self { logs: logs.collect(), ..Self::new(&self.client, selection) };
             while search.horizon().is_some() {
                 search
@@ -280,10 +335,13 @@ impl Logs {
         let mut calls = Vec::new();
         for log in self.logs.iter_mut().filter(|log| log.is_open()) {
             let mut query = page::query(client, self.selection.clone(), log.rest.clone(), MAX_PAGE);
+            if log.keeper.is_some() {
+                query.ask_for_former(&log.node.identity);
+            }
             if choose(log, &mut query) {
                 calls.push(async move {
                     let begun = Instant::now();
-                    let page = page::fetch(client, &log.node, &query).await;
+                    let page = page::fetch(client, &log.keeper.unwrap_or(log.node), &query).await;
                     log.fruitless += begun.elapsed();
                     (log, query, page)
                 });
@@ -303,7 +361,9 @@ impl Logs {
                 Err(error) => {
                     // One bad log does not end the pass. The caller finds it among the unread ones.
                     log.fail(node, &error);
-                    self.errors.add(error);
+                    if log.keeper.is_none() {
+                        self.errors.add(error);
+                    }
                 }
             }
         }
@@ -327,6 +387,7 @@ impl Log {
     fn new(node: Member) -> Self {
         Self {
             node,
+            keeper: None,
             rest: 0..u64::MAX,
             reached: Millis(0),
             snapshot: None,
@@ -335,6 +396,11 @@ impl Log {
             fruitless: Duration::ZERO,
             failure: None,
         }
+    }
+
+    /// Returns whether the log has answered, and has had no gap so far.
+    fn is_read(&self) -> bool {
+        self.snapshot.is_some() && self.failure.is_none() && self.archived_until.is_none()
     }
 
     fn is_open(&self) -> bool {

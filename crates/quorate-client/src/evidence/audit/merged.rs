@@ -46,6 +46,8 @@ pub struct Use {
 pub struct UseEntry {
     /// The node whose log contains the entry.
     pub node: NodeIndex,
+    /// The identity that the node had then.
+    pub identity: PublicKey,
     /// The position in that log.
     pub index: u64,
     /// The time by the node's clock.
@@ -152,7 +154,8 @@ impl Use {
     ) -> Self {
         let tally = logged.tally(&node.identity);
         let LoggedUse { id, at, key, version, request, export, decision, .. } = logged;
-        let entries = vec![UseEntry { node: node.index, index, at: logged_at, decision, digests }];
+        let Member { index: node, identity } = *node;
+        let entries = vec![UseEntry { node, identity, index, at: logged_at, decision, digests }];
         // A use begins with one node's entry. Threshold and coverage are determined later.
         Self {
             id,

@@ -6,7 +6,7 @@ use crate::{
     disk::journal::{HOUR, Journals},
     error::Error,
 };
-use quorate_types::{Cluster, Hash, JournalRecord, KeyName, Member, Millis, uses::UseSelection};
+use quorate_types::{Hash, JournalRecord, KeyName, Member, Millis, uses::UseSelection};
 use std::{collections::HashMap, ops::Range, path::PathBuf};
 
 /// The keys and the period that a reconciliation covers.
@@ -58,6 +58,8 @@ struct Comparison<'a> {
     scope: &'a ReconcileScope,
     journals: Journals,
     report: Reconciliation,
+    /// The former identities whose logs could not be read.
+    lost: Vec<quorate_crypto::PublicKey>,
 }
 
 impl<'a> Comparison<'a> {
@@ -87,7 +89,7 @@ impl<'a> Comparison<'a> {
             reads_all: cluster.roster().is_operator(&client.identity()),
             ..Reconciliation::default()
         };
-        Ok(Self { client, scope, journals, report })
+        Ok(Self { client, scope, journals, report, lost: Vec::new() })
     }
 
     async fn compare(&mut self, period: Range<Millis>) -> Result<(), Error> {
@@ -114,7 +116,7 @@ impl<'a> Comparison<'a> {
             for used in batch {
                 if let Some(record) = requests.get_mut(&used.id) {
                     self.report.matched += 1;
-                    self.report.confirmed += remove_logged(&uses.logs.cluster, record, &used);
+                    self.report.confirmed += remove_logged(record, &used);
                 } else if self.concerns(&used) {
                     unexplained.push(used);
                 }
@@ -123,8 +125,12 @@ impl<'a> Comparison<'a> {
         }
         // From journals to logs: the answers that are left have shown no entry so far.
         self.find_unlogged(&mut uses.logs, requests).await;
+        // Each period reads its own former logs. One that any could not read is a gap in the whole.
+        self.lost.extend(uses.logs.lost());
+        let departed = uses.logs.cluster.departed().into_iter().map(|node| node.identity);
+        let kept: Vec<_> = departed.filter(|identity| !self.lost.contains(identity)).collect();
         let (since, until) = (Some(self.report.since), Some(self.report.until));
-        self.report.departed = super::Departed::find(&uses.logs.cluster, since, until, &[]);
+        self.report.departed = super::Departed::find(&uses.logs.cluster, since, until, &[], &kept);
         for unread in uses.unread() {
             // Each period reads the logs again. List each kind of failure once for a node.
             if !self.report.unread.iter().any(|known| {
@@ -182,8 +188,7 @@ impl<'a> Comparison<'a> {
         let cluster = &logs.cluster;
         for mut record in records {
             let used = found.get(&record.request);
-            self.report.confirmed +=
-                used.map_or(0, |used| remove_logged(cluster, &mut record, used));
+            self.report.confirmed += used.map_or(0, |used| remove_logged(&mut record, used));
             // An honest node withholds the entries that the reader may not see.
             let is_visible =
                 self.report.reads_all || record.client == self.client.identity() || used.is_some();
@@ -191,8 +196,7 @@ impl<'a> Comparison<'a> {
             for answer in answers {
                 let node = answer.node;
                 let member = cluster
-                    .roster()
-                    .node_by_identity(&node)
+                    .entry_of(&node)
                     .map(|entry| Member { index: entry.index, identity: node });
                 // A missing entry is a finding only if the reader could have seen it.
                 if !is_visible || !member.is_some_and(|member| logs.covers(&member, at)) {
@@ -236,13 +240,13 @@ impl<'a> Comparison<'a> {
 }
 
 /// Removes the answers that their nodes have logged at the promised index, and counts them.
-fn remove_logged(cluster: &Cluster, record: &mut JournalRecord, used: &Use) -> u64 {
+fn remove_logged(record: &mut JournalRecord, used: &Use) -> u64 {
     let before = record.answers.len();
     // Without a receipt no index was promised, so any grant by that node counts.
     record.answers.retain(|answer| {
         !used.entries.iter().any(|entry| {
             entry.is_granted()
-                && cluster.names(entry.node, &answer.node)
+                && entry.identity == answer.node
                 && answer.receipt.as_ref().is_none_or(|receipt| receipt.index == entry.index)
         })
     });

@@ -49,8 +49,12 @@ impl Uses {
     ) -> Self {
         let positions = from.map_or(&[][..], |cursor| &cursor.positions);
         let departed =
-            Departed::find(&client.cluster(), selection.since, selection.until, positions);
+            Departed::find(&client.cluster(), selection.since, selection.until, positions, &[]);
         let mut logs = Logs::new(client, selection);
+        // A former log never grows, and a follower that lost its position would get it all again.
+        if from.is_none() {
+            logs.add_former();
+        }
         // With a cursor the stream follows the logs, and resumes the uses that were still open.
         let follower = from.map(|cursor| {
             logs.resume(&cursor.positions);
@@ -100,6 +104,9 @@ impl Uses {
         }
         if let Some(follower) = &mut self.follower {
             follower.unread = Some(unread_nodes(&self.logs));
+        } else {
+            self.departed =
+                self.logs.departed(self.logs.selection.since, self.logs.selection.until);
         }
         self.has_ended = true;
         Ok(None)
@@ -111,7 +118,8 @@ impl Uses {
         self.logs.unread()
     }
 
-    /// Returns the logs of the period, or of the cursor, that had left the cluster at the start.
+    /// Returns the logs of the period, or of the cursor, that had left the cluster at the start. At the
+    /// end of a query, those that renewed nodes have shown are no longer among them.
     #[must_use]
     pub fn departed(&self) -> Option<&Departed> {
         self.departed.as_ref()
@@ -179,7 +187,7 @@ impl Uses {
                 let passed = other.entries.iter().filter(|e| {
                     e.is_granted()
                         && !used.entries.contains(e)
-                        && self.logs.has_passed(e.node, e.index)
+                        && self.logs.has_passed(&e.identity, e.index)
                 });
                 earlier.extend(passed.map(|entry| entry.node));
                 used.merge(other);

@@ -106,6 +106,7 @@ fn signature(logged: &[Option<&str>]) -> Use {
     };
     let entries = (1..).zip(logged).map(|(node, message)| UseEntry {
         node: NodeIndex::new(node).unwrap(),
+        identity: quorate_crypto::IdentityKey::from_seed(&[node as u8; 32]).public(),
         index: 1,
         at: Millis(1),
         decision: Decision::Granted(EpochName { number: 1, bundle: Hash::default() }),

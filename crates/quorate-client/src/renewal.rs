@@ -1,0 +1,109 @@
+//! Gives a node a new identity, and takes keys, schedules and mandates to it (`docs/renewal.md`).
+//! Not a stable interface.
+//!
+//! A renewal is a roster that differs in one node's identity, and that roster's [`Sequel`]. It has no
+//! state of its own: every step is found from the inbox, the rosters and the keys' records.
+
+mod sequel;
+
+pub use sequel::{Counts, Sequel};
+
+use crate::{
+    admin::{Admin, KeyAtRisk, RosterChangeError, RosterDraft},
+    board::{Inbox, Papers, Pending, Stage, Waiting},
+    error::Error,
+    operator::Operator,
+};
+use quorate_types::{Format, NodeCard, NodeEntry, NodeIndex, Roster};
+
+/// A renewal whose roster is not in effect yet.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Upcoming {
+    /// The roster.
+    pub roster: Roster,
+    /// The chain that ends in it, with its signatures.
+    pub papers: Papers,
+    /// The node, with its next identity.
+    pub node: NodeEntry,
+    /// How far the roster has come.
+    pub awaits: Awaits,
+}
+
+/// What keeps a renewal's roster from taking effect.
+#[derive(Clone, Debug)]
+pub enum Awaits {
+    /// It is in the inbox.
+    Signatures(Box<Pending>),
+    /// It is announced.
+    CoolingOff(Box<Waiting>),
+}
+
+/// Returns the node that `next` renews: the one whose identity is all that differs from `before`.
+#[must_use]
+pub fn renewed<'r>(before: &Roster, next: &'r Roster) -> Option<&'r NodeEntry> {
+    let is_alike = before.nodes.len() == next.nodes.len()
+        && (&before.cluster, &before.coordinators) == (&next.cluster, &next.coordinators)
+        && (&before.operators, before.quorum) == (&next.operators, next.quorum);
+    let mut changed = before.nodes.iter().zip(&next.nodes).filter(|(old, new)| old != new);
+    let (old, new) = changed.next().filter(|_| is_alike && changed.next().is_none())?;
+    (NodeEntry { identity: new.identity, ..old.clone() } == *new).then_some(new)
+}
+
+impl Operator {
+    /// Finds the renewals whose rosters cool off or await signatures, in this order.
+    /// Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if the board cannot be read.
+    #[doc(hidden)]
+    pub async fn upcoming_renewals(&self) -> Result<Vec<Upcoming>, Error> {
+        let inbox = Box::pin(Inbox::new(self).read()).await?.orders;
+        let waiting = Box::pin(self.cooling_off()).await?.orders;
+        let cluster = self.cluster();
+        let upcoming = |papers: &Papers, awaits: Awaits| {
+            let Papers::Roster(chain) = papers else { return None };
+            let roster = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;
+            let node = renewed(cluster.roster(), &roster)?.clone();
+            (roster.previous == cluster.roster_hash()).then_some(Upcoming {
+                roster,
+                papers: papers.clone(),
+                node,
+                awaits,
+            })
+        };
+        let announced = waiting.into_iter().filter(Waiting::is_open).filter_map(|waiting| {
+            let papers = Papers::from_waiting(&waiting, &cluster)?;
+            upcoming(&papers, Awaits::CoolingOff(Box::new(waiting)))
+        });
+        let open = inbox.into_iter().filter(|p| matches!(p.stage, Stage::Open | Stage::Ready));
+        let proposed = open.filter_map(|pending| {
+            upcoming(&pending.papers.clone(), Awaits::Signatures(Box::new(pending)))
+        });
+        Ok(announced.chain(proposed).collect())
+    }
+}
+
+impl Admin<'_> {
+    /// Drafts the roster in which a node has the identity of a card, and all else as before. Also returns
+    /// the versions of which only `t` other members prove their shares. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Admin::draft_roster`].
+    #[doc(hidden)]
+    pub async fn draft_renewal(
+        &self,
+        index: NodeIndex,
+        mut card: NodeCard,
+    ) -> Result<(RosterDraft, Vec<KeyAtRisk>), RosterChangeError> {
+        let mut next = self.next_roster().await?;
+        if let Some(entry) = next.roster().node(index) {
+            // The node's home may not know a later address.
+            card.entry = NodeEntry { identity: card.entry.identity, ..entry.clone() };
+        }
+        next.replace_node(index.get(), card)?;
+        let checked = self.check_roster(next).await?;
+        let without_spare = checked.without_spare().to_vec();
+        Ok((self.seal_roster(checked).await?, without_spare))
+    }
+}
