@@ -102,6 +102,13 @@ pub(crate) const BENCH_SLICE: Duration = Duration::from_millis(500);
 /// The pause after an overload. Clients remember one for 3 seconds.
 pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
 
+/// The wait for a renewed node to serve, and for slow members to erase old shares. Both take seconds,
+/// and the command can be repeated.
+pub(crate) const RENEWAL_WAIT: Duration = Duration::from_secs(30);
+
+/// The pause between the checks in that wait, each of which calls every node.
+pub(crate) const RENEWAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
 /// The wait for a look-up beside a freeze or a veto, which goes on without it.
 pub(crate) const FREEZE_LOOKUP: Duration = Duration::from_secs(2);
 

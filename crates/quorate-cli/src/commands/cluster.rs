@@ -8,6 +8,7 @@ pub(crate) mod members;
 mod newcomer;
 mod owner;
 pub(crate) mod plan;
+mod renew;
 pub(crate) mod roster;
 pub(crate) mod show;
 pub(crate) mod status;
@@ -19,6 +20,7 @@ use self::{
     members::{ClusterCoordinator, ClusterOperator},
     owner::ClusterOwner,
     plan::ClusterApply,
+    renew::ClusterRenew,
     roster::{
         ClusterSign, ClusterSubmit,
         nodes::{ClusterAdd, ClusterEndpoint, ClusterRemove, ClusterReplace},
@@ -53,6 +55,12 @@ pub(crate) enum Cluster {
     Remove(ClusterRemove),
     /// Replace a lost or copied node with a new identity
     Replace(ClusterReplace),
+    /// Give a node a new identity, so that earlier copies of its disk stop counting
+    ///
+    /// Each signer runs it once, and that also signs the moves of all keys, schedules and mandates.
+    /// Without arguments it continues a renewal, or names the node that is due. docs/renewal.md shows
+    /// each step.
+    Renew(ClusterRenew),
     /// Change a node's address in the roster
     Endpoint(ClusterEndpoint),
     /// Change the roster's operators, or the number that must sign
@@ -100,6 +108,7 @@ impl Cluster {
             Self::Add(args) => boxed(roster::nodes::add(cx, args)),
             Self::Remove(args) => boxed(roster::nodes::remove(cx, args)),
             Self::Replace(args) => boxed(roster::nodes::replace(cx, args)),
+            Self::Renew(args) => boxed(renew::run(cx, args)),
             Self::Endpoint(args) => boxed(roster::nodes::endpoint(cx, args)),
             Self::Operator(args) => boxed(members::operator(cx, args)),
             Self::Coordinator(args) => boxed(members::coordinator(cx, args)),

@@ -1,4 +1,4 @@
-//! `quorate freeze`: one operator stops a key, a client or everything.
+//! `quorate freeze`: one operator stops a key, a client, everything, or the dealing to a node.
 
 use crate::{
     commands::running::{Running, boxed},
@@ -39,6 +39,17 @@ pub(crate) enum Freeze {
     Client {
         /// The client's name or public key
         client: String,
+        #[command(flatten)]
+        terms: Terms,
+    },
+    /// Stop every ceremony that would deal a share to a node's present identity; uses go on
+    ///
+    /// A copy of the node's disk can open whatever is dealt to it. Scheduled refreshes and repairs stop
+    /// too. The node's next identity is not affected: see `quorate cluster renew`.
+    Dealings {
+        /// The node's name or index
+        #[arg(value_name = "NODE")]
+        index: u16,
         #[command(flatten)]
         terms: Terms,
     },
@@ -87,6 +98,7 @@ impl Freeze {
         match self {
             Self::Key { name, unchecked, terms } => boxed(key(cx, name, *unchecked, terms)),
             Self::Client { client: name, terms } => boxed(client(cx, name, terms)),
+            Self::Dealings { index, terms } => boxed(dealings(cx, *index, terms)),
             Self::All(terms) => {
                 boxed(async move { freeze(&cx.operator()?, FreezeTarget::Everything, terms).await })
             }
@@ -147,6 +159,18 @@ pub(crate) async fn client_target(
         }
     };
     Ok(FreezeTarget::Client(key))
+}
+
+async fn dealings(cx: &Context, index: u16, terms: &Terms) -> Result<Outcome, Failure> {
+    let operator = cx.operator()?;
+    // The home's roster may name a former identity, but a failed look-up must not delay a freeze.
+    if !matches!(timeout(FREEZE_LOOKUP, operator.client().refresh_roster()).await, Ok(Ok(()))) {
+        eprintln!("warning: no newer roster could be looked up; this home's names the identity");
+    }
+    let cluster = operator.cluster();
+    let node = cluster.roster().nodes.iter().find(|node| node.index.get() == index);
+    let node = node.ok_or_else(|| Failure::usage("the roster has no such node"))?;
+    freeze(&operator, FreezeTarget::Dealings(node.identity), terms).await
 }
 
 async fn freeze(
@@ -258,15 +282,23 @@ impl Render for ListReport {
                 FreezeTarget::Client(key) => (None, Some(key.to_string())),
                 _ => (None, None),
             };
-            json!({
+            let mut json = json!({
                 "order": freeze.order.map(|order| order.to_string()), "key": key, "client": client,
                 "by": freeze.by, "reason": freeze.reason, "since": freeze.since.0,
                 "until": freeze.until.map(|until| until.0),
                 "nodes": freeze.nodes.iter().map(|node| node.get()).collect::<Vec<_>>(),
-            })
+            });
+            if let FreezeTarget::Dealings(identity) = &freeze.target {
+                json["identity"] = identity.to_string().into();
+            }
+            json
         };
+        // Among `freezes`, an entry without key and client stops everything.
+        let (dealings, uses): (Vec<&Frozen>, Vec<&Frozen>) =
+            self.0.freezes.iter().partition(|f| matches!(f.target, FreezeTarget::Dealings(_)));
         json!({
-            "freezes": self.0.freezes.iter().map(freeze).collect::<Vec<_>>(),
+            "freezes": uses.into_iter().map(freeze).collect::<Vec<_>>(),
+            "dealings": dealings.into_iter().map(freeze).collect::<Vec<_>>(),
             "silent": self.0.silent.iter().map(|m| m.node.index.get()).collect::<Vec<_>>(),
         })
     }

@@ -27,6 +27,7 @@ pub(super) fn freezes(list: &FreezeList, orders: &Orders) -> Value {
             "by": freeze.by, "reason": freeze.reason, "until": freeze.until.map(|until| until.0),
             "nodes": freeze.nodes.iter().map(|node| node.get()).collect::<Value>(),
             "finding": freeze.finding().json(),
+            "dealings": matches!(freeze.target, FreezeTarget::Dealings(_)),
         })
     };
     json!({

@@ -37,7 +37,7 @@ use std::{
 };
 
 /// The days for which a roster stays in the inbox, as long as an order does by default.
-const PROPOSAL_DAYS: u64 = 7;
+pub(super) const PROPOSAL_DAYS: u64 = 7;
 
 /// Options of every command that creates a roster.
 #[derive(Debug, Default, Args)]

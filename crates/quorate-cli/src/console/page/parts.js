@@ -86,7 +86,7 @@ export function table(columns, rows) {
 
 /** The freezes on a key or a client, with those on everything for a key. */
 export function freezesOn({ feeds }, { key, client }) {
-  const stops = (freeze) => (client ? freeze.client === client : !freeze.client && (freeze.key ?? key) === key);
+  const stops = (freeze) => (client ? freeze.client === client : !freeze.client && !freeze.dealings && (freeze.key ?? key) === key);
   return feeds.freezes.data?.rows.filter(stops) ?? [];
 }
 

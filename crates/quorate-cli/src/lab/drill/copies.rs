@@ -2,7 +2,7 @@
 
 use crate::{failure::Failure, io::partial::Scratch};
 use quorate_client::{IdentityKey, NodesTransport};
-use quorate_node::{Config, node::SeizedNode};
+use quorate_node::{Config, node::SeizedNode, succession::RENEWED};
 use quorate_types::{Cluster, Endpoint, NodeEntry, cluster_bundle};
 use std::{
     fs, io,
@@ -99,6 +99,9 @@ async fn start_copy(home: &Path, copy: &Path) -> Result<SeizedNode, Failure> {
         check_room(&original.store, copy).map_err(failed)?;
         fs::copy(&original.identity, &config.identity).map_err(failed)?;
         fs::copy(roster, &config.roster).map_err(failed)?;
+        if home.join(RENEWED).exists() {
+            fs::copy(home.join(RENEWED), copy.join(RENEWED)).map_err(failed)?;
+        }
         copy_tree(&original.store, &config.store).map_err(failed)?;
         match SeizedNode::start(copy, config.clone()).await {
             Ok(node) => return Ok(node),

@@ -1,0 +1,164 @@
+//! `quorate cluster renew`: finds how far a renewal has come, and takes its next steps.
+
+mod moves;
+mod signing;
+
+use crate::{
+    context::{Context, require_operator},
+    failure::{Failure, code},
+    io::{
+        output::{Report, count},
+        pace::progress_line,
+        text_file,
+    },
+    ordering::admin,
+};
+use clap::Args;
+use quorate_board::sequel::is_code_of;
+use quorate_client::{
+    Operator,
+    renewal::{Awaits, Counts, Sequel, Upcoming},
+};
+use quorate_types::{NodeCard, NodeEntry, Roster, armor::Title};
+use std::path::PathBuf;
+
+/// The most keys that a message lists.
+const SHOWN: usize = 10;
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct ClusterRenew {
+    /// The node's name or index [default: the node whose identity is the oldest]
+    #[arg(value_name = "NODE")]
+    pub(crate) index: Option<u16>,
+    /// Begin a renewal with this card, from `quorate-node renew`
+    #[arg(long, value_name = "FILE", requires = "code")]
+    pub(crate) node_file: Option<PathBuf>,
+    /// The code that the node's administrator has told you; every signer needs it
+    #[arg(long)]
+    pub(crate) code: Option<String>,
+    /// Begin even if a key has no spare share until it has moved
+    #[arg(long, requires = "node_file")]
+    pub(crate) accept_no_spare: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+/// Begins, signs or continues a renewal. Without one, it names the node that is due.
+pub(crate) async fn run(cx: &Context, args: &ClusterRenew) -> Result<Report, Failure> {
+    let operator = cx.operator()?;
+    let read = |file: &PathBuf| text_file::read_armored::<NodeCard>(Title::NODE, file);
+    let card = args.node_file.as_ref().map(read).transpose()?;
+    if let Some(card) = &card {
+        args.check_code(&card.entry)?;
+    }
+    let upcoming = operator.upcoming_renewals().await?;
+    require_operator(&operator)?;
+    let cluster = operator.cluster();
+    // Each signer's command continues its renewal when it is repeated.
+    let is_in_roster = cluster.roster().nodes.iter().any(|node| args.has_code_of(node));
+    let is_meant = |next: &&Upcoming| {
+        args.index.is_none_or(|index| index == next.node.index.get())
+            && (args.code.is_none() || args.has_code_of(&next.node))
+    };
+    let stopped = match (upcoming.iter().find(is_meant), card) {
+        (Some(next), _) => Box::pin(signing::join(&operator, next, args)).await?,
+        _ if is_in_roster => None,
+        (None, Some(card)) => {
+            refuse_second(&upcoming)?;
+            Box::pin(signing::propose(&operator, card, args)).await?
+        }
+        (None, None) if args.code.is_some() => {
+            let text = "no proposed renewal has this code and this node, so nothing is signed. \
+                        Check both with the node's administrator; if they are right, a proposal in \
+                        `quorate order pending` may name a thief's identity";
+            return Err(Failure::with_code(code::REFUSED, text));
+        }
+        (None, None) => None,
+    };
+    match stopped {
+        Some(report) => Ok(report),
+        None => Box::pin(moves::finish(&operator, args)).await,
+    }
+}
+
+impl ClusterRenew {
+    fn has_code_of(&self, node: &NodeEntry) -> bool {
+        self.code.as_ref().is_some_and(|code| is_code_of(code, &node.identity))
+    }
+
+    /// Whoever has a copy of the node can make a card in its name, so only the code identifies one.
+    fn check_code(&self, node: &NodeEntry) -> Result<(), Failure> {
+        if self.has_code_of(node) {
+            return Ok(());
+        }
+        let text = format!(
+            "the code does not fit this card, so nothing is signed: ask the administrator of {} for \
+             both again",
+            node.name
+        );
+        Err(Failure::with_code(code::REFUSED, text))
+    }
+}
+
+/// Only one of two rosters of a version can take effect.
+fn refuse_second(upcoming: &[Upcoming]) -> Result<(), Failure> {
+    for Upcoming { node, awaits, .. } in upcoming {
+        let name = &node.name;
+        match awaits {
+            Awaits::CoolingOff(waiting) => {
+                let id = waiting.order.short();
+                let text = format!(
+                    "a renewal of {name} cools off: finish it first, or stop it with quorate order \
+                     veto {id}"
+                );
+                return Err(Failure::with_code(code::REFUSED, text));
+            }
+            // One operator's proposal must not block the others.
+            Awaits::Signatures(pending) => eprintln!(
+                "warning: order {} proposes another identity for {name}; only one of the two can \
+                 take effect",
+                pending.short_id()
+            ),
+        }
+    }
+    Ok(())
+}
+
+async fn read_sequel(operator: &Operator, roster: &Roster) -> Result<Sequel, Failure> {
+    Ok(Box::pin(Sequel::read(admin(operator), roster, progress_line("keys"))).await?)
+}
+
+/// Words papers as `3 moves of key versions, the mandate for shop/`.
+fn papers(counts: &Counts) -> String {
+    let counted = [
+        (counts.moves, "move of a key version", "moves of key versions"),
+        (counts.schedules, "schedule of versions", "schedules of versions"),
+    ];
+    let counted = counted.into_iter().filter(|(number, ..)| *number > 0);
+    let counted = counted.map(|(number, one, many)| count(number, one, many));
+    let mandates = counts.mandates.iter().map(|prefix| format!("the mandate for {prefix}"));
+    counted.chain(mandates).collect::<Vec<_>>().join(", ")
+}
+
+/// Describes what a signer is about to sign of a sequel, and what it leaves behind.
+fn describe(sequel: &Sequel, awaiting: &Counts) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !awaiting.is_empty() {
+        lines.push(format!(
+            "TO THE NODES OF THIS ROSTER, with thresholds and terms as they are: {}",
+            papers(awaiting)
+        ));
+    }
+    lines.extend(stuck(sequel));
+    lines
+}
+
+fn stuck(sequel: &Sequel) -> Vec<String> {
+    let mut lines: Vec<_> =
+        sequel.stuck.iter().take(SHOWN).map(|why| format!("CANNOT FOLLOW: {why}")).collect();
+    if sequel.stuck.len() > SHOWN {
+        lines.push(format!("and {} more; see quorate cluster plan", sequel.stuck.len() - SHOWN));
+    }
+    lines
+}

@@ -1,0 +1,248 @@
+//! The steps of a renewal after its roster: carry out the sequel, and have the nodes confirm the end.
+
+use super::{ClusterRenew, SHOWN, describe, papers, read_sequel, stuck};
+use crate::{
+    commands::review,
+    failure::{Failure, code},
+    io::output::{Progress, Render, Report, count},
+    ordering::{
+        admin, advice, ordering,
+        step::{self, Step},
+        strict, unexpected,
+    },
+    time::now,
+    timing::{RENEWAL_POLL_INTERVAL, RENEWAL_WAIT},
+};
+use quorate_client::{
+    Operator,
+    board::Papers,
+    custody::{Identities, OpenRenewal},
+    ordering::Receipt,
+    renewal::{Counts, Sequel},
+};
+use quorate_types::NodeEntry;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+/// The keys that move concurrently: as many as one call to a node carries.
+const AT_ONCE: usize = 64;
+
+/// What a run has done, and what remains.
+#[derive(Default)]
+struct Run {
+    /// The orders and mandates that took effect now.
+    done: usize,
+    seconds: f64,
+    unsigned: Counts,
+    stuck: Vec<String>,
+    /// Each failure, after the key or mandate that it is about.
+    failures: Vec<Failure>,
+}
+
+struct Standing {
+    run: Run,
+    identities: Identities,
+    /// The node that the user has named, or the one that is due.
+    next: Option<(NodeEntry, u64)>,
+    /// The node of the last renewal, unless it shows that its old home is erased.
+    unerased: Option<NodeEntry>,
+}
+
+/// Takes keys, schedules and mandates to the newest roster, and reports what is open and what is due.
+pub(super) async fn finish(operator: &Operator, args: &ClusterRenew) -> Result<Report, Failure> {
+    let mut identities = operator.identities().await?;
+    let (cluster, mut run) = (operator.cluster(), Run::default());
+    if !cluster.departed().is_empty() {
+        let sequel = read_sequel(operator, cluster.roster()).await?;
+        run = Box::pin(carry_out(operator, sequel, &identities, args)).await?;
+    }
+    if run.done > 0 {
+        identities = closing(operator, run.ends().is_none() && run.unsigned.is_empty()).await?;
+    }
+    let is_renewed = run.done > 0 || args.code.is_some();
+    let named = args.index.filter(|_| !is_renewed);
+    let named = identities.current.iter().find(|known| Some(known.node.index.get()) == named);
+    let next = named.or(identities.due_next()).map(|due| (due.node.clone(), due.days(now())));
+    let unerased = unerased(operator, &identities).await;
+    let standing = Standing { run, identities, next, unerased };
+    if !standing.run.unsigned.is_empty() {
+        strict::note(code::PENDING, "the renewal needs further signatures");
+    }
+    Ok(standing.report())
+}
+
+async fn carry_out(
+    operator: &Operator,
+    mut sequel: Sequel,
+    identities: &Identities,
+    args: &ClusterRenew,
+) -> Result<Run, Failure> {
+    let mut run = Run { stuck: stuck(&sequel), ..Run::default() };
+    if sequel.all().is_empty() {
+        return Ok(run);
+    }
+    let awaiting = sequel.awaiting(&operator.identity().public());
+    if !awaiting.is_empty() {
+        review::ask(&describe(&sequel, &awaiting), "Sign these", args.yes)?;
+        Box::pin(sequel.sign(admin(operator))).await?;
+    }
+    run.unsigned = sequel.unsigned();
+    let (orders, mandates) = (sequel.orders(), sequel.mandates(operator)?);
+    if orders.is_empty() && mandates.is_empty() {
+        return Ok(run);
+    }
+    await_successors(operator, identities).await?;
+    for mandate in &mandates {
+        match step::take(ordering(operator), mandate, Step::Submit).await.failure {
+            Some(failure) => run.failures.push(failure.reworded(|why| format!("a mandate: {why}"))),
+            None => run.done += 1,
+        }
+    }
+    if orders.is_empty() {
+        return Ok(run);
+    }
+    let step = Step::SubmitMany { orders: &orders, at_once: AT_ONCE };
+    let taken = step::take(ordering(operator), &Papers::Orders(orders.clone()), step).await;
+    let Receipt::Many(tally) = taken.receipt else {
+        return Err(taken.failure.unwrap_or_else(unexpected));
+    };
+    (run.done, run.seconds) = (run.done + tally.done, tally.seconds);
+    let failed = tally.failed.into_iter().map(|(key, _, e)| (key, advice::failure(e, operator)));
+    let waits = |(key, text): (String, String)| (key, Failure::with_code(code::WAITING, text));
+    let left = failed.chain(tally.waiting.into_iter().map(waits));
+    run.failures.extend(left.map(|(key, failure)| failure.reworded(|why| format!("{key}: {why}"))));
+    Ok(run)
+}
+
+/// Waits until the nodes serve that have taken over from a former identity. A move without them would
+/// leave them without a share.
+async fn await_successors(operator: &Operator, identities: &Identities) -> Result<(), Failure> {
+    let cluster = operator.cluster();
+    let moving = identities.open.iter().filter(|open| open.unmoved().is_some());
+    let successors: Vec<_> =
+        moving.filter_map(|open| cluster.roster().node(open.old.node.index)).collect();
+    let (end, mut line) = (Instant::now() + RENEWAL_WAIT, Progress::new());
+    loop {
+        let status = operator.status().await?;
+        let is_absent = |entry: &&&NodeEntry| {
+            let index = u32::from(entry.index.get());
+            !status.nodes.iter().any(|node| node.node == index && node.is_serving())
+        };
+        let Some(NodeEntry { name, .. }) = successors.iter().find(is_absent) else { return Ok(()) };
+        if Instant::now() >= end {
+            let text = format!(
+                "{name} does not serve under its new identity, so no key has moved. If it runs and has \
+                 not switched, its administrator gives it this home's roster.json: quorate-node renew \
+                 --roster FILE. To continue, run: quorate cluster renew"
+            );
+            return Err(Failure::with_code(code::NO_QUORUM, text));
+        }
+        line.show(&format!("waiting for {name} to switch"));
+        sleep(RENEWAL_POLL_INTERVAL).await;
+    }
+}
+
+/// Asks the nodes what is open. After a complete run, slow ones get time to erase their old shares.
+async fn closing(operator: &Operator, is_complete: bool) -> Result<Identities, Failure> {
+    let end = Instant::now() + RENEWAL_WAIT;
+    loop {
+        let identities = operator.identities().await?;
+        let is_settled = identities.open.iter().all(OpenRenewal::is_unconfirmed);
+        if is_settled || !is_complete || Instant::now() >= end {
+            return Ok(identities);
+        }
+        sleep(RENEWAL_POLL_INTERVAL).await;
+    }
+}
+
+async fn unerased(operator: &Operator, identities: &Identities) -> Option<NodeEntry> {
+    let cluster = operator.cluster();
+    let newest = identities.current.iter().max_by_key(|identity| identity.roster_version)?;
+    let (before, _) = cluster.roster_at(newest.roster_version.checked_sub(1)?)?;
+    let old = &before.node(newest.node.index)?.identity;
+    let is_shown = identities.renewal_of(old).is_some()
+        || Box::pin(operator.client().has_former_log(old)).await;
+    (!is_shown).then(|| newest.node.clone())
+}
+
+impl Run {
+    /// The command ends with the highest exit code of all keys. A wait must not hide a failure.
+    fn ends(&self) -> Option<Failure> {
+        let codes = self.failures.iter().map(|failure| failure.code);
+        let Some(code) = codes.max_by_key(|code| (*code != code::WAITING, *code)) else {
+            let text = "the renewal stays open until all can follow; then run it again";
+            return (!self.stuck.is_empty()).then(|| Failure::new(text));
+        };
+        let mut lines: Vec<_> = self.failures.iter().take(SHOWN).map(ToString::to_string).collect();
+        let left = count(self.failures.len(), "key or mandate is", "keys or mandates are");
+        lines.push(format!("{left} left; to continue, run: quorate cluster renew"));
+        Some(Failure::with_code(code, lines.join("\n")))
+    }
+}
+
+impl Standing {
+    fn is_closed(&self) -> bool {
+        self.identities.open.is_empty() && self.run.unsigned.is_empty() && self.run.ends().is_none()
+    }
+}
+
+impl Render for Standing {
+    fn text(&self) -> String {
+        let Run { done, seconds, unsigned, stuck, .. } = &self.run;
+        let mut lines = stuck.clone();
+        if *done > 0 {
+            lines.push(format!("{} carried out in {seconds:.1} s", count(done, "order", "orders")));
+        }
+        lines.extend(self.identities.open.iter().map(|open| {
+            format!("the renewal of {} is open: {}", open.old.node.name, open.lacking())
+        }));
+        if !unsigned.is_empty() {
+            lines.push(format!("further signatures are needed for {}", papers(unsigned)));
+            lines.push("next, by another operator: quorate cluster renew".into());
+        }
+        if !self.is_closed() {
+            return lines.join("\n");
+        }
+        lines.push("no renewal is open: the nodes hold no share beside a former identity".into());
+        lines.extend(self.unerased.iter().map(|node| {
+            format!(
+                "{} shows no log of its former identity. If it was renewed in its home, its \
+                 administrator runs: quorate-node erase-former",
+                node.name
+            )
+        }));
+        lines.extend(self.next.iter().map(|(NodeEntry { name, .. }, days)| {
+            format!(
+                "next is {name}, whose identity is {} old\n  its administrator: quorate-node renew > \
+                 {name}.card\n  then an operator:  quorate cluster renew {name} --node-file \
+                 {name}.card --code CODE",
+                count(days, "day", "days")
+            )
+        }));
+        lines.join("\n")
+    }
+
+    fn json(&self) -> Value {
+        let open = self.identities.open.iter().map(|open| open.old.node.index.get());
+        let stage = match (self.is_closed(), self.run.unsigned.is_empty()) {
+            (true, _) => "closed",
+            (false, true) => "open",
+            (false, false) => "signatures",
+        };
+        json!({
+            "done": self.is_closed(), "stage": stage, "open": open.collect::<Value>(),
+            "orders": self.run.done, "seconds": self.run.seconds,
+            "next": self.next.as_ref().map(|(node, _)| node.index.get()),
+            "erase_at": self.unerased.as_ref().map(|node| node.index.get()),
+        })
+    }
+
+    fn ends(&self) -> Option<Failure> {
+        let is_unconfirmed = !self.is_closed() && self.run.unsigned.is_empty();
+        let text = "not every node confirms the end of the renewal: see quorate cluster status, and \
+                    run this command again";
+        self.run
+            .ends()
+            .or_else(|| is_unconfirmed.then(|| Failure::with_code(code::NO_QUORUM, text)))
+    }
+}

@@ -1,0 +1,185 @@
+//! The steps of a renewal before its roster is in effect. Each returns `None` once it is.
+//!
+//! A signer signs the sequel first. So a roster that has its signatures never lacks those of its moves.
+
+use super::{ClusterRenew, SHOWN, describe, read_sequel};
+use crate::{
+    commands::{
+        cluster::roster::{PROPOSAL_DAYS, report::RosterReport},
+        review,
+    },
+    failure::{Failure, code},
+    io::output::{Report, count},
+    ordering::{
+        admin,
+        advice::unsigned,
+        caution, ordering,
+        step::{self, Step, Taken},
+        strict,
+    },
+    render::roster::describe_roster,
+};
+use quorate_client::{
+    Operator,
+    admin::{KeyAtRisk, RosterDraft},
+    board::{Papers, Pending},
+    custody::Identities,
+    ordering::Receipt,
+    renewal::{Awaits, Upcoming},
+};
+use quorate_types::{Millis, NodeCard, NodeEntry, Roster};
+use serde_json::json;
+use std::time::Duration;
+
+/// Drafts and signs the renewal that a card asks for.
+pub(super) async fn propose(
+    operator: &Operator,
+    card: NodeCard,
+    args: &ClusterRenew,
+) -> Result<Option<Report>, Failure> {
+    let identities = operator.identities().await?;
+    let node = chosen(&identities, &card, args)?;
+    refuse_open(&identities)?;
+    let (draft, without_spare) = Box::pin(admin(operator).draft_renewal(node.index, card)).await?;
+    if !args.accept_no_spare {
+        refuse_without_spare(&without_spare)?;
+    }
+    caution(operator, &Papers::Roster(draft.chain())).await;
+    sign_sequel(operator, draft.roster(), Some(roster_lines(&draft)), args).await?;
+    let papers = Papers::Roster(admin(operator).sign_roster(&draft)?.chain);
+    // Signing the sequel takes time, so the guards run again.
+    let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
+    let taken = step::take(ordering(operator).proposal_life(life), &papers, Step::Advance).await;
+    standing(operator, node, taken)
+}
+
+/// Adds this operator's signatures to a renewal that another has begun, and submits it if it is due.
+pub(super) async fn join(
+    operator: &Operator,
+    next: &Upcoming,
+    args: &ClusterRenew,
+) -> Result<Option<Report>, Failure> {
+    let (ordering, own) = (ordering(operator), operator.identity().public());
+    let pending = match &next.awaits {
+        Awaits::Signatures(pending) => pending,
+        Awaits::CoolingOff(_) => {
+            sign_sequel(operator, &next.roster, None, args).await?;
+            let taken = step::take(ordering, &next.papers, Step::Submit).await;
+            return standing(operator, &next.node, taken);
+        }
+    };
+    let has_signed = pending.signers.contains(&own);
+    if !pending.is_signed() && (has_signed || args.code.is_none()) {
+        if has_signed {
+            sign_sequel(operator, &next.roster, None, args).await?;
+        }
+        return Ok(Some(awaiting(&next.node, pending)));
+    }
+    let review = Box::pin(ordering.review_pending(pending)).await.map_err(unsigned)?;
+    let lines = review.roster().filter(|_| !pending.is_signed()).map(roster_lines);
+    let lines = lines.map(|lines| [lines, review::cautions(&review)].concat());
+    sign_sequel(operator, &next.roster, lines, args).await?;
+    let taken = step::take(ordering, &next.papers, Step::Approve(pending, Box::new(review))).await;
+    standing(operator, &next.node, taken)
+}
+
+/// Asks once for the sequel and, if it comes with its lines, for the roster. Signs only the sequel.
+async fn sign_sequel(
+    operator: &Operator,
+    roster: &Roster,
+    roster_lines: Option<Vec<String>>,
+    args: &ClusterRenew,
+) -> Result<(), Failure> {
+    let mut sequel = read_sequel(operator, roster).await?;
+    let awaiting = sequel.awaiting(&operator.identity().public());
+    if roster_lines.is_none() && awaiting.is_empty() {
+        return Ok(());
+    }
+    let lines = [roster_lines.unwrap_or_default(), describe(&sequel, &awaiting)].concat();
+    review::ask(&lines, "Sign this renewal", args.yes)?;
+    Ok(Box::pin(sequel.sign(admin(operator))).await?)
+}
+
+fn roster_lines(draft: &RosterDraft) -> Vec<String> {
+    let mut lines = describe_roster(draft.follows(), draft.roster());
+    lines.extend(review::seal::describe(draft.seal(), draft.follows().roster()));
+    lines
+}
+
+/// Returns the named node, or the one that is due. A card for another node is a mix-up.
+fn chosen<'a>(
+    identities: &'a Identities,
+    card: &NodeCard,
+    args: &ClusterRenew,
+) -> Result<&'a NodeEntry, Failure> {
+    let meant = match args.index {
+        Some(index) => identities.current.iter().find(|known| known.node.index.get() == index),
+        None => identities.due_next(),
+    };
+    let node = &meant.ok_or_else(|| Failure::usage("the roster has no such node"))?.node;
+    if node.name == card.entry.name {
+        return Ok(node);
+    }
+    let role = if args.index.is_some() { "you have named" } else { "the node that is due is" };
+    let (name, other) = (&node.name, &card.entry.name);
+    Err(Failure::usage(format!("the card is for {other}, and {role} {name}")))
+}
+
+/// Until keys have moved, they lack the share of one node. A second renewal would take another.
+fn refuse_open(identities: &Identities) -> Result<(), Failure> {
+    let Some(open) = identities.open.iter().find(|open| !open.is_unconfirmed()) else {
+        return Ok(());
+    };
+    let text = format!(
+        "the renewal of {} is still open: {}. Finish it first: quorate cluster renew",
+        open.old.node.name,
+        open.lacking()
+    );
+    Err(Failure::with_code(code::REFUSED, text))
+}
+
+fn refuse_without_spare(versions: &[KeyAtRisk]) -> Result<(), Failure> {
+    if versions.is_empty() {
+        return Ok(());
+    }
+    let named: Vec<_> = versions.iter().take(SHOWN).map(ToString::to_string).collect();
+    let text = format!(
+        "until the move, the loss of one more node would stop {}: {}. Bring back absent nodes (see \
+         quorate cluster status), or check the backup and add --accept-no-spare",
+        count(versions.len(), "key version", "key versions"),
+        named.join(", ")
+    );
+    Err(Failure::with_code(code::REFUSED, text))
+}
+
+/// Says where a step has left the roster, unless it is in effect.
+fn standing(
+    operator: &Operator,
+    node: &NodeEntry,
+    taken: Taken,
+) -> Result<Option<Report>, Failure> {
+    if let Receipt::Inbox(pending) = &taken.receipt {
+        return Ok(Some(awaiting(node, pending)));
+    }
+    // A proof that is missing does not keep the keys from moving, and the closing demands it again.
+    RosterReport::submitted(operator.cluster(), None, taken).map(|_| None).map_err(|failure| {
+        let when = if failure.code == code::WAITING { "afterwards" } else { "to continue" };
+        failure.reworded(|why| format!("{why}\n{when}, any operator runs: quorate cluster renew"))
+    })
+}
+
+fn awaiting(node: &NodeEntry, pending: &Pending) -> Report {
+    let (name, got, needed) = (&node.name, pending.signers.len(), pending.needed);
+    let text = format!(
+        "the renewal of {name} is proposed as order {}, and signed by {got} of {needed}\nnext, by \
+         another signer, with the code from the node's administrator: quorate cluster renew {name} \
+         --code CODE",
+        pending.short_id()
+    );
+    strict::note(code::PENDING, "the renewal needs further signatures");
+    let json = json!({
+        "done": false, "stage": "signatures", "node": node.index.get(),
+        "order": pending.id.to_string(), "signatures": got, "needed": needed,
+    });
+    Report::new(text, json)
+}
