@@ -32,6 +32,32 @@ fn refresh_keeps_key_and_changes_every_share() {
     assert_ne!(public(&combined(&mixed)), *key.birth.certificate.public.public_key());
 }
 
+/// On a loaded machine every dealer can outlast the conductor's patience.
+#[test]
+fn late_dealers_return_when_too_few_are_left() {
+    let mut world = World::new();
+    let mut key = Key::born(&mut world);
+    let order = key.order(&world, &SAME);
+    let (mut conductor, mut under_way) = (key.conductor(&world, &order), Vec::new());
+    let outcome = loop {
+        for send in conductor.poll(world.now) {
+            let delay = if send.ticket.step == StepKind::Deal { PACE.patience + 500 } else { 0 };
+            let answer = world.carry(&send.ticket, &send.request);
+            under_way.push((world.now.plus(delay), send.ticket, answer));
+        }
+        for (_, ticket, answer) in under_way.extract_if(.., |(at, ..)| *at <= world.now) {
+            conductor.on_answer(&ticket, answer.as_deref().map_err(Clone::clone), world.now);
+        }
+        if let Some(outcome) = conductor.outcome() {
+            break outcome.clone();
+        }
+        world.now = world.now.plus(250);
+        assert!(world.now < START.plus(Millis::DAY), "{:?}", conductor.progress());
+    };
+    assert!(key.moved(order, outcome).culprits.is_empty());
+    key.is_whole(&world, &[1, 3, 5]);
+}
+
 #[test]
 fn imported_shares_are_refreshed_and_moved() {
     for suite in
