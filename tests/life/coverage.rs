@@ -75,7 +75,7 @@ impl Coverage {
 
     fn take_effect(&mut self, decision: Decision) {
         match decision {
-            Decision::ReplaceNode(_) => self.meet("new node"),
+            Decision::ReplaceNode(_) | Decision::RenewNode(_) => self.meet("new node"),
             Decision::ReplaceOperator(_) => self.meet("new operator"),
             Decision::Create(_, scheme, _) => *self.keys.entry(scheme).or_default() += 1,
             _ => {}

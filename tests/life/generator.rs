@@ -145,6 +145,7 @@ impl Generator {
             StartBackups => (Theme::Backups, 8),
             StopBackups => (Theme::Backups, 1),
             ReplaceNode => (Theme::Nodes, 4),
+            RenewNode => (Theme::Nodes, 8),
             AddNode | RemoveNode => (Theme::Nodes, 2),
             ReplaceOperator => (Theme::Operators, 4),
             Seal => (Theme::Operators, 1),
@@ -252,6 +253,7 @@ fn decisions(kind: Kind, model: &Model) -> Vec<Decision> {
         Kind::AddNode => each(nodes, AddNode),
         Kind::RemoveNode => each(nodes, RemoveNode),
         Kind::ReplaceNode => each(nodes, ReplaceNode),
+        Kind::RenewNode => each(nodes, RenewNode),
         Kind::ReplaceOperator => each(&[0, 1, 2], ReplaceOperator),
         Kind::Seal => vec![Seal],
     }

@@ -32,7 +32,7 @@ const _: fn(NoticeKind) -> &'static [Kind] = |notice| match notice {
     NoticeKind::EndMandate => &[EndMandate],
     NoticeKind::ApprovalRule => &[RequireApproval, EndApproval],
     NoticeKind::Use | NoticeKind::Binding | NoticeKind::UseRejection => &[ApproveUse],
-    NoticeKind::Sequel => &[ReplaceNode],
+    NoticeKind::Sequel => &[RenewNode],
     // These are the stages of other decisions.
     NoticeKind::Proposal | NoticeKind::Response | NoticeKind::Announcement | NoticeKind::Veto => {
         Kind::ALL

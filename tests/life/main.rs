@@ -90,6 +90,11 @@ fn owners_rule_outlasts_a_replacement_and_a_recovery() {
     passes("owner", &steps);
 }
 
+#[test]
+fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
+    passes("renewed", &["Inbox(RenewNode(2))", "Month", "Rescue(AtOnce)"]);
+}
+
 /// Repeats steps that once failed, after those that give a key a schedule.
 fn passes(name: &str, steps: &[&str]) {
     let first = ["Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))", "Inbox(ScheduleRotation(A))"];

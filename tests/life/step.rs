@@ -116,6 +116,8 @@ decisions! {
     AddNode(Node),
     RemoveNode(Node),
     ReplaceNode(Node),
+    /// Gives a node a new identity in its home, and takes keys, schedules and the mandate along.
+    RenewNode(Node),
     /// Gives one of the three seats to a new operator.
     ReplaceOperator(usize),
     Seal,
@@ -157,7 +159,10 @@ impl Decision {
 
     pub(crate) fn is_roster(self) -> bool {
         use Decision::*;
-        matches!(self, AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal)
+        matches!(
+            self,
+            AddNode(_) | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal
+        )
     }
 }
 

@@ -56,6 +56,7 @@ mod randomness;
 mod recovery;
 mod reference;
 mod release;
+mod renewal;
 mod restore_drill;
 mod rollback;
 mod roster;

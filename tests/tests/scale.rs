@@ -5,6 +5,7 @@ mod board;
 mod commands;
 mod mandates;
 mod refresh;
+mod renewal;
 mod restore;
 pub(crate) mod seed;
 

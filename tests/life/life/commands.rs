@@ -151,6 +151,16 @@ impl Life {
             ReplaceNode(node) => {
                 format!("cluster replace {node} --node-file {}", self.make_node(node)?)
             }
+            RenewNode(node) => {
+                let made =
+                    self.world.run(&format!("quorate-node renew --home node-{node}")).ok()?;
+                fs::write(self.world.path("next.card"), &made.stdout)?;
+                let code = made.stderr.lines().find_map(|line| line.strip_prefix("code: "));
+                format!(
+                    "cluster renew {node} --node-file next.card --code {} --accept-no-spare --yes",
+                    code.unwrap_or_default()
+                )
+            }
             ReplaceOperator(seat) => {
                 let (leaver, successor) =
                     (self.model.operators[seat], self.model.after(decision).operators[seat]);

@@ -104,6 +104,7 @@ impl Life {
             ["key", "show", ..] => return self.finish_deletions(finding),
             // Each deletion that is left is meant, and only needs its time.
             ["key", "cancel-deletion", ..] => return Ok(()),
+            ["cluster", "renew", ..] => return self.finish_renewals(),
             ["cluster", "seal", ..] => self.command(Seal)?,
             ["mandate", "give", ..] => {
                 let of_key = self.model.keys.get(&Name::Shop).map(|key| key.newest().committee);

@@ -88,6 +88,10 @@ impl Life {
                 self.world.quorate(&first, &line).exits(self.done(decision))?;
                 return alone(&second);
             }
+            RenewNode(_) => {
+                let id = self.world.quorate(&first, &line).ok()?.order()?;
+                return Ok((Some(id), self.world.quorate(&second, &line)));
+            }
             Create(_, Scheme::Rsa, _) => {
                 return Ok((None, self.approve_meanwhile(&first, &line, &second)?));
             }
@@ -209,6 +213,12 @@ impl Life {
     /// Does the administrators' part of a roster that has taken effect.
     pub(super) fn follow_roster(&mut self, decision: Decision, submitter: &str) -> Result {
         let home = match decision {
+            RenewNode(node) => {
+                self.finish_renewals()?;
+                self.world.run(&format!("quorate-node erase-former --home node-{node}")).ok()?;
+                self.open_applications()?;
+                return self.wait_for_nodes();
+            }
             AddNode(node) | RemoveNode(node) | ReplaceNode(node) => format!("node-{node}"),
             ReplaceOperator(seat) => format!("operator-{}", self.model.operators[seat]),
             _ => String::new(),
@@ -225,6 +235,15 @@ impl Life {
         self.read("cluster show")?;
         self.open_applications()?;
         self.wait_for_nodes()
+    }
+
+    /// Both signers continue, since keys may have changed after their approval.
+    pub(super) fn finish_renewals(&self) -> Result {
+        let [first, second] = self.homes(None);
+        self.world.quorate(&first, "cluster renew --yes").ok()?;
+        let stage = self.world.quorate(&second, "cluster renew --yes").ok()?.json()["stage"].take();
+        ensure!(stage == "closed", Command, "the renewal is at {stage}");
+        Ok(())
     }
 
     pub(super) fn give_roster(&self, from: &str, to: &str) -> Result {

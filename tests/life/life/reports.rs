@@ -268,7 +268,9 @@ fn event(decision: Decision) -> Option<&'static str> {
         NameOwner | EndOwner => "owner_rule",
         GiveMandate(_) | EndMandate => "mandate",
         StartBackups | RenewBackups | StopBackups => "backup_order",
-        AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => "roster",
+        AddNode(_) | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal => {
+            "roster"
+        }
         // The one is a claim of a use, and the other a further signature on a known decision.
         ApproveUse(_) | RenewMandate => return None,
     })

@@ -79,7 +79,7 @@ impl Model {
             NameOwner => false,
             EndOwner => !self.cooling.is_empty(),
             EndCoolingOff(None) | EndHybrid | GiveMandate(_) | StartBackups | AddNode(_)
-            | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => {
+            | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal => {
                 !self.cooling.is_empty()
             }
             Rotate(_) | ScheduleRotation(_) | Refresh(_) | ScheduleRefresh(_) | Repair
@@ -143,9 +143,8 @@ impl Model {
             NameOwner | EndOwner => Subject::OwnerRule,
             GiveMandate(_) | RenewMandate | EndMandate => Subject::Mandate,
             StartBackups | RenewBackups | StopBackups => Subject::Backups,
-            AddNode(_) | RemoveNode(_) | ReplaceNode(_) | ReplaceOperator(_) | Seal => {
-                Subject::Roster
-            }
+            AddNode(_) | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_)
+            | Seal => Subject::Roster,
         }]
     }
 
@@ -218,6 +217,14 @@ impl Model {
             EndMandate => self.mandate = None,
             StartBackups | RenewBackups => self.backups = Some(signers),
             StopBackups => self.backups = None,
+            RenewNode(node) => {
+                self.change_roster(decision);
+                self.reshare(|_, v| v.committee.nodes.has(node).then_some(v.committee));
+                if let Some(mandate) = self.mandate.as_mut().filter(|m| m.committee.nodes.has(node))
+                {
+                    mandate.signers = signers.into();
+                }
+            }
             _ if decision.is_roster() => self.change_roster(decision),
             _ => {}
         }

@@ -169,6 +169,7 @@ impl Model {
                     && self.can_lose(node)
                     && self.running().without(node).count() >= 3
             }
+            RenewNode(node) => self.can_renew(node),
             _ => true,
         }
     }
@@ -280,6 +281,22 @@ impl Model {
             })
     }
 
+    /// A renewal closes only if every node answers, and all that names the node can follow it.
+    fn can_renew(&self, node: Node) -> bool {
+        let can_follow = |key: &Key| {
+            key.can_move()
+                && key.versions.iter().all(|v| v.deletion.is_none() && v.replaced.count() == 0)
+                && (key.rotation.is_none() || self.can_create(key.scheme, key.newest().committee))
+        };
+        let mandate_follows = |committee| self.owner_allows(committee) && !self.requires_hybrid;
+        self.nodes.has(node)
+            && self.is_whole()
+            && self.can_lose(node)
+            && self.keys.values().all(can_follow)
+            && !self.is_mandate_paused()
+            && self.mandate.iter().all(|mandate| mandate_follows(mandate.committee))
+    }
+
     fn can_lose(&self, node: Node) -> bool {
         self.living().all(|(.., v)| {
             v.holders.minus(self.away).without(node).count() >= v.committee.threshold
@@ -309,6 +326,7 @@ fn has_file(decision: Decision) -> bool {
             | FreezeAlone(_)
             | ApproveUse(_)
             | RenewMandate
+            | RenewNode(_)
             | Create(Name::Shop, ..)
             | Create(_, Scheme::Rsa, _)
     )

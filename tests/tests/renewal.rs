@@ -1,0 +1,233 @@
+//! Renewals of nodes' identities, with three operators, of whom two must sign.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use crate::recovery::appoint_custodians;
+use quorate_tests::{Cluster, binary, json, ok, stderr};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    process::Output,
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+    time::{Duration, Instant},
+};
+
+const ALICE: &str = "operator-1";
+const BOB: &str = "operator-2";
+const CAROL: &str = "operator-3";
+const FAILED: i32 = 1;
+const USAGE: i32 = 2;
+const REFUSED: i32 = 3;
+const NO_QUORUM: i32 = 4;
+const WAITING: i32 = 8;
+const HOUR: Duration = Duration::from_secs(3600);
+const LIMIT: Duration = Duration::from_secs(120);
+
+fn run(cluster: &Cluster, home: &str, line: &str) -> Output {
+    cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"")
+}
+
+#[track_caller]
+fn report(cluster: &Cluster, home: &str, line: &str) -> Value {
+    json(&run(cluster, home, &format!("--output json {line}")))
+}
+
+/// Has Alice propose a command, and Bob approve it.
+#[track_caller]
+fn order(cluster: &Cluster, line: &str) -> Output {
+    let proposed = report(cluster, ALICE, line);
+    run(cluster, BOB, &format!("order approve {} --yes", proposed["order"].as_str().unwrap()))
+}
+
+pub(crate) fn administer(cluster: &Cluster, node: u16, command: &str) -> Output {
+    let home = format!("node-{node}");
+    let mut program = cluster.command(&home, binary("quorate-node").to_str().unwrap());
+    program.args([command, "--home"]).arg(cluster.home(&home)).output().unwrap()
+}
+
+/// Makes a node's next identity. Returns the option with its card, and the one with its code.
+pub(crate) fn prepare(cluster: &Cluster, node: u16) -> (String, String) {
+    let (made, card) = (administer(cluster, node, "renew"), cluster.home(&format!("{node}.card")));
+    fs::write(&card, ok(&made)).unwrap();
+    let code = stderr(&made).lines().find_map(|l| Some(l.strip_prefix("code: ")?.to_owned()));
+    (format!("--node-file {}", card.display()), format!("--code {}", code.unwrap()))
+}
+
+#[track_caller]
+fn has(text: &str, words: &str) {
+    assert!(text.contains(words), "no {words:?} in: {text}");
+}
+
+#[track_caller]
+fn ends(output: &Output, code: i32, words: &str) {
+    assert_eq!(output.status.code(), Some(code), "{}", stderr(output));
+    has(&stderr(output), words);
+}
+
+#[track_caller]
+fn until(has_happened: impl Fn() -> bool) {
+    let begun = Instant::now();
+    while !has_happened() {
+        assert!(begun.elapsed() < LIMIT, "it does not happen");
+        thread::sleep(Duration::from_millis(200));
+    }
+}
+
+/// Decrypts a file again and again while `work` runs, and fails if one request does.
+fn under_traffic(cluster: &mut Cluster, sealed: &[u8], work: impl FnOnce(&mut Cluster)) {
+    let file = cluster.home("sealed");
+    fs::write(&file, sealed).unwrap();
+    let mut client = cluster.command("client", binary("quorate").to_str().unwrap());
+    client.arg("--home").arg(cluster.home("client")).arg("decrypt").arg(file);
+    // A panic of `work` drops the sender too.
+    let (working, ended) = mpsc::channel::<()>();
+    let traffic = thread::spawn(move || {
+        loop {
+            assert_eq!(ok(&client.output().unwrap()), "payroll");
+            if ended.recv_timeout(Duration::from_millis(200)) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
+        }
+    });
+    work(cluster);
+    drop(working);
+    traffic.join().unwrap();
+}
+
+#[test]
+fn renewal_keeps_keys_serving_and_survives_interruptions() {
+    let mut cluster = Cluster::of(5).threshold(3).operators(3).clocks().start();
+    ok(&order(&cluster, &appoint_custodians(&cluster)));
+    ok(&order(&cluster, "key create k --client client"));
+    ok(&order(&cluster, "key schedule-rotation k --every 30d"));
+    ok(&order(&cluster, "share schedule k --every 1h --times 9"));
+    ok(&order(&cluster, "mandate give shop/ --client client --quota 9"));
+    ok(&run(&cluster, "client", "key create shop/a"));
+    ok(&order(&cluster, "cooling-off set 3s"));
+    let sealed = cluster.encrypt("k", b"payroll");
+    let (card, code) = prepare(&cluster, 3);
+    let begin = format!("cluster renew node-3 {card} {code} --yes");
+    with_nodes_away(&mut cluster, &sealed, &begin);
+
+    // One operator stops refreshes, and the key serves on.
+    ok(&run(&cluster, CAROL, "freeze dealings node-3 --reason snapshot"));
+    signs_once(&cluster, &card, &code);
+    until(|| {
+        let waiting = report(&cluster, CAROL, "order waiting");
+        waiting["orders"][0]["nodes"].as_array().unwrap().iter().all(|node| node["stage"] == "due")
+    });
+    let mut log = cluster.tail("coordinator");
+    cluster.pass(2 * HOUR);
+    assert!(log.wait_for(&["dealing to node 3 is frozen"], LIMIT).is_some());
+    cluster.wait_until_serving();
+
+    let identity = cluster.home("node-3").join("identity.key");
+    let old = fs::read(&identity).unwrap();
+    under_traffic(&mut cluster, &sealed, interrupted_moves);
+    assert_ne!(fs::read(&identity).unwrap(), old);
+    assert!(!cluster.home("node-3").join("former").exists());
+    carries_on(&mut cluster, &sealed);
+}
+
+/// Leaves a use that needed node 3's log. Meanwhile neither a halt nor a renewal is safe.
+fn with_nodes_away(cluster: &mut Cluster, sealed: &[u8], begin: &str) {
+    cluster.kill(5);
+    let partial = run(cluster, CAROL, "--output json freeze dealings 3 --reason snapshot");
+    assert_eq!(partial.status.code(), Some(NO_QUORUM), "{}", stderr(&partial));
+    ends(&run(cluster, ALICE, begin), REFUSED, "--accept-no-spare");
+    cluster.kill(4);
+    assert_eq!(ok(&cluster.decrypt(sealed)), "payroll");
+    (4..=5).for_each(|node| cluster.start_node(node));
+    cluster.wait_until_serving();
+}
+
+fn signs_once(cluster: &Cluster, card: &str, code: &str) {
+    assert_eq!(report(cluster, CAROL, "cluster renew")["next"], 1);
+    let unnamed = run(cluster, ALICE, &format!("cluster renew {card} {code} --yes"));
+    ends(&unnamed, USAGE, "the node that is due is node-1");
+    let wrong = "--code 0000-0000-0000-0000-0000 --yes";
+    let mistyped = run(cluster, ALICE, &format!("cluster renew 3 {card} {wrong}"));
+    ends(&mistyped, REFUSED, "the code does not fit");
+
+    let proposed = run(cluster, ALICE, &format!("cluster renew node-3 {card} {code} --yes"));
+    has(&ok(&proposed), "signed by 1 of 2");
+    let covered = "2 moves of key versions, 1 schedule of versions, the mandate for shop/";
+    has(&stderr(&proposed), covered);
+    ends(&run(cluster, BOB, &format!("cluster renew 3 {wrong}")), REFUSED, "nothing is signed");
+    assert_eq!(report(cluster, BOB, "cluster renew --yes")["signatures"], 1);
+    ends(&run(cluster, BOB, &format!("cluster renew 3 {code} --yes")), WAITING, "order veto");
+}
+
+/// Carol has no terminal and never says `--yes`, so she signs nothing of the renewal.
+fn interrupted_moves(cluster: &mut Cluster) {
+    // A folder in the place of the switch's last file ends the node in the middle of it.
+    let obstacle = cluster.home("node-3").join("renewed.roster");
+    fs::create_dir_all(obstacle.join("full")).unwrap();
+    let halt = report(cluster, CAROL, "freeze dealings node-4 --reason doubt");
+    let mut command = cluster.start_quorate(CAROL, &["cluster", "renew"]);
+    assert!(!cluster.wait_for_end(3, LIMIT).success());
+    command.kill().unwrap();
+    command.wait().unwrap();
+    fs::remove_dir_all(obstacle).unwrap();
+    cluster.start_node(3);
+    cluster.wait_until_serving();
+
+    let halted = run(cluster, CAROL, "cluster renew");
+    assert!(!halted.status.success());
+    has(&stderr(&halted), "dealing to node 4 is frozen");
+    ends(&administer(cluster, 3, "erase-former"), FAILED, "k version 1, shop/a version 1");
+    let (card, code) = prepare(cluster, 1);
+    let second = run(cluster, ALICE, &format!("cluster renew {card} {code} --yes"));
+    ends(&second, REFUSED, "the renewal of node-3 is still open");
+
+    ok(&run(cluster, CAROL, &format!("freeze lift {}", halt["order"].as_str().unwrap())));
+    let closed = report(cluster, CAROL, "cluster renew");
+    assert_eq!((&closed["stage"], &closed["erase_at"]), (&json!("closed"), &json!(3)), "{closed}");
+    ok(&administer(cluster, 3, "erase-former"));
+    assert_eq!(report(cluster, CAROL, "cluster renew")["erase_at"], Value::Null);
+}
+
+fn carries_on(cluster: &mut Cluster, sealed: &[u8]) {
+    ok(&run(cluster, "client", "key create shop/b"));
+    let status = report(cluster, ALICE, "cluster status");
+    assert_eq!(status["backups"]["state"], "on", "{status}");
+    let findings = status["findings"].as_array().unwrap();
+    let subjects = ["mandates", "schedules", "identities"];
+    assert!(!findings.iter().any(|f| subjects.iter().any(|s| f["about"] == *s)), "{status}");
+    has(&ok(&run(cluster, ALICE, "share status k")), "scheduled: every 1 h");
+
+    let uses = report(cluster, ALICE, "audit query --key k --outcome granted");
+    let entries = uses["uses"][0]["entries"].as_array().unwrap();
+    assert_eq!(entries.len(), 3, "{uses}");
+    assert!(entries.iter().any(|entry| entry["node"] == 3), "{uses}");
+
+    // The new identity's share is needed now, and the schedule of versions has followed it.
+    cluster.pass(31 * 24 * HOUR);
+    until(|| report(cluster, ALICE, "key list --prefix k")[0]["version"] == 2);
+    (1..=2).for_each(|node| cluster.kill(node));
+    assert_eq!(ok(&cluster.decrypt(sealed)), "payroll");
+}
+
+#[test]
+#[ignore = "takes five renewals"]
+fn round_renews_every_node_in_turn() {
+    let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
+    ok(&order(&cluster, "key create k --client client"));
+    ok(&order(&cluster, "key create post --hybrid --client client"));
+    ok(&order(&cluster, "key create release --purpose sign --client client"));
+    let [sealed, hybrid] = ["k", "post"].map(|key| cluster.encrypt(key, b"payroll"));
+    under_traffic(&mut cluster, &sealed, |cluster| {
+        for node in [1, 2, 3, 4, 5, 1] {
+            assert_eq!(report(cluster, CAROL, "cluster renew")["next"], node);
+            let (card, code) = prepare(cluster, node);
+            ok(&run(cluster, ALICE, &format!("cluster renew {card} {code} --yes")));
+            let closed = report(cluster, BOB, &format!("cluster renew {code} --yes"));
+            assert_eq!(closed["stage"], "closed");
+            ok(&administer(cluster, node, "erase-former"));
+        }
+    });
+    assert_eq!(ok(&cluster.decrypt(&hybrid)), "payroll");
+    ok(&cluster.client(&["sign", "--key", "release"], b"message"));
+    assert_eq!(report(&cluster, ALICE, "audit query --key k")["flagged"], 0);
+}
