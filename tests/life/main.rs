@@ -79,15 +79,14 @@ fn a_forbidden_schedule_stops_no_move() {
 }
 
 #[test]
-fn owners_rule_outlasts_a_replacement_and_a_recovery() {
+fn owners_rule_outlasts_new_identities() {
     let steps = [
         "Inbox(NameOwner)",
-        "Inbox(ReplaceNode(1))",
-        "Inbox(Repair)",
+        "Inbox(Create(A, Decrypt, 4 of 1,2,3,4,5))",
+        "Inbox(RenewNode(2))",
         "Rescue(AtOnce)",
-        "Inbox(Move(A, 4 of 1,2,3,4,5))",
     ];
-    passes("owner", &steps);
+    passes_alone("owner", &steps);
 }
 
 #[test]
@@ -98,7 +97,11 @@ fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
 /// Repeats steps that once failed, after those that give a key a schedule.
 fn passes(name: &str, steps: &[&str]) {
     let first = ["Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))", "Inbox(ScheduleRotation(A))"];
-    let lines: Vec<String> = first.iter().chain(steps).map(ToString::to_string).collect();
+    passes_alone(name, &[&first[..], steps].concat());
+}
+
+fn passes_alone(name: &str, steps: &[&str]) {
+    let lines: Vec<String> = steps.iter().map(ToString::to_string).collect();
     let ended = repeat(name, &lines);
     assert!(ended.failures.is_empty(), "{:?}", ended.failures);
     assert!(ended.lines.starts_with(&lines), "a step was left out: {:?}", ended.lines);
