@@ -19,9 +19,16 @@ use quorate_types::{
     VerifiedOrder, authority::Holds, mandate::is_mandated, order::order_hash,
 };
 
-/// Refuses a mandate that shares names with another.
-pub(super) fn admit(sheet: &Sheet, held: &Held) -> Result<(), Fault> {
+/// Refuses a mandate that shares names with another, or was signed ahead of a roster that has not come.
+pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held) -> Result<(), Fault> {
     let Some(new) = mandate::given(held) else { return Ok(()) };
+    // It would outrank the mandate in force without a wait, although its roster may be vetoed.
+    let cluster = core.local.cluster();
+    let mut members = new.seats.iter().flat_map(|seat| seat.committee.members());
+    if let Some(unknown) = members.find(|member| cluster.entry_of(&member.identity).is_none()) {
+        let text = format!("no roster of this node has the mandate's node {}", unknown.index);
+        return Err(Fault::new(FaultKind::FailedPrecondition, text));
+    }
     let index = Mandates::new(sheet);
     let Some(rival) = index.rival(&new.prefix) else { return Ok(()) };
     let text = format!("{} shares names with the mandate for {rival}; end that first", new.prefix);

@@ -11,7 +11,7 @@ use quorate_types::{Format, GroupName, Hash, Order, SignedMembership, Terms};
 pub(super) fn admit(core: &Core, sheet: &Sheet, held: &Held, caller: &Reader) -> Result<(), Fault> {
     match held.posting.notice().section() {
         Section::Cooling | Section::Waiting => super::cooling::admit(core, sheet, held, caller),
-        Section::Mandates if *caller == Reader::Party => super::mandates::admit(sheet, held),
+        Section::Mandates if *caller == Reader::Party => super::mandates::admit(core, sheet, held),
         Section::Approvers | Section::Uses => super::approvals::admit(core, sheet, held, caller),
         // Only a section that checks their right takes postings from clients.
         _ if *caller != Reader::Party => Err(Fault::denied("only operators post this")),

@@ -259,6 +259,22 @@ fn wider_mandate_waits_and_narrower_acts_at_once() {
 }
 
 #[test]
+fn mandate_signed_ahead_needs_its_roster() {
+    let (world, _) = shop_with_key();
+    let mut ahead = shop(9);
+    let mut members = ahead.seats[0].committee.members().to_vec();
+    members[0].identity = public(77);
+    ahead.seats[0].committee = Committee::new(members, 2).unwrap();
+    assert!(ahead.is_within(&shop(9)), "it would not wait");
+    let offer = |mandate| {
+        let posting = draft(&world, Notice::Mandate(mandate), HOUR);
+        post(&world.nodes[0].core, &posting, &QUORUM)
+    };
+    assert!(offer(ahead).is_err());
+    assert!(offer(shop(9)).is_ok());
+}
+
+#[test]
 fn losses_by_a_waiting_mandate_act_at_once() {
     let (world, first) = shop_with_key();
     give(&world, Notice::Rule(Rule { key: None, wait: HOUR }));
