@@ -6,6 +6,7 @@
 
 use crate::{
     archive::{Settings, former},
+    keys::renewals,
     recovery::disk,
     setup::{
         config::{Config, KekSource},
@@ -15,6 +16,7 @@ use crate::{
     timing::PROBE_TIMEOUT,
 };
 use quorate_crypto::PublicKey;
+use quorate_recovery::epoch_id;
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{GetKeyRequest, KeyStateRequest, node_client::NodeClient},
@@ -24,7 +26,12 @@ use quorate_types::{
     DestroyedReceipt, EpochPublic, Format, KeyName, KeyRecord, KeyVersion,
     version_deletion::VersionReceipt,
 };
-use std::{collections::BTreeSet, error::Error, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+    fs,
+    path::Path,
+};
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -92,9 +99,14 @@ async fn check_and_copy(
     let opening = succession::opening(&cluster, entry, identity.clone(), kek);
     let store = SledStore::open(&places.store_in("former"), opening)?;
 
-    let held: Vec<_> = disk::shares(&store, &identity).into_iter().map(|s| s.public).collect();
+    // The first list fails on a record that the second would skip. Only the second has the shares that a
+    // seal has put aside.
+    let listed = renewals::all_held(&store).map_err(|error| format!("the old store: {error}"))?;
+    let salvaged = disk::shares(&store, &identity).into_iter().map(|share| share.public);
+    let held: BTreeMap<_, _> =
+        listed.into_iter().chain(salvaged).map(|e| (epoch_id(&e), e)).collect();
     let (channel, mut needed) = (probe::dial(config)?, BTreeSet::new());
-    for epoch in held.iter().filter(|epoch| !abandoned.contains(&epoch.key)) {
+    for epoch in held.values().filter(|epoch| !abandoned.contains(&epoch.key)) {
         let is_over = is_over(channel.clone(), epoch, &entry.identity).await;
         if !is_over.map_err(|fault| format!("the running node must show its records: {fault}"))? {
             needed.insert((epoch.key.clone(), epoch.version));

@@ -21,9 +21,16 @@ const SHOWN: usize = 20;
 pub(super) struct RenewArgs {
     #[command(flatten)]
     home: HomeArgs,
-    /// The operators' roster.json that names the next identity, if no coordinator has brought it.
+    /// Switches for good, by the roster.json of a home in which the renewal is in effect. For a node to
+    /// which no coordinator has brought it.
     #[arg(long, value_name = "FILE")]
     roster: Option<PathBuf>,
+    /// Replaces a next identity that was made earlier. No proposed or waiting roster may name that one.
+    #[arg(long, conflicts_with = "roster")]
+    fresh: bool,
+    /// Prints the card of a next identity even if that is older than a day.
+    #[arg(long, conflicts_with_all = ["roster", "fresh"])]
+    keep: bool,
 }
 
 #[derive(Args)]
@@ -44,6 +51,17 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
         eprintln!("The node switches now, or at its next start.");
         return Ok(ExitCode::SUCCESS);
     }
+    if args.fresh {
+        succession.discard().map_err(Failure::config)?;
+    }
+    let days = succession.age().map_or(0, |age| age.as_secs() / 86_400);
+    if days > 0 && !args.keep {
+        let text = format!(
+            "the next identity was made {days} d ago, and each copy of this home since then has it. \
+             Replace it with --fresh, unless a proposed or waiting roster names it; --keep prints it"
+        );
+        return Err(Failure(text.into(), 1));
+    }
     let card = succession.prepare().map_err(Failure::config)?;
     // The card goes to stdout and advice to stderr, so the card can be redirected to a file.
     print!("{}", armor::write(Title::NODE, &card));
@@ -55,6 +73,12 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
     );
     if !succession.renews_kek() {
         eprintln!("The key-encryption key is no key file in the home, so it stays the same.");
+    }
+    if let Some(folder) = succession.outside_folder() {
+        eprintln!(
+            "The switch renames the store: the node's unit must let it write to {}.",
+            folder.display()
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

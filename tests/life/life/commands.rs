@@ -152,8 +152,10 @@ impl Life {
                 format!("cluster replace {node} --node-file {}", self.make_node(node)?)
             }
             RenewNode(node) => {
-                let made =
-                    self.world.run(&format!("quorate-node renew --home node-{node}")).ok()?;
+                let made = self
+                    .world
+                    .run(&format!("quorate-node renew --fresh --home node-{node}"))
+                    .ok()?;
                 fs::write(self.world.path("next.card"), &made.stdout)?;
                 let code = made.stderr.lines().find_map(|line| line.strip_prefix("code: "));
                 format!(

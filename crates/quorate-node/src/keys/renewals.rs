@@ -77,6 +77,17 @@ fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
     Ok((report, is_moving))
 }
 
+/// Returns the epochs of all such shares in a store, and fails if any record cannot be read.
+pub(crate) fn all_held(store: &dyn Store) -> Read<Vec<EpochPublic>> {
+    let mut held = Vec::new();
+    for record in Scan::new(store, Tree::Records, tag::EPOCHS) {
+        let (place, bytes) = record?;
+        let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
+        held.extend(held_epochs(store, &place, &epochs)?);
+    }
+    Ok(held)
+}
+
 /// Returns the epochs of one version of which the node holds a share, served or pending.
 fn held_epochs(store: &dyn Store, place: &[u8], epochs: &Standing) -> Read<Vec<EpochPublic>> {
     let mut held = Vec::new();

@@ -33,6 +33,7 @@ use std::{
     fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 pub(crate) const IDENTITY: &str = "identity.key";
@@ -66,7 +67,7 @@ impl Succession {
         if let Some(card) = self.successor() {
             return Ok(card);
         }
-        self.check_layout()?;
+        self.must_be_over()?;
         let kek = kek::unlock(&self.config.kek, &self.config.identity)?;
         let (own, membership) = kek::open(&self.config.identity, &kek)?;
         if membership != Membership::Joined {
@@ -76,6 +77,7 @@ impl Succession {
         // Without a card, nobody has seen what a crash has left here.
         remove_folder(&self.next(""))?;
         make_folder(&self.next(""))?;
+        self.check_layout()?;
         let identity = IdentityKey::generate(&mut UnwrapErr(SysRng));
         kek::mark(&self.next(IDENTITY), &identity, &kek, Membership::New)?;
         let card = NodeCard::sign(NodeEntry { identity: identity.public(), ..entry }, &identity);
@@ -89,11 +91,41 @@ impl Succession {
         read_card(&self.next(CARD))
     }
 
+    /// Returns the age of the successor. Each copy of the home since then has it.
+    #[must_use]
+    pub fn age(&self) -> Option<Duration> {
+        let made = fs::metadata(self.next(CARD)).and_then(|card| card.modified()).ok()?;
+        Some(made.elapsed().unwrap_or_default())
+    }
+
+    /// Erases the successor, which no roster must name.
+    ///
+    /// # Errors
+    /// Fails if the switch to it is certain.
+    pub fn discard(&self) -> Result<(), EnrolError> {
+        self.must_be_owner()?;
+        self.must_be_over()?;
+        if !self.next("").exists() {
+            return Ok(());
+        }
+        // The card goes first, so that no switch begins without the identity.
+        home::shred(&self.next(CARD))?;
+        home::shred(&self.next(IDENTITY))?;
+        Ok(remove_folder(&self.next(""))?)
+    }
+
+    /// Returns the store's folder if it lies outside the home, where the node's unit may allow no writes.
+    #[must_use]
+    pub fn outside_folder(&self) -> Option<&Path> {
+        self.config.store.parent().filter(|_| !self.has(&self.config.store))
+    }
+
     /// Returns whether the switch gives the home a new key-encryption key: it does so for a key file
     /// in the home. Any other source belongs to the administrator.
     #[must_use]
     pub fn renews_kek(&self) -> bool {
-        matches!(&self.config.kek, KekSource::File(path) if self.has(path) && !path.is_symlink())
+        let is_own = |file: &Path| self.has(file) && is_movable(file, &self.next("probe"));
+        matches!(&self.config.kek, KekSource::File(file) if is_own(file))
             && matches!(KekCommand::from_source(&self.config.kek), Ok(None))
     }
 
@@ -217,25 +249,25 @@ impl Succession {
         format!("kek = {{ {kek} }}\nstore = {store}\n")
     }
 
-    /// Refuses a home in which the switch would fail, while operators can still do otherwise.
-    fn check_layout(&self) -> Result<(), EnrolError> {
+    fn must_be_over(&self) -> Result<(), EnrolError> {
         let former = self.former("");
         if former.exists() || self.store_in("former").exists() || self.is_committed() {
             let rule = "the last renewal is not over: run quorate-node erase-former first";
             return Err(refusal(&former, rule));
         }
-        let about =
-            |path: &Path| fs::symlink_metadata(path).map_err(HomeError::io("look at", path));
+        Ok(())
+    }
+
+    /// Refuses a home in which the switch would fail, while operators can still do otherwise.
+    fn check_layout(&self) -> Result<(), EnrolError> {
         let Config { store, identity, .. } = &self.config;
-        let folders = [store.parent().unwrap_or(&self.home), self.home.as_path()];
-        for (path, folder) in [store, identity].into_iter().zip(folders) {
-            let is_movable = !path.is_symlink()
-                && about(path)?.dev() == about(&folder.join("."))?.dev()
-                && rustix::fs::access(folder.join("."), rustix::fs::Access::WRITE_OK).is_ok();
-            if !is_movable {
-                let rule = "the node cannot rename it: make a second home with quorate-node init";
-                return Err(refusal(path, rule));
-            }
+        let rule = "the node cannot rename it: make a second home with quorate-node init";
+        let beside = self.store_in("next").with_extension("probe");
+        if store.is_symlink() || !is_movable(&SledStore::key_file(store), &beside) {
+            return Err(refusal(store, rule));
+        }
+        if !self.has(identity) || !is_movable(identity, &self.next("probe")) {
+            return Err(refusal(identity, rule));
         }
         Ok(())
     }
@@ -336,6 +368,14 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), HomeError> {
     }
     let moved = fs::rename(from, to).and_then(|()| durable::sync_name(to));
     moved.and_then(|()| durable::sync_name(from)).map_err(HomeError::io("move", from))
+}
+
+/// Returns whether a file can be renamed to a place. A link fails where that would: across mounts, also
+/// of one file system, and in a folder that is read-only.
+fn is_movable(file: &Path, probe: &Path) -> bool {
+    // A crash can leave the link.
+    let _ = fs::remove_file(probe);
+    !file.is_symlink() && fs::hard_link(file, probe).and_then(|()| fs::remove_file(probe)).is_ok()
 }
 
 fn link(original: &Path, name: &Path) -> Result<(), HomeError> {
