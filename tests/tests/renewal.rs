@@ -155,7 +155,10 @@ fn signs_once(cluster: &Cluster, card: &str, code: &str) {
     let covered = "2 moves of key versions, 1 schedule of versions, the mandate for shop/";
     has(&stderr(&proposed), covered);
     ends(&run(cluster, BOB, &format!("cluster renew 3 {wrong}")), REFUSED, "nothing is signed");
-    assert_eq!(report(cluster, BOB, "cluster renew --yes")["signatures"], 1);
+    let waiting = report(cluster, BOB, "cluster renew --yes");
+    assert_eq!(waiting["signatures"], 1);
+    let plain = run(cluster, BOB, &format!("order approve {}", waiting["order"].as_str().unwrap()));
+    has(&stderr(&plain), "quorate cluster renew node-3 --code CODE");
     ends(&run(cluster, BOB, &format!("cluster renew 3 {code} --yes")), WAITING, "order veto");
 }
 
@@ -210,7 +213,33 @@ fn carries_on(cluster: &mut Cluster, sealed: &[u8]) {
 }
 
 #[test]
-#[ignore = "takes five renewals"]
+fn renewal_neither_hides_nor_exhausts_canaries() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    let ada = format!("--dir {} --name ada", cluster.home("ada").display());
+    let roster = cluster.home("client").join("roster.json");
+    let made =
+        ok(&run(&cluster, "ada", &format!("client keygen {ada} --roster {}", roster.display())));
+    let ada = made.split_whitespace().find(|word| word.starts_with("ada=")).unwrap();
+    for node in 1..=3 {
+        ok(&run(&cluster, ALICE, &format!("canary appoint {node} {ada}")));
+        ok(&run(&cluster, "ada", &format!("canary sign {node} --yes")));
+    }
+    cluster.key("k");
+    ok(&run(&cluster, ALICE, "key require k --canaries"));
+    let renew = |node| {
+        let (card, code) = prepare(&cluster, node);
+        run(&cluster, ALICE, &format!("cluster renew {node} {card} {code} --accept-no-spare --yes"))
+    };
+    let first = renew(1);
+    has(&ok(&first), "node-1 has no canary");
+    has(&stderr(&first), &format!("quorate canary appoint node-1 {ada}"));
+    ends(&renew(2), REFUSED, "too few others hold for keys that demand them: k");
+    ok(&run(&cluster, "ada", "canary withdraw 3 --yes"));
+    ends(&renew(3), REFUSED, "the canary of node-3 is withdrawn");
+}
+
+#[test]
+#[ignore = "takes six renewals"]
 fn round_renews_every_node_in_turn() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
     ok(&order(&cluster, "key create k --client client"));

@@ -18,7 +18,7 @@ use quorate_client::{
     board::{FreezeList, FreezeTarget, Frozen},
 };
 use quorate_crypto::PublicKey;
-use quorate_types::{KeyName, ids::parse_public_key};
+use quorate_types::{KeyName, Millis, ids::parse_public_key};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -50,6 +50,9 @@ pub(crate) enum Freeze {
         /// The node's name or index
         #[arg(value_name = "NODE")]
         index: u16,
+        /// Name the identity that the node had before its last renewal or replacement
+        #[arg(long)]
+        former: bool,
         #[command(flatten)]
         terms: Terms,
     },
@@ -98,7 +101,7 @@ impl Freeze {
         match self {
             Self::Key { name, unchecked, terms } => boxed(key(cx, name, *unchecked, terms)),
             Self::Client { client: name, terms } => boxed(client(cx, name, terms)),
-            Self::Dealings { index, terms } => boxed(dealings(cx, *index, terms)),
+            Self::Dealings { index, former, terms } => boxed(dealings(cx, *index, *former, terms)),
             Self::All(terms) => {
                 boxed(async move { freeze(&cx.operator()?, FreezeTarget::Everything, terms).await })
             }
@@ -161,16 +164,32 @@ pub(crate) async fn client_target(
     Ok(FreezeTarget::Client(key))
 }
 
-async fn dealings(cx: &Context, index: u16, terms: &Terms) -> Result<Outcome, Failure> {
+async fn dealings(
+    cx: &Context,
+    index: u16,
+    is_former: bool,
+    terms: &Terms,
+) -> Result<Outcome, Failure> {
     let operator = cx.operator()?;
     // The home's roster may name a former identity, but a failed look-up must not delay a freeze.
     if !matches!(timeout(FREEZE_LOOKUP, operator.client().refresh_roster()).await, Ok(Ok(()))) {
         eprintln!("warning: no newer roster could be looked up; this home's names the identity");
     }
     let cluster = operator.cluster();
-    let node = cluster.roster().nodes.iter().find(|node| node.index.get() == index);
-    let node = node.ok_or_else(|| Failure::usage("the roster has no such node"))?;
-    freeze(&operator, FreezeTarget::Dealings(node.identity), terms).await
+    // The node's identities, the newest first, each with the time of the first roster that has it.
+    let mut identities: Vec<(PublicKey, Millis)> = Vec::new();
+    for (roster, _) in (1..=cluster.roster().version).rev().filter_map(|at| cluster.roster_at(at)) {
+        for node in roster.nodes.iter().filter(|node| node.index.get() == index) {
+            identities.pop_if(|(later, _)| *later == node.identity);
+            identities.push((node.identity, roster.written_at));
+        }
+    }
+    let unknown = || Failure::usage("no roster has such an identity");
+    let (identity, since) = *identities.get(usize::from(is_former)).ok_or_else(unknown)?;
+    if !is_former && identities.len() > 1 {
+        eprintln!("note: this identity is listed since {since}; for an earlier copy, add --former");
+    }
+    freeze(&operator, FreezeTarget::Dealings(identity), terms).await
 }
 
 async fn freeze(

@@ -18,6 +18,7 @@ use quorate_client::{
     Operator,
     board::Papers,
     ordering::{Ordering, Review, ReviewedOrder},
+    renewal::renewed,
 };
 use quorate_types::Cluster;
 use serde_json::json;
@@ -71,6 +72,14 @@ pub(crate) async fn lines(operator: Option<&Operator>, review: &Review) -> Vec<S
             let mut lines = describe_roster(draft.follows(), draft.roster());
             lines.extend(Ending::for_roster(operator, draft.roster()).await.warning());
             lines.extend(seal::describe(draft.seal(), cluster.roster()));
+            lines.extend(renewed(draft.follows().roster(), draft.roster()).map(|node| {
+                format!(
+                    "warning: only the administrator of {name} can tell you that this identity is \
+                     theirs. For a renewal, sign with their code instead, which also signs the moves: \
+                     quorate cluster renew {name} --code CODE",
+                    name = node.name
+                )
+            }));
             lines
         }
         (papers, None) => content(papers, cluster),

@@ -4,7 +4,8 @@
 //! same records derive the same bytes, and none has to trust another's draft.
 
 use super::{
-    Admin, AdminError, Change, NewShares, chain::Chain, hybrid::continued, shares::reshare,
+    Admin, AdminError, Change, NewShares, chain::Chain, committee::receipts, hybrid::continued,
+    shares::reshare,
 };
 use crate::{key::Key, network::api::Heads};
 use quorate_types::{
@@ -131,6 +132,12 @@ impl Admin<'_> {
             return Ok(None);
         };
         to.committee = continued(key, to.committee, &self.committee_so_far(key, chain).await?)?;
+        // The order states the schedule of refreshes again, which keeps its tolerance for absent nodes.
+        if to.repeat.is_some() {
+            let before = key.epoch().terms();
+            let absent = before.committee.size().saturating_sub(before.q.into());
+            to.q = receipts(&to.committee, absent.try_into().unwrap_or(0)).unwrap_or(to.q);
+        }
         let order = basis.order(Action::Reshare(to), chain.head);
         check_rules(&order, &basis.roster).map_err(AdminError::invalid)?;
         chain.advance(&order);

@@ -1,5 +1,6 @@
 //! `quorate cluster renew`: finds how far a renewal has come, and takes its next steps.
 
+mod canaries;
 mod moves;
 mod signing;
 
@@ -36,7 +37,7 @@ pub(crate) struct ClusterRenew {
     /// The code that the node's administrator has told you; every signer needs it
     #[arg(long)]
     pub(crate) code: Option<String>,
-    /// Begin even if a key has no spare share until it has moved
+    /// Begin even if a key has no spare share until it has moved, or no spare canary
     #[arg(long, requires = "node_file")]
     pub(crate) accept_no_spare: bool,
     /// Do not ask for confirmation

@@ -1,6 +1,6 @@
 //! The steps of a renewal after its roster: carry out the sequel, and have the nodes confirm the end.
 
-use super::{ClusterRenew, SHOWN, describe, papers, read_sequel, stuck};
+use super::{ClusterRenew, SHOWN, canaries, describe, papers, read_sequel, stuck};
 use crate::{
     commands::review,
     failure::{Failure, code},
@@ -46,6 +46,8 @@ struct Standing {
     next: Option<(NodeEntry, u64)>,
     /// The node of the last renewal, unless it shows that its old home is erased.
     unerased: Option<NodeEntry>,
+    /// The renewed nodes that still need a canary.
+    unappointed: Vec<NodeEntry>,
 }
 
 /// Takes keys, schedules and mandates to the newest roster, and reports what is open and what is due.
@@ -64,7 +66,8 @@ pub(super) async fn finish(operator: &Operator, args: &ClusterRenew) -> Result<R
     let named = identities.current.iter().find(|known| Some(known.node.index.get()) == named);
     let next = named.or(identities.due_next()).map(|due| (due.node.clone(), due.days(now())));
     let unerased = unerased(operator, &identities).await;
-    let standing = Standing { run, identities, next, unerased };
+    let unappointed = Box::pin(canaries::unappointed(operator)).await;
+    let standing = Standing { run, identities, next, unerased, unappointed };
     if !standing.run.unsigned.is_empty() {
         strict::note(code::PENDING, "the renewal needs further signatures");
     }
@@ -209,6 +212,12 @@ impl Render for Standing {
                 "{} shows no log of its former identity. If it was renewed in its home, its \
                  administrator runs: quorate-node erase-former",
                 node.name
+            )
+        }));
+        lines.extend(self.unappointed.iter().map(|NodeEntry { name, .. }| {
+            format!(
+                "{name} has no canary: quorate canary appoint {name} NAME=KEY, and then its \
+                 administrator: quorate canary sign {name}"
             )
         }));
         lines.extend(self.next.iter().map(|(NodeEntry { name, .. }, days)| {

@@ -2,7 +2,7 @@
 //!
 //! A signer signs the sequel first. So a roster that has its signatures never lacks those of its moves.
 
-use super::{ClusterRenew, SHOWN, describe, read_sequel};
+use super::{ClusterRenew, SHOWN, canaries, describe, read_sequel};
 use crate::{
     commands::{
         cluster::roster::{PROPOSAL_DAYS, report::RosterReport},
@@ -44,8 +44,10 @@ pub(super) async fn propose(
     if !args.accept_no_spare {
         refuse_without_spare(&without_spare)?;
     }
+    let mut lines = roster_lines(&draft);
+    lines.extend(Box::pin(canaries::check(operator, node, args.accept_no_spare)).await?);
     caution(operator, &Papers::Roster(draft.chain())).await;
-    sign_sequel(operator, draft.roster(), Some(roster_lines(&draft)), args).await?;
+    sign_sequel(operator, draft.roster(), Some(lines), args).await?;
     let papers = Papers::Roster(admin(operator).sign_roster(&draft)?.chain);
     // Signing the sequel takes time, so the guards run again.
     let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
@@ -76,8 +78,12 @@ pub(super) async fn join(
         return Ok(Some(awaiting(&next.node, pending)));
     }
     let review = Box::pin(ordering.review_pending(pending)).await.map_err(unsigned)?;
-    let lines = review.roster().filter(|_| !pending.is_signed()).map(roster_lines);
-    let lines = lines.map(|lines| [lines, review::cautions(&review)].concat());
+    let mut lines = review.roster().filter(|_| !pending.is_signed()).map(roster_lines);
+    if let Some(lines) = &mut lines {
+        // The proposer has decided about spares.
+        lines.extend(Box::pin(canaries::check(operator, &next.node, true)).await?);
+        lines.extend(review::cautions(&review));
+    }
     sign_sequel(operator, &next.roster, lines, args).await?;
     let taken = step::take(ordering, &next.papers, Step::Approve(pending, Box::new(review))).await;
     standing(operator, &next.node, taken)
