@@ -120,12 +120,12 @@ groups:
           summary: A node's identity is older than 400 days
           description: "Every copy of the disk of {{ $labels.instance }} from that time still counts. `quorate cluster renew` ends that."
       - alert: QuorateRenewalOpen
-        expr: max(quorate_node_open_renewals) > 0
+        expr: max(quorate_node_open_renewals) > 0 or max(quorate_node_former_home) > 0
         for: 1d
         labels: { severity: warning }
         annotations:
           summary: A renewal has been open for a day
-          description: "Shares remain in a committee with an identity that has left the roster. `quorate cluster status` says what the renewal lacks."
+          description: "Shares remain in a committee with an identity that has left the roster, or in an old home. `quorate cluster status` says what the renewal lacks."
       - alert: QuorateShareLost
         expr: max by (node) (quorate_coordinator_shares_lost) > 0
         labels: { severity: critical }

@@ -1,5 +1,5 @@
 #![no_main]
 
-use quorate_types::{Attested, renewal_report::RenewalReport};
+use quorate_types::renewal_report::RenewalReport;
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::format::<Attested<RenewalReport>>(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::format::<RenewalReport>(data));

@@ -187,7 +187,13 @@ fn interrupted_moves(cluster: &mut Cluster) {
     ok(&run(cluster, CAROL, &format!("freeze lift {}", halt["order"].as_str().unwrap())));
     let closed = report(cluster, CAROL, "cluster renew");
     assert_eq!((&closed["stage"], &closed["erase_at"]), (&json!("closed"), &json!(3)), "{closed}");
+    let warning = "the old home of node-3 is not erased";
+    has(&ok(&run(cluster, CAROL, "cluster status")), warning);
+    let seized = report(cluster, CAROL, "drill seize 3 --key k --tries 0");
+    assert_eq!(seized["identities"]["former"], json!([3]), "{seized}");
+    assert_eq!(seized["keys"].as_array().unwrap().len(), 2, "the old share and the new: {seized}");
     ok(&administer(cluster, 3, "erase-former"));
+    assert!(!ok(&run(cluster, CAROL, "cluster status")).contains(warning));
     assert_eq!(report(cluster, CAROL, "cluster renew")["erase_at"], Value::Null);
 }
 

@@ -29,7 +29,7 @@ use nonces::{NonceLimits, Nonces};
 use outlook::Outlooks;
 use quorate_crypto::Threshold;
 use quorate_types::{BootId, KeyName};
-use renewals::RenewalCache;
+use renewals::Renewals;
 use std::sync::{Arc, Mutex};
 
 /// What the node keeps in memory about its keys.
@@ -42,7 +42,7 @@ pub(crate) struct Keys {
     pub(crate) pairing: ecdsa::Pairing,
     pub(crate) committees: CommitteeCache,
     pub(crate) outlooks: Outlooks,
-    renewals: RenewalCache,
+    pub(crate) renewals: Renewals,
     /// The cached number of keys that lack a share here; `None` after a change.
     shareless: Mutex<Option<u64>>,
     /// The cached number of served key versions; `None` after a change.
@@ -67,7 +67,7 @@ impl Keys {
             pairing: ecdsa::Pairing::new(local),
             committees: CommitteeCache::default(),
             outlooks: Outlooks::default(),
-            renewals: RenewalCache::default(),
+            renewals: Renewals::default(),
             shareless: Mutex::default(),
             served: Mutex::default(),
             threshold: Mutex::default(),

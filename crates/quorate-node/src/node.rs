@@ -185,6 +185,7 @@ impl Node {
         };
         let (core, store) = prepared.await.map_err(|_| StartError::Ended)??;
         let released = crate::setup::release::read(home);
+        core.keys.renewals.former_home.get_or_init(|| Succession::new(home, &config).former(""));
         core.archive.former.get_or_init(|| FormerLogs {
             folder: home.join(archive::former::FOLDER),
             archive: archive.as_ref().and_then(|settings| settings.readable.clone()),

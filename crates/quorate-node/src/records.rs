@@ -18,8 +18,9 @@ pub(crate) mod values;
 mod versions;
 
 pub(crate) use attempts::{
-    attempt, attempts, erase_attempt, load_for_step, load_public, load_state, pieces_for_step,
-    put_changes, readable_share, received_epoch, seed_for_step, share_with_pieces, stored_share,
+    attempt, attempts, erase_attempt, load_for_step, load_public, load_state, ordered_in_attempt,
+    pieces_for_step, put_changes, readable_share, received_epoch, seed_for_step, share_with_pieces,
+    stored_share,
 };
 pub(crate) use buckets::{FEW_BUCKETS, listed_in_buckets};
 pub(crate) use clients::{ClientStatus, client, clients, delete_client, put_client};
@@ -37,9 +38,9 @@ pub(crate) use validity::{
     count_held, delete_cut, held_key, is_cut, is_held, is_under, order_holds, put_cut,
 };
 pub(crate) use versions::{
-    births, count_serving, count_shareless, creations, current_committee, delete_epochs,
-    delete_serving, epochs, greatest_threshold, is_signing, newest, newest_order, newest_version,
-    record, served_epochs,
+    births, count_serving, count_shareless, creations, current_committee, current_epoch,
+    delete_epochs, delete_serving, epochs, greatest_threshold, is_signing, newest, newest_order,
+    newest_version, record, served_epochs,
 };
 
 use quorate_store::{Store, StoreError, Tree};

@@ -31,10 +31,16 @@ pub(crate) fn age(days: u64) -> String {
 pub(crate) fn copies(identities: &Identities) -> String {
     let since = identities.copies_count_since();
     match identities.is_checked {
-        true => format!("copies of disks made since {since} still count"),
+        true if identities.due_next().is_some_and(|oldest| oldest.roster_version == 1) => {
+            format!("copies of disks still count, back to the founding on {since}")
+        }
+        true => format!(
+            "copies of disks still count back to the identities that joined on {since}; older ones \
+             do not, if replaced disks are erased"
+        ),
         false => format!(
-            "copies of disks made since {since} may still count; only the nodes' reports to an \
-             operator show which renewals are closed"
+            "copies of disks may still count back to the identities that joined on {since} or \
+             before; only operators can ask the nodes which renewals are closed"
         ),
     }
 }
@@ -43,6 +49,8 @@ pub(crate) fn json(identities: &Identities, now: Millis) -> Value {
     // Null if the nodes were not asked. An empty list would claim that all are closed.
     let open = identities.open.iter().map(|open| renewal(open, now));
     let open: Option<Value> = identities.is_checked.then(|| open.collect());
+    let unerased = identities.unerased.iter().map(|old| identity(old, now));
+    let unerased: Option<Value> = identities.is_checked.then(|| unerased.collect());
     let seating = identities.fullest_seating.as_ref().map(|used| {
         json!({
             "key": used.key.as_str(), "version": used.version.get(), "holders": used.holders,
@@ -54,6 +62,7 @@ pub(crate) fn json(identities: &Identities, now: Millis) -> Value {
         "due_next": identities.due_next().map(|next| next.node.index.get()),
         "copies_count_since": identities.copies_count_since().0,
         "open_renewals": open,
+        "unerased": unerased,
         "fullest_seating": seating,
     })
 }

@@ -10,21 +10,36 @@ use quorate_ceremony::Standing;
 use quorate_rpc::Fault;
 use quorate_store::{Store, Tree};
 use quorate_types::{
-    Cluster, EpochPublic, Format,
+    Cluster, Committee, EpochPublic, Format,
     renewal_report::{FormerMember, MAX_FORMER, RenewalReport, SeatingUse},
+    share_proof::ShareId,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
+    path::PathBuf,
+    sync::{Mutex, OnceLock},
 };
 
-/// The latest report, which takes a reading of every key, with the count of changes before it.
+/// What the node keeps for its reports.
 #[derive(Default)]
-pub(crate) struct RenewalCache(Mutex<Option<(u64, RenewalReport)>>);
+pub(crate) struct Renewals {
+    /// The folder in which a renewal leaves the old home. A node without a home has none.
+    pub(crate) former_home: OnceLock<PathBuf>,
+    /// The latest report, which takes a reading of every key, with the count of changes before it.
+    latest: Mutex<Option<(u64, RenewalReport)>>,
+}
+
+impl Renewals {
+    /// Returns whether the predecessor's home is still there. Another process erases it.
+    pub(crate) fn has_former_home(&self) -> bool {
+        self.former_home.get().is_some_and(|folder| folder.try_exists().unwrap_or(true))
+    }
+}
 
 /// Answers a canonical `RenewalQuery` with an attested `RenewalReport`. Blocks.
 pub(crate) fn answer(keys: &Keys, question: &[u8]) -> Result<Vec<u8>, Fault> {
-    let report = report(keys).map_err(|error| error.fault(&keys.local))?;
+    let mut report = report(keys).map_err(|error| error.fault(&keys.local))?;
+    report.has_former_home = keys.renewals.has_former_home();
     if report.former.len() > MAX_FORMER {
         return Err(Fault::unavailable("too many renewals are open to list them; move the keys"));
     }
@@ -33,7 +48,7 @@ pub(crate) fn answer(keys: &Keys, question: &[u8]) -> Result<Vec<u8>, Fault> {
 
 /// Reports on the shares that the store has now.
 pub(crate) fn report(keys: &Keys) -> Read<RenewalReport> {
-    let mut latest = lock(&keys.renewals.0);
+    let mut latest = lock(&keys.renewals.latest);
     // The roster is read first, so that no share is missing which the node took under an older one.
     let cluster = keys.local.cluster();
     let changes = keys.committees.changes();
@@ -43,15 +58,19 @@ pub(crate) fn report(keys: &Keys) -> Read<RenewalReport> {
         return Ok(known.clone());
     }
     let (report, is_moving) = read(&*keys.local.store, &cluster)?;
-    // The count notices that a move begins or ends, but not each share that arrives meanwhile.
-    *latest = (!is_moving).then(|| (changes, report.clone()));
+    // The count notices that a move begins or ends, but not each secret that comes or goes meanwhile.
+    *latest = (!is_moving && report.former.is_empty()).then(|| (changes, report.clone()));
     Ok(report)
 }
 
 /// Returns the report, and whether the node takes part in an unfinished ceremony.
 fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
-    let mut report =
-        RenewalReport { roster: cluster.roster_hash(), former: Vec::new(), fullest_seating: None };
+    let mut report = RenewalReport {
+        roster: cluster.roster_hash(),
+        former: Vec::new(),
+        fullest_seating: None,
+        has_former_home: false,
+    };
     if cluster.departed().is_empty() {
         return Ok((report, false));
     }
@@ -61,16 +80,19 @@ fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
         let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
         is_moving |= has_dealt(&epochs);
         let mut counted = BTreeSet::new();
-        for public in held_epochs(store, &place, &epochs)? {
-            let members = public.committee.members().iter();
+        let held = held_epochs(store, &place, &epochs)?;
+        let seatings = report.fullest_seating.take().into_iter();
+        let seatings = seatings.chain(held.iter().filter_map(seating_use));
+        report.fullest_seating = seatings.min_by_key(SeatingUse::room);
+        let held = held.into_iter().map(|public| (ShareId::from(&public), public.committee));
+        for (share, committee) in held.chain(awaited(store, &place, &epochs)?) {
+            let members = committee.members().iter();
             for member in members.filter(|member| !cluster.names(member.index, &member.identity)) {
                 let identity = member.identity;
-                let first = || FormerMember { identity, versions: 0, example: (&public).into() };
+                let first = || FormerMember { identity, versions: 0, example: share.clone() };
                 let entry = former.entry(*identity.as_bytes()).or_insert_with(first);
                 entry.versions += u32::from(counted.insert(identity));
             }
-            let seatings = report.fullest_seating.take().into_iter().chain(seating_use(&public));
-            report.fullest_seating = seatings.min_by_key(SeatingUse::room);
         }
     }
     report.former = former.into_values().collect();
@@ -99,6 +121,27 @@ fn held_epochs(store: &dyn Store, place: &[u8], epochs: &Standing) -> Read<Vec<E
         }
     }
     Ok(held)
+}
+
+/// Returns the committees of attempts that have brought no share yet, each with the current epoch.
+/// Their ceremony keys open a share in any bundle that a thief has recorded.
+pub(crate) fn awaited(
+    store: &dyn Store,
+    place: &[u8],
+    epochs: &Standing,
+) -> Read<Vec<(ShareId, Committee)>> {
+    let mut awaited = Vec::new();
+    for live in epochs.live.iter().filter(|live| live.epoch.is_none()) {
+        let Some(current) = records::current_epoch(store, place)? else { break };
+        let share = ShareId::from(&current);
+        let committee = match live.parent {
+            _ if live.number == current.epoch.number => Some(current.committee),
+            Some(_) => records::ordered_in_attempt(store, place, live.number)?,
+            None => None,
+        };
+        awaited.extend(committee.map(|committee| (share, committee)));
+    }
+    Ok(awaited)
 }
 
 fn seating_use(public: &EpochPublic) -> Option<SeatingUse> {

@@ -160,6 +160,11 @@ fn table(core: &Core, port: &Stats, classes: &[Class]) -> Registry {
             "Former identities that are still in the committees of this node's shares",
             outlook.open_renewals,
         ),
+        (
+            "former_home",
+            "1 while the home that a renewal has left is not erased",
+            core.keys.renewals.has_former_home().into(),
+        ),
     ] {
         let gauge: Gauge = Gauge::default();
         gauge.set(i64::try_from(value).unwrap_or(i64::MAX));

@@ -1,8 +1,8 @@
 //! Records of ceremony attempts with their secrets, as steps read and change them.
 
 use super::{
-    Read, RecordError, attempt_key, epochs, get, head, head_order, named, newest, order, put_order,
-    record, schedules, tag, tagged, version_key, versions_prefix,
+    Read, RecordError, attempt_key, epochs, get, head, head_order, named, newest, order,
+    parse_order, put_order, record, schedules, tag, tagged, version_key, versions_prefix,
 };
 use quorate_ceremony::{
     Attempt, Change, Changes, Request, SecretKind, Subject, VersionState, receiving_seed,
@@ -10,7 +10,9 @@ use quorate_ceremony::{
 };
 use quorate_crypto::{SecretScalar, group::Group, kem::Seed, layer::LayerSecret};
 use quorate_store::{Batch, EpochId, Store, StoreError, Tree};
-use quorate_types::{ChainId, EpochPublic, Format, KeyName, KeyVersion, share_proof::ShareId};
+use quorate_types::{
+    ChainId, Committee, EpochPublic, Format, KeyName, KeyVersion, Terms, share_proof::ShareId,
+};
 use std::collections::BTreeSet;
 
 /// Loads the state of a key version with the secrets of an attempt, and the current share.
@@ -238,16 +240,31 @@ pub(crate) fn attempt(
     get(store, Tree::Records, &attempt_key(tag::ATTEMPT, name, version, number), "attempt")
 }
 
-/// Returns the epoch for which the node has signed a receipt in an attempt. `place` is a
-/// [`version_key`] with any tag.
+/// Returns the epoch for which the node has signed a receipt in an attempt.
 pub(crate) fn received_epoch(
     store: &dyn Store,
     place: &[u8],
     number: u64,
 ) -> Read<Option<EpochPublic>> {
-    let key = tagged(tag::ATTEMPT, &[&place[1..], &number.to_be_bytes()[..]].concat());
-    let attempt: Option<Attempt> = get(store, Tree::Records, &key, "attempt")?;
+    let attempt = attempt_at(store, place, number)?;
     Ok(attempt.as_ref().and_then(Attempt::receipt).map(|receipt| receipt.public.clone()))
+}
+
+/// Returns the committee in the order under which an attempt runs.
+pub(crate) fn ordered_in_attempt(
+    store: &dyn Store,
+    place: &[u8],
+    number: u64,
+) -> Read<Option<Committee>> {
+    let Some(attempt) = attempt_at(store, place, number)? else { return Ok(None) };
+    let order = order(store, &attempt.prepared().order)?.as_ref().map(parse_order).transpose()?;
+    Ok(order.and_then(|order| Some(Terms::stated(&order.action)?.committee.clone())))
+}
+
+/// Reads an attempt of the version that `place`, a [`version_key`] with any tag, names.
+fn attempt_at(store: &dyn Store, place: &[u8], number: u64) -> Read<Option<Attempt>> {
+    let key = tagged(tag::ATTEMPT, &[&place[1..], &number.to_be_bytes()[..]].concat());
+    get(store, Tree::Records, &key, "attempt")
 }
 
 /// Returns the stored share of exactly this epoch with its group, whether it is served or pending.

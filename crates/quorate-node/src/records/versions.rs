@@ -165,7 +165,8 @@ pub(crate) fn current_committee(store: &dyn Store, key: &[u8]) -> Read<Option<Co
     Ok(current_epoch(store, key)?.map(|public| public.committee))
 }
 
-fn current_epoch(store: &dyn Store, key: &[u8]) -> Read<Option<EpochPublic>> {
+/// Returns the public values of that epoch.
+pub(crate) fn current_epoch(store: &dyn Store, key: &[u8]) -> Read<Option<EpochPublic>> {
     // The newest record takes precedence, since a reshare can change the committee.
     for tag in [tag::NEWEST, tag::BIRTH] {
         if let Some(record) =

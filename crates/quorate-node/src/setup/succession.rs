@@ -41,6 +41,8 @@ pub(crate) const KEK: &str = "kek";
 pub(crate) const ROSTER: &str = "roster.json";
 /// The file in a home that has the rosters of its last renewal.
 pub const RENEWED: &str = "renewed.roster";
+/// The folder in a home that has the old home, from the switch until its erasure.
+pub const FORMER: &str = "former";
 /// The successor's identity, sealed as that of a node with a store.
 const JOINED: &str = "identity.joined";
 
@@ -310,7 +312,7 @@ impl Succession {
     }
 
     pub(crate) fn former(&self, name: &str) -> PathBuf {
-        self.home.join("former").join(name)
+        self.home.join(FORMER).join(name)
     }
 
     /// Returns the place of the next or the former store. One outside the home stays on its disk.

@@ -62,6 +62,27 @@ fn restart_keeps_current_epoch_and_no_old_secret() {
 }
 
 #[test]
+fn ceremony_key_counts_until_its_share_arrives() {
+    use crate::records::{epochs, tag, version_key};
+    let (world, birth, order) = born();
+    let (store, name) = (&*world.nodes[0].core.local.store, KEY.parse().unwrap());
+    let awaited = || {
+        let place = version_key(tag::EPOCHS, &name, KeyVersion::FIRST);
+        let standing = epochs(store, &name, KeyVersion::FIRST).unwrap();
+        let awaited = crate::keys::renewals::awaited(store, &place, &standing).unwrap();
+        awaited.into_iter().map(|(_, committee)| committee).collect::<Vec<_>>()
+    };
+    let mut while_dealing = Vec::new();
+    world.move_shares(&world.refresh_order(&birth, &order), descent(&birth, None), |ticket| {
+        if ticket.step == StepKind::Deal {
+            while_dealing = awaited();
+        }
+    });
+    assert_eq!(while_dealing, [birth.certificate.public.committee]);
+    assert!(awaited().is_empty());
+}
+
+#[test]
 fn a_grant_goes_on_in_every_epoch() {
     let (world, birth, order) = born();
     let refresh = world.refresh_order(&birth, &order);

@@ -30,6 +30,8 @@ pub struct RenewalReport {
     pub former: Vec<FormerMember>,
     /// The hybrid version with the most holders. It is absent until some identity has left.
     pub fullest_seating: Option<SeatingUse>,
+    /// Whether the node's disk still has the home of its predecessor, with its identity and shares.
+    pub has_former_home: bool,
 }
 
 /// An identity that has left the roster, but not the committees of some shares.
@@ -37,7 +39,7 @@ pub struct RenewalReport {
 pub struct FormerMember {
     /// The identity.
     pub identity: PublicKey,
-    /// The number of key versions with such a share, served or pending.
+    /// The number of key versions with such a share, served or pending, or with a key to receive one.
     pub versions: u32,
     /// The first of these shares.
     pub example: ShareId,
@@ -94,12 +96,14 @@ impl Part for RenewalReport {
         self.roster.write(w);
         w.list(&self.former);
         w.option(self.fullest_seating.as_ref());
+        w.bool(self.has_former_home);
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
         let roster = Part::read(r)?;
         let former: Vec<FormerMember> = r.list(MAX_FORMER, "former members")?;
         ascending(&former, "former members", |member| *member.identity.as_bytes())?;
-        Ok(Self { roster, former, fullest_seating: r.option("seating")? })
+        let fullest_seating = r.option("seating")?;
+        Ok(Self { roster, former, fullest_seating, has_former_home: r.bool("former home")? })
     }
 }
 

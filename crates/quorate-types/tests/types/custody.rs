@@ -91,8 +91,9 @@ fn custody_formats_are_pinned() {
     let former = vec![FormerMember { identity: public(2), versions: 3, example: share.clone() }];
     let fullest_seating =
         Some(SeatingUse { key: share.key.clone(), version: share.version, holders: 6, seats: 5 });
-    let report = RenewalReport { roster: Hash([4; 32]), former, fullest_seating };
-    pinned_format("renewal-report", &attest(1, b"?", report));
+    let report =
+        RenewalReport { roster: Hash([4; 32]), former, fullest_seating, has_former_home: true };
+    pinned_format("renewal-report", &report);
     pinned_format(
         "share-query-prove",
         &ShareQuery::Prove { nonce: NONCE, shares: vec![share.clone()] },

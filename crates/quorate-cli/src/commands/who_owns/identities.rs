@@ -37,6 +37,9 @@ pub(super) fn section(identities: &Identities) -> Section {
         let (name, since, lacking) = (&open.old.node.name, open.since, open.lacking());
         rows.push(("OPEN".into(), format!("the renewal of {name}, since {since}: {lacking}")));
     }
+    for old in &identities.unerased {
+        rows.push(("NOT ERASED".into(), format!("the old home of {}", old.node.name)));
+    }
     rows.push((String::new(), render::identities::copies(identities)));
     Section { title: "Identities, which no refresh changes", rows }
 }

@@ -122,8 +122,8 @@ function identitiesCard(feed) {
   const content = ({ nodes, due_next: due, copies_count_since: since, open_renewals: open }) => [
     h(
       "p.prose",
-      `No refresh changes a node's identity. Copies of disks made since ${utc(since).slice(0, 10)} `,
-      open ? "still count." : "may still count; only operators see which renewals are closed.",
+      `No refresh changes a node's identity. Copies of disks still count back to the identities that joined on ${utc(since).slice(0, 10)}`,
+      open ? "." : " or before; only operators see which renewals are closed.",
     ),
     h("ul.list", (open ?? []).map(renewal), nodes.map(age(due))),
   ];

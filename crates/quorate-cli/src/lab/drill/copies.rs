@@ -2,7 +2,11 @@
 
 use crate::{failure::Failure, io::partial::Scratch};
 use quorate_client::{IdentityKey, NodesTransport};
-use quorate_node::{Config, node::SeizedNode, succession::RENEWED};
+use quorate_node::{
+    Config,
+    node::SeizedNode,
+    succession::{FORMER, RENEWED},
+};
 use quorate_types::{Cluster, Endpoint, NodeEntry, cluster_bundle};
 use std::{
     fs, io,
@@ -14,6 +18,8 @@ use std::{
 /// Running copies of distinct nodes of one cluster.
 pub(super) struct Copies {
     pub(super) nodes: Vec<SeizedNode>,
+    /// Copies of the old homes that renewals have left on these disks. They get no requests.
+    former: Vec<SeizedNode>,
     scratch: Scratch,
 }
 
@@ -21,7 +27,7 @@ impl Copies {
     pub(super) fn new(parent: &Path) -> Result<Self, Failure> {
         let scratch = Scratch::create(parent, "quorate-drill-");
         let scratch = scratch.map_err(|e| Failure::io(parent.display(), &e))?;
-        Ok(Self { nodes: Vec::new(), scratch })
+        Ok(Self { nodes: Vec::new(), former: Vec::new(), scratch })
     }
 
     /// Copies and starts a node, and lets it and the earlier copies vouch for one another.
@@ -42,7 +48,17 @@ impl Copies {
             // A started node stays in quarantine until its peers have vouched for it.
             new.vouch_for(other).and_then(|()| other.vouch_for(new)).map_err(Failure::new)?;
         }
+        let former = home.join(FORMER);
+        if former.join(quorate_node::config::FILE).exists() {
+            let copy = self.scratch.path().join(format!("{earlier}-{FORMER}"));
+            self.former.push(start_copy(&former, &copy).await?);
+        }
         Ok(())
+    }
+
+    /// All homes that were on the seized disks.
+    pub(super) fn homes(&self) -> impl Iterator<Item = &SeizedNode> {
+        self.nodes.iter().chain(&self.former)
     }
 
     /// The directory that is removed with the copies.
@@ -73,7 +89,7 @@ impl Copies {
 
     /// Stops the copies and removes their files.
     pub(super) async fn remove(self) -> Result<(), Failure> {
-        for node in self.nodes {
+        for node in self.nodes.into_iter().chain(self.former) {
             node.stop().await;
         }
         let path = self.scratch.path();

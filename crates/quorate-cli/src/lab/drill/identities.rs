@@ -58,7 +58,7 @@ impl<'a> SeizedIdentities<'a> {
         if !self.former.is_empty() {
             lines.push(format!(
                 "The copied identities of {} have left the roster. They count only while `quorate \
-                 cluster status` shows their renewal as open.",
+                 cluster status` shows their renewal as open, or their old home as not erased.",
                 names(&self.former)
             ));
         }

@@ -95,13 +95,14 @@ async fn seize(
         progress.show(&format!("trying {} …", haul.public.key));
         attacks.push(adversary.attack(haul, attacks.len() < args.scope.tries).await?);
     }
-    let seized: Vec<_> = copies.nodes.iter().map(|node| node.handle().entry()).collect();
+    let seized = copies.nodes.iter().map(|node| node.handle().entry()).collect();
     let (cluster, logged) = (copies.cluster()?, logged(copies)?);
     // Old copies cannot know that their identities have left the roster since.
     let known =
         home.map(Home::cluster).filter(|own| own.roster().version > cluster.roster().version);
     let hauls = attacks.iter().map(|attack| &attack.haul);
-    let identities = SeizedIdentities::new(known.unwrap_or(&cluster), &seized, hauls);
+    let found: Vec<_> = copies.homes().map(|node| node.handle().entry()).collect();
+    let identities = SeizedIdentities::new(known.unwrap_or(&cluster), &found, hauls);
     let attacks = &attacks[..];
     Ok(Seizure { cluster, seized, attacks, identities, logged, args }.report())
 }
@@ -126,7 +127,7 @@ fn find_home(node: &Path, home: Option<&Home>) -> Result<PathBuf, Failure> {
 
 fn unseal(copies: &Copies, scope: &DrillScope) -> Result<Vec<Haul>, Failure> {
     let mut shares = Vec::new();
-    for node in &copies.nodes {
+    for node in copies.homes() {
         let found = node.shares(|name| scope.includes(name.as_str())).map_err(Failure::new)?;
         shares.extend(found.into_iter().map(|share| (node.handle().entry().index, share)));
     }

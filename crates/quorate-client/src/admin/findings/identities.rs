@@ -4,7 +4,7 @@
 use super::{Finding, Severity, short_list};
 use crate::{
     error::Error,
-    evidence::custody::{Identities, OpenRenewal},
+    evidence::custody::{Identities, NodeIdentity, OpenRenewal},
     operator::Operator,
 };
 use quorate_quorum::holders::{Obstacle, Obstacles};
@@ -26,12 +26,13 @@ pub async fn fetch(operator: &Operator, obstacles: &Obstacles) -> Result<Identit
     }
 }
 
-/// Reports the open renewals, and the seating that runs out first.
+/// Reports the open renewals, old homes that remain, and the seating that runs out first.
 #[must_use]
 pub fn findings(identities: &Identities) -> Vec<Finding> {
     let open = identities.open.iter().filter(|_| identities.is_checked);
     let (unconfirmed, unfinished): (Vec<_>, Vec<_>) = open.partition(|open| open.is_unconfirmed());
     let mut found: Vec<Finding> = unfinished.into_iter().map(open_renewal).collect();
+    found.extend(unerased_homes(identities));
     found.extend(unconfirmed_renewals(&unconfirmed));
     found.extend(identities.fullest_seating.as_ref().and_then(seating));
     found
@@ -85,6 +86,24 @@ fn unconfirmed_renewals(renewals: &[&OpenRenewal]) -> Option<Finding> {
         about: "renewals",
         text: format!("the renewal of {} is not proven closed: {lacking}", short_list(&names)),
         mend: "start these nodes, or upgrade them".into(),
+    })
+}
+
+/// An old home can be erased only after the moves, so an open renewal comes first.
+fn unerased_homes(identities: &Identities) -> Option<Finding> {
+    let is_moved = |old: &&NodeIdentity| {
+        identities.renewal_of(&old.node.identity).is_none_or(OpenRenewal::is_unconfirmed)
+    };
+    let erasable = identities.unerased.iter().filter(is_moved);
+    let names: Vec<&str> = erasable.map(|old| old.node.name.as_str()).collect();
+    (!names.is_empty()).then(|| Finding {
+        severity: Severity::Warning,
+        about: "renewals",
+        text: format!(
+            "the old home of {} is not erased, so a copy of its disk has the old shares too",
+            short_list(&names)
+        ),
+        mend: "its administrator runs quorate-node erase-former".into(),
     })
 }
 

@@ -5,7 +5,8 @@
 //! one node that lacks the roster still deals to the copy, and one old share still adds to it.
 //!
 //! Everything here follows from the verified rosters and from fresh reports, so it holds for any
-//! identity that leaves, by whichever command. No report shows whether an old home is erased.
+//! identity that leaves, by whichever command. A node also reports an old home that a renewal has
+//! left on its disk. No report shows whether the disk of a replaced machine is erased.
 
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,9 @@ pub struct Identities {
     pub current: Vec<NodeIdentity>,
     /// The renewals that are not proven closed, the oldest first.
     pub open: Vec<OpenRenewal>,
+    /// The former identities whose homes are still on their successors' disks, by index. Any later
+    /// copy of such a disk has their shares too.
+    pub unerased: Vec<NodeIdentity>,
     /// Whether the nodes were asked, or did not have to be. If not, `open` has all that may be open.
     pub is_checked: bool,
     /// The hybrid version that renewals will use up first. Not a stable interface.
@@ -71,7 +75,8 @@ pub enum Lack {
     Roster,
     /// The node holds shares of a committee with the old identity.
     Move {
-        /// The number of key versions with such a share, also from a move that never finished.
+        /// The number of key versions with such a share, or with a key to receive one, also from a
+        /// move that never finished.
         versions: u32,
         /// One of these shares.
         example: ShareId,
@@ -133,6 +138,16 @@ impl Identities {
         let (current, former) = terms(&rosters);
         let versions: BTreeMap<Hash, u32> =
             rosters.iter().map(|(roster, hash)| (*hash, roster.version)).collect();
+        let is_kept = |(old, left): &&(NodeIdentity, &Roster)| {
+            let index = old.node.index;
+            let succeeds = |peer: &NodeIdentity| {
+                (peer.node.index, peer.roster_version) == (index, left.version)
+            };
+            current.iter().any(succeeds) && reports.get(&index).is_some_and(|r| r.has_former_home)
+        };
+        let mut unerased: Vec<_> =
+            former.iter().filter(is_kept).map(|(old, _)| old.clone()).collect();
+        unerased.sort_by_key(|old| old.node.index);
         let open = former.into_iter().filter_map(|(old, left)| {
             let lack = |peer: &NodeIdentity| {
                 let report = reports.get(&peer.node.index);
@@ -157,7 +172,7 @@ impl Identities {
         let open = open.collect();
         let seatings = reports.values().filter_map(|report| report.fullest_seating.clone());
         let fullest_seating = seatings.min_by_key(SeatingUse::room);
-        Self { current, open, is_checked: true, fullest_seating }
+        Self { current, open, unerased, is_checked: true, fullest_seating }
     }
 
     /// Returns the identity that has been in the roster longest, and of several the lowest index.
@@ -174,11 +189,12 @@ impl Identities {
     }
 
     /// Returns the time at which the oldest identity joined whose copies still count. Copies of
-    /// earlier identities add up with none that is yet to be made.
+    /// earlier identities add up with none that is yet to be made, if their disks are erased. An
+    /// identity exists, and can be copied, some time before it joins.
     #[must_use]
     pub fn copies_count_since(&self) -> Millis {
         let counting = self.current.iter().chain(self.open.iter().map(|renewal| &renewal.old));
-        counting.map(|identity| identity.since).min().unwrap_or_default()
+        counting.chain(&self.unerased).map(|identity| identity.since).min().unwrap_or_default()
     }
 }
 

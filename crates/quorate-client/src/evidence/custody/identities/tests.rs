@@ -59,7 +59,15 @@ fn chain(rosters: &[[u8; 3]]) -> Cluster {
 fn reports(cluster: &Cluster, nodes: &[(u16, u32)]) -> BTreeMap<NodeIndex, RenewalReport> {
     let report = |&(node, version): &(u16, u32)| {
         let roster = cluster.roster_at(version).map_or(Hash([7; 32]), |(_, hash)| hash);
-        (index(node), RenewalReport { roster, former: Vec::new(), fullest_seating: None })
+        (
+            index(node),
+            RenewalReport {
+                roster,
+                former: Vec::new(),
+                fullest_seating: None,
+                has_former_home: false,
+            },
+        )
     };
     nodes.iter().map(report).collect()
 }
@@ -93,6 +101,17 @@ fn renewal_needs_every_former_peer() {
         ["node-2: roster version 3 is missing at node-3"]
     );
     assert_eq!(lacking(&cluster, &[(1, 3), (2, 3), (3, 9)]).len(), 2, "an unknown roster");
+}
+
+#[test]
+fn unerased_home_keeps_old_copies_counting() {
+    let cluster = chain(&[[1, 2, 3], [11, 12, 13], [21, 22, 23]]);
+    let mut reports = reports(&cluster, &[(1, 3), (2, 3), (3, 3)]);
+    assert_eq!(Identities::from_reports(&cluster, &reports).copies_count_since(), day(300));
+    reports.get_mut(&index(2)).unwrap().has_former_home = true;
+    let identities = Identities::from_reports(&cluster, &reports);
+    let unerased: Vec<_> = identities.unerased.iter().map(|old| old.node.identity).collect();
+    assert_eq!((unerased, identities.copies_count_since()), (vec![key(12).public()], day(200)));
 }
 
 #[test]
