@@ -44,20 +44,9 @@ fn one_has_missed_its_share() -> Scenario {
 
 #[test]
 fn renewals_outdate_copies() {
-    holds("2 of 3, two renewals", renewals(3, 2, 2));
-    holds("2 of 4, a missed share", one_has_missed_its_share());
-}
-
-#[test]
-#[ignore = "larger committees and whole rounds"]
-fn renewals_outdate_copies_in_a_whole_round() {
-    holds("2 of 3, three renewals", renewals(3, 2, 3));
-}
-
-#[test]
-#[ignore = "larger committees and whole rounds"]
-fn renewals_outdate_copies_at_three_of_five() {
+    holds("2 of 3, a whole round", renewals(3, 2, 3));
     holds("3 of 5, one renewal", renewals(5, 3, 1));
+    holds("2 of 4, a missed share", one_has_missed_its_share());
 }
 
 #[test]
