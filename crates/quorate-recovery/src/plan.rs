@@ -25,8 +25,8 @@ use crate::{
     survey::{Survey, Version, VersionId},
 };
 use quorate_types::{
-    Cluster, CodecError, Format, Hash, KeyName, Millis, NodeIndex, Order, Part, Reader, Roster,
-    RosterChain, RosterError, SignedOrder, VerifiedOrder, Writer, authority::Seal,
+    Action, Cluster, CodecError, Format, Hash, KeyName, Millis, NodeIndex, Order, Part, Reader,
+    Roster, RosterChain, RosterError, SignedOrder, VerifiedOrder, Writer, authority::Seal,
     order::MAX_ORDER_LIFE,
 };
 use std::collections::BTreeMap;
@@ -246,6 +246,19 @@ impl Plan {
     #[must_use]
     pub fn moves(&self) -> &[Order] {
         &self.moves
+    }
+
+    /// Returns the RSA versions of which a node gets a second seat, which
+    /// [`Choices::danger_concentrated`] has permitted, each with such a node.
+    #[must_use]
+    pub fn second_seats(&self) -> BTreeMap<VersionId, NodeIndex> {
+        let second_seat = |order: &Order| {
+            let Action::Reshare(to) = &order.action else { return None };
+            let id = (to.name.clone(), to.version);
+            let version = self.survey.versions().get(&id)?;
+            Some((id, rsa_seats::second_seat(&self.survey, version, &to.committee)?))
+        };
+        self.moves.iter().filter_map(second_seat).collect()
     }
 
     /// Returns the recovery order. Its hash names the recovery.

@@ -16,6 +16,8 @@ pub struct Outlook {
     /// Those of them that are RSA keys. Their pieces come back unchanged, so that old copies count
     /// again until the next refresh.
     pub old_pieces: Vec<VersionId>,
+    /// The RSA versions of which a plan gives a node a second seat. Empty without a plan.
+    pub second_seats: BTreeMap<VersionId, NodeIndex>,
     /// The versions with too few shares.
     pub lost: Vec<VersionShares>,
     /// The keys that stay out, because their deletion was due at these times.
@@ -71,6 +73,7 @@ impl Outlook {
             cluster: survey.cluster().clone(),
             saved: Vec::new(),
             old_pieces: Vec::new(),
+            second_seats: BTreeMap::new(),
             lost: Vec::new(),
             deleted: BTreeMap::new(),
             undeleted: BTreeMap::new(),

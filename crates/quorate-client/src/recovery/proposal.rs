@@ -104,7 +104,8 @@ impl Proposal {
     /// Returns what the plan saves and loses.
     #[must_use]
     pub fn outlook(&self) -> Outlook {
-        Outlook::new(self.plan.survey(), self.plan.fates(), self.plan.choices())
+        let outlook = Outlook::new(self.plan.survey(), self.plan.fates(), self.plan.choices());
+        Outlook { second_seats: self.plan.second_seats(), ..outlook }
     }
 
     /// Returns the withdrawals and keys in `own` that the plan lacks.

@@ -60,7 +60,24 @@ pub(super) fn without_second_seat(
     roster: &Roster,
     first: Committee,
 ) -> Result<Committee, String> {
+    let Some(node) = second_seat(survey, version, &first) else { return Ok(first) };
+    let other = alternatives(&first, roster)
+        .into_iter()
+        .find(|to| second_seat(survey, version, to).is_none());
+    other.ok_or_else(|| {
+        format!(
+            "node {node} would get the RSA pieces of a second seat, because of an earlier \
+             recovery; leave fewer nodes out, or accept that with --danger-concentrated"
+        )
+    })
+}
+
+/// Returns a member of `to` that would get a second seat of one of the version's sharings.
+pub(super) fn second_seat(survey: &Survey, version: &Version, to: &Committee) -> Option<NodeIndex> {
     let saved: Vec<_> = version.sources().values().filter_map(|s| Saved::new(&s.public)).collect();
+    if saved.is_empty() {
+        return None;
+    }
     let birth = version.birth().public();
     let moves = survey.orders_of(&birth.key).filter(|order| is_move(order.order()));
     let moves: Vec<_> = moves
@@ -71,34 +88,24 @@ pub(super) fn without_second_seat(
     for saved in &saved {
         // A recovery that never finished has handed out pieces too.
         let later = moves.iter().filter(|to| to.first_number > saved.epoch.epoch.number);
-        for to in later.map(|to| &to.committee).chain([&saved.epoch.committee]) {
-            for (node, seat) in saved.dealt_to(to) {
+        for earlier in later.map(|to| &to.committee).chain([&saved.epoch.committee]) {
+            for (node, seat) in saved.dealt_to(earlier) {
                 held.entry((&saved.offset[..], node)).or_default().insert(seat);
             }
         }
     }
-    let gets_second = |to: &Committee| {
-        // Two epochs of one sharing may also seat a newcomer differently within this recovery.
-        let mut given = BTreeMap::new();
-        for saved in &saved {
-            for (node, seat) in saved.dealt_to(to) {
-                let holder = (&saved.offset[..], node);
-                let is_other = held.get(&holder).is_some_and(|had| !had.contains(seat));
-                if is_other || *given.entry(holder).or_insert(seat) != seat {
-                    return Some(node);
-                }
+    // Two epochs of one sharing may also seat a newcomer differently within this recovery.
+    let mut given = BTreeMap::new();
+    for saved in &saved {
+        for (node, seat) in saved.dealt_to(to) {
+            let holder = (&saved.offset[..], node);
+            let is_other = held.get(&holder).is_some_and(|had| !had.contains(seat));
+            if is_other || *given.entry(holder).or_insert(seat) != seat {
+                return Some(node);
             }
         }
-        None
-    };
-    let Some(node) = gets_second(&first) else { return Ok(first) };
-    let other = alternatives(&first, roster).into_iter().find(|to| gets_second(to).is_none());
-    other.ok_or_else(|| {
-        format!(
-            "node {node} would get the RSA pieces of a second seat, because of an earlier \
-             recovery; leave fewer nodes out, or accept that with --danger-concentrated"
-        )
-    })
+    }
+    None
 }
 
 /// Returns the committees of the same shape, first those that keep the most members.

@@ -237,6 +237,9 @@ fn planned(world: &World, without: &[u8], is_waived: bool) -> Result<Vec<u16>, S
     choices.without = without.iter().map(|node| index(*node)).collect();
     choices.danger_concentrated = is_waived;
     let plan = Plan::write(&world.cluster, &mut file, choices).map_err(|e| e.to_string())?;
+    // Signers learn of the second seat that they accept.
+    let second: Vec<_> = plan.second_seats().into_values().collect();
+    assert_eq!(second, Vec::from_iter(is_waived.then(|| index(4))));
     let Action::Reshare(to) = &plan.moves()[0].action else { panic!("not a move") };
     Ok(to.committee.indices().map(NodeIndex::get).collect())
 }

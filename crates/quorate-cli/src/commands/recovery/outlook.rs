@@ -17,6 +17,8 @@ const SHOWN: usize = 8;
 pub(super) const UNPROVEN: &str = "signed, but not proven in effect; they only take away";
 pub(super) const OLD_PIECES: &str = "WARNING: RSA pieces come back unchanged, so old disks and \
     copies add up with the new nodes until `quorate share refresh` has run for";
+const SECOND_SEAT: &str = "DANGER: --danger-concentrated gives a node the RSA pieces of a second \
+    seat, so that it counts twice towards the threshold of";
 
 /// Lists the first items, and counts the others.
 pub(super) fn some<T: Display>(items: impl IntoIterator<Item = T>) -> String {
@@ -108,6 +110,9 @@ pub(super) fn custodians(generation: &Generation) -> String {
 pub(super) fn lines(outlook: &Outlook) -> Vec<String> {
     let mut lines = saved_lines(outlook);
     lines.extend(listed(OLD_PIECES, outlook.old_pieces.iter().map(title)));
+    let seated =
+        outlook.second_seats.iter().map(|(id, node)| format!("{} (node {node})", title(id)));
+    lines.extend(listed(SECOND_SEAT, seated));
     let lost = outlook.lost.iter().map(|shares| {
         let (version, found, needed) = (title(&shares.id), shares.found, shares.threshold);
         if found < needed {
@@ -222,6 +227,9 @@ pub(super) fn json(outlook: &Outlook) -> Value {
     json!({
         "saved": outlook.saved.iter().map(shares).collect::<Vec<_>>(),
         "old_pieces": versions_json(&outlook.old_pieces),
+        "second_seats": outlook.second_seats.iter().map(|((key, version), node)| json!({
+            "key": key.as_str(), "version": version.get(), "node": node.get(),
+        })).collect::<Vec<_>>(),
         "lost": outlook.lost.iter().map(shares).collect::<Vec<_>>(),
         "deleted": dated(&outlook.deleted),
         "deletion_dropped": dated(&outlook.undeleted),
