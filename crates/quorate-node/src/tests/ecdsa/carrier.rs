@@ -1,6 +1,9 @@
 //! The real carrier with the nodes' real handlers, without a network between them.
 
-use super::rig::{Opened, PAIR, Rig, hash, index, message, status};
+use super::{
+    liars::false_hellos,
+    rig::{Opened, PAIR, Rig, hash, index, message, status},
+};
 use crate::{
     api::Api,
     tests::{
@@ -189,4 +192,15 @@ async fn frozen_node_answers_letters_with_its_refusal() {
         }
     };
     assert!(matches!(answer.outcome, Some(node_answer::Outcome::Refusal(_))));
+}
+
+#[tokio::test]
+async fn client_learns_of_a_pause_through_the_carrier() {
+    let rig = Rig::new(Suite::EcdsaSecp256k1);
+    let (lie, mail) = false_hellos(&rig, |hello| hello[..32].fill(0xff));
+    rig.deliver(&[0], &lie, 0, &mail);
+    let ask = rig.ask(PAIR, vec![message(b"m")]);
+    let outcome = start(&handlers(&rig), &ask, Conduct::Honest).await.unwrap();
+    assert!(outcome.failures.is_empty(), "{:?}", outcome.failures);
+    assert_eq!(status(&open(&rig, &ask, &outcome)[0]), EcdsaStatus::Accuses(index(1)));
 }

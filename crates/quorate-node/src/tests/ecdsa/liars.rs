@@ -18,7 +18,7 @@ use quorate_types::{Demands, Suite, ecdsa::EcdsaStatus};
 
 /// Opens a request at both nodes, and returns their hellos. The second has changed its point and
 /// tag, and signed them.
-fn false_hellos(rig: &Rig, change: fn(&mut [u8])) -> (Ask, Mail) {
+pub(super) fn false_hellos(rig: &Rig, change: fn(&mut [u8])) -> (Ask, Mail) {
     let ask = rig.ask(PAIR, vec![message(b"m")]);
     assert!(rig.send(PAIR, &ask).iter().all(Result::is_ok));
     let mut mail = rig.letters(PAIR, &ask, 0);
