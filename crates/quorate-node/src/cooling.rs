@@ -138,6 +138,16 @@ pub(crate) fn is_open(local: &Local, posting: &Hash) -> bool {
     counts.as_ref().and_then(|c| c.marks.get(posting)).is_some_and(|mark| *mark != Mark::Passed)
 }
 
+/// Returns whether peers' word can let a posting pass. A node that counts the wait of an owner's rule
+/// itself, or has its veto, takes none: outside nodes and one deceived newcomer would be enough.
+pub(crate) fn heeds_peers(local: &Local, posting: &Hash) -> Result<bool, Fault> {
+    let sheet = local.sheet(Section::Cooling)?;
+    let notice = sheet.0.get(posting).map(|held| held.posting.notice());
+    let counts = sync::read(&local.counts);
+    let mark = counts.as_ref().and_then(|counts| counts.marks.get(posting));
+    Ok(!matches!(notice, Some(Notice::OwnerRule(_))) || mark == Some(&Mark::FOLLOWS_PEERS))
+}
+
 /// Returns the only key that a rule on the board concerns.
 pub(crate) fn key_of(local: &Local, posting: &Hash) -> Result<Option<KeyName>, Fault> {
     let sheets = [local.sheet(Section::Cooling)?, local.sheet(Section::Approvers)?];

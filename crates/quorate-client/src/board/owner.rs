@@ -16,7 +16,10 @@ use quorate_crypto::PublicKey;
 use quorate_quorum::cooling::stages;
 use quorate_recovery::last_recovery;
 use quorate_rpc::Fault;
-use quorate_types::{Cluster, Hash, NodeIndex, owner::OwnNodes};
+use quorate_types::{
+    Cluster, Hash, NodeIndex,
+    owner::{FEWEST_OWN, OwnNodes},
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The owner's rule, with the nodes' signed word on it.
@@ -35,7 +38,7 @@ pub struct OwnerRule {
 
 impl Client {
     /// Asks every node for the owner's rule, and pins it in the home. Once it is pinned, only the word
-    /// of an own node changes or ends it, so it is also returned while no node answers.
+    /// of own nodes changes or ends it, so it is also returned while no node answers.
     ///
     /// # Errors
     /// Fails if no node answers and no rule is pinned, unless the cluster is too old to have a board.
@@ -166,11 +169,14 @@ fn believed(
         let passed = views.iter().filter(|(_, view)| view.posting == hash && view.has_passed);
         let passed: Vec<NodeIndex> = passed.map(|(node, _)| *node).collect();
         let is_proven = match current.as_deref().and_then(|current| own_nodes(cluster, current)) {
-            // The second case is that of a home which has slept until all those own nodes had left.
-            Some(own) => {
-                own.own(roster).iter().any(|node| passed.contains(node))
-                    || passed.len() >= usize::from(own.threshold()).min(roster.nodes.len())
-            }
+            Some(own) => match own.own(roster) {
+                // This home has slept until those own nodes had left.
+                left if left.len() < FEWEST_OWN => {
+                    passed.len() >= usize::from(own.threshold()).min(roster.nodes.len())
+                }
+                // One is too few, since outside nodes can deceive a node that has just joined.
+                left => left.iter().filter(|node| passed.contains(node)).count() >= FEWEST_OWN,
+            },
             None => {
                 own_nodes(cluster, posting).is_some()
                     && sheet.0.get(&hash).is_some_and(|held| held.confirmed.is_some())

@@ -216,14 +216,18 @@ fn keep_owner_rule(plan: &Plan, file: &Remains) -> Result<(), PlanError> {
     let survey = plan.survey();
     let own = owner::check_recovery(survey.cluster(), plan.roster(), file.all());
     let own = own.map_err(|error| PlanError::Rule(error.to_string()))?;
-    // Members keep their indices, unless others take the places of nodes that are left out.
-    let Some(own) = own.filter(|_| !plan.choices().without.is_empty()) else { return Ok(()) };
+    // Others take the places of members that have left, and operators cannot choose which. So one
+    // key must not keep all the others from coming back.
+    let Some(own) = own.filter(|_| !plan.choices().danger_concentrated) else { return Ok(()) };
     for order in plan.moves() {
         if let Action::Reshare(to) = &order.action
             && let Some(version) = survey.versions().get(&(to.name.clone(), to.version))
             && let Err(error) = own.check_move(version.committee(), &to.committee)
         {
-            return Err(PlanError::Rule(format!("key {}: {error}; leave no node out", to.name)));
+            return Err(PlanError::Rule(format!(
+                "key {}: {error}; leave no node out, or accept that with --danger-concentrated",
+                to.name
+            )));
         }
     }
     Ok(())

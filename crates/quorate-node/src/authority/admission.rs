@@ -91,6 +91,7 @@ pub(crate) fn vouch(authority: &Authority, request: &VouchRequest) -> Result<(),
         }
         authority.vouched.note(order, cluster.roster_hash(), peers);
         if cooling::is_open(&authority.local, &order)
+            && cooling::heeds_peers(&authority.local, &order)?
             && super::peers::has_waited(
                 authority,
                 &order,

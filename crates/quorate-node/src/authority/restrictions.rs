@@ -53,10 +53,11 @@ fn is_extended(local: &Local) -> Result<bool, Fault> {
 
 /// Names the postings that guard a key here. Freezes of clients come last, and may not all fit.
 pub(crate) fn state(local: &Local, name: &KeyName) -> Result<Vec<Stated>, Fault> {
-    // The owner's rule needs upgraded nodes in any case, and must not rest on a coordinator's report.
+    // Under the owner's rule all nodes are upgraded, and nothing may rest on a coordinator's report.
     let mut postings = Vec::from_iter(owner::posting(local)?);
+    let states_all = !postings.is_empty() || is_extended(local)?;
     postings.extend(approval_rules(local, name)?);
-    if is_extended(local)? {
+    if states_all {
         postings.extend(cooling_rules(local, name)?);
         postings.extend(freezes(local, name)?);
     }
@@ -109,12 +110,17 @@ fn freezes(local: &Local, name: &KeyName) -> Result<Vec<Held>, Fault> {
 }
 
 /// Returns whether a dealer names a posting that this node holds as firmly, or knows to have ended.
-pub(super) fn obeys(authority: &Authority, stated: &Stated) -> Result<bool, Fault> {
+pub(crate) fn obeys(authority: &Authority, stated: &Stated) -> Result<bool, Fault> {
     if !is_posting(stated) {
         return Ok(false);
     }
     for section in [Section::Freezes, Section::Cooling, Section::Approvers] {
         if let Some(held) = authority.local.sheet(section)?.0.get(&stated.order) {
+            // A coordinator can show a new node a vetoed rule first, which then binds there.
+            if matches!(held.posting.notice(), Notice::OwnerRule(_)) {
+                let in_force = owner::posting(&authority.local)?;
+                return Ok(in_force.is_some_and(|rule| rule.posting.hash() == stated.order));
+            }
             return Ok(held.confirmed.is_some() || stated.revision == UNCONFIRMED);
         }
     }

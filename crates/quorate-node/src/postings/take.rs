@@ -5,7 +5,7 @@ use crate::{
     authority::peers, core::Core, local::board::place, log::unlogged, views::readers::Reader,
 };
 use quorate_board::{
-    Held, PostingError, Section, Sheet, SignedPosting, VerifiedPosting,
+    Held, Notice, PostingError, Section, Sheet, SignedPosting, VerifiedPosting,
     call::{Listing, Query},
     cooling::restricts,
 };
@@ -112,11 +112,16 @@ fn store(
 ) -> Result<(), Fault> {
     let (local, hash) = (&*core.local, held.posting.hash());
     let mut batch = Batch::new().put(Tree::Orders, place(section, &hash), held.stored().to_bytes());
+    // Outside nodes can make a new node believe in the end of the owner's rule. That must not get it
+    // a share from dealers who still have the rule.
+    let is_owners = matches!(held.posting.notice(), Notice::OwnerRule(_));
     let mut after = Sheet::clone(before);
     after.0.insert(hash, held);
     let superseded = sections::superseded(core, section, &after);
     if superseded.contains(&hash) {
-        core.authority.superseded.note(hash);
+        if !is_owners {
+            core.authority.superseded.note(hash);
+        }
         let text = "a later order has already lifted or replaced this one";
         return Err(Fault::new(FaultKind::FailedPrecondition, text));
     }

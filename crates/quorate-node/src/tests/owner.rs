@@ -2,7 +2,7 @@
 //! all that they are asked, and the tests are their coordinator.
 
 use super::{
-    board::{HOUR, bring, draft, post},
+    board::{HOUR, bring, draft, freeze, post},
     fixture::*,
 };
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
     quarantine::{self, QuarantineStatus},
     requests::Reply,
 };
-use quorate_board::{Notice, Posting, cooling::Rule as Wait, owner::Rule};
+use quorate_board::{Notice, Posting, cooling::Rule as Wait, freeze::Target, owner::Rule};
 use quorate_ceremony::{Conductor, Descent, Outcome, Pace, StepKind, Ticket};
 use quorate_crypto::{answer::ReplyKey, hash::Label};
 use quorate_types::*;
@@ -235,12 +235,46 @@ fn rule_binds_at_once_and_its_change_waits() {
 fn late_node_obeys_the_rule_without_its_peers() {
     let world = six_nodes();
     let rule = name_own_nodes(&world);
-    // No coordinator has to ask for it.
+    let frozen = post_at_own_nodes(&world, freeze(Target::Everything, "why"));
+    // No coordinator has to ask for these.
     let policy = restrictions::state(&world.nodes[0].core.local, &KEY.parse().unwrap()).unwrap();
-    assert!(policy.iter().any(|stated| stated.order == rule.hash()));
+    let stated: Vec<Hash> = policy.iter().map(|stated| stated.order).collect();
+    assert_eq!(stated, [rule.hash(), frozen.hash()]);
 
     world.clock.pass(2 * HOUR);
     let late = &world.nodes[5].core;
     bring(late, &rule, &[&world.nodes[0].core]).unwrap();
     assert!(in_force(late) == Some(rule.hash()) && !cooling::has_passed(&late.local, &rule.hash()));
+}
+
+#[test]
+fn node_under_another_rule_gets_no_share() {
+    let world = six_nodes();
+    // Operators have signed another rule and an end, and have vetoed both.
+    let other = draft(&world, Notice::OwnerRule(Rule::new([4, 5].map(public).into(), 5)), HOUR);
+    let (rule, dealer) = (name_own_nodes(&world), &*world.nodes[0].core);
+    world.clock.pass(1);
+    let end = draft(&world, Notice::OwnerRule(Rule::default()), HOUR);
+    let wait = draft(&world, Notice::Rule(Wait { key: None, wait: HOUR }), HOUR);
+    let policy = restrictions::state(&dealer.local, &KEY.parse().unwrap()).unwrap();
+    // A coordinator shows them to empty nodes first. The third node is not deceived.
+    for (i, first) in OUTSIDE.into_iter().zip([vec![&wait, &other], vec![&end], vec![&wait]]) {
+        let receiver = &*world.nodes[i].core;
+        first.into_iter().for_each(|posting| _ = post(receiver, posting, &OPERATORS).unwrap());
+        assert_eq!(bring(receiver, &rule, &[dealer]).is_ok(), i != 4);
+        assert_eq!(restrictions::obeys(&receiver.authority, &policy[0]).unwrap(), i == 5, "{i}");
+    }
+}
+
+#[test]
+fn no_peers_shorten_the_wait_for_the_end() {
+    let world = with_key(4);
+    let (core, rule) = (&world.nodes[0].core, name_own_nodes(&world));
+    post(core, &draft(&world, Notice::Rule(Wait { key: None, wait: HOUR }), HOUR), &OPERATORS)
+        .unwrap();
+    // The other own nodes have no cooling-off, as if they were new.
+    let end = post_at_own_nodes(&world, Notice::OwnerRule(Rule::default()));
+    OUTSIDE.into_iter().for_each(|i| _ = post(&world.nodes[i].core, &end, &OPERATORS).unwrap());
+    world.vouch(0, &[1, 2, 3, 4, 5], &[end.hash()]);
+    assert_eq!((in_force(core), in_force(&world.nodes[1].core)), (Some(rule.hash()), None));
 }

@@ -132,7 +132,7 @@ fn since(own: &OwnNodes, key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> S
 }
 
 /// Returns whether each order from the version's birth to its current epoch is known. They name each
-/// other by hash, so nobody can withhold one unnoticed.
+/// other by hash, so nobody can withhold one of those unnoticed. A later one that never finished can be.
 fn is_unbroken(key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> bool {
     let birth = key.verified().order();
     // The order of a schedule stands in a chain of its own.
@@ -140,8 +140,10 @@ fn is_unbroken(key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> bool {
     let mut chain = std::iter::successors(Some(key.epoch().order()), |order| {
         orders.get(&order.order().predecessor)
     });
-    chain.any(|order| {
-        order.hash() == birth.hash()
-            || (is_scheduled && order.terms().is_some_and(|terms| terms.newest < key.version()))
-    })
+    // Every key has an order, so an empty list is one that could not be read.
+    !orders.is_empty()
+        && chain.any(|order| {
+            order.hash() == birth.hash()
+                || (is_scheduled && order.terms().is_some_and(|terms| terms.newest < key.version()))
+        })
 }

@@ -88,7 +88,8 @@ fn only_own_nodes_change_or_end_the_rule() {
     for later in [posting(2, &[]), posting(2, &[4, 5, 6])] {
         assert_eq!(judge(Some(&rule), &[(outside, &later)]), Some(rule.hash()));
         assert_eq!(judge(None, &[(&[1], &rule), (outside, &later)]), Some(rule.hash()));
-        assert_eq!(judge(Some(&rule), &[(&[1], &later)]), Some(later.hash()));
+        assert_eq!(judge(Some(&rule), &[(&[1, 4, 5, 6], &later)]), Some(rule.hash()));
+        assert_eq!(judge(Some(&rule), &[(&[1, 2], &later)]), Some(later.hash()));
         assert_eq!(judge(Some(&later), &[(outside, &rule)]), Some(later.hash()), "a replay");
     }
     assert_eq!(judge(None, &[(outside, &posting(2, &[]))]), None, "an end alone is not pinned");
