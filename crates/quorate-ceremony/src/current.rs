@@ -171,7 +171,9 @@ pub(crate) fn own_signatures(
 ) -> Result<(), Fault> {
     let (record, public, history) = (epoch.record(), epoch.public(), &state.standing);
     let is_known = history.in_force.is_some_and(|e| e.number >= public.epoch.number);
-    if is_known || !is_member(me, epoch) {
+    // A member that has lost all of the version has nothing to erase, and must remain repairable.
+    let is_blank = history.in_force.is_none() && history.live.is_empty();
+    if is_known || is_blank || !is_member(me, epoch) {
         return Ok(());
     }
     // A node keeps what it has signed active until a higher epoch is in force.

@@ -150,13 +150,15 @@ fn only_valid_forgeries_in_a_parent_freeze_the_key() {
     }
 }
 
-/// A forged birth would fix another public key at a member that has no record yet.
+/// A forged birth would fix another public key at a member that is still creating the version.
 #[test]
 fn forged_birth_in_a_descent_freezes_the_key() {
     let mut thief = World::seeded(2);
     let forged = Key::born(&mut thief);
     let order = forged.order(&thief, &SAME);
     let number = order.terms().unwrap().first_number;
-    let fault = ask_to_prepare(&mut World::new(), 1, &order, number, forged.descent()).unwrap_err();
+    let mut world = World::new();
+    world.prepare_one(1, &forged.order, 1).unwrap();
+    let fault = ask_to_prepare(&mut world, 1, &order, number, forged.descent()).unwrap_err();
     assert!(matches!(fault, Fault::Impersonated(seen) if seen.what == Forgery::Active));
 }
