@@ -57,6 +57,8 @@ fn keys_need_their_owner() {
 
     refuses_other_shapes(&cluster, early["order"].as_str().unwrap());
     ok(&order(&cluster, "key create k --client client"));
+    let drill = report(&cluster, "drill seize --outside --key k --tries 0 --check");
+    assert_eq!((&drill["seized"], &drill["exposed"]), (&json!([4, 5, 6]), &json!(0)), "{drill}");
     tells_who_owns(&cluster);
     let sealed = cluster.encrypt("k", b"payroll");
 

@@ -40,9 +40,10 @@ pub struct DrillSeize {
 }
 
 pub(super) async fn run(cx: &Context, args: &DrillSeize) -> Result<Report, Failure> {
+    // This comes first, because it brings the home's roster up to date, in which names are looked up.
+    let nodes = if args.outside { outside_nodes(cx).await? } else { args.nodes.clone() };
     // A node's administrator may have no home of a client or an operator.
     let home = cx.home.is_some().then(|| cx.home()).transpose()?;
-    let nodes = if args.outside { outside_nodes(cx).await? } else { args.nodes.clone() };
     // This process is about to hold shares, like a node.
     quorate_node::harden::harden().map_err(Failure::new)?;
     let mut copies = Copies::new(&args.scratch.clone().unwrap_or_else(std::env::temp_dir))?;
