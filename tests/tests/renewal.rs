@@ -189,9 +189,14 @@ fn interrupted_moves(cluster: &mut Cluster) {
     assert_eq!((&closed["stage"], &closed["erase_at"]), (&json!("closed"), &json!(3)), "{closed}");
     let warning = "the old home of node-3 is not erased";
     has(&ok(&run(cluster, CAROL, "cluster status")), warning);
-    let seized = report(cluster, CAROL, "drill seize 3 --key k --tries 0");
+    let seized = report(cluster, CAROL, "drill seize 3 --key k --tries 2");
     assert_eq!(seized["identities"]["former"], json!([3]), "{seized}");
     assert_eq!(seized["keys"].as_array().unwrap().len(), 2, "the old share and the new: {seized}");
+    // A former identity has signed the key's birth, so the drill needs the seal to get this far.
+    for key in seized["keys"].as_array().unwrap() {
+        let outcome = key["attempts"][0]["request"]["outcome"].as_str();
+        assert!(matches!(outcome, Some("no-quorum" | "refused")), "{seized}");
+    }
     ok(&administer(cluster, 3, "erase-former"));
     assert!(!ok(&run(cluster, CAROL, "cluster status")).contains(warning));
     assert_eq!(report(cluster, CAROL, "cluster renew")["erase_at"], Value::Null);

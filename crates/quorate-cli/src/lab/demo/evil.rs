@@ -13,11 +13,11 @@ use quorate_node::{Evaluator, Honest, Items};
 use quorate_quorum::Pool;
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
-    v1::{NodeEvaluateRequest, node_client::NodeClient},
+    v1::{NodeEvaluateRequest, SealRequest, node_client::NodeClient},
 };
 use quorate_types::{
     CiphertextHead, EncryptionContext, Format, Hash, KeyName, KeyRecord, KeyVersion, Operation,
-    RequestHead, RequestId,
+    RequestHead, RequestId, authority::Seal,
 };
 use rand::Rng;
 use std::path::Path;
@@ -54,6 +54,15 @@ impl Transport for EvilCoordinator {
 
     fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
         self.0.rosters(deadline)
+    }
+
+    fn seal_part(
+        &self,
+        request: SealRequest,
+        known: Seal,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        self.0.seal_part(request, known, deadline)
     }
 
     fn key(

@@ -6,8 +6,10 @@ use quorate_client::{
         BoxFuture, Details, KeyStates, Question, Records, Replies, RosterChain, Transport,
     },
 };
-use quorate_rpc::v1::{CanariesRequest, CanariesResponse};
-use quorate_types::{Attested, Format, KeyName, KeyVersion, NodeIndex, canary::CanaryReport};
+use quorate_rpc::v1::{CanariesRequest, CanariesResponse, SealRequest};
+use quorate_types::{
+    Attested, Format, KeyName, KeyVersion, NodeIndex, authority::Seal, canary::CanaryReport,
+};
 use std::sync::{Arc, OnceLock};
 
 /// Wraps a transport, and treats all other nodes as unreachable.
@@ -58,6 +60,15 @@ impl Transport for Subset {
 
     fn rosters(&self, _deadline: Deadline) -> BoxFuture<'_, Result<RosterChain, Fault>> {
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn seal_part(
+        &self,
+        request: SealRequest,
+        known: Seal,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        self.inner.seal_part(request, known, deadline)
     }
 
     fn key(
