@@ -135,7 +135,10 @@ fn with_nodes_away(cluster: &mut Cluster, sealed: &[u8], begin: &str) {
     cluster.kill(5);
     let partial = run(cluster, CAROL, "--output json freeze dealings 3 --reason snapshot");
     assert_eq!(partial.status.code(), Some(NO_QUORUM), "{}", stderr(&partial));
-    ends(&run(cluster, ALICE, begin), REFUSED, "--accept-no-spare");
+    until(|| report(cluster, ALICE, "cluster status")["serving"] == 4);
+    let refused = run(cluster, ALICE, begin);
+    ends(&refused, REFUSED, "--accept-no-spare does not end that wait");
+    has(&stderr(&refused), "THE MOVE WAITS for node-5");
     cluster.kill(4);
     assert_eq!(ok(&cluster.decrypt(sealed)), "payroll");
     (4..=5).for_each(|node| cluster.start_node(node));

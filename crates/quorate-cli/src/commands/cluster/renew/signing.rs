@@ -41,10 +41,12 @@ pub(super) async fn propose(
     let node = chosen(&identities, &card, args)?;
     refuse_open(&identities)?;
     let (draft, without_spare) = Box::pin(admin(operator).draft_renewal(node.index, card)).await?;
+    let delay = Box::pin(delay(operator, node)).await;
     if !args.accept_no_spare {
-        refuse_without_spare(&without_spare)?;
+        refuse_without_spare(&without_spare, delay.as_deref())?;
     }
     let mut lines = roster_lines(&draft);
+    lines.extend(delay);
     lines.extend(Box::pin(canaries::check(operator, node, args.accept_no_spare)).await?);
     caution(operator, &Papers::Roster(draft.chain())).await;
     sign_sequel(operator, draft.roster(), Some(lines), args).await?;
@@ -82,6 +84,7 @@ pub(super) async fn join(
     if let Some(lines) = &mut lines {
         // The proposer has decided about spares.
         lines.extend(Box::pin(canaries::check(operator, &next.node, true)).await?);
+        lines.extend(Box::pin(delay(operator, &next.node)).await);
         lines.extend(review::cautions(&review));
     }
     sign_sequel(operator, &next.roster, lines, args).await?;
@@ -144,14 +147,37 @@ fn refuse_open(identities: &Identities) -> Result<(), Failure> {
     Err(Failure::with_code(code::REFUSED, text))
 }
 
-fn refuse_without_spare(versions: &[KeyAtRisk]) -> Result<(), Failure> {
+/// Names the other nodes that the move would wait for. It is only advice, so a coordinator's word does.
+async fn delay(operator: &Operator, renewed: &NodeEntry) -> Option<String> {
+    let (status, index) = (operator.status().await.ok()?, u32::from(renewed.index.get()));
+    let away = status.nodes.iter().filter(|node| node.node != index && !node.is_serving());
+    let away: Vec<&str> = away.map(|node| node.name.as_str()).collect();
+    (!away.is_empty()).then(|| {
+        format!(
+            "THE MOVE WAITS for {}: a key needs all of its nodes to move, unless its schedule \
+             allows absences, and lacks the share of {} until then. Renew when all nodes serve, and \
+             replace a lost one first",
+            away.join(", "),
+            renewed.name
+        )
+    })
+}
+
+fn refuse_without_spare(versions: &[KeyAtRisk], delay: Option<&str>) -> Result<(), Failure> {
     if versions.is_empty() {
         return Ok(());
     }
     let named: Vec<_> = versions.iter().take(SHOWN).map(ToString::to_string).collect();
+    let advice = match delay {
+        Some(delay) => format!("{delay}; --accept-no-spare does not end that wait"),
+        None => {
+            "Bring back absent nodes (see quorate cluster status), or check the backup and add \
+             --accept-no-spare"
+                .to_owned()
+        }
+    };
     let text = format!(
-        "until the move, the loss of one more node would stop {}: {}. Bring back absent nodes (see \
-         quorate cluster status), or check the backup and add --accept-no-spare",
+        "until the move, the loss of one more node would stop {}: {}. {advice}",
         count(versions.len(), "key version", "key versions"),
         named.join(", ")
     );
