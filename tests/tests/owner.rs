@@ -59,6 +59,7 @@ fn keys_need_their_owner() {
     ok(&order(&cluster, "key create k --client client"));
     let drill = report(&cluster, "drill seize --outside --key k --tries 0 --check");
     assert_eq!((&drill["seized"], &drill["exposed"]), (&json!([4, 5, 6]), &json!(0)), "{drill}");
+    misses_no_outside_node(&cluster);
     tells_who_owns(&cluster);
     let sealed = cluster.encrypt("k", b"payroll");
 
@@ -109,6 +110,19 @@ fn refuses_other_shapes(cluster: &Cluster, early: &str) {
     let card = cluster.new_node(1, "rented");
     let replace = format!("cluster replace 1 --node-file {}", card.display());
     fails(&run(cluster, ALICE, &replace), "allows 3 outside nodes in the roster, got 4");
+}
+
+/// Beside a copy of Alice's home, the folder `node-6` has another identity than that node.
+fn misses_no_outside_node(cluster: &Cluster) {
+    let site = cluster.home("site");
+    std::fs::create_dir(&site).unwrap();
+    ok(&Command::new("cp").arg("-a").arg(cluster.home(ALICE)).arg(&site).output().unwrap());
+    for (name, home) in [("node-4", "node-4"), ("node-5", "node-5"), ("node-6", "node-1")] {
+        std::os::unix::fs::symlink(cluster.home(home), site.join(name)).unwrap();
+    }
+    let mut drill = Command::new(binary("quorate"));
+    drill.arg("--home").arg(site.join(ALICE)).args(["drill", "seize", "--outside"]);
+    fails(&drill.output().unwrap(), "the copies lack the present identity of node-6");
 }
 
 fn tells_who_owns(cluster: &Cluster) {

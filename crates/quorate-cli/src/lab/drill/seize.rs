@@ -41,20 +41,20 @@ pub struct DrillSeize {
 
 pub(super) async fn run(cx: &Context, args: &DrillSeize) -> Result<Report, Failure> {
     // This comes first, because it brings the home's roster up to date, in which names are looked up.
-    let nodes = if args.outside { outside_nodes(cx).await? } else { args.nodes.clone() };
+    let outside = if args.outside { outside_nodes(cx).await? } else { Vec::new() };
     // A node's administrator may have no home of a client or an operator.
     let home = cx.home.is_some().then(|| cx.home()).transpose()?;
     // This process is about to hold shares, like a node.
     quorate_node::harden::harden().map_err(Failure::new)?;
     let mut copies = Copies::new(&args.scratch.clone().unwrap_or_else(std::env::temp_dir))?;
     // No `?` here: the copies must be stopped and removed after a failure too.
-    let report = seize(&mut copies, &nodes, home.as_ref(), args).await;
+    let report = seize(&mut copies, &outside, home.as_ref(), args).await;
     copies.remove().await?;
     report
 }
 
 /// Names the nodes that the owner's rule leaves outside.
-async fn outside_nodes(cx: &Context) -> Result<Vec<PathBuf>, Failure> {
+async fn outside_nodes(cx: &Context) -> Result<Vec<NodeEntry>, Failure> {
     let client = cx.client()?;
     let Some(rule) = Box::pin(client.owner_rule()).await? else {
         return Err(Failure::usage(
@@ -64,12 +64,29 @@ async fn outside_nodes(cx: &Context) -> Result<Vec<PathBuf>, Failure> {
     };
     let cluster = client.cluster();
     let outside = cluster.roster().nodes.iter().filter(|node| !rule.nodes.contains(&node.identity));
-    Ok(outside.map(|node| node.name.as_str().into()).collect())
+    Ok(outside.cloned().collect())
+}
+
+/// Homes are found by name, and a replaced node leaves one with the name of its successor.
+fn require_present(copies: &Copies, outside: &[NodeEntry]) -> Result<(), Failure> {
+    let is_copied = |node: &NodeEntry| {
+        copies.nodes.iter().any(|copy| copy.handle().entry().identity == node.identity)
+    };
+    let lacking: Vec<&str> =
+        outside.iter().filter(|node| !is_copied(node)).map(|node| node.name.as_str()).collect();
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "the copies lack the present identity of {}: the home of that name has another, as after a \
+         replacement. Name the directories of all outside nodes instead of --outside",
+        lacking.join(", ")
+    )))
 }
 
 async fn seize(
     copies: &mut Copies,
-    nodes: &[PathBuf],
+    outside: &[NodeEntry],
     home: Option<&Home>,
     args: &DrillSeize,
 ) -> Result<Report, Failure> {
@@ -77,7 +94,9 @@ async fn seize(
     let identity = home.map(context::identity).transpose()?;
     let mut progress = Progress::new();
     // Work on copies, so that the drill cannot change the real nodes.
-    for node in nodes {
+    let names = outside.iter().map(|node| PathBuf::from(node.name.as_str()));
+    let nodes: Vec<PathBuf> = names.chain(args.nodes.iter().cloned()).collect();
+    for node in &nodes {
         progress.show(&format!("copying {} …", node.display()));
         copies.add(&find_home(node, home)?).await?;
     }
@@ -85,6 +104,7 @@ async fn seize(
     if home.is_some_and(|home| home.cluster().fingerprint() != cluster.fingerprint()) {
         return Err(Failure::usage("--home and the nodes belong to different clusters"));
     }
+    require_present(copies, outside)?;
     // Without a home, the adversary has only the identity that it found on a seized disk.
     let identity = identity.unwrap_or_else(|| copies.nodes[0].identity().clone());
     let transport = Arc::new(copies.transport(&identity)?);
