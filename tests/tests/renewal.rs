@@ -160,6 +160,9 @@ fn signs_once(cluster: &Cluster, card: &str, code: &str) {
     ends(&run(cluster, BOB, &format!("cluster renew 3 {wrong}")), REFUSED, "nothing is signed");
     let waiting = report(cluster, BOB, "cluster renew --yes");
     assert_eq!(waiting["signatures"], 1);
+    for line in ["cluster status", "order pending"] {
+        has(&ok(&run(cluster, BOB, line)), "quorate cluster renew node-3 --code CODE");
+    }
     let plain = run(cluster, BOB, &format!("order approve {}", waiting["order"].as_str().unwrap()));
     has(&stderr(&plain), "quorate cluster renew node-3 --code CODE");
     ends(&run(cluster, BOB, &format!("cluster renew 3 {code} --yes")), WAITING, "order veto");

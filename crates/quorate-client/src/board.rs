@@ -19,6 +19,10 @@ pub use inbox::{Inbox, PendingOrders};
 pub use owner::OwnerRule;
 pub use pending::{Papers, Pending, Stage};
 
+/// Not a stable interface.
+#[doc(hidden)]
+pub use pending::renewed;
+
 pub use cooling::{CoolingOff, CoolingRule, Veto, Waiting};
 pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::cooling::Stage as CoolingStage;

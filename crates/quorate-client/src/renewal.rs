@@ -10,7 +10,7 @@ pub use sequel::{Counts, Sequel};
 
 use crate::{
     admin::{Admin, KeyAtRisk, RosterChangeError, RosterDraft},
-    board::{Inbox, Papers, Pending, Stage, Waiting},
+    board::{Inbox, Papers, Pending, Stage, Waiting, renewed},
     error::Error,
     operator::Operator,
 };
@@ -37,17 +37,6 @@ pub enum Awaits {
     Signatures(Box<Pending>),
     /// It is announced.
     CoolingOff(Box<Waiting>),
-}
-
-/// Returns the node that `next` renews: the one whose identity is all that differs from `before`.
-#[must_use]
-pub fn renewed<'r>(before: &Roster, next: &'r Roster) -> Option<&'r NodeEntry> {
-    let is_alike = before.nodes.len() == next.nodes.len()
-        && (&before.cluster, &before.coordinators) == (&next.cluster, &next.coordinators)
-        && (&before.operators, before.quorum) == (&next.operators, next.quorum);
-    let mut changed = before.nodes.iter().zip(&next.nodes).filter(|(old, new)| old != new);
-    let (old, new) = changed.next().filter(|_| is_alike && changed.next().is_none())?;
-    (NodeEntry { identity: new.identity, ..old.clone() } == *new).then_some(new)
 }
 
 impl Operator {

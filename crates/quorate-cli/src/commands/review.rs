@@ -16,9 +16,8 @@ use crate::{
 };
 use quorate_client::{
     Operator,
-    board::Papers,
+    board::{Papers, renewed},
     ordering::{Ordering, Review, ReviewedOrder},
-    renewal::renewed,
 };
 use quorate_types::Cluster;
 use serde_json::json;

@@ -60,6 +60,9 @@ pub(crate) fn standing(pending: &Pending, cluster: &Cluster) -> Vec<String> {
 
 /// Says what the stage means, and who acts next.
 pub(crate) fn next_step(pending: &Pending, cluster: &Cluster) -> String {
+    if let Some(advice) = pending.renewal_advice(cluster) {
+        return format!("to read and sign it: {advice}");
+    }
     let id = pending.short_id();
     match (&pending.stage, import(pending)) {
         (Stage::Rejected, _) if pending.is_use() => "the requester must ask again".into(),

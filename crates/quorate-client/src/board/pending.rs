@@ -8,8 +8,8 @@ use quorate_board::{
 use quorate_crypto::PublicKey;
 use quorate_recovery::SignedDecree;
 use quorate_types::{
-    Cluster, Format, Hash, Millis, Order, PartyName, Roster, RosterChain, Signed, SignedOrder,
-    SignedRoster,
+    Cluster, Format, Hash, Millis, NodeEntry, Order, PartyName, Roster, RosterChain, Signed,
+    SignedOrder, SignedRoster,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -101,6 +101,17 @@ pub struct Pending {
     pub(super) replies: Replies,
 }
 
+/// Returns the node that `next` renews: the one whose identity is all that differs from `before`.
+#[must_use]
+pub fn renewed<'r>(before: &Roster, next: &'r Roster) -> Option<&'r NodeEntry> {
+    let is_alike = before.nodes.len() == next.nodes.len()
+        && (&before.cluster, &before.coordinators) == (&next.cluster, &next.coordinators)
+        && (&before.operators, before.quorum) == (&next.operators, next.quorum);
+    let mut changed = before.nodes.iter().zip(&next.nodes).filter(|(old, new)| old != new);
+    let (old, new) = changed.next().filter(|_| is_alike && changed.next().is_none())?;
+    (NodeEntry { identity: new.identity, ..old.clone() } == *new).then_some(new)
+}
+
 impl Pending {
     /// Returns the first digits of [`Self::id`]: too many to find a second order with the same.
     #[must_use]
@@ -112,6 +123,22 @@ impl Pending {
     #[must_use]
     pub fn proposal(&self) -> Hash {
         self.held.posting.hash()
+    }
+
+    /// Says how to sign it, if it is a renewal that needs signatures. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn renewal_advice(&self, cluster: &Cluster) -> Option<String> {
+        let (Papers::Roster(chain), Stage::Open) = (&self.papers, &self.stage) else { return None };
+        let next = Roster::from_bytes(&chain.0.last()?.0.body).ok()?;
+        let node = renewed(cluster.roster(), &next)?;
+        // A replacement under the same name and address looks alike, and has no code.
+        Some(format!(
+            "quorate cluster renew {} --code CODE, with the code from its administrator; only for a \
+             replaced machine: quorate order approve {}",
+            node.name,
+            self.short_id()
+        ))
     }
 
     /// Returns the orders that it has; none for other papers.

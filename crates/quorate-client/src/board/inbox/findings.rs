@@ -18,7 +18,10 @@ impl PendingOrders {
             let found: Vec<_> = self.orders.iter().filter(|p| p.stage == stage).collect();
             let (text, mend) = match found[..] {
                 [] => return None,
-                [one] => ("1 order is".into(), format!("quorate order approve {}", one.short_id())),
+                [one] => {
+                    let approve = || format!("quorate order approve {}", one.short_id());
+                    ("1 order is".into(), one.renewal_advice(cluster).unwrap_or_else(approve))
+                }
                 _ => (format!("{} orders are", found.len()), "quorate order pending".into()),
             };
             Some(Finding::new(Severity::Notice, "pending", format!("{text} {state}"), mend))
