@@ -111,7 +111,8 @@ fn renewal_keeps_keys_serving_and_survives_interruptions() {
     with_nodes_away(&mut cluster, &sealed, &begin);
 
     // One operator stops refreshes, and the key serves on.
-    ok(&run(&cluster, CAROL, "freeze dealings node-3 --reason snapshot"));
+    let halt = ok(&run(&cluster, CAROL, "freeze dealings node-3 --reason snapshot"));
+    has(&halt, "freeze dealing to node-3 (identity ");
     signs_once(&cluster, &card, &code);
     until(|| {
         let waiting = report(&cluster, CAROL, "order waiting");
@@ -195,6 +196,7 @@ fn interrupted_moves(cluster: &mut Cluster) {
     assert_eq!((&closed["stage"], &closed["erase_at"]), (&json!("closed"), &json!(3)), "{closed}");
     let warning = "the old home of node-3 is not erased";
     has(&ok(&run(cluster, CAROL, "cluster status")), warning);
+    has(&ok(&run(cluster, CAROL, "freeze list")), "which has left the roster");
     let seized = report(cluster, CAROL, "drill seize 3 --key k --tries 2");
     assert_eq!(seized["identities"]["former"], json!([3]), "{seized}");
     assert_eq!(seized["keys"].as_array().unwrap().len(), 2, "the old share and the new: {seized}");
@@ -227,6 +229,19 @@ fn carries_on(cluster: &mut Cluster, sealed: &[u8]) {
     until(|| report(cluster, ALICE, "key list --prefix k")[0]["version"] == 2);
     (1..=2).for_each(|node| cluster.kill(node));
     assert_eq!(ok(&cluster.decrypt(sealed)), "payroll");
+}
+
+#[test]
+fn status_keeps_a_suspect_halted_and_stopped() {
+    let mut cluster = Cluster::of(3).threshold(2).operators(3).start();
+    ok(&order(&cluster, "freeze dealings node-2 --reason snapshot"));
+    cluster.kill(2);
+    let status = || ok(&run(&cluster, ALICE, "cluster status"));
+    until(|| status().contains("node-2 does not answer"));
+    let status = status();
+    has(&status, "node-2 does not answer: dealing to it is halted");
+    has(&status, "dealing to node-2 (identity ");
+    has(&status, "keep it until node-2 has a new identity");
 }
 
 #[test]

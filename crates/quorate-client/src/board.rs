@@ -23,6 +23,10 @@ pub use pending::{Papers, Pending, Stage};
 #[doc(hidden)]
 pub use pending::renewed;
 
+/// Not a stable interface.
+#[doc(hidden)]
+pub use freezes::describe_target;
+
 pub use cooling::{CoolingOff, CoolingRule, Veto, Waiting};
 pub use freezes::{FreezeList, Frozen};
 pub use quorate_board::cooling::Stage as CoolingStage;

@@ -278,7 +278,7 @@ impl Render for ListReport {
         let row = |freeze: &Frozen| {
             vec![
                 freeze.order.map_or("-".into(), |order| order.short()),
-                freeze.target.to_string(),
+                freeze.what.clone(),
                 freeze.by.join(", "),
                 freeze.until.map_or("no end".into(), |until| until.to_string()),
                 freeze.nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),

@@ -5,13 +5,14 @@ use quorate_board::{
     Posting,
     freeze::{Freeze, Thaw},
 };
+use quorate_client::board::describe_target;
 use quorate_types::Cluster;
 
 pub(super) const AT_ONCE: &str = "  it acts at once, until";
 
-pub(super) fn freeze(freeze: &Freeze, posting: &Posting) -> Vec<String> {
+pub(super) fn freeze(freeze: &Freeze, posting: &Posting, cluster: &Cluster) -> Vec<String> {
     let mut lines = vec![
-        format!("freeze {}", freeze.target),
+        format!("freeze {}", describe_target(&freeze.target, cluster)),
         format!("  reason: {}", freeze.reason.as_str()),
         format!("{AT_ONCE} {}", posting.expires_at),
     ];

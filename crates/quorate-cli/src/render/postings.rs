@@ -24,7 +24,7 @@ pub(crate) fn confirmed(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<Str
 
 pub(super) fn content(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
     match posting.notice() {
-        Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting()),
+        Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting(), cluster),
         Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
         Notice::Rule(rule) => super::cooling::rule(rule),
         Notice::HybridRule(rule) => super::hybrid::rule(*rule),

@@ -159,7 +159,7 @@ impl Admin<'_> {
         });
         found.extend(canaries::findings(&canaries, roster, now));
         found.extend(ends::findings(&ending));
-        found.extend(freezes.findings());
+        freezes.add_findings(&mut found);
         // They cannot be read only if most nodes are away, which has its own findings.
         found.extend(mandates.iter().flatten().filter_map(|mandate| mandate.finding()));
         for mandate in mandates.as_deref().unwrap_or_default() {

@@ -13,7 +13,7 @@ use quorate_board::{
     notice::Remark,
 };
 use quorate_crypto::PublicKey;
-use quorate_quorum::board::Reading;
+use quorate_quorum::{board::Reading, holders::Obstacle};
 use quorate_rpc::FaultKind;
 use quorate_types::{Cluster, Format, Hash, Millis, NodeIndex, text::one_line};
 use std::{collections::BTreeMap, time::Duration};
@@ -40,6 +40,34 @@ pub struct Frozen {
     pub lacking: Vec<NodeIndex>,
     /// Whether this operator can take it back alone.
     pub is_own: bool,
+    /// The target in words, with a node's name. Not a stable interface.
+    #[doc(hidden)]
+    pub what: String,
+    /// The node of the newest roster to which it halts dealings. Not a stable interface.
+    #[doc(hidden)]
+    pub suspect: Option<(NodeIndex, String)>,
+}
+
+/// Words a target. A halt has only an identity, whose node the rosters name.
+#[must_use]
+pub fn describe_target(target: &Target, cluster: &Cluster) -> String {
+    let Target::Dealings(identity) = target else { return target.to_string() };
+    let digits = identity.to_string();
+    if let Some((_, name)) = suspect(target, cluster) {
+        return format!("dealing to {name} (identity {digits:.16})");
+    }
+    match cluster.departed().into_iter().find(|node| node.identity == *identity) {
+        Some(node) => {
+            format!("dealing to {} (identity {digits:.16}, which has left the roster)", node.name)
+        }
+        None => target.to_string(),
+    }
+}
+
+fn suspect(target: &Target, cluster: &Cluster) -> Option<(NodeIndex, String)> {
+    let Target::Dealings(identity) = target else { return None };
+    let node = cluster.roster().nodes.iter().find(|node| node.identity == *identity)?;
+    Some((node.index, node.name.to_string()))
 }
 
 /// The freezes of a cluster.
@@ -99,6 +127,8 @@ impl FreezeList {
                 let Notice::Freeze(freeze) = held.posting.notice() else { continue };
                 let frozen = posted.entry(held.posting.hash()).or_insert_with(|| Frozen {
                     order: Some(held.posting.hash()),
+                    what: describe_target(&freeze.target, cluster),
+                    suspect: suspect(&freeze.target, cluster),
                     target: freeze.target.clone(),
                     by: held.posting.names(cluster),
                     reason: freeze.reason.as_str().into(),
@@ -116,6 +146,8 @@ impl FreezeList {
             let name = name.map_or(node.to_string(), |name| name.to_string());
             freezes.extend(own.into_iter().map(|own| Frozen {
                 order: None,
+                what: describe_target(&own.target, cluster),
+                suspect: suspect(&own.target, cluster),
                 target: own.target,
                 by: vec![match own.by.as_str() {
                     BY_RECOVERY => format!("{BY_RECOVERY} at {name}"),
@@ -146,6 +178,20 @@ impl FreezeList {
         let gaps = self.freezes.iter().filter_map(Frozen::gap);
         self.freezes.iter().map(Frozen::finding).chain(gaps).collect()
     }
+
+    /// Adds [`Self::findings`] to others, and withdraws their advice to start a halted suspect.
+    pub(crate) fn add_findings(&self, found: &mut Vec<Finding>) {
+        for (index, name) in self.freezes.iter().filter_map(|freeze| freeze.suspect.as_ref()) {
+            let silent = format!("{name} {}", Obstacle::Silent.as_str());
+            for finding in found.iter_mut().filter(|finding| finding.text == silent) {
+                finding.mend = format!(
+                    "dealing to it is halted, so leave it stopped if its disk may have been \
+                     copied: quorate cluster replace {index} --node-file FILE"
+                );
+            }
+        }
+        found.extend(self.findings());
+    }
 }
 
 impl Frozen {
@@ -160,7 +206,7 @@ impl Frozen {
     pub fn line(&self) -> String {
         let until = self.until.map_or("it is lifted".into(), |until| until.to_string());
         let by = self.by.join(" and ");
-        format!("{} is frozen by {by} until {until} ({})", self.target, self.reason)
+        format!("{} is frozen by {by} until {until} ({})", self.what, self.reason)
     }
 
     /// Returns the freeze as a finding, with the commands that keep or end it.
@@ -172,7 +218,7 @@ impl Frozen {
                     (Severity::Warning, "each operator runs quorate recovery confirm DIR".into())
                 }
                 (None, _) => (Severity::Warning, "its administrator runs quorate-node thaw".into()),
-                (Some(id), None) => (Severity::Warning, format!("quorate freeze lift {id}")),
+                (Some(id), None) => (Severity::Warning, self.ending(&id)),
                 (Some(id), Some(_)) => (
                     Severity::Critical,
                     format!("keep it with quorate order approve {id}, or quorate freeze lift {id}"),
@@ -181,9 +227,23 @@ impl Frozen {
         Finding::new(severity, "freezes", self.line(), mend)
     }
 
+    /// Says how a confirmed freeze ends. Lifting a halt too early lets nodes deal to the thief.
+    fn ending(&self, id: &str) -> String {
+        let lift = format!("quorate freeze lift {id}");
+        match (&self.target, &self.suspect) {
+            (_, Some((_, name))) => {
+                format!(
+                    "keep it until {name} has a new identity and no renewal is open; then {lift}"
+                )
+            }
+            (Target::Dealings(_), None) => format!("once no renewal is open, {lift}"),
+            _ => lift,
+        }
+    }
+
     fn gap(&self) -> Option<Finding> {
         let nodes: Vec<String> = self.lacking.iter().map(NodeIndex::to_string).collect();
-        let text = format!("{} is frozen, but not at node {}", self.target, nodes.join(", "));
+        let text = format!("{} is frozen, but not at node {}", self.what, nodes.join(", "));
         let mend = "run a coordinator, which spreads freezes and their ends; or give either again \
                     with quorate freeze";
         (!nodes.is_empty()).then(|| Finding::new(Severity::Critical, "freezes", text, mend.into()))

@@ -86,7 +86,7 @@ fn lone_acts(scene: &Scene, current: &Roster, next: &Roster) -> Vec<Consequence>
     let leaving: Vec<String> = leaving.map(|operator| operator.plain_name().to_string()).collect();
     let unconfirmed = scene.freezes.iter().filter(|f| f.order.is_some() && f.until.is_some());
     let freezes = unconfirmed.filter(|freeze| freeze.by.iter().all(|by| leaving.contains(by)));
-    let freezes = freezes.map(|f| format!("the freeze of {} by {}", f.target, names(&f.by)));
+    let freezes = freezes.map(|f| format!("the freeze of {} by {}", f.what, names(&f.by)));
     let vetoes = scene.cooling.vetoes.iter();
     let vetoes = vetoes.filter(|veto| veto.order.is_none() && !next.is_operator(&veto.operator));
     let vetoes = vetoes.map(|veto| format!("the veto of all orders by {}", veto.by));
