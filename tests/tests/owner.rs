@@ -133,7 +133,8 @@ fn tells_who_owns(cluster: &Cluster) {
     has(&ok(&run(cluster, ALICE, "cluster status")), "outside nodes alone can use old:");
 
     ok(&order(cluster, "share reshare old --threshold 4"));
-    has(&owners("old"), "before that, providers could have kept it");
+    has(&owners("old"), "before that, providers could have kept it\n\nYour nodes are");
+    has(&owners("old"), "except in these ways:\n  - THE PAST");
     fails(&run(cluster, ALICE, "share reshare old --threshold 3"), "the nearest shape");
     ok(&order(cluster, "share refresh k"));
     assert_eq!(owners("k").lines().next(), Some(plain));

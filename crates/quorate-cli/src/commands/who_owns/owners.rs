@@ -100,6 +100,13 @@ impl Render for Owners {
         lines.extend(outside.into_iter().rev());
         lines.extend(custodians.unknown_line());
         lines.extend(self.recovered().as_ref().map(Recovered::sentence));
+        // The exceptions to the rule are a list, which an empty line ends.
+        if self.dependence.is_some() && lines.len() > 1 {
+            for line in &mut lines[1..] {
+                line.insert_str(0, "  - ");
+            }
+            lines.push(String::new());
+        }
         lines.extend(self.dependence.iter().flat_map(|d| d.node_lines(self.cluster.roster())));
         lines.extend(self.holders().0);
         lines.extend(custodians.custodian_lines());
