@@ -3,7 +3,9 @@
 
 use rustix::fs::{FlockOperation, flock};
 use std::{
-    fs, io,
+    fs,
+    hint::black_box,
+    io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
@@ -81,6 +83,7 @@ impl Engine {
 
     fn start(disk: Arc<Disk>, dir: &Path, cache: u64) -> Result<Self, StoreError> {
         try_threads().map_err(|e| unreadable(dir, "start threads for it", &e))?;
+        try_memory().map_err(|e| unreadable(dir, "reserve memory for it", &e))?;
         // A background flush could write after the store is poisoned, so turn it off.
         let config = sled::Config::new().path(dir).flush_every_ms(None).cache_capacity(cache);
         let db = guarded(dir, || {
@@ -235,6 +238,18 @@ fn try_threads() -> io::Result<()> {
 
 /// sled's seven workers (its `threadpool.rs`), and the watcher.
 const THREADS: usize = 8;
+
+/// Checks that the process can get the memory that sled needs. sled does not check the allocations of
+/// its page table, and would end the process without a message.
+fn try_memory() -> io::Result<()> {
+    let mut room = Vec::<u8>::new();
+    room.try_reserve_exact(MEMORY).map_err(|_| io::ErrorKind::OutOfMemory)?;
+    black_box(room);
+    Ok(())
+}
+
+/// The 6 MiB of sled's page table (its `pagetable.rs`), its buffers, and a full [`CACHE`].
+const MEMORY: usize = 42 << 20;
 
 /// Flushes on a new thread, because the flush may block.
 fn nudge(db: &sled::Db) {

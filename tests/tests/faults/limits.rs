@@ -110,7 +110,8 @@ fn node_short_of_memory_serves_or_explains() {
     let (mut cluster, sealed) = with_one_to_starve();
     let mut ended = 0;
     let to_load = data_limit_that_loads();
-    for mebibytes in [1, 2, 4, 8, 24, 28, 40, 46, 48, 50, 52, 54, 64] {
+    // Every limit near the need, because a single allocation of 2 MiB may be the one that fails.
+    for mebibytes in [1, 2, 4, 8, 24, 28].into_iter().chain(40..=72) {
         let orders = format!("ulimit -d {}", (mebibytes << 10).max(to_load));
         cluster.start_node_as(1, under(&orders));
         match ended_or_serving(&mut cluster, 1) {
