@@ -22,7 +22,12 @@ impl PendingOrders {
                     let approve = || format!("quorate order approve {}", one.short_id());
                     ("1 order is".into(), one.renewal_advice(cluster).unwrap_or_else(approve))
                 }
-                _ => (format!("{} orders are", found.len()), "quorate order pending".into()),
+                _ => {
+                    let renewal = found.iter().find_map(|p| p.renewal_advice(cluster));
+                    let renewal = renewal.map(|advice| format!("; for the renewal, {advice}"));
+                    let mend = format!("quorate order pending{}", renewal.unwrap_or_default());
+                    (format!("{} orders are", found.len()), mend)
+                }
             };
             Some(Finding::new(Severity::Notice, "pending", format!("{text} {state}"), mend))
         };
