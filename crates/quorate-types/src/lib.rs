@@ -138,6 +138,8 @@ pub use identity::{client_card, keyfile, paper, pass, signed};
 pub use log::{audit_entry, digests, log_receipt, log_statement, tally, uses};
 #[doc(hidden)]
 pub use orders::mandate;
+#[doc(hidden)]
+pub use orders::sequel;
 pub use orders::{
     access, action, cluster_bundle, demands, export, fork, group, history, import, key_state,
     order, order_buckets, reshare, rights, rotate, terms, version_deletion,

@@ -16,5 +16,6 @@ pub mod order_buckets;
 pub mod reshare;
 pub mod rights;
 pub mod rotate;
+pub mod sequel;
 pub mod terms;
 pub mod version_deletion;

@@ -110,10 +110,15 @@ impl<'a> Known<'a> {
 /// Computes all findings, the most severe first.
 #[must_use]
 pub fn findings(known: Known<'_>) -> Vec<Finding> {
+    with_suspects(known, &[])
+}
+
+/// Does [`findings`], and advises nobody to start these nodes, to which dealings are halted.
+pub(super) fn with_suspects(known: Known<'_>, suspects: &[NodeIndex]) -> Vec<Finding> {
     let mut found: Vec<Finding> =
         operators(known.roster).into_iter().chain(coordinators(known.roster)).collect();
     found.extend(silent(known));
-    found.extend(known.nodes.iter().filter_map(node));
+    found.extend(known.nodes.iter().filter_map(|status| node(status, suspects)));
     found.extend(keys::shares(known.keys, &hint::obstacles(known.nodes), has_own_finding));
     found.extend(keys::uses(known.keys, known.now));
     found.extend(schedules(known.ended));
@@ -248,9 +253,15 @@ fn has_own_finding(obstacle: Obstacle) -> bool {
     matches!(obstacle, Obstacle::Silent | Obstacle::Barred)
 }
 
-fn node(node: &NodeStatus) -> Option<Finding> {
+fn node(node: &NodeStatus, suspects: &[NodeIndex]) -> Option<Finding> {
     let obstacle = hint::obstacle(node).filter(|obstacle| has_own_finding(*obstacle))?;
+    let is_suspect = suspects.iter().any(|index| u32::from(index.get()) == node.node);
     let mend = match obstacle {
+        Obstacle::Silent if is_suspect => format!(
+            "dealing to it is halted, so leave it stopped if its disk may have been copied: quorate \
+             cluster replace {} --node-file FILE",
+            node.node
+        ),
         Obstacle::Silent => {
             format!("start it; if it is permanently lost, quorate cluster replace {}", node.node)
         }

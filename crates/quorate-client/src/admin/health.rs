@@ -4,7 +4,8 @@ use super::{
     Admin, Finding,
     backups::Backups,
     findings::{
-        Known, age, backups, canaries, drains, ends, findings, identities, logs, out_of_reach, seal,
+        Known, age, backups, canaries, drains, ends, identities, logs, out_of_reach, seal,
+        with_suspects,
     },
     hint,
     refreshes::cannot_list,
@@ -149,17 +150,12 @@ impl Admin<'_> {
         };
         let cluster = operator.cluster();
         let (roster, now) = (cluster.roster(), self.now());
-        let mut found = findings(Known {
-            roster,
-            nodes: &nodes,
-            keys: &keys,
-            silent: &silent,
-            ended: &ended,
-            now,
-        });
+        let known =
+            Known { roster, nodes: &nodes, keys: &keys, silent: &silent, ended: &ended, now };
+        let mut found = with_suspects(known, &freezes.suspects());
         found.extend(canaries::findings(&canaries, roster, now));
         found.extend(ends::findings(&ending));
-        freezes.add_findings(&mut found);
+        found.extend(freezes.findings());
         // They cannot be read only if most nodes are away, which has its own findings.
         found.extend(mandates.iter().flatten().filter_map(|mandate| mandate.finding()));
         for mandate in mandates.as_deref().unwrap_or_default() {

@@ -14,10 +14,8 @@ use quorate_types::{
     order::{MAX_ORDER_LIFE, check_rules},
     roster::roster_hash,
     schedule::{retired, state_refresh},
+    sequel,
 };
-
-/// The first bytes of the nonce of these orders. Roster and predecessor make each unique.
-const MARKER: &[u8] = b"QSQL\x01";
 
 /// The roster that papers follow.
 #[derive(Clone, Debug)]
@@ -57,15 +55,13 @@ impl Basis {
     }
 
     fn order(&self, action: Action, predecessor: Hash) -> Order {
-        let mut nonce = [0; 32];
-        nonce[..MARKER.len()].copy_from_slice(MARKER);
         Order {
             fingerprint: self.fingerprint,
             roster_version: self.roster.version,
             roster_hash: self.hash,
             issued_at: self.issued_at,
             expires_at: self.expires_at(),
-            nonce,
+            nonce: sequel::nonce(),
             predecessor,
             action,
         }
@@ -76,7 +72,7 @@ impl Basis {
     fn begun<'h>(&self, heads: &'h Heads, key: &Key) -> Option<&'h VerifiedOrder> {
         heads.key_order.as_ref().filter(|head| {
             (head.order().roster_hash, head.order().issued_at) == (self.hash, self.issued_at)
-                && head.order().nonce.starts_with(MARKER)
+                && sequel::is_part(head.order())
                 && head.reshare().is_some_and(|to| to.version == key.version())
         })
     }

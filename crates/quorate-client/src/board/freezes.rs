@@ -13,7 +13,7 @@ use quorate_board::{
     notice::Remark,
 };
 use quorate_crypto::PublicKey;
-use quorate_quorum::{board::Reading, holders::Obstacle};
+use quorate_quorum::board::Reading;
 use quorate_rpc::FaultKind;
 use quorate_types::{Cluster, Format, Hash, Millis, NodeIndex, text::one_line};
 use std::{collections::BTreeMap, time::Duration};
@@ -46,6 +46,7 @@ pub struct Frozen {
     /// The node of the newest roster to which it halts dealings. Not a stable interface.
     #[doc(hidden)]
     pub suspect: Option<(NodeIndex, String)>,
+    is_by_recovery: bool,
 }
 
 /// Words a target. A halt has only an identity, whose node the rosters name.
@@ -137,6 +138,7 @@ impl FreezeList {
                     nodes: Vec::new(),
                     lacking: reading.by.keys().copied().collect(),
                     is_own: held.confirmed.is_none() && index.upholders(held, now).eq([me]),
+                    is_by_recovery: false,
                 });
                 frozen.nodes.push(*node);
                 frozen.lacking.retain(|other| other != node);
@@ -159,6 +161,7 @@ impl FreezeList {
                 nodes: vec![*node],
                 lacking: Vec::new(),
                 is_own: false,
+                is_by_recovery: own.by.as_str() == BY_RECOVERY,
             }));
         }
         freezes.extend(posted.into_values());
@@ -179,18 +182,9 @@ impl FreezeList {
         self.freezes.iter().map(Frozen::finding).chain(gaps).collect()
     }
 
-    /// Adds [`Self::findings`] to others, and withdraws their advice to start a halted suspect.
-    pub(crate) fn add_findings(&self, found: &mut Vec<Finding>) {
-        for (index, name) in self.freezes.iter().filter_map(|freeze| freeze.suspect.as_ref()) {
-            let silent = format!("{name} {}", Obstacle::Silent.as_str());
-            for finding in found.iter_mut().filter(|finding| finding.text == silent) {
-                finding.mend = format!(
-                    "dealing to it is halted, so leave it stopped if its disk may have been \
-                     copied: quorate cluster replace {index} --node-file FILE"
-                );
-            }
-        }
-        found.extend(self.findings());
+    /// Returns the nodes to whose present identities dealings are halted.
+    pub(crate) fn suspects(&self) -> Vec<NodeIndex> {
+        self.freezes.iter().filter_map(|freeze| Some(freeze.suspect.as_ref()?.0)).collect()
     }
 }
 
@@ -198,7 +192,7 @@ impl Frozen {
     /// Returns whether it is a new node's own, until operators confirm the recovery that brought it.
     #[must_use]
     pub fn is_by_recovery(&self) -> bool {
-        self.order.is_none() && self.by.iter().any(|by| by.starts_with(BY_RECOVERY))
+        self.is_by_recovery
     }
 
     /// Returns the freeze in a sentence.

@@ -75,6 +75,8 @@ impl Refusals {
         // All members take part in a key's first version.
         let terms = order.terms();
         let terms = terms.filter(|t| order.reshare().is_some() || t.version > KeyVersion::FIRST);
+        // Signers derive the moves of a renewal, and choose no `q`.
+        let terms = terms.filter(|_| !quorate_types::sequel::is_part(order.order()));
         if let Some(absent) = terms.and_then(|t| absent_to_allow(t.committee, t.q, nodes)) {
             text += &format!(", or order it with --allow-absent {absent}");
         }

@@ -101,7 +101,7 @@ mod tests {
             ..KeySummary::default()
         })];
         let mut found = findings::keys::shares(&keys, &hint::obstacles(nodes), has_own_finding);
-        found.extend(nodes.iter().filter_map(findings::node));
+        found.extend(nodes.iter().filter_map(|status| findings::node(status, &[])));
         let (text, mend) = ("node-1 has forked".into(), "quorate cluster replace 1".into());
         found.push(Finding::new(Severity::Critical, "logs", text, mend));
         revise(&mut found, nodes, &keys);

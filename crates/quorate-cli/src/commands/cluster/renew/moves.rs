@@ -114,20 +114,9 @@ async fn carry_out(
     let waits = |(key, text): (String, String)| (key, Failure::with_code(code::WAITING, text));
     let left = failed.chain(tally.waiting.into_iter().map(waits));
     for (key, failure) in left {
-        run.failures.push(failure.reworded(|why| format!("{key}: {}", without_option(why))));
+        run.failures.push(failure.reworded(|why| format!("{key}: {why}")));
     }
     Ok(run)
-}
-
-/// Drops a coordinator's advice to allow absences: the moves are signed, and this command has no such
-/// option.
-fn without_option(why: &str) -> String {
-    match why.split_once(", or order it with --allow-absent ") {
-        Some((cause, rest)) => {
-            format!("{cause}{}", rest.trim_start_matches(|c: char| c.is_ascii_digit()))
-        }
-        None => why.to_owned(),
-    }
 }
 
 /// Waits until the nodes serve that have taken over from a former identity. A move without them would
@@ -266,18 +255,5 @@ impl Render for Standing {
         self.run
             .ends()
             .or_else(|| is_unconfirmed.then(|| Failure::with_code(code::NO_QUORUM, text)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::without_option;
-
-    #[test]
-    fn failed_move_advises_only_waiting() {
-        let cause = "no answer to the prepare step from node-5; try again when it is back";
-        let advised = format!("{cause}, or order it with --allow-absent 1; node 5 says: no");
-        assert_eq!(without_option(&advised), format!("{cause}; node 5 says: no"));
-        assert_eq!(without_option(cause), cause);
     }
 }
