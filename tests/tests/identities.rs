@@ -26,8 +26,10 @@ fn copies_count_until_their_renewal_is_closed() {
     let drill = json(&seize(&cluster, "--output json"));
     assert_eq!(drill["identities"]["former"], json!([2]), "{drill}");
 
-    // One silent node is enough to leave the renewal without proof.
+    // The home has a silent node's last report. Without it, the renewal lacks its proof.
     cluster.kill(3);
+    assert_eq!(status(&cluster)["identities"]["open_renewals"], json!([]));
+    fs::remove_file(cluster.home("operator-1/pins/3@renewals")).expect("a pinned report");
     let doubtful = status(&cluster);
     let lacks = &doubtful["identities"]["open_renewals"][0]["waits_for"];
     assert_eq!(*lacks, json!([{ "node": 3, "lacks": "report", "versions": null }]), "{doubtful}");

@@ -11,9 +11,10 @@ use crate::{
 };
 use quorate_host::sync;
 use quorate_types::{
-    Canary, CodecError, Format, Hash, KeyName, KeyRecord, KeyVersion, NodeIndex, Part, Reader,
-    SignedOrder, Writer,
+    Attested, Canary, CodecError, Format, Hash, KeyName, KeyRecord, KeyVersion, NodeIndex, Part,
+    Reader, SignedOrder, Writer,
     armor::{self, Title},
+    renewal_report::{RenewalQuery, RenewalReport},
 };
 use quorate_witness::{AuditedLog, NodeLog};
 use std::{
@@ -94,6 +95,27 @@ impl Part for SealPin {
 
 impl Format for SealPin {
     const KIND: &'static str = "QSLP";
+}
+
+/// A node's last report on renewals, with the question that its signature covers.
+pub(crate) struct RenewalPin {
+    pub(crate) query: RenewalQuery,
+    /// It is verified whenever it is used.
+    pub(crate) report: Attested<RenewalReport>,
+}
+
+impl Part for RenewalPin {
+    fn write(&self, w: &mut Writer) {
+        self.query.write(w);
+        self.report.write(w);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { query: Part::read(r)?, report: Part::read(r)? })
+    }
+}
+
+impl Format for RenewalPin {
+    const KIND: &'static str = "QRNP";
 }
 
 /// Pins for the life of a process.
@@ -190,6 +212,15 @@ impl Pins {
             self.lock().canaries.insert(node, canary.clone());
         }
         Ok(())
+    }
+
+    /// Returns a node's last report on renewals.
+    pub(crate) fn renewals(&self, node: NodeIndex) -> Result<Option<RenewalPin>, PinError> {
+        self.read(&format!("{node}@renewals"))
+    }
+
+    pub(crate) fn put_renewals(&self, pin: &RenewalPin) -> Result<(), PinError> {
+        self.write(&format!("{}@renewals", pin.report.node), pin).map(drop)
     }
 
     /// Returns a part of the seal with this nonce.

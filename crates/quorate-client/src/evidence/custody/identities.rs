@@ -4,18 +4,25 @@
 //! its renewal is closed. That takes a signed report from every node that shared a roster with it:
 //! one node that lacks the roster still deals to the copy, and one old share still adds to it.
 //!
-//! Everything here follows from the verified rosters and from fresh reports, so it holds for any
-//! identity that leaves, by whichever command. A node also reports an old home that a renewal has
-//! left on its disk. No report shows whether the disk of a replaced machine is erased.
+//! Everything here follows from the verified rosters and from signed reports, so it holds for any
+//! identity that leaves, by whichever command. A node with the roster takes no new share beside that
+//! identity, so its last report still closes a renewal while it is silent.
+//!
+//! A node also reports an old home that a renewal has left on its disk. No report shows whether the
+//! disk of a replaced machine is erased.
 
 #[cfg(test)]
 mod tests;
 
-use crate::{error::Error, operator::Operator};
+use crate::{
+    disk::pins::{Pins, RenewalPin},
+    error::Error,
+    operator::Operator,
+};
 use quorate_crypto::PublicKey;
 use quorate_rpc::FaultKind;
 use quorate_types::{
-    Cluster, Format, Hash, Millis, NodeEntry, NodeIndex, Roster,
+    Attested, Cluster, Format, Hash, Millis, NodeEntry, NodeIndex, Roster,
     renewal_report::{RenewalQuery, RenewalReport, SeatingUse},
     share_proof::ShareId,
 };
@@ -69,7 +76,8 @@ pub struct OpenRenewal {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Lack {
-    /// The node has signed nothing: it is silent, runs an earlier release, or was not asked.
+    /// The node is silent, runs an earlier release, or was not asked, and this home has no earlier
+    /// report of it that closes the renewal.
     Report,
     /// The node follows a roster that still has the old identity, or one that is not known here.
     Roster,
@@ -85,7 +93,7 @@ pub enum Lack {
 
 impl Operator {
     /// Fetches the newest roster, and asks every node what keeps renewals open. A node that signs
-    /// nothing is part of the result, and keeps open the renewals of all its former peers.
+    /// nothing is part of the result, and keeps open those that this home has not seen it close.
     ///
     /// # Errors
     /// [`Error::Party`] if the roster cannot be read, no node answers, or the caller is no operator.
@@ -100,12 +108,11 @@ impl Operator {
         is_asked: impl Fn(NodeIndex) -> bool,
     ) -> Result<Identities, Error> {
         let cluster = self.cluster();
-        let mut reports = BTreeMap::new();
+        let (query, mut signed) = (RenewalQuery { nonce: rand::random() }, BTreeMap::new());
         if !cluster.departed().is_empty() {
             let nodes = cluster.roster().nodes.iter().map(|node| node.index);
             let nodes: Vec<NodeIndex> = nodes.filter(|node| is_asked(*node)).collect();
-            let question = RenewalQuery { nonce: rand::random() }.to_bytes();
-            reports = match self.signed_reports::<RenewalReport>(&question, &nodes).await {
+            signed = match self.signed_reports::<RenewalReport>(&query.to_bytes(), &nodes).await {
                 // Earlier releases do not know the question.
                 Err(Error::Party { fault, .. })
                     if matches!(
@@ -119,20 +126,46 @@ impl Operator {
             };
         }
         // A roster that has arrived meanwhile must not go unnoticed.
-        Ok(Identities::from_reports(&self.cluster(), &reports))
+        let cluster = self.cluster();
+        let pinned = exchange_pins(&self.client().0.pins, &cluster, &query, &signed);
+        let fresh = signed.into_iter().map(|(node, report)| (node, report.body)).collect();
+        Ok(Identities::from_reports(&cluster, &fresh, &pinned))
     }
+}
+
+/// The verified reports of the newest roster's nodes.
+type Reports = BTreeMap<NodeIndex, RenewalReport>;
+
+/// Pins the fresh reports that have changed, and returns the earlier ones. A pin that is lost or damaged
+/// only leaves renewals in doubt, so nothing fails for it.
+fn exchange_pins(
+    pins: &Pins,
+    cluster: &Cluster,
+    query: &RenewalQuery,
+    fresh: &BTreeMap<NodeIndex, Attested<RenewalReport>>,
+) -> Reports {
+    let verified = |node: &NodeEntry| {
+        let RenewalPin { query, report } = pins.renewals(node.index).ok()??;
+        let is_signed = report.answers(&query.to_bytes(), cluster.fingerprint(), cluster.roster());
+        is_signed.then_some((report.node, report.body))
+    };
+    let pinned: Reports = cluster.roster().nodes.iter().filter_map(verified).collect();
+    for report in fresh.values().filter(|report| pinned.get(&report.node) != Some(&report.body)) {
+        let _ = pins.put_renewals(&RenewalPin { query: query.clone(), report: report.clone() });
+    }
+    pinned
 }
 
 impl Identities {
     /// Dates the identities without asking any node.
     #[must_use]
     pub fn from_rosters(cluster: &Cluster) -> Self {
-        let unasked = Self::from_reports(cluster, &BTreeMap::new());
+        let unasked = Self::from_reports(cluster, &Reports::new(), &Reports::new());
         Self { is_checked: unasked.open.is_empty(), ..unasked }
     }
 
-    /// Judges each renewal by the verified reports of the newest roster's nodes.
-    fn from_reports(cluster: &Cluster, reports: &BTreeMap<NodeIndex, RenewalReport>) -> Self {
+    /// Judges each renewal by the fresh `reports`. A `pinned` one stands in only where it closes.
+    fn from_reports(cluster: &Cluster, reports: &Reports, pinned: &Reports) -> Self {
         let rosters = (1..=cluster.roster().version).filter_map(|at| cluster.roster_at(at));
         let rosters: Vec<(&Roster, Hash)> = rosters.collect();
         let (current, former) = terms(&rosters);
@@ -149,19 +182,22 @@ impl Identities {
             former.iter().filter(is_kept).map(|(old, _)| old.clone()).collect();
         unerased.sort_by_key(|old| old.node.index);
         let open = former.into_iter().filter_map(|(old, left)| {
-            let lack = |peer: &NodeIdentity| {
-                let report = reports.get(&peer.node.index);
-                let mut named = report.into_iter().flat_map(|report| &report.former);
+            let judge = |peer: &NodeIdentity, report: &RenewalReport| {
+                let mut named = report.former.iter();
                 if let Some(held) = named.find(|member| member.identity == old.node.identity) {
                     let (versions, example) = (held.versions, held.example.clone());
                     return Some(Lack::Move { versions, example });
                 }
-                match report.map(|report| versions.get(&report.roster)) {
-                    // A node that joined later began with the roster, and shared no committee.
-                    _ if peer.roster_version >= left.version => None,
-                    None => Some(Lack::Report),
-                    Some(Some(version)) if *version >= left.version => None,
-                    Some(_) => Some(Lack::Roster),
+                let version = versions.get(&report.roster).copied().unwrap_or(0);
+                (version.max(peer.roster_version) < left.version).then_some(Lack::Roster)
+            };
+            let lack = |peer: &NodeIdentity| match reports.get(&peer.node.index) {
+                Some(report) => judge(peer, report),
+                // A node that joined later began with the roster, and shared no committee.
+                None if peer.roster_version >= left.version => None,
+                None => {
+                    let last = pinned.get(&peer.node.index);
+                    last.is_none_or(|last| judge(peer, last).is_some()).then_some(Lack::Report)
                 }
             };
             let lacks = current.iter().filter_map(|peer| Some((peer.node.clone(), lack(peer)?)));

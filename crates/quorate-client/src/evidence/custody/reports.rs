@@ -26,7 +26,7 @@ impl Operator {
         let question = AgeQuery { nonce: rand::random() }.to_bytes();
         let reports = self.signed_reports::<AgeReport>(&question, nodes).await?;
         // Each share has several holders, so a node that fails hides none.
-        Ok(reports.into_values().filter_map(|report| report.0).min_by_key(|dated| dated.since))
+        Ok(reports.into_values().filter_map(|report| report.body.0).min_by_key(|dated| dated.since))
     }
 
     /// Returns the answers that these nodes sign to a question with a nonce. Fails if there is none.
@@ -34,7 +34,7 @@ impl Operator {
         &self,
         question: &[u8],
         nodes: &[NodeIndex],
-    ) -> Result<BTreeMap<NodeIndex, T>, Error> {
+    ) -> Result<BTreeMap<NodeIndex, Attested<T>>, Error> {
         let ask = |coordinator| self.reports_through::<T>(coordinator, question, nodes);
         first_success(self.links().coordinators.clone(), |_| true, ask).await
     }
@@ -44,7 +44,7 @@ impl Operator {
         coordinator: Arc<CoordinatorTransport>,
         question: &[u8],
         nodes: &[NodeIndex],
-    ) -> Result<BTreeMap<NodeIndex, T>, Error> {
+    ) -> Result<BTreeMap<NodeIndex, Attested<T>>, Error> {
         let deadline = Deadline::after(SHARE_AGE_TIMEOUT);
         let mut calls = JoinSet::new();
         for node in nodes.iter().copied() {
@@ -64,7 +64,7 @@ impl Operator {
         for answer in answers {
             match answer.and_then(verify) {
                 // A report counts for its signer, whichever node the coordinator was to ask.
-                Ok(report) => reports.extend([(report.node, report.body)]),
+                Ok(report) => reports.extend([(report.node, report)]),
                 Err(fault) => failure = Some(fault),
             }
         }

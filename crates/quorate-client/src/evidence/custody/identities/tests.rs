@@ -56,7 +56,7 @@ fn chain(rosters: &[[u8; 3]]) -> Cluster {
 }
 
 /// The reports of nodes that follow these roster versions, and hold no outdated share.
-fn reports(cluster: &Cluster, nodes: &[(u16, u32)]) -> BTreeMap<NodeIndex, RenewalReport> {
+fn reports(cluster: &Cluster, nodes: &[(u16, u32)]) -> Reports {
     let report = |&(node, version): &(u16, u32)| {
         let roster = cluster.roster_at(version).map_or(Hash([7; 32]), |(_, hash)| hash);
         (
@@ -73,7 +73,7 @@ fn reports(cluster: &Cluster, nodes: &[(u16, u32)]) -> BTreeMap<NodeIndex, Renew
 }
 
 fn lacking(cluster: &Cluster, nodes: &[(u16, u32)]) -> Vec<String> {
-    let identities = Identities::from_reports(cluster, &reports(cluster, nodes));
+    let identities = Identities::from_reports(cluster, &reports(cluster, nodes), &Reports::new());
     identities
         .open
         .iter()
@@ -104,12 +104,48 @@ fn renewal_needs_every_former_peer() {
 }
 
 #[test]
+fn pinned_report_closes_only_what_it_proves() {
+    let dir = tempfile::tempdir().unwrap();
+    let pins = Pins::in_folders(vec![dir.path().to_owned()]);
+    let cluster = chain(&[[1, 2, 3], [11, 2, 3], [11, 12, 3]]);
+    // Node 3 is silent, and last reported this roster under this key.
+    let open = |version: u32, signer: u8| {
+        let query = RenewalQuery { nonce: [signer; 32] };
+        let body = reports(&cluster, &[(3, version)]).remove(&index(3)).unwrap();
+        let last =
+            Attested::sign(index(3), &query.to_bytes(), body, cluster.fingerprint(), &key(signer));
+        exchange_pins(&pins, &cluster, &query, &[(index(3), last)].into());
+        let pinned = exchange_pins(&pins, &cluster, &query, &BTreeMap::new());
+        let fresh = reports(&cluster, &[(1, 3), (2, 3)]);
+        let open = Identities::from_reports(&cluster, &fresh, &pinned).open;
+        assert!(open.iter().all(OpenRenewal::is_unconfirmed));
+        open.iter().map(|open| open.old.node.index.get()).collect::<Vec<_>>()
+    };
+    assert_eq!(open(3, 2), [1, 2], "another key has signed");
+    assert_eq!(open(2, 3), [2], "the report precedes the second renewal");
+    assert_eq!(open(9, 3), [1, 2], "its roster has lost a fork");
+    std::fs::write(dir.path().join("3@renewals"), "damaged").unwrap();
+    assert!(open(3, 3).is_empty());
+
+    let (fresh, pinned) = (reports(&cluster, &[(1, 3), (3, 2)]), reports(&cluster, &[(3, 3)]));
+    let open = Identities::from_reports(&cluster, &fresh, &pinned).open;
+    assert_eq!(
+        open[0].lacking(),
+        "roster version 3 is missing at node-3",
+        "a fresh one outranks it"
+    );
+}
+
+#[test]
 fn unerased_home_keeps_old_copies_counting() {
     let cluster = chain(&[[1, 2, 3], [11, 12, 13], [21, 22, 23]]);
     let mut reports = reports(&cluster, &[(1, 3), (2, 3), (3, 3)]);
-    assert_eq!(Identities::from_reports(&cluster, &reports).copies_count_since(), day(300));
+    assert_eq!(
+        Identities::from_reports(&cluster, &reports, &Reports::new()).copies_count_since(),
+        day(300)
+    );
     reports.get_mut(&index(2)).unwrap().has_former_home = true;
-    let identities = Identities::from_reports(&cluster, &reports);
+    let identities = Identities::from_reports(&cluster, &reports, &Reports::new());
     let unerased: Vec<_> = identities.unerased.iter().map(|old| old.node.identity).collect();
     assert_eq!((unerased, identities.copies_count_since()), (vec![key(12).public()], day(200)));
 }
@@ -118,7 +154,10 @@ fn unerased_home_keeps_old_copies_counting() {
 fn one_old_share_keeps_old_copies_counting() {
     let cluster = chain(&[[1, 2, 3], [11, 2, 3], [11, 12, 3], [11, 12, 13]]);
     let mut reports = reports(&cluster, &[(1, 4), (2, 4), (3, 4)]);
-    assert_eq!(Identities::from_reports(&cluster, &reports).copies_count_since(), day(200));
+    assert_eq!(
+        Identities::from_reports(&cluster, &reports, &Reports::new()).copies_count_since(),
+        day(200)
+    );
 
     let (version, old) = (KeyVersion::new(1).unwrap(), key(3).public());
     let epoch = EpochName { number: 1, bundle: Hash::default() };
@@ -129,9 +168,12 @@ fn one_old_share_keeps_old_copies_counting() {
     let example = ShareId::read(&mut Reader::new(&bytes.finish())).unwrap();
     let held = FormerMember { identity: old, versions: 1, example };
     reports.get_mut(&index(2)).unwrap().former.push(held);
-    let identities = Identities::from_reports(&cluster, &reports);
+    let identities = Identities::from_reports(&cluster, &reports, &Reports::new());
     assert_eq!(identities.copies_count_since(), day(100));
     let renewal = identities.renewal_of(&old).unwrap();
     assert_eq!((renewal.since, renewal.is_unconfirmed()), (day(400), false));
     assert_eq!(renewal.lacking(), "shares of its committee remain at node-2 (key demo)");
+    let silent = Identities::from_reports(&cluster, &Reports::new(), &reports);
+    assert_eq!(silent.open.len(), 1);
+    assert_eq!(silent.renewal_of(&old).unwrap().lacking(), "no report came from node-2");
 }
