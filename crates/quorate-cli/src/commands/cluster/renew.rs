@@ -3,6 +3,7 @@
 mod canaries;
 mod moves;
 mod signing;
+mod waits;
 
 use crate::{
     context::{Context, require_operator},
@@ -18,10 +19,12 @@ use clap::Args;
 use quorate_board::sequel::is_code_of;
 use quorate_client::{
     Operator,
+    custody::Identities,
     renewal::{Awaits, Counts, Sequel, Upcoming},
 };
 use quorate_types::{NodeCard, NodeEntry, Roster, armor::Title};
 use std::path::PathBuf;
+use waits::told;
 
 /// The most keys that a message lists.
 const SHOWN: usize = 10;
@@ -53,7 +56,8 @@ pub(crate) async fn run(cx: &Context, args: &ClusterRenew) -> Result<Report, Fai
     if let Some(card) = &card {
         args.check_code(&card.entry)?;
     }
-    let upcoming = operator.upcoming_renewals().await?;
+    let upcoming =
+        told(&operator, "reading the proposed rosters", operator.upcoming_renewals()).await?;
     require_operator(&operator)?;
     let cluster = operator.cluster();
     // Each signer's command continues its renewal when it is repeated.
@@ -127,7 +131,17 @@ fn refuse_second(upcoming: &[Upcoming]) -> Result<(), Failure> {
 }
 
 async fn read_sequel(operator: &Operator, roster: &Roster) -> Result<Sequel, Failure> {
-    Ok(Box::pin(Sequel::read(admin(operator), roster, progress_line("keys"))).await?)
+    let reading = Sequel::read(admin(operator), roster, progress_line("keys"));
+    Ok(told(operator, "reading the keys, schedules and mandates", reading).await?)
+}
+
+async fn sign_papers(operator: &Operator, sequel: &mut Sequel) -> Result<(), Failure> {
+    Ok(told(operator, "leaving the signatures with the nodes", sequel.sign(admin(operator)))
+        .await?)
+}
+
+async fn read_identities(operator: &Operator) -> Result<Identities, Failure> {
+    Ok(told(operator, "asking the nodes which renewals are open", operator.identities()).await?)
 }
 
 /// Words papers as `3 moves of key versions, the mandate for shop/`.

@@ -1,12 +1,15 @@
 //! The steps of a renewal after its roster: carry out the sequel, and have the nodes confirm the end.
 
-use super::{ClusterRenew, SHOWN, canaries, describe, papers, read_sequel, stuck};
+use super::{
+    ClusterRenew, SHOWN, canaries, describe, papers, read_identities, read_sequel, sign_papers,
+    stuck, told,
+};
 use crate::{
     commands::review,
     failure::{Failure, code},
-    io::output::{Progress, Render, Report, count},
+    io::output::{Render, Report, count},
     ordering::{
-        admin, advice, ordering,
+        advice, ordering,
         step::{self, Step},
         strict, unexpected,
     },
@@ -52,21 +55,23 @@ struct Standing {
 
 /// Takes keys, schedules and mandates to the newest roster, and reports what is open and what is due.
 pub(super) async fn finish(operator: &Operator, args: &ClusterRenew) -> Result<Report, Failure> {
-    let mut identities = operator.identities().await?;
+    let mut identities = read_identities(operator).await?;
     let (cluster, mut run) = (operator.cluster(), Run::default());
     if !cluster.departed().is_empty() {
         let sequel = read_sequel(operator, cluster.roster()).await?;
         run = Box::pin(carry_out(operator, sequel, &identities, args)).await?;
     }
     if run.done > 0 {
-        identities = closing(operator, run.ends().is_none() && run.unsigned.is_empty()).await?;
+        let closing = closing(operator, run.ends().is_none() && run.unsigned.is_empty());
+        identities = told(operator, "waiting for the nodes to confirm the end", closing).await?;
     }
     let is_renewed = run.done > 0 || args.code.is_some();
     let named = args.index.filter(|_| !is_renewed);
     let named = identities.current.iter().find(|known| Some(known.node.index.get()) == named);
     let next = named.or(identities.due_next()).map(|due| (due.node.clone(), due.days(now())));
-    let unerased = unerased(operator, &identities).await;
-    let unappointed = Box::pin(canaries::unappointed(operator)).await;
+    let left =
+        async { tokio::join!(unerased(operator, &identities), canaries::unappointed(operator)) };
+    let (unerased, unappointed) = told(operator, "looking for what is left to do", left).await;
     let standing = Standing { run, identities, next, unerased, unappointed };
     if !standing.run.unsigned.is_empty() {
         strict::note(code::PENDING, "the renewal needs further signatures");
@@ -87,16 +92,18 @@ async fn carry_out(
     let awaiting = sequel.awaiting(&operator.identity().public());
     if !awaiting.is_empty() {
         review::ask(&describe(&sequel, &awaiting), "Sign these", args.yes)?;
-        Box::pin(sequel.sign(admin(operator))).await?;
+        sign_papers(operator, &mut sequel).await?;
     }
     run.unsigned = sequel.unsigned();
     let (orders, mandates) = (sequel.orders(), sequel.mandates(operator)?);
     if orders.is_empty() && mandates.is_empty() {
         return Ok(run);
     }
-    await_successors(operator, identities).await?;
+    told(operator, "waiting for the new identity to serve", await_successors(operator, identities))
+        .await?;
     for mandate in &mandates {
-        match step::take(ordering(operator), mandate, Step::Submit).await.failure {
+        let taking = step::take(ordering(operator), mandate, Step::Submit);
+        match told(operator, "giving a mandate again", taking).await.failure {
             Some(failure) => run.failures.push(failure.reworded(|why| format!("a mandate: {why}"))),
             None => run.done += 1,
         }
@@ -105,7 +112,9 @@ async fn carry_out(
         return Ok(run);
     }
     let step = Step::SubmitMany { orders: &orders, at_once: AT_ONCE };
-    let taken = step::take(ordering(operator), &Papers::Orders(orders.clone()), step).await;
+    let papers = Papers::Orders(orders.clone());
+    let taken =
+        told(operator, "moving the keys", step::take(ordering(operator), &papers, step)).await;
     let Receipt::Many(tally) = taken.receipt else {
         return Err(taken.failure.unwrap_or_else(unexpected));
     };
@@ -126,7 +135,7 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
     let moving = identities.open.iter().filter(|open| open.unmoved().is_some());
     let successors: Vec<_> =
         moving.filter_map(|open| cluster.roster().node(open.old.node.index)).collect();
-    let (end, mut line) = (Instant::now() + RENEWAL_WAIT, Progress::new());
+    let end = Instant::now() + RENEWAL_WAIT;
     loop {
         let status = operator.status().await?;
         let is_absent = |entry: &&&NodeEntry| {
@@ -142,7 +151,6 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
             );
             return Err(Failure::with_code(code::NO_QUORUM, text));
         }
-        line.show(&format!("waiting for {name} to switch"));
         sleep(RENEWAL_POLL_INTERVAL).await;
     }
 }

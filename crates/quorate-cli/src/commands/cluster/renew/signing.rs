@@ -2,7 +2,9 @@
 //!
 //! A signer signs the sequel first. So a roster that has its signatures never lacks those of its moves.
 
-use super::{ClusterRenew, SHOWN, canaries, describe, read_sequel};
+use super::{
+    ClusterRenew, SHOWN, canaries, describe, read_identities, read_sequel, sign_papers, told,
+};
 use crate::{
     commands::{
         cluster::roster::{PROPOSAL_DAYS, report::RosterReport},
@@ -31,30 +33,38 @@ use quorate_types::{Millis, NodeCard, NodeEntry, Roster};
 use serde_json::json;
 use std::time::Duration;
 
+const CHECKING: &str = "checking what the renewal would affect";
+const DELIVERING: &str = "bringing the roster to the nodes";
+
 /// Drafts and signs the renewal that a card asks for.
 pub(super) async fn propose(
     operator: &Operator,
     card: NodeCard,
     args: &ClusterRenew,
 ) -> Result<Option<Report>, Failure> {
-    let identities = operator.identities().await?;
+    let identities = read_identities(operator).await?;
     let node = chosen(&identities, &card, args)?;
     refuse_open(&identities)?;
-    let (draft, without_spare) = Box::pin(admin(operator).draft_renewal(node.index, card)).await?;
-    let delay = Box::pin(delay(operator, node)).await;
+    let admin = admin(operator);
+    let drafting = admin.draft_renewal(node.index, card);
+    let (draft, without_spare) =
+        told(operator, "having the nodes prove their shares and orders", drafting).await?;
+    let delay = told(operator, CHECKING, delay(operator, node)).await;
     if !args.accept_no_spare {
         refuse_without_spare(&without_spare, delay.as_deref())?;
     }
     let mut lines = roster_lines(&draft);
     lines.extend(delay);
-    lines.extend(Box::pin(canaries::check(operator, node, args.accept_no_spare)).await?);
-    caution(operator, &Papers::Roster(draft.chain())).await;
+    lines.extend(
+        told(operator, CHECKING, canaries::check(operator, node, args.accept_no_spare)).await?,
+    );
+    told(operator, CHECKING, caution(operator, &Papers::Roster(draft.chain()))).await;
     sign_sequel(operator, draft.roster(), Some(lines), args).await?;
-    let papers = Papers::Roster(admin(operator).sign_roster(&draft)?.chain);
+    let papers = Papers::Roster(admin.sign_roster(&draft)?.chain);
     // Signing the sequel takes time, so the guards run again.
     let life = Duration::from_millis(PROPOSAL_DAYS * Millis::DAY);
-    let taken = step::take(ordering(operator).proposal_life(life), &papers, Step::Advance).await;
-    standing(operator, node, taken)
+    let taking = step::take(ordering(operator).proposal_life(life), &papers, Step::Advance);
+    standing(operator, node, told(operator, DELIVERING, taking).await)
 }
 
 /// Adds this operator's signatures to a renewal that another has begun, and submits it if it is due.
@@ -68,8 +78,8 @@ pub(super) async fn join(
         Awaits::Signatures(pending) => pending,
         Awaits::CoolingOff(_) => {
             sign_sequel(operator, &next.roster, None, args).await?;
-            let taken = step::take(ordering, &next.papers, Step::Submit).await;
-            return standing(operator, &next.node, taken);
+            let taking = step::take(ordering, &next.papers, Step::Submit);
+            return standing(operator, &next.node, told(operator, DELIVERING, taking).await);
         }
     };
     let has_signed = pending.signers.contains(&own);
@@ -79,17 +89,18 @@ pub(super) async fn join(
         }
         return Ok(Some(awaiting(&next.node, pending)));
     }
-    let review = Box::pin(ordering.review_pending(pending)).await.map_err(unsigned)?;
+    let review =
+        told(operator, CHECKING, ordering.review_pending(pending)).await.map_err(unsigned)?;
     let mut lines = review.roster().filter(|_| !pending.is_signed()).map(roster_lines);
     if let Some(lines) = &mut lines {
         // The proposer has decided about spares.
-        lines.extend(Box::pin(canaries::check(operator, &next.node, true)).await?);
-        lines.extend(Box::pin(delay(operator, &next.node)).await);
+        lines.extend(told(operator, CHECKING, canaries::check(operator, &next.node, true)).await?);
+        lines.extend(told(operator, CHECKING, delay(operator, &next.node)).await);
         lines.extend(review::cautions(&review));
     }
     sign_sequel(operator, &next.roster, lines, args).await?;
-    let taken = step::take(ordering, &next.papers, Step::Approve(pending, Box::new(review))).await;
-    standing(operator, &next.node, taken)
+    let taking = step::take(ordering, &next.papers, Step::Approve(pending, Box::new(review)));
+    standing(operator, &next.node, told(operator, DELIVERING, taking).await)
 }
 
 /// Asks once for the sequel and, if it comes with its lines, for the roster. Signs only the sequel.
@@ -106,7 +117,7 @@ async fn sign_sequel(
     }
     let lines = [roster_lines.unwrap_or_default(), describe(&sequel, &awaiting)].concat();
     review::ask(&lines, "Sign this renewal", args.yes)?;
-    Ok(Box::pin(sequel.sign(admin(operator))).await?)
+    sign_papers(operator, &mut sequel).await
 }
 
 fn roster_lines(draft: &RosterDraft) -> Vec<String> {
