@@ -35,6 +35,8 @@ pub(crate) struct KeySequel {
     pub(crate) orders: Vec<(Order, Signed)>,
     /// The reasons for which versions, or the schedule of versions, cannot follow.
     pub(crate) stuck: Vec<String>,
+    /// Those of these reasons that no later attempt changes.
+    pub(crate) immovable: Vec<String>,
 }
 
 impl Basis {
@@ -103,7 +105,10 @@ impl Admin<'_> {
             match self.follow(key, &mut chain, basis).await {
                 Ok(order) => sequel.orders.extend(order.map(unsigned)),
                 Err(AdminError::Call(error)) => return Err(error.into()),
-                Err(error @ AdminError::CannotMove { .. }) => sequel.stuck.push(error.to_string()),
+                Err(error @ AdminError::CannotMove { .. }) => {
+                    sequel.stuck.push(error.to_string());
+                    sequel.immovable.push(error.to_string());
+                }
                 Err(error) => {
                     sequel.stuck.push(format!("{name} version {}: {error}", key.version()))
                 }

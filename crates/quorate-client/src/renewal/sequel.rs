@@ -39,6 +39,8 @@ pub struct Sequel {
     lanes: Vec<Vec<Paper>>,
     /// What cannot follow the roster, with the reason.
     pub stuck: Vec<String>,
+    /// The versions among these that never can, such as a hybrid one whose seating is used up.
+    pub immovable: Vec<String>,
 }
 
 /// The numbers of some papers, by kind.
@@ -120,17 +122,23 @@ impl Sequel {
         let names = admin.existing_keys().await?.into_iter().map(|name| (name.clone(), name));
         let step = |name| derive(operator.for_task(), name, Arc::clone(&basis));
         let batch = run_batch(names.collect(), AT_ONCE, |_: &KeySequel| true, step, progress).await;
-        let mut sequel = Self { basis: Basis::clone(&basis), lanes: Vec::new(), stuck: Vec::new() };
+        let mut sequel = Self {
+            basis: Basis::clone(&basis),
+            lanes: Vec::new(),
+            stuck: Vec::new(),
+            immovable: Vec::new(),
+        };
         // A name that no order has created is only the coordinator's word.
         let unread = batch.failed.iter().filter(|(_, e)| !matches!(e, AdminError::NoKey(_)));
         sequel.stuck.extend(unread.map(|(name, error)| format!("{name}: {error}")));
-        for KeySequel { orders, stuck } in batch.done {
+        for KeySequel { orders, stuck, immovable } in batch.done {
             let papers = orders.into_iter().map(|(order, signed)| {
                 let is_move = matches!(order.action, Action::Reshare(_));
                 Paper::new(if is_move { Kind::Move } else { Kind::Schedule }, signed, &basis)
             });
             sequel.lanes.push(papers.collect());
             sequel.stuck.extend(stuck);
+            sequel.immovable.extend(immovable);
         }
         sequel.stuck.sort();
         for (given_at, mandate) in Box::pin(admin.mandates_following(roster)).await? {

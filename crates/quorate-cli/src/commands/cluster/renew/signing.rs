@@ -111,6 +111,9 @@ async fn sign_sequel(
     args: &ClusterRenew,
 ) -> Result<(), Failure> {
     let mut sequel = read_sequel(operator, roster).await?;
+    if roster_lines.is_some() {
+        refuse_immovable(&sequel.immovable)?;
+    }
     let awaiting = sequel.awaiting(&operator.identity().public());
     if roster_lines.is_none() && awaiting.is_empty() {
         return Ok(());
@@ -191,6 +194,19 @@ fn refuse_without_spare(versions: &[KeyAtRisk], delay: Option<&str>) -> Result<(
         "until the move, the loss of one more node would stop {}: {}. {advice}",
         count(versions.len(), "key version", "key versions"),
         named.join(", ")
+    );
+    Err(Failure::with_code(code::REFUSED, text))
+}
+
+/// Such a version would lose the node's share for good, and keep the renewal open.
+fn refuse_immovable(reasons: &[String]) -> Result<(), Failure> {
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "nothing is signed, since {} would lose the node's share for good:\n{}",
+        count(reasons.len(), "key version", "key versions"),
+        reasons[..reasons.len().min(SHOWN)].join("\n")
     );
     Err(Failure::with_code(code::REFUSED, text))
 }
