@@ -47,8 +47,10 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
     let home = &args.home.home;
     let succession = Succession::new(home, &Config::load(home).map_err(Failure::from_config)?);
     if let Some(file) = &args.roster {
-        succession.commit_file(file).map_err(Failure::config)?;
-        eprintln!("The node switches now, or at its next start.");
+        match succession.commit_file(file).map_err(Failure::config)? {
+            true => eprintln!("The node switches now, or at its next start."),
+            false => eprintln!("The node has the identity that this roster names."),
+        }
         return Ok(ExitCode::SUCCESS);
     }
     if args.fresh {
@@ -72,7 +74,11 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
          erase-former."
     );
     if !succession.renews_kek() {
-        eprintln!("The key-encryption key is no key file in the home, so it stays the same.");
+        eprintln!(
+            "The key-encryption key is no key file in the home, so it stays the same. Whoever has \
+             copied it cannot open the next identity without a later copy of this home, but needs \
+             nothing else. If it may be copied, replace the node instead."
+        );
     }
     if let Some(folder) = succession.outside_folder() {
         eprintln!(

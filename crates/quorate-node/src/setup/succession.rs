@@ -146,11 +146,12 @@ impl Succession {
         Ok(self.is_committed())
     }
 
-    /// Does [`Self::commit`] with a roster file, for a node that no coordinator has reached.
+    /// Does [`Self::commit`] with a roster file, for a node that no coordinator has reached. Returns
+    /// `false` if the node has switched to that roster's identity already.
     ///
     /// # Errors
     /// Fails for another cluster's rosters, and for those that do not name the successor.
-    pub fn commit_file(&self, file: &Path) -> Result<(), EnrolError> {
+    pub fn commit_file(&self, file: &Path) -> Result<bool, EnrolError> {
         self.must_be_owner()?;
         let pin =
             enrol::pin(&self.home)?.ok_or_else(|| refusal(&self.home, "it pins no cluster"))?;
@@ -158,7 +159,13 @@ impl Succession {
         let cluster = Cluster::verify(&pin, &chain.0)
             .map_err(|error| EnrolError::Roster { path: file.to_owned(), error })?;
         if self.commit(&cluster)? {
-            return Ok(());
+            return Ok(true);
+        }
+        // A coordinator may have been faster than the administrator.
+        let own = read_card(&self.home.join(CARD)).filter(|_| self.former("").exists());
+        if own.is_some_and(|card| cluster.roster().node_by_identity(&card.entry.identity).is_some())
+        {
+            return Ok(false);
         }
         Err(refusal(file, "its newest roster does not name this home's next identity"))
     }

@@ -52,8 +52,8 @@ pub(super) async fn check(
         return Err(Failure::with_code(code::REFUSED, text));
     }
     Ok(Some(format!(
-        "warning: the canary of {name} ends with its identity; afterwards run: quorate canary appoint \
-         {name} {}={}",
+        "warning: the canary of {name} ends with its identity, and so does a withdrawal that was signed \
+         in advance; afterwards run: quorate canary appoint {name} {}={}",
         appointment.name, appointment.administrator
     )))
 }
