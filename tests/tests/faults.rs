@@ -7,5 +7,6 @@
 mod disk;
 mod limits;
 mod panic;
+mod renewal;
 mod rig;
 mod secrets;

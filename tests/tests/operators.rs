@@ -146,7 +146,12 @@ fn impossible_plans_are_refused_before_signing() {
 }
 
 /// Reads an order, changes it, and has it signed by whoever this is.
-fn forge(cluster: &Cluster, file: &Path, by: &IdentityKey, change: impl FnOnce(&mut Order)) {
+pub(crate) fn forge(
+    cluster: &Cluster,
+    file: &Path,
+    by: &IdentityKey,
+    change: impl FnOnce(&mut Order),
+) {
     let signed: SignedOrder =
         armor::read(Title::ORDER, &fs::read_to_string(file).unwrap()).unwrap();
     let mut order = Order::from_bytes(&signed.0.body).unwrap();

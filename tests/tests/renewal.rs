@@ -2,19 +2,22 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod options;
+mod seating;
+
 use crate::recovery::appoint_custodians;
 use quorate_tests::{Cluster, binary, json, ok, stderr};
 use serde_json::{Value, json};
 use std::{
     fs,
-    process::Output,
+    process::{Command, Output},
     sync::mpsc::{self, RecvTimeoutError},
     thread,
     time::{Duration, Instant},
 };
 
-const ALICE: &str = "operator-1";
-const BOB: &str = "operator-2";
+pub(crate) const ALICE: &str = "operator-1";
+pub(crate) const BOB: &str = "operator-2";
 const CAROL: &str = "operator-3";
 const FAILED: i32 = 1;
 const USAGE: i32 = 2;
@@ -35,15 +38,20 @@ fn report(cluster: &Cluster, home: &str, line: &str) -> Value {
 
 /// Has Alice propose a command, and Bob approve it.
 #[track_caller]
-fn order(cluster: &Cluster, line: &str) -> Output {
+pub(crate) fn order(cluster: &Cluster, line: &str) -> Output {
     let proposed = report(cluster, ALICE, line);
     run(cluster, BOB, &format!("order approve {} --yes", proposed["order"].as_str().unwrap()))
 }
 
-pub(crate) fn administer(cluster: &Cluster, node: u16, command: &str) -> Output {
+pub(crate) fn admin_command(cluster: &Cluster, node: u16, line: &str) -> Command {
     let home = format!("node-{node}");
     let mut program = cluster.command(&home, binary("quorate-node").to_str().unwrap());
-    program.args([command, "--home"]).arg(cluster.home(&home)).output().unwrap()
+    program.args(line.split(' ')).arg("--home").arg(cluster.home(&home));
+    program
+}
+
+pub(crate) fn administer(cluster: &Cluster, node: u16, line: &str) -> Output {
+    admin_command(cluster, node, line).output().unwrap()
 }
 
 /// Makes a node's next identity. Returns the option with its card, and the one with its code.

@@ -6,6 +6,8 @@
  *   full       writes to files fail with ENOSPC, as above a quota
  *   random     getrandom fails
  *   threads N  no thread is given while N are alive, as below a limit of a control group
+ *   kill N     SIGKILL comes before the Nth step from now on: a sync, a removal from a folder, or
+ *              a write to a socket
  *
  * When a fault first strikes it leaves a file beside: its time is that of the fault. */
 
@@ -14,10 +16,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -54,8 +58,15 @@ static int strike(int error) {
   return -1;
 }
 
+static void step(void) {
+  static atomic_long steps;
+  long n = asked("kill");
+  if (n >= 0 && atomic_fetch_add(&steps, 1) + 1 == n) strike(0), kill(getpid(), SIGKILL);
+}
+
 static int sync_fails(void) {
   static atomic_long calls;
+  step();
   long n = asked("sync");
   return n >= 0 && atomic_fetch_add(&calls, 1) + 1 == n;
 }
@@ -80,7 +91,20 @@ ssize_t write(int fd, const void *bytes, size_t len) {
   return write_fails(fd) ? strike(ENOSPC) : REAL(write)(fd, bytes, len);
 }
 
+int unlinkat(int folder, const char *name, int flags) {
+  return step(), REAL(unlinkat)(folder, name, flags);
+}
+
+ssize_t send(int fd, const void *bytes, size_t len, int flags) {
+  return step(), REAL(send)(fd, bytes, len, flags);
+}
+
+ssize_t sendmsg(int fd, const struct msghdr *message, int flags) {
+  return step(), REAL(sendmsg)(fd, message, flags);
+}
+
 ssize_t writev(int fd, const struct iovec *parts, int count) {
+  if (fd > 2) step();
   return write_fails(fd) ? strike(ENOSPC) : REAL(writev)(fd, parts, count);
 }
 

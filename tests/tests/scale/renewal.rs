@@ -1,8 +1,9 @@
-//! The time of one node's renewal.
+//! The cost of one node's renewal, beside that of a refresh of the same keys.
 
-use super::{ask, seeded, setting, timed};
+use super::{ask, seeded, setting};
 use crate::renewal::{administer, prepare};
-use quorate_tests::ok;
+use quorate_tests::{Cluster, ok};
+use std::{fs, time::Instant};
 
 /// `cargo build --release && cargo test --release -p quorate-tests scale::renewal -- --ignored --nocapture`
 #[test]
@@ -10,10 +11,41 @@ use quorate_tests::ok;
 fn renews_a_node_with_many_keys() {
     let keys = setting("QUORATE_KEYS", 1000);
     let cluster = seeded(keys);
-    let (card, code) = prepare(&cluster, 1);
-    let line = format!("cluster renew {card} {code} --yes");
-    let closed = timed("renewal", || ask(&cluster, &line.split(' ').collect::<Vec<_>>()));
-    println!("of which moves: {} s", closed["seconds"]);
-    assert!(closed["stage"] == "closed" && closed["orders"] == keys, "{closed}");
-    timed("erasure", || ok(&administer(&cluster, 1, "erase-former")));
+    let refresh = cost(&cluster, "refresh", || {
+        assert_eq!(ask(&cluster, &["share", "refresh", "--all"])["moved"], keys);
+    });
+    let renewal = cost(&cluster, "renewal", || {
+        let (card, code) = prepare(&cluster, 1);
+        let line = format!("cluster renew {card} {code} --yes");
+        let closed = ask(&cluster, &line.split(' ').collect::<Vec<_>>());
+        println!("moves: {} s", closed["seconds"]);
+        assert!(closed["stage"] == "closed" && closed["orders"] == keys, "{closed}");
+        ok(&administer(&cluster, 1, "erase-former"));
+    });
+    let [time, processors] = [0, 1].map(|at| renewal[at] / refresh[at]);
+    println!("renewal over refresh: {time:.2} in time, {processors:.2} in processor time");
+}
+
+/// Returns the seconds that pass, and those that all programs compute, which other load changes less.
+fn cost(cluster: &Cluster, what: &str, work: impl FnOnce()) -> [f64; 2] {
+    let (begun, before) = (Instant::now(), processor_seconds(cluster));
+    work();
+    let (time, after) = (begun.elapsed().as_secs_f64(), processor_seconds(cluster));
+    let each: Vec<f64> = after.iter().zip(before).map(|(after, before)| after - before).collect();
+    println!("{what}: {time:.1} s; commands, coordinator and nodes compute for {each:.1?} s");
+    [time, each.iter().sum()]
+}
+
+/// Returns those of the commands that have ended, of the coordinator, and of each node.
+fn processor_seconds(cluster: &Cluster) -> Vec<f64> {
+    // After the name come the process's own times at 11, and its children's at 13, in hundredths.
+    let read = |process: &str, at: usize| {
+        let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
+        let times = stat.rsplit_once(") ").unwrap().1.split(' ').skip(at).take(2);
+        times.map(|ticks| ticks.parse::<f64>().unwrap() / 100.0).sum::<f64>()
+    };
+    let nodes = (1..).take_while(|node| cluster.is_started(*node)).map(|node| cluster.pid(node));
+    let servers = [cluster.coordinator_pid()].into_iter().chain(nodes);
+    let servers = servers.map(|pid| read(&pid.as_raw_nonzero().to_string(), 11));
+    [read("self", 13)].into_iter().chain(servers).collect()
 }
