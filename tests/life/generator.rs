@@ -23,6 +23,8 @@ pub(crate) struct Generator {
     themes: [u32; THEMES],
     /// The kind of key that this life has besides keys that decrypt.
     scheme: Scheme,
+    /// Halts stop most ceremonies, so only some lives have them.
+    has_halts: bool,
     /// These are seldom made again, so that their vetoes grow old.
     vetoed: Vec<Decision>,
 }
@@ -56,6 +58,7 @@ impl Generator {
         Self {
             rng,
             themes,
+            has_halts: seed % 4 == 3,
             vetoed: Vec::new(),
             scheme: Scheme::ALL[(seed % Scheme::ALL.len() as u64) as usize],
         }
@@ -103,6 +106,7 @@ impl Generator {
             _ => insists || !self.vetoed.contains(decision),
         };
         let mut decisions = decisions(kind, model);
+        decisions.retain(|decision| self.has_halts || !decision.is_about_halt());
         decisions.shuffle(&mut self.rng);
         // Decisions meet more often if most are about one key, and a free name is soon taken again.
         if self.rng.random_bool(0.7) {
@@ -200,8 +204,10 @@ fn decisions(kind: Kind, model: &Model) -> Vec<Decision> {
     let (names, parties, committees) = (&Name::ALL, &Party::ALL, &committees(model));
     let nodes = &[1, 2, 3, 4, 5, 6, 7];
     let scopes = &[Scope::Everybody, Scope::Group];
+    let halts = nodes.map(Target::Dealings);
     let targets =
-        &[&[Target::All][..], &names.map(Target::Key), &parties.map(Target::Client)].concat();
+        &[&[Target::All][..], &names.map(Target::Key), &parties.map(Target::Client), &halts]
+            .concat();
     let rules = &[&[None][..], &names.map(Some)].concat();
     let shapes = |schemes| pairs(schemes, committees, |scheme, committee| (scheme, committee));
     match kind {

@@ -91,7 +91,9 @@ fn owners_rule_outlasts_new_identities() {
 
 #[test]
 fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
-    passes("renewed", &["Inbox(RenewNode(2))", "Month", "Rescue(AtOnce)"]);
+    // The halt stays in force, and names only the former identity.
+    let steps = ["Inbox(Freeze(Dealings(2)))", "Inbox(RenewNode(2))", "Month", "Rescue(AtOnce)"];
+    passes("renewed", &steps);
 }
 
 /// Repeats steps that once failed, after those that give a key a schedule.

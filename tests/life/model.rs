@@ -38,6 +38,8 @@ pub(crate) struct Model {
     /// Who is under the group's approval rules: also a member whose removal waits or was vetoed.
     bound: BTreeSet<Party>,
     pub(crate) freezes: BTreeMap<Target, Option<LoneFreeze>>,
+    /// The nodes that have kept their identity since the last halt of dealings to them.
+    suspects: Nodes,
     pub(crate) cooling: BTreeSet<Option<Name>>,
     requires_hybrid: bool,
     /// The owner's rule is in force.
@@ -186,6 +188,17 @@ impl Model {
     fn is_frozen(&self, name: Name, party: Party) -> bool {
         let targets = [Target::All, Target::Key(name), Target::Client(party)];
         targets.iter().any(|target| self.freezes.contains_key(target))
+    }
+
+    /// Returns the nodes to which nobody deals.
+    pub(crate) fn halted(&self) -> Nodes {
+        let is_frozen = |node: &u8| self.freezes.contains_key(&Target::Dealings(*node));
+        self.suspects.iter().filter(is_frozen).collect()
+    }
+
+    /// Returns whether a halt stops the ceremonies that would deal to these nodes.
+    pub(crate) fn halts(&self, nodes: Nodes) -> bool {
+        self.halted().iter().any(|node| nodes.has(node))
     }
 
     pub(crate) fn awaits(&self, decision: Decision) -> bool {

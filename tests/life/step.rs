@@ -157,6 +157,11 @@ impl Decision {
         }
     }
 
+    pub(crate) fn is_about_halt(self) -> bool {
+        use {Decision::*, Target::Dealings};
+        matches!(self, Freeze(Dealings(_)) | FreezeAlone(Dealings(_)) | Thaw(Dealings(_)))
+    }
+
     pub(crate) fn is_roster(self) -> bool {
         use Decision::*;
         matches!(
@@ -274,6 +279,8 @@ pub(crate) enum Target {
     All,
     Key(Name),
     Client(Party),
+    /// The ceremonies that would deal to the identity which this node has at that time.
+    Dealings(Node),
 }
 
 /// Whose uses need an approval.

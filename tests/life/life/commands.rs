@@ -114,6 +114,7 @@ impl Life {
                     Target::All => "all".into(),
                     Target::Key(name) => format!("key {name}"),
                     Target::Client(party) => format!("client {party}"),
+                    Target::Dealings(node) => format!("dealings {node}"),
                 };
                 format!("freeze {what} --for 3d --reason {target:?}")
             }

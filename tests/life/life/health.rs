@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     failure::{Check, Failure, Result, ensure},
-    step::{Committee, Decision::*, Grantee, Name, Scope, Step, User},
+    step::{Committee, Decision::*, Grantee, Name, Scope, Step, Target, User},
     world::{list, text},
 };
 use serde_json::Value;
@@ -52,6 +52,7 @@ impl Life {
             .iter()
             .map(|name| EndCoolingOff(*name))
             .chain([EndHybrid, EndOwner])
+            .chain(model.halted().iter().map(|node| Thaw(Target::Dealings(node))))
             .chain(of_keys);
         // The status warns of a version until its date.
         let date = model.living().any(|(.., v)| v.deletion.is_some()).then_some(Step::Month);

@@ -216,6 +216,12 @@ impl Life {
                 Status,
                 "the schedule of {name} creates no version"
             );
+            let is_halted = life.model.halts(key.newest().committee.nodes);
+            ensure!(
+                !(has_rotated && is_halted),
+                Breach,
+                "the schedule of {name} deals to a suspect"
+            );
             Ok(has_rotated)
         };
         if key.deletion.is_none() && !self.eventually(has_rotated)? {

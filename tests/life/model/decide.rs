@@ -6,7 +6,7 @@ use super::{
 use crate::step::{
     Committee,
     Decision::{self, *},
-    Grantee, Name, Node, Nodes, Party, Scheme, Scope,
+    Grantee, Name, Node, Nodes, Party, Scheme, Scope, Target,
 };
 
 impl Model {
@@ -179,6 +179,15 @@ impl Model {
     pub(crate) fn apply(&mut self, Waiting { decision, signers, since, .. }: Waiting) {
         if let Some(name) = decision.key().filter(|name| self.keys.contains_key(name)) {
             self.key_mut(name).apply(decision, since + WEEK);
+        }
+        match decision {
+            Freeze(Target::Dealings(node)) | FreezeAlone(Target::Dealings(node)) => {
+                self.suspects = self.suspects.with(node);
+            }
+            RemoveNode(node) | ReplaceNode(node) | RenewNode(node) => {
+                self.suspects = self.suspects.without(node);
+            }
+            _ => {}
         }
         match decision {
             Create(name, scheme, committee) | Import(name, scheme, committee) => {

@@ -1,7 +1,7 @@
 //! What time and recoveries do.
 
 use super::{Hours, MONTH, Model, WAIT, Waiting};
-use crate::step::{Name, Nodes, Scope, Step, Target};
+use crate::step::{Name, Scope, Step, Target};
 
 impl Model {
     /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
@@ -82,7 +82,7 @@ impl Model {
         (self.mandate, self.backups, self.copy) = (None, None, None);
         self.waiting.clear();
         self.has_had_mandate = false;
-        self.away = Nodes::default();
+        (self.away, self.suspects) = Default::default();
         self.keys.retain(|_, key| key.deletion.is_none_or(|date| self.now < date));
         // What was decided about a key ends with it, and its name is free.
         self.freezes.retain(

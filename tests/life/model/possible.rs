@@ -132,7 +132,9 @@ impl Model {
                 let mut damaged = self.living().filter(|(.., v)| v.replaced.count() > 0).peekable();
                 damaged.peek().is_some()
                     && damaged.all(|(name, _, v)| {
-                        self.keys[&name].can_move() && self.are_running(v.committee)
+                        self.keys[&name].can_move()
+                            && self.are_running(v.committee)
+                            && !self.halts(v.committee.nodes)
                     })
             }
             AddClient(party) => !self.clients.contains(&party),
@@ -140,7 +142,11 @@ impl Model {
             Join(party) => self.is_client(party) && !self.members.contains(&party),
             Leave(party) => self.members.contains(&party),
             Freeze(target) | FreezeAlone(target) => {
-                let is_stranger = matches!(target, Target::Client(party) if !self.is_client(party));
+                let is_stranger = match target {
+                    Target::Client(party) => !self.is_client(party),
+                    Target::Dealings(node) => !self.nodes.has(node),
+                    Target::All | Target::Key(_) => false,
+                };
                 !self.freezes.contains_key(&target) && !is_stranger
             }
             CoolOff(name) => !self.cooling.contains(&name),
@@ -179,6 +185,7 @@ impl Model {
             return false;
         };
         let newest = key.newest();
+        let is_halted = key.versions.iter().any(|v| self.halts(v.committee.nodes));
         let is_whole = key.versions.iter().all(|v| self.are_running(v.committee));
         let can_rotate = key.can_move()
             && key.versions.len() < MAX_VERSIONS
@@ -188,6 +195,7 @@ impl Model {
         match decision {
             CancelDeletion(_) => key.deletion.is_some(),
             _ if key.deletion.is_some() => false,
+            Refresh(_) | ScheduleRefresh(_) if is_halted => false,
             Rotate(_) => can_rotate,
             ScheduleRotation(_) => can_rotate && key.rotation.is_none(),
             Refresh(_) => {
@@ -199,6 +207,7 @@ impl Model {
             ScheduleRefresh(_) => key.can_move() && is_whole && !key.has_refreshes,
             Move(_, to) => {
                 key.can_move()
+                    && !self.halts(to.nodes)
                     && !key.scheme.is_hybrid()
                     && to != newest.committee
                     && self.are_running(to)
@@ -263,6 +272,7 @@ impl Model {
         self.are_running(committee)
             && !self.are_backups_paused()
             && !is_forbidden
+            && !self.halts(committee.nodes)
             && fits
             && self.owner_allows(committee)
     }
@@ -277,19 +287,24 @@ impl Model {
                 key.can_move()
                     && !key.scheme.is_hybrid()
                     && !nodes.has(to)
+                    && !self.halts(nodes.without(from).with(to))
                     && nodes.without(from).with(to).is_within(self.running())
             })
     }
 
     /// A renewal closes only if every node answers, and all that names the node can follow it.
     fn can_renew(&self, node: Node) -> bool {
+        // The next identity is under no halt.
+        let renewed = Self { suspects: self.suspects.without(node), ..self.clone() };
         let can_follow = |key: &Key| {
             key.can_move()
                 && key.versions.iter().all(|v| v.deletion.is_none() && v.replaced.count() == 0)
-                && (key.rotation.is_none() || self.can_create(key.scheme, key.newest().committee))
+                && (key.rotation.is_none()
+                    || renewed.can_create(key.scheme, key.newest().committee))
         };
         let mandate_follows = |committee| self.owner_allows(committee) && !self.requires_hybrid;
         self.nodes.has(node)
+            && !renewed.halts(self.nodes)
             && self.is_whole()
             && self.can_lose(node)
             && self.keys.values().all(can_follow)
