@@ -65,14 +65,26 @@ pub struct Turn<I: Copy + Ord = PublicKey> {
     /// `None` for a request that has started without waiting.
     ticket: Option<u64>,
     is_done: bool,
+    /// The time at which the request started, and the number of others that ran then.
+    begun: (Instant, usize),
 }
 
 impl<I: Copy + Ord> Dispatcher<I> {
     /// Creates an idle dispatcher.
     #[must_use]
     pub fn new(room: Room) -> Self {
-        let state = State { line: Line::new(room, Instant::now()), wakers: HashMap::new() };
-        Self(Arc::new(Mutex::new(state)))
+        Self::with_line(Line::new(room, Instant::now()))
+    }
+
+    /// Creates an idle dispatcher for requests that spend their turns on the network. The
+    /// [distance](crate::distance) that they measure widens the room.
+    #[must_use]
+    pub fn remote(room: Room) -> Self {
+        Self::with_line(Line::remote(room, Instant::now()))
+    }
+
+    fn with_line(line: Line<I>) -> Self {
+        Self(Arc::new(Mutex::new(State { line, wakers: HashMap::new() })))
     }
 
     /// Waits for the turn of a request with `work` units, of which one decrypts an item. Dropping
@@ -87,15 +99,32 @@ impl<I: Copy + Ord> Dispatcher<I> {
         work: usize,
         deadline: Deadline,
     ) -> Result<Turn<I>, Fault> {
+        self.admit_with_places(account, work, deadline, 0).await
+    }
+
+    /// Does the same as [`Dispatcher::admit`] for a caller that has `places` beyond the room's.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn admit_with_places(
+        &self,
+        account: Account<I>,
+        work: usize,
+        deadline: Deadline,
+        places: usize,
+    ) -> Result<Turn<I>, Fault> {
         let (work, left) = (work as f64, deadline.remaining());
         // The expected wait is an estimate, so most of the time stays in reserve.
         let patience = timing::MAX_EXPECTED_WAIT.min(left / 4);
-        let turn =
-            |ticket| Turn { dispatcher: self.clone(), account, work, ticket, is_done: false };
+        let turn = |ticket, others| {
+            let begun = (Instant::now(), others);
+            Turn { dispatcher: self.clone(), account, work, ticket, is_done: false, begun }
+        };
         let (ticket, woken) = {
             let mut state = lock(&self.0);
-            match state.line.arrive(Instant::now(), account, work, patience) {
-                Arrival::Start => return Ok(turn(None)),
+            let others = state.line.running();
+            match state.line.arrive(Instant::now(), account, work, patience, places) {
+                Arrival::Start => return Ok(turn(None, others)),
                 Arrival::Refuse(pause) => return Err(busy(pause)),
                 Arrival::Wait(ticket) => {
                     let (waker, woken) = oneshot::channel();
@@ -105,9 +134,12 @@ impl<I: Copy + Ord> Dispatcher<I> {
             }
         };
         // The turn exists while the request waits, so that every way out gives up the place.
-        let turn = turn(Some(ticket));
+        let mut turn = turn(Some(ticket), usize::MAX);
         match timeout(left * 3 / 4, woken).await {
-            Ok(Ok(())) => Ok(turn),
+            Ok(Ok(())) => {
+                turn.begun.0 = Instant::now();
+                Ok(turn)
+            }
             _ => Err(busy(timing::MIN_BUSY_PAUSE)),
         }
     }
@@ -126,14 +158,15 @@ impl<I: Copy + Ord> Turn<I> {
         self.is_done = true;
     }
 
-    /// Returns the time that load and size are expected to add to this request. It is zero for a
-    /// small request that has not waited.
+    /// Returns the time that load and size are expected to add to this request. It is zero if the
+    /// request has not waited, and little work runs.
     #[must_use]
     pub fn expected_delay(&self) -> Duration {
-        if self.ticket.is_none() && self.work <= SMALL_WORK {
+        let line = &lock(&self.dispatcher.0).line;
+        if self.ticket.is_none() && line.running_work() <= SMALL_WORK {
             return Duration::ZERO;
         }
-        lock(&self.dispatcher.0).line.running_time()
+        line.running_time()
     }
 }
 
@@ -141,6 +174,10 @@ impl<I: Copy + Ord> Drop for Turn<I> {
     fn drop(&mut self) {
         let mut state = lock(&self.dispatcher.0);
         let now = Instant::now();
+        if self.is_done && self.work <= SMALL_WORK {
+            let (begun, others) = self.begun;
+            state.line.note_trip(now, now - begun, others);
+        }
         // A request without a waker has been started, even if it never learnt of that.
         match self.ticket.filter(|ticket| state.wakers.remove(ticket).is_some()) {
             Some(ticket) => state.line.leave(now, self.account, ticket),

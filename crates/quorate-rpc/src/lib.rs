@@ -26,6 +26,9 @@ pub mod describe;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod dispatch;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod distance;
 mod fairness;
 mod fields;
 mod gate;

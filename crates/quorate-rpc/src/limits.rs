@@ -93,8 +93,10 @@ impl Default for Limits {
             max_local_resets: 256,
             max_pending_resets: 20,
             max_header_bytes: 8192,
-            stream_window: 256 * 1024,
-            connection_window: 1024 * 1024,
+            // A request that exceeds its window takes further round trips.
+            stream_window: MAX_REQUEST_BYTES as u32,
+            // HTTP/2 returns a window only once half of it is used.
+            connection_window: 2 * MAX_REQUEST_BYTES as u32,
             keepalive_interval: timing::KEEPALIVE_INTERVAL,
             keepalive_timeout: timing::KEEPALIVE_TIMEOUT,
             max_age: timing::MAX_CONNECTION_AGE,

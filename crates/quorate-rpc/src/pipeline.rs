@@ -11,7 +11,9 @@ pub use serve::PipelineHandler;
 pub(crate) use serve::PipelineService;
 
 use crate::{
-    Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, MAX_STREAMS, codec, timing,
+    Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, MAX_STREAMS, codec,
+    distance::MAX_CALLS,
+    timing,
     v1::{self, keys_client::KeysClient, node_client::NodeClient},
 };
 use prost::Message;
@@ -20,7 +22,7 @@ use std::sync::{Arc, Mutex};
 use stream::Stream;
 use tokio::{
     runtime::Handle,
-    sync::Semaphore,
+    sync::{Notify, Semaphore},
     time::{Instant, timeout_at},
 };
 
@@ -34,6 +36,9 @@ struct Shared {
     /// The runtime that drives the channel. That of a caller may end while others use the stream.
     runtime: Option<Handle>,
     window: Semaphore,
+    unary: Semaphore,
+    /// Wakes the calls that wait for a unary slot when a stream has opened.
+    opened: Notify,
     state: Mutex<State>,
 }
 
@@ -47,7 +52,7 @@ struct State {
 }
 
 impl Pipeline {
-    /// Wraps a channel. A stream opens once calls follow one another.
+    /// Wraps a channel. A stream opens once calls follow one another, or many run at once.
     #[must_use]
     pub fn new(channel: Channel) -> Self {
         let runtime = Handle::try_current().ok();
@@ -55,6 +60,8 @@ impl Pipeline {
             channel,
             runtime,
             window: Semaphore::new(WINDOW),
+            unary: Semaphore::new(UNARY_WINDOW),
+            opened: Notify::new(),
             state: Mutex::default(),
         }))
     }
@@ -113,37 +120,52 @@ impl Pipeline {
         // Both ways count against one window, so a stream adds nothing to the peer's load.
         let _slot = timeout_at(deadline.instant(), self.0.window.acquire()).await.map_err(late)?;
         let is_small = request.encoded_len() <= MAX_PIPELINED_BYTES;
-        let stream = lock(&self.0.state).stream.clone().filter(|_| is_small);
-        if let Some(stream) = stream {
-            let call = stream.call(request.encode_to_vec(), deadline.forward()?);
-            // `None` means that the server has not taken the call, so the unary one repeats
-            // nothing.
-            if let Some(reply) = timeout_at(deadline.instant(), call).await.map_err(late)? {
-                return Ok(codec::decode(&reply?)?);
-            }
+        if is_small {
+            self.open_if_due(WINDOW - self.0.window.available_permits() >= CROWD);
         }
+        let _unary_slot = loop {
+            // Created first, so that it sees a stream that opens from now on.
+            let opened = self.0.opened.notified();
+            let stream = lock(&self.0.state).stream.clone().filter(|_| is_small);
+            if let Some(stream) = stream {
+                let call = stream.call(request.encode_to_vec(), deadline.forward()?);
+                // `None` means that the server has not taken the call, so the next way repeats
+                // nothing.
+                if let Some(reply) = timeout_at(deadline.instant(), call).await.map_err(late)? {
+                    return Ok(codec::decode(&reply?)?);
+                }
+            }
+            // In the channel's own queue, a burst would take a round trip for every 64 calls.
+            tokio::select! {
+                biased;
+                slot = timeout_at(deadline.instant(), self.0.unary.acquire()) => {
+                    break slot.map_err(late)?;
+                }
+                () = opened, if is_small => {}
+            }
+        };
         // The future is large, and would otherwise be part of every call on the stream.
         let response = Box::pin(unary()).await?;
         if is_small {
-            self.open_if_busy();
+            let previous = lock(&self.0.state).answered_at.replace(Instant::now());
+            self.open_if_due(is_recent(previous));
         }
         Ok(response)
     }
 
-    /// Opens a stream in the background if this is the second answer within a short time.
-    fn open_if_busy(&self) {
+    /// Opens a stream in the background: the successor of one that ends soon, or a first one if the
+    /// caller `is_busy`.
+    fn open_if_due(&self, is_busy: bool) {
         let Some(runtime) = &self.0.runtime else { return };
-        let now = Instant::now();
-        let is_recent = |at: Option<Instant>| at.is_some_and(|at| now < at + timing::PIPELINE_USE);
         let mut state = lock(&self.0.state);
-        let is_busy = is_recent(state.answered_at.replace(now));
-        let is_open = state.stream.as_ref().is_some_and(|stream| stream.is_open());
+        let open = state.stream.as_ref().filter(|stream| stream.is_open());
+        let is_due = open.map_or(is_busy, |stream| stream.retires_soon());
         // A peer that has refused is asked again later, since it may have been upgraded.
-        if !is_busy || is_open || is_recent(state.tried_at) {
+        if !is_due || is_recent(state.tried_at) {
             return;
         }
         // Set before the task starts, so that concurrent calls open only one stream.
-        state.tried_at = Some(now);
+        state.tried_at = Some(Instant::now());
         let shared = Arc::clone(&self.0);
         runtime.spawn(async move {
             match Stream::open(shared.channel.clone()).await {
@@ -151,6 +173,7 @@ impl Pipeline {
                     let mut state = lock(&shared.state);
                     state.stream = Some(stream);
                     state.tried_at = None;
+                    shared.opened.notify_waiters();
                 }
                 Err(fault) => tracing::debug!(%fault, "no stream; calls stay unary"),
             }
@@ -158,8 +181,18 @@ impl Pipeline {
     }
 }
 
-/// The most unanswered calls on a stream, as many as a connection has unary ones.
-const WINDOW: usize = MAX_STREAMS as usize;
+fn is_recent(at: Option<Instant>) -> bool {
+    at.is_some_and(|at| at.elapsed() < timing::PIPELINE_USE)
+}
+
+/// The most unanswered calls. The callers' own queues keep to fewer where the distance is short.
+const WINDOW: usize = MAX_CALLS;
+
+/// The most unary calls. The connection keeps room for streams, and for calls of other methods.
+const UNARY_WINDOW: usize = MAX_STREAMS as usize - 4;
+
+/// The number of calls at once from which a stream opens before any answer has come.
+const CROWD: usize = 8;
 
 /// The largest request on a stream. A larger one would gain nothing, and delay those behind it.
 const MAX_PIPELINED_BYTES: usize = 16 * 1024;

@@ -49,6 +49,15 @@ pub(crate) const CUT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const PIPELINE_LIFETIME: Duration = Duration::from_secs(10);
 /// The time for which a caller uses a stream, short enough that no call meets the stream's end.
 pub(crate) const PIPELINE_USE: Duration = Duration::from_secs(8);
+/// The rest of that time at which a call opens the next stream: a round trip, and room for a slow one.
+pub(crate) const PIPELINE_RENEWAL: Duration = Duration::from_secs(2);
+
+// Distance
+
+/// The duration of a call that computing and flushing explain. Only more counts as distance.
+pub(crate) const NEAR: Duration = Duration::from_millis(10);
+/// The least time for which a short call is remembered. A node that has left is forgotten after two.
+pub(crate) const DISTANCE_SPAN: Duration = Duration::from_secs(60);
 
 // Admission
 

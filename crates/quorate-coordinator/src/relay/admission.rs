@@ -118,12 +118,12 @@ impl State {
         if self.queues.len() > MAX_QUEUES {
             self.queues.retain(|_, dispatcher| !dispatcher.is_unused());
         }
-        // More would only wait for the connections to the nodes, and there in no fair order.
+        // At near nodes, more would only wait, and there in no fair order.
         let running = MAX_STREAMS as usize * members.len().max(1) / threshold.max(1);
         let waiting = self.places.unwrap_or(usize::MAX);
         let room = Room { running, waiting, horizon: timing::RELAY_HORIZON };
         let queue = self.queues.entry((members, threshold, lane));
-        queue.or_insert_with(|| Dispatcher::new(room)).clone()
+        queue.or_insert_with(|| Dispatcher::remote(room)).clone()
     }
 
     /// Charges the key that TLS or a pass has proved, never the one that a head names.

@@ -12,6 +12,7 @@ use quorate_crypto::PublicKey;
 use quorate_rpc::{
     Deadline, Fault, Peer, PipelineHandler,
     dispatch::Account,
+    distance::MAX_CALLS,
     v1::{NodeAnswer, NodeEvaluateRequest, node_answer::Outcome},
 };
 use std::net::SocketAddr;
@@ -67,7 +68,10 @@ impl Api {
         };
         // Signature and log entry cost about as much as one item.
         let work = 1 + size(&incoming);
-        let turn = self.uses.admit(self.account(peer, connection), work, deadline).await;
+        // A distant coordinator sends a whole window at once. Only small requests come in such numbers.
+        let places = if self.core.local.conducts(&peer) { MAX_CALLS } else { 0 };
+        let account = self.account(peer, connection);
+        let turn = self.uses.admit_with_places(account, work, deadline, places).await;
         let metrics = &self.core.local.metrics;
         let turn = turn.inspect_err(|fault| metrics.count(EVALUATE, fault.kind.as_str()))?;
         let Answered { reply, ends, receipt, hold, .. } =

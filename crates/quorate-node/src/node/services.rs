@@ -7,6 +7,7 @@ use crate::{
 };
 use quorate_rpc::{
     Class, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, ServerBuilder, bounded,
+    distance::MAX_CALLS,
     v1::{
         audit_server::AuditServer, authority_server::AuthorityServer, board_server::BoardServer,
         ceremony_server::CeremonyServer, chains_server::ChainsServer,
@@ -24,6 +25,7 @@ use std::sync::Arc;
 /// The classes of calls. Each has its own limit, so that one kind of call cannot crowd out another.
 pub(super) struct Classes {
     requests: Class,
+    streamed: Class,
     rounds: Class,
     searches: Class,
     cosigning: Class,
@@ -38,6 +40,8 @@ impl Classes {
         // are still served when that limit is reached.
         let room = 4 * requests_in_flight + api::ROOM_FOR_OTHERS;
         let requests = Class::new("node", room, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
+        // Calls on streams are small, and come only from conductors. `Api` has places for a window.
+        let streamed = Class::new("node", room + MAX_CALLS, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
         // Any client can search the log, and must not crowd out uses of keys or ceremonies.
         let searches = Class::new("uses", 8, REQUEST_TIMEOUT, SEARCH_TIMEOUT);
         let ceremony = Class::ceremony();
@@ -51,12 +55,13 @@ impl Classes {
         let [requests, rounds, ceremony, cosigning, board, status] =
             [requests, rounds, ceremony, cosigning, board, Class::status()]
                 .map(|class| for_conductors(class, core));
-        Self { requests, rounds, searches, cosigning, ceremony, board, status }
+        Self { requests, streamed, rounds, searches, cosigning, ceremony, board, status }
     }
 
     pub(super) fn into_vec(self) -> Vec<Class> {
         vec![
             self.requests,
+            self.streamed,
             self.rounds,
             self.searches,
             self.cosigning,
@@ -69,7 +74,8 @@ impl Classes {
 
 /// Adds every service of a node, each under its class and its limit on the size of messages.
 pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) -> ServerBuilder {
-    let Classes { requests, rounds, searches, cosigning, ceremony, board, status } = classes;
+    let Classes { requests, streamed, rounds, searches, cosigning, ceremony, board, status } =
+        classes;
     // Questions about the log are short, but a page of entries with its proof is not.
     let log = LogServer::new(api.clone())
         .max_decoding_message_size(MAX_REQUEST_BYTES)
@@ -77,7 +83,7 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
     builder
         .add_service(status, log)
         .add_service(requests, bounded!(NodeServer::new(api.clone()), MAX_REQUEST_BYTES))
-        .add_pipeline(requests, api.clone())
+        .add_pipeline(streamed, api.clone())
         .add_service(
             rounds,
             RoundsServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),

@@ -4,7 +4,7 @@ use super::{
     Account, Room,
     fair::{Fair, Fifo, Job, Queue},
 };
-use crate::{MAX_STREAMS, timing};
+use crate::{MAX_STREAMS, distance::Distance, timing};
 use std::{net::SocketAddr, time::Duration};
 use tokio::time::Instant;
 
@@ -22,6 +22,8 @@ pub(super) struct Line<I> {
     /// The pace at which the queue moves, whatever becomes of its requests. It decides who may wait.
     /// By the other pace, one caller's refused batches would seem to block the queue for minutes.
     drain: Pace,
+    /// `None` if the work is done on this machine.
+    distance: Option<Distance>,
 }
 
 /// The decision on a new request.
@@ -45,15 +47,22 @@ impl<I: Copy + Ord> Line<I> {
             last_ticket: 0,
             pace: Pace::new(now),
             drain: Pace::new(now),
+            distance: None,
         }
     }
 
+    pub(super) fn remote(room: Room, now: Instant) -> Self {
+        Self { distance: Some(Distance::default()), ..Self::new(room, now) }
+    }
+
+    /// Decides about a request whose caller has `places` beyond the room's.
     pub(super) fn arrive(
         &mut self,
         now: Instant,
         account: Account<I>,
         work: f64,
         patience: Duration,
+        places: usize,
     ) -> Arrival {
         self.advance(now);
         if self.waiting == 0 && self.has_room() {
@@ -67,8 +76,8 @@ impl<I: Copy + Ord> Line<I> {
             && self.waiting < MAX_STREAMS as usize
             && self.queue.count(path) == self.waiting;
         let is_late = wait > patience && !is_burst;
-        let is_full = self.waiting >= self.room.waiting;
-        if is_late || (is_full && self.queue.has_its_part(path, self.room.waiting)) {
+        let places = self.room.waiting.saturating_add(places);
+        if is_late || (self.waiting >= places && self.queue.has_its_part(path, places)) {
             // The caller returns before the queue is empty, so the pause costs no throughput.
             let pause = (wait / 2).clamp(timing::MIN_BUSY_PAUSE, timing::MAX_EXPECTED_WAIT);
             return Arrival::Refuse(pause);
@@ -108,6 +117,21 @@ impl<I: Copy + Ord> Line<I> {
         Some(job.ticket)
     }
 
+    /// Records the duration of a small request that began beside `others`.
+    pub(super) fn note_trip(&mut self, now: Instant, took: Duration, others: usize) {
+        if let Some(distance) = &mut self.distance {
+            distance.note(now, took, others);
+        }
+    }
+
+    pub(super) fn running(&self) -> usize {
+        self.running
+    }
+
+    pub(super) fn running_work(&self) -> f64 {
+        self.running_work
+    }
+
     /// Returns the time that the running work is expected to take.
     pub(super) fn running_time(&self) -> Duration {
         self.pace.time_for(self.running_work)
@@ -126,7 +150,8 @@ impl<I: Copy + Ord> Line<I> {
     fn has_room(&self) -> bool {
         // Two may always run, so that one computes while the other is on the network or the disk.
         let is_little = self.running < 2 || self.running_work < LEAST_WINDOW;
-        self.running < self.room.running && (is_little || self.running_time() < self.room.horizon)
+        self.running < self.distance.unwrap_or_default().window(self.room.running)
+            && (is_little || self.running_time() < self.room.horizon)
     }
 }
 

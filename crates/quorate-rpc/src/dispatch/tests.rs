@@ -41,7 +41,7 @@ fn replay(senders: &[Sender], pace: f64) -> Vec<Tally> {
         for (at, sender) in senders.iter().enumerate() {
             while due[at] <= now {
                 due[at] += Duration::from_secs_f64(sender.work / sender.rate);
-                match line.arrive(now, sender.account, sender.work, timing::MAX_EXPECTED_WAIT) {
+                match line.arrive(now, sender.account, sender.work, timing::MAX_EXPECTED_WAIT, 0) {
                     Arrival::Start => running.push_back((at, now)),
                     Arrival::Wait(ticket) => drop(waiting.insert(ticket, (at, now))),
                     Arrival::Refuse(pause) => {
@@ -109,7 +109,7 @@ fn work_decides_and_not_the_number_of_requests() {
         let mut line = Line::new(ROOM, now);
         let arrive = |number: &u16| {
             let caller = account(Some(1), number % connections);
-            !matches!(line.arrive(now, caller, work, Duration::from_secs(1)), Arrival::Refuse(_))
+            !matches!(line.arrive(now, caller, work, Duration::from_secs(1), 0), Arrival::Refuse(_))
         };
         (0..1000).take_while(arrive).count()
     };
@@ -130,9 +130,9 @@ fn refused_batches_turn_no_other_caller_away() {
             line.finish(now, 1025.0, false);
             while line.start_next().is_some() {}
         }
-        line.arrive(now, careless, 1025.0, timing::MAX_EXPECTED_WAIT);
+        line.arrive(now, careless, 1025.0, timing::MAX_EXPECTED_WAIT, 0);
     }
-    let arrival = line.arrive(now, account(Some(2), 2), 2.0, timing::MAX_EXPECTED_WAIT);
+    let arrival = line.arrive(now, account(Some(2), 2), 2.0, timing::MAX_EXPECTED_WAIT, 0);
     assert!(matches!(arrival, Arrival::Wait(_)), "{arrival:?}");
 }
 
@@ -158,4 +158,39 @@ async fn abandoned_and_overdue_requests_leave_the_queue() {
     }
     assert!(admit().await.unwrap().ticket.is_none());
     assert!(dispatcher.is_unused());
+}
+
+#[tokio::test(start_paused = true)]
+async fn distant_work_gets_a_wider_room() {
+    for (new, millis, rounds) in [
+        (Dispatcher::new as fn(Room) -> Dispatcher, 100, 4),
+        (Dispatcher::remote, 5, 4),
+        (Dispatcher::remote, 100, 1),
+    ] {
+        let trip = Duration::from_millis(millis);
+        let call = move |dispatcher: Dispatcher| async move {
+            let deadline = Deadline::after(Duration::from_secs(10));
+            let mut turn = dispatcher.admit(account(Some(1), 1), 2, deadline).await.unwrap();
+            tokio::time::sleep(trip).await;
+            turn.note_done();
+        };
+        let dispatcher = new(ROOM);
+        call(dispatcher.clone()).await;
+        let begun = Instant::now();
+        let calls: tokio::task::JoinSet<_> = (0..256).map(|_| call(dispatcher.clone())).collect();
+        calls.join_all().await;
+        assert_eq!(begun.elapsed(), trip * rounds);
+    }
+}
+
+#[test]
+fn further_places_serve_only_their_owner() {
+    let now = Instant::now();
+    let mut line = Line::new(Room { running: 1, waiting: 10, ..ROOM }, now);
+    let mut admitted = |identity, places| {
+        let caller = account(Some(identity), 1);
+        let mut arrive = || line.arrive(now, caller, 2.0, Duration::from_secs(1), places);
+        (0..1000).take_while(|_| !matches!(arrive(), Arrival::Refuse(_))).count()
+    };
+    assert_eq!([admitted(1, 100), admitted(2, 0)], [111, 5]);
 }

@@ -15,7 +15,11 @@ use std::{
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::{sync::mpsc, task::AbortHandle, time::timeout};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
+    task::AbortHandle,
+    time::timeout,
+};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
@@ -51,9 +55,12 @@ struct Port<H> {
     stop: CancellationToken,
     /// The connection of each open stream.
     streams: Arc<Mutex<Vec<SocketAddr>>>,
+    /// The places that streams borrow once their own are taken.
+    spare_places: Arc<Semaphore>,
 }
 
-type Replies = mpsc::Sender<Result<PipelineReply, Status>>;
+/// Each reply keeps its call's place until it is sent.
+type Replies = mpsc::Sender<(Result<PipelineReply, Status>, Option<OwnedSemaphorePermit>)>;
 
 impl<H: PipelineHandler> PipelineService<H> {
     pub(crate) fn server(
@@ -64,7 +71,8 @@ impl<H: PipelineHandler> PipelineService<H> {
     ) -> PipelineServer<Self> {
         // A stream and its last calls must end before an aged connection is cut.
         let lifetime = timing::PIPELINE_LIFETIME.min(limits.max_age_grace / 3);
-        let port = Port { handler, class, lifetime, stop, streams: Arc::default() };
+        let spare_places = Arc::new(Semaphore::new(SPARE_PLACES));
+        let port = Port { handler, class, lifetime, stop, streams: Arc::default(), spare_places };
         PipelineServer::new(Self(Arc::new(port)))
             .max_decoding_message_size(MAX_PIPELINED_BYTES + ENVELOPE_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES)
@@ -84,10 +92,11 @@ impl<H: PipelineHandler> Pipeline for PipelineService<H> {
         let slot = Slot::take(&self.0.streams, peer.addr)?;
         let (replies, queued) = mpsc::channel(WINDOW);
         let port = Arc::clone(&self.0);
-        let session = Session { port, peer, replies, last_id: 0, running: Vec::new() };
+        let places = Arc::new(Semaphore::new(OWN_PLACES));
+        let session = Session { port, peer, replies, places, last_id: 0, running: Vec::new() };
         tokio::spawn(session.run(request.into_inner()));
         // The slot is held as long as unread replies take up memory.
-        let replies = ReceiverStream::new(queued).map(move |reply| {
+        let replies = ReceiverStream::new(queued).map(move |(reply, _place)| {
             let _slot = &slot;
             reply
         });
@@ -100,6 +109,7 @@ struct Session<H> {
     port: Arc<Port<H>>,
     peer: Peer,
     replies: Replies,
+    places: Arc<Semaphore>,
     last_id: u64,
     running: Vec<(u64, AbortHandle)>,
 }
@@ -115,7 +125,7 @@ impl<H: PipelineHandler> Session<H> {
         // The id shows the caller which calls were taken. It may safely send later ones again.
         let closing = PipelineReply { id: self.last_id, outcome: Some(Outcome::Closing(true)) };
         // The stream ends when the last running call has dropped its sender.
-        let _ = self.replies.send(ended.map(|()| closing)).await;
+        let _ = self.replies.send((ended.map(|()| closing), None)).await;
     }
 
     async fn take_calls(&mut self, calls: &mut Streaming<PipelineCall>) -> Result<(), Status> {
@@ -142,6 +152,11 @@ impl<H: PipelineHandler> Session<H> {
         // Without room for the reply nothing more is read, and HTTP/2 then stops the sender.
         let room = self.replies.clone().reserve_owned().await;
         let room = room.map_err(|_| Fault::unavailable("the caller has left"))?;
+        let place = tokio::select! {
+            biased;
+            own = Arc::clone(&self.places).acquire_owned() => own.ok(),
+            spare = Arc::clone(&self.port.spare_places).acquire_owned() => spare.ok(),
+        };
         let PipelineCall { id, request, .. } = call;
         let (port, peer, replies) = (Arc::clone(&self.port), self.peer, self.replies.clone());
         // Each call has its own task, so a slow one delays no other on the stream.
@@ -151,7 +166,7 @@ impl<H: PipelineHandler> Session<H> {
                 () = replies.closed() => return,
                 outcome = port.answer(peer, &request, deadline) => outcome,
             };
-            room.send(Ok(PipelineReply { id, outcome: Some(outcome) }));
+            room.send((Ok(PipelineReply { id, outcome: Some(outcome) }), place));
         });
         // No await lies between the spawn and this line, so `Closing` never denies a running call.
         self.last_id = id;
@@ -209,5 +224,9 @@ impl Drop for Slot {
 const MAX_PER_CONNECTION: usize = 2;
 /// The most streams of a port, which bounds the memory of unread replies.
 const MAX_PER_PORT: usize = 256;
+/// The calls and unread replies for which every stream has room.
+const OWN_PLACES: usize = 64;
+/// The further ones of all streams together. A caller that takes them all only slows distant ones.
+const SPARE_PLACES: usize = 4 * WINDOW;
 /// The most bytes that a call's id, time limit and field tags add to its request.
 const ENVELOPE_BYTES: usize = 32;

@@ -56,6 +56,10 @@ impl Stream {
         Instant::now() < self.retires_at && lock(&self.calls).outgoing.is_some()
     }
 
+    pub(super) fn retires_soon(&self) -> bool {
+        Instant::now() + timing::PIPELINE_RENEWAL >= self.retires_at
+    }
+
     pub(super) async fn call(&self, request: Vec<u8>, limit: Duration) -> Reply {
         let (id, reply) = self.send(request, limit)?;
         let _cancel = CancelOnDrop { stream: self, id };

@@ -226,3 +226,24 @@ async fn congested_class_keeps_room_for_modest_callers() {
     mirror.releases.add_permits(3);
     assert_eq!(modest.next().await, (1, None));
 }
+
+#[tokio::test]
+async fn burst_exceeds_the_unary_limit_before_any_answer() {
+    let (mirror, port) = Mirror::start(Limits::default(), &class(512)).await;
+    let pipeline = streaming(&port).await;
+    let calls: Vec<_> = (0..512).map(|_| tokio::spawn(ask(pipeline.clone(), "hold"))).collect();
+    tokio::time::timeout(LONG, mirror.until_held(512)).await.unwrap();
+    mirror.releases.add_permits(512);
+    for call in calls {
+        assert_eq!(call.await.unwrap().unwrap(), b"hold");
+    }
+    // A new caller has no stream yet. The calls that find no unary slot take the one that opens.
+    let pipeline = Pipeline::new(channel(3, port.addr(), port.key));
+    mirror.releases.add_permits(512);
+    let calls: Vec<_> = (0..512).map(|_| tokio::spawn(ask(pipeline.clone(), "hold"))).collect();
+    let mut streamed = 0;
+    for call in calls {
+        streamed += usize::from(call.await.unwrap().unwrap() == b"hold");
+    }
+    assert!(streamed > 0);
+}
