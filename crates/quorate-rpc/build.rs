@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 21] = [
+const FILES: [&str; 23] = [
     "audit",
     "authority",
     "board",
@@ -11,6 +11,7 @@ const FILES: [&str; 21] = [
     "client",
     "custody",
     "cosigning",
+    "distances",
     "history",
     "issuer",
     "log",

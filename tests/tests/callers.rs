@@ -148,6 +148,11 @@ async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, 
             let status = keys.status(v1::StatusRequest {}).await?.into_inner();
             !status.nodes.is_empty()
         }
+        "Distances.GetDistances" => {
+            let mut distances = v1::distances_client::DistancesClient::new(channel);
+            let answer = distances.get_distances(v1::GetDistancesRequest {}).await?;
+            !answer.into_inner().nodes.is_empty()
+        }
         "Witnesses.Offer" => witnesses.offer(v1::OfferRequest::default()).await.map(|_| true)?,
         "Witnesses.Testify" => {
             witnesses.testify(v1::TestifyRequest::default()).await.map(|_| true)?
@@ -416,6 +421,7 @@ async fn each_caller_sees_what_the_tables_say() {
         table(&page, "## At a coordinator"),
         &[
             "Keys",
+            "Distances",
             "Tls",
             "Backups",
             "Recovery",

@@ -19,6 +19,7 @@ use crate::{
         approval::Approving,
         callers::Callers,
         demands::{CanaryDemands, KnownDemands},
+        distances::Distances,
         queue::Queue,
         report::{GrantEnds, Report},
         sharing::Sharing,
@@ -67,6 +68,7 @@ pub(crate) struct Inner {
     pub(crate) nonces: NoncePool,
     pub(crate) stocks: Stocks,
     pub(crate) absences: Absences,
+    pub(crate) distances: Distances,
     pub(crate) queue: Queue,
     /// `None` if all calls wait in the order of their arrival.
     pub(crate) callers: Option<Callers>,

@@ -12,11 +12,13 @@ pub(crate) mod callers;
 mod canaries;
 mod collect;
 pub(crate) mod demands;
+pub(crate) mod distances;
 mod journaling;
 pub(crate) mod queue;
 mod quorum;
 mod release;
 pub(crate) mod report;
+pub(crate) mod rest;
 pub(crate) mod sharing;
 
 pub(crate) use collect::{Collection, Exact, Settled};
@@ -130,6 +132,14 @@ impl Client {
         }
     }
 
+    /// Returns how many further requests at once the distance to the nodes calls for: none if they
+    /// are near. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requests_for_distance(&self) -> usize {
+        self.0.queue.turns_for_distance()
+    }
+
     /// Performs `work` with a quorum of the key's nodes. Tries the next coordinator after any
     /// failure that a coordinator could have caused.
     pub(crate) async fn work<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
@@ -149,7 +159,8 @@ impl Client {
         let client = approved.as_ref().unwrap_or(self);
         // An approval is bound to the first request that carries it.
         let may_repeat = matches!(client.2, Approving::Never);
-        let result = self.0.queue.run(patience, may_repeat, || client.work_now(key, work)).await;
+        let terms = queue::Terms { patience, may_repeat, is_small: work.size() <= MAX_SMALL };
+        let result = self.0.queue.run(terms, || client.work_now(key, work)).await;
         if let (Ok(_), Some(turn)) = (&result, &mut turn) {
             turn.note_done();
         }
@@ -252,6 +263,9 @@ impl Client {
             && self.cluster().roster().nodes != known.roster().nodes
     }
 }
+
+/// The most items of a request whose duration shows the distance to the nodes.
+const MAX_SMALL: usize = 16;
 
 /// The number of epochs that one call tries while reshares keep replacing them.
 const MAX_MOVES: usize = 4;

@@ -52,6 +52,32 @@ pub(crate) const WINDOW_MEMORY: Duration = Duration::from_secs(10);
 /// continents, and far below a call's time limit.
 pub(crate) const SLOW_CALL: Duration = Duration::from_millis(500);
 
+/// The time beyond half as much again as the distance from which a call has met a queue. Less is the
+/// scheduler's noise.
+pub(crate) const DELAY_MARGIN: Duration = Duration::from_millis(50);
+
+/// The time for which a new queue takes every call. Ten times the capacity leaves four seconds of
+/// work in it.
+pub(crate) const BURST_SPAN: Duration = Duration::from_millis(400);
+
+/// The time that each call adds to that span: several times what a loop needs to start one.
+pub(crate) const BURST_GAP: Duration = Duration::from_micros(200);
+
+/// The wait for a coordinator's list of distances, which it has in memory.
+pub(crate) const DISTANCES_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The age at which a signature asks for that list again, so that it avoids a node that has left.
+pub(crate) const DISTANCES_LIFETIME: Duration = Duration::from_secs(10);
+
+/// The round trip up to which signers count as equally near. A busy machine adds as much.
+pub(crate) const SAME_PLACE: Duration = Duration::from_millis(25);
+
+/// The first time for which near signers are avoided after a failure. It outlasts a restart.
+pub(crate) const FIRST_SIGNER_REST: Duration = Duration::from_secs(30);
+
+/// The length at which that rest stops doubling.
+pub(crate) const LONGEST_SIGNER_REST: Duration = Duration::from_secs(30 * 60);
+
 /// The pause after nodes have refused a call for overload. Coordinators do not relay theirs.
 pub(crate) const BUSY_NODES_PAUSE: Duration = Duration::from_millis(500);
 

@@ -6,6 +6,7 @@ pub(crate) mod authority;
 pub(crate) mod backups;
 pub(crate) mod board;
 pub(crate) mod custody;
+pub(crate) mod distances;
 pub mod healthcheck;
 pub(crate) mod history;
 pub mod keys;

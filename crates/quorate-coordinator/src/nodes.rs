@@ -3,12 +3,14 @@
 
 pub(crate) mod authority;
 mod clocks;
+mod distances;
 mod health;
 mod pair_requests;
 pub mod postman;
 pub(crate) mod rosters;
 
 use crate::home::saved_roster::SavedRoster;
+use distances::Distances;
 use pair_requests::PairRequests;
 use postman::Postman;
 use quorate_crypto::{IdentityKey, PublicKey};
@@ -37,6 +39,8 @@ pub(crate) struct Nodes {
     forget_verified: Box<dyn Fn() + Send + Sync>,
     /// Channels to the nodes of the newest roster.
     pub(crate) pool: Arc<Pool>,
+    /// The round trip to each of them.
+    pub(crate) distances: Distances,
     /// Channels to nodes that have left the roster.
     pub(crate) former: Arc<Pool>,
     /// Separate connections, because waiting answers can fill those of requests.
@@ -76,6 +80,7 @@ impl Nodes {
             saved_roster: SavedRoster::default(),
             forget_verified: Box::new(forget_verified),
             pool,
+            distances: Distances::default(),
             former,
             cosigning: Pool::new(identity, DialOptions::default())?,
             postman: Postman::new(move |node| {

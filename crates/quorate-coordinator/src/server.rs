@@ -8,6 +8,7 @@ use crate::{
         authority::AuthorityService,
         backups::BackupsService,
         custody::CustodyService,
+        distances::DistancesService,
         history::HistoryService,
         keys::KeysService,
         log::LogService,
@@ -39,6 +40,7 @@ use quorate_rpc::{
         backups_server::BackupsServer,
         board_server::BoardServer,
         custody_server::CustodyServer,
+        distances_server::DistancesServer,
         history_server::HistoryServer,
         keys_server::{self, KeysServer},
         log_server::LogServer,
@@ -298,6 +300,7 @@ pub(crate) fn serve<'a>(
         let history = HistoryServer::new(HistoryService(Arc::clone(state)))
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
+        let distances = DistancesServer::new(DistancesService(Arc::clone(state)));
         let builder = add_board(add_backups(builder, state), state)
             .add_service(&status, log)
             .add_service(&orders, schedules)
@@ -307,6 +310,7 @@ pub(crate) fn serve<'a>(
             .add_pipeline(&requests, KeysService(Arc::clone(state)))
             .add_service(&searches, uses.max_decoding_message_size(MAX_REQUEST_BYTES))
             .add_service(&requests, canaries)
+            .add_service(&requests, bounded!(distances, MAX_REQUEST_BYTES))
             .add_service(&proofs, bounded!(SharesServer::new(custody), MAX_REQUEST_BYTES))
             .add_service(&orders, bounded!(authority, MAX_CEREMONY_BYTES))
             .add_service(&audits, bounded!(witnesses, MAX_REQUEST_BYTES))

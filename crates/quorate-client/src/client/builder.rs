@@ -10,6 +10,7 @@ use crate::{
         answers::AnswerOpener,
         callers::Callers,
         demands::{CanaryDemands, KnownDemands},
+        distances::Distances,
         queue::{self, Queue},
         report::GrantEnds,
     },
@@ -128,7 +129,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets how many calls may wait while 64 run: 32,768 by default. Further calls fail at once,
+    /// Sets how many calls may wait for a turn: 32,768 by default. Further calls fail at once,
     /// and [`Error::retry_after`] returns the pause before a retry. A short queue keeps a server's
     /// latency low under overload.
     #[must_use]
@@ -196,12 +197,14 @@ impl ClientBuilder {
         let routes = self.routes(&identity, &cluster, home.as_ref(), &statements)?;
         // Nodes accept no request for longer, so a longer wait would be useless.
         let longest = Duration::from_millis(u64::from(MAX_TTL));
+        let timeout = self.timeout.unwrap_or(CALL_TIMEOUT).min(longest);
         let shared = Inner {
             answers: AnswerOpener::new(identity.public()),
             nonces: NoncePool::default(),
             stocks: Stocks::default(),
             absences: Absences::default(),
-            queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH)),
+            distances: Distances::default(),
+            queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH), timeout, self.direct),
             callers: self.caller_claims.take().map(Callers::new),
             sharing: self.shares_requests.then(Default::default),
             canary_demands: CanaryDemands::default(),
@@ -215,7 +218,7 @@ impl ClientBuilder {
             trusted: Trusted::new(cluster),
             home,
             routes,
-            timeout: self.timeout.unwrap_or(CALL_TIMEOUT).min(longest),
+            timeout,
             clock,
         };
         Ok(Client(Arc::new(shared), Arc::default(), crate::request::approval::Approving::Never))

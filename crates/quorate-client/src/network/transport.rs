@@ -212,6 +212,16 @@ pub trait Transport: Send + Sync {
         Box::pin(async { Err(Error::party(&self.party(), fault)) })
     }
 
+    /// Returns this party's round trip to each node that answers it. The list is empty if the party
+    /// measures none. Not a stable interface.
+    #[doc(hidden)]
+    fn distances(
+        &self,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<(NodeIndex, std::time::Duration)>, Fault>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// Returns a page of the client's keys whose names come after `after`.
     fn keys_page(
         &self,

@@ -19,7 +19,8 @@ use crate::{
     },
     request::{Failed, approval::Approving, report::Report},
 };
-use job::{Goal, Job};
+use futures_util::future::join;
+use job::{Goal, Job, MAX_WITH_ROUNDS};
 use quorate_types::{EncryptionContext, Operation, ecdsa::MAX_PRESIGNATURES, signing::MAX_MESSAGE};
 use stock::Caller;
 
@@ -175,9 +176,40 @@ impl Client {
                 "nodes keep at most {MAX_PRESIGNATURES} presignatures for a client, got {count}"
             )));
         }
-        let epoch = self.in_newest_epoch(key).public().epoch;
-        // Counted once, or concurrent signatures could keep this loop running forever.
-        let mut lacking = count.saturating_sub(self.0.stocks.for_key(key).available(epoch));
+        self.draw_presignatures(key, count.saturating_sub(self.presignatures(key)), context).await
+    }
+
+    /// Fills the stock up to `target`. At a distance one request at a time yields two presignatures
+    /// in a round trip, so a stock that is nearly gone gets two at once.
+    async fn refill_stock(
+        &self,
+        key: &Key,
+        target: usize,
+        context: &EncryptionContext,
+    ) -> Result<(), Error> {
+        let (left, request) = (self.presignatures(key), usize::from(MAX_WITH_ROUNDS));
+        let lacking = target.saturating_sub(left);
+        let second = if lacking > request && left <= request { lacking / 2 } else { 0 };
+        let draws = join(
+            self.draw_presignatures(key, lacking - second, context),
+            self.draw_presignatures(key, second, context),
+        );
+        let (first, second) = draws.await;
+        first.and(second)
+    }
+
+    fn presignatures(&self, key: &Key) -> usize {
+        self.0.stocks.for_key(key).available(self.in_newest_epoch(key).public().epoch)
+    }
+
+    /// Adds `lacking` presignatures to the stock. They are counted only once, or concurrent
+    /// signatures could keep this loop running forever.
+    async fn draw_presignatures(
+        &self,
+        key: &Key,
+        mut lacking: usize,
+        context: &EncryptionContext,
+    ) -> Result<(), Error> {
         while lacking > 0 {
             let job = Job { goal: Goal::Presign(lacking), context };
             // In the queue this request would wait behind the signatures that it is for.
@@ -195,7 +227,7 @@ impl Client {
         let key = key.clone();
         let context = context.clone();
         tokio::spawn(async move {
-            if let Err(error) = client.presign(&key, refill.target, &context).await {
+            if let Err(error) = client.refill_stock(&key, refill.target, &context).await {
                 // The next signature runs its own rounds, and reports any error.
                 tracing::debug!(%error, "cannot draw presignatures in advance");
                 stock.forget_uses();

@@ -164,6 +164,8 @@ impl Work for Signing<'_> {
     }
 
     fn attempt<'a>(&'a self, call: Call<'a>) -> BoxFuture<'a, Result<Self::Output, Failed>> {
-        Box::pin(attempt::run(call, self.public, self.items))
+        let (client, transport) = (call.client, call.transport);
+        let attempt = Box::pin(attempt::run(call, self.public, self.items));
+        Box::pin(client.distances.around(transport, attempt))
     }
 }

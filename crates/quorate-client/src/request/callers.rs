@@ -21,10 +21,10 @@ pub(crate) struct Callers {
 
 impl Callers {
     pub(crate) fn new(names: Vec<String>) -> Self {
-        // As many run as the client's queue has turns, so calls wait here and not there.
+        // As many run as the client's queue has turns at any distance, so calls wait here.
         let running = MAX_STREAMS as usize;
         let room = Room { running, waiting: WAITING, horizon: CALLERS_HORIZON };
-        Self { names, hasher: RandomState::new(), dispatcher: Dispatcher::new(room) }
+        Self { names, hasher: RandomState::new(), dispatcher: Dispatcher::remote(room) }
     }
 
     /// Waits for the turn of a request with this many items.

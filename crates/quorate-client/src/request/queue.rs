@@ -1,22 +1,28 @@
 //! The queue in which a client's calls wait for their turn, first come, first served.
 //!
 //! A request is signed only when its turn has come, so it neither expires nor costs anything while
-//! it waits. A call that has no prospect of a turn is refused at once, with a time to retry. The
-//! [`Window`] gives a client few turns at first. After a coordinator has refused a call, there are only
-//! as many as the [`Allowance`] permits, and new calls are refused so that the waiting ones are served.
+//! it waits. A call that has no prospect of a turn is refused at once, with a time to retry: the
+//! [`Backlog`] decides that. The [`Window`] gives a client few turns at first. After a coordinator has
+//! refused a call, there are only as many as the [`Allowance`] permits, and new calls are refused so
+//! that the waiting ones are served.
 
 mod allowance;
+mod backlog;
 #[cfg(test)]
 mod floods;
 mod window;
 
 use crate::{
     error::Error,
-    request::queue::{allowance::Allowance, window::Window},
+    request::queue::{
+        allowance::Allowance,
+        backlog::Backlog,
+        window::{NEAR_TURNS, Window},
+    },
     timing::{MAX_QUEUE_RETRY, MIN_QUEUE_RETRY, OVERLOAD_MEMORY, OVERLOAD_TRUST, SLOW_CALL},
 };
 use quorate_host::sync;
-use quorate_rpc::{Fault, MAX_STREAMS};
+use quorate_rpc::{Fault, MAX_STREAMS, distance::MAX_CALLS};
 use std::{
     pin::pin,
     sync::{Mutex, MutexGuard},
@@ -27,8 +33,6 @@ use tokio::{
     time::{Instant, sleep_until, timeout, timeout_at},
 };
 
-/// The most calls that run at once, as many as one connection carries.
-const MAX_RUNNING: usize = MAX_STREAMS as usize;
 /// The default limit for waiting calls.
 pub(crate) const DEFAULT_LENGTH: usize = 32_768;
 /// The number of calls that may wait whatever the estimate is, since a stall makes it too gloomy.
@@ -44,13 +48,23 @@ pub(crate) trait Failure: From<Error> {
     fn pause(&self) -> Option<Duration>;
 }
 
+/// What the queue needs to know about a call.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms {
+    /// The time for which the call waits for a turn.
+    pub(crate) patience: Duration,
+    /// Whether the call may be sent again after a refusal.
+    pub(crate) may_repeat: bool,
+    /// Whether the call's duration is mostly that of the network.
+    pub(crate) is_small: bool,
+}
+
 pub(crate) struct Queue {
     length: usize,
     turns: Semaphore,
     state: Mutex<State>,
 }
 
-#[derive(Default)]
 struct State {
     /// The running and the waiting calls.
     calls: usize,
@@ -60,6 +74,7 @@ struct State {
     samples: u64,
     served_at: Option<Instant>,
     window: Window,
+    backlog: Backlog,
     allowance: Option<Allowance>,
     /// The turns that are out of use because of the window or the allowance.
     withheld: usize,
@@ -83,30 +98,53 @@ struct Wait<'a> {
 }
 
 impl Queue {
-    pub(crate) fn new(length: usize) -> Self {
-        Self { length, turns: Semaphore::new(MAX_RUNNING), state: Mutex::default() }
+    /// Creates the queue of a client whose calls have the time limit `timeout`.
+    pub(crate) fn new(length: usize, timeout: Duration, is_direct: bool) -> Self {
+        let state = State {
+            calls: 0,
+            duration: Duration::ZERO,
+            samples: 0,
+            served_at: None,
+            // Nodes take no streams from clients, so further calls would wait for the connection.
+            window: Window::new(if is_direct { NEAR_TURNS } else { MAX_CALLS }),
+            backlog: Backlog::new(timeout / 2),
+            allowance: None,
+            withheld: 0,
+            waits_begun: 0,
+            waits_ended: 0,
+        };
+        Self { length, turns: Semaphore::new(MAX_CALLS), state: Mutex::new(state) }
+    }
+
+    /// Returns the turns that the distance to the nodes adds.
+    pub(crate) fn turns_for_distance(&self) -> usize {
+        self.lock().window.limit() - NEAR_TURNS
     }
 
     /// Runs `attempt` in its turn. If the cluster refuses a call that has waited for its turn, and the
     /// call `may_repeat`, it returns to the end of the queue: a refusal is only useful if it is prompt.
     pub(crate) async fn run<T, E: Failure, F: Future<Output = Result<T, E>>>(
         &self,
-        patience: Duration,
-        may_repeat: bool,
+        Terms { patience, may_repeat, is_small }: Terms,
         attempt: impl Fn() -> F,
     ) -> Result<T, E> {
         let mut place = self.enter(patience).await?;
         let mut repeats = if may_repeat { MAX_REPEATS } else { 0 };
         loop {
+            let (begun, others) = (Instant::now(), self.others(&self.lock()));
             // Boxed, so that a waiting call takes little memory.
             let error = match self.watch(Box::pin(attempt())).await {
                 Ok(output) => {
+                    self.lock().window.note_served(begun.elapsed(), others, is_small);
                     place.note_success();
                     return Ok(output);
                 }
                 Err(error) => error,
             };
-            let Some(pause) = error.pause() else { return Err(error) };
+            let Some(pause) = error.pause() else {
+                self.lock().backlog.note_finished();
+                return Err(error);
+            };
             place.note_overload(pause);
             if repeats == 0 || !place.has_waited || !place.wait_again(patience).await {
                 return Err(error);
@@ -142,7 +180,7 @@ impl Queue {
         Ok(place)
     }
 
-    /// Refuses a call that exceeds the allowance, before it spends time on preparing its items.
+    /// Refuses a call that exceeds the allowance or the backlog, before it spends time on preparing its items.
     pub(crate) fn check_allowance(&self) -> Result<(), Error> {
         self.lock().check_allowance()
     }
@@ -193,16 +231,17 @@ impl Queue {
         let mut state = self.lock();
         state.check_allowance()?;
         // The margin lets the accepted calls get their turn even if the cluster slows a little.
-        let is_hopeless = state.calls >= MAX_RUNNING + BURST
+        let is_hopeless = state.calls >= state.window.limit() + BURST
             && state.samples >= MIN_SAMPLES
             && state.expected_wait() > patience * 3 / 4;
-        if is_hopeless || state.calls >= MAX_RUNNING.saturating_add(self.length) {
+        if is_hopeless || state.calls >= state.window.limit().saturating_add(self.length) {
             return Err(state.full());
         }
         if state.calls == 0 {
             state.window.restart_if_stale();
         }
         state.calls += 1;
+        state.note_calls();
         self.adjust_turns(&mut state);
         Ok(Place { queue: self, joined: Instant::now(), has_waited: false, turn: None })
     }
@@ -218,6 +257,11 @@ impl Queue {
         }
     }
 
+    /// Returns the number of calls that run beside the one that asks.
+    fn others(&self, state: &State) -> usize {
+        state.turns().saturating_sub(self.turns.available_permits() + 1)
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         sync::lock(&self.state)
     }
@@ -227,9 +271,12 @@ impl Place<'_> {
     fn note_success(&self) {
         let mut state = self.queue.lock();
         state.served_at = Some(Instant::now());
+        state.backlog.note_finished();
         let Some(allowance) = state.allowance.filter(|_| state.allowed().is_some()) else { return };
-        state.allowance = allowance.after_success(MAX_RUNNING, state.waiting() > 0);
-        state.window = Window::new(state.allowed().unwrap_or(MAX_RUNNING));
+        let limit = state.window.limit();
+        state.allowance = allowance.after_success(limit, state.waiting() > 0);
+        let turns = state.allowed().unwrap_or(limit);
+        state.window.set(turns);
     }
 
     /// Records that the coordinators have refused this call for overload. During the pause a new
@@ -237,9 +284,9 @@ impl Place<'_> {
     fn note_overload(&self, pause: Duration) {
         let mut state = self.queue.lock();
         // Leave out the refused call, and those that wait: their number must shrink.
-        let running = MAX_RUNNING - state.withheld - self.queue.turns.available_permits() - 1;
+        let running = self.queue.others(&state);
         state.allowance = Some(Allowance::after_refusal(running, pause));
-        state.window = Window::new(running);
+        state.window.set(running);
     }
 
     /// Gives up the turn, and returns whether another one has come in time.
@@ -272,6 +319,7 @@ impl Drop for Place<'_> {
         let mut state = self.queue.lock();
         self.end_turn(&mut state);
         state.calls -= 1;
+        state.note_calls();
     }
 }
 
@@ -295,11 +343,21 @@ impl Drop for Wait<'_> {
 }
 
 impl State {
-    fn check_allowance(&self) -> Result<(), Error> {
-        match self.allowance.and_then(|allowance| allowance.refuses(self.calls)) {
-            Some(left) => Err(refusal("the coordinator has asked for a pause", left)),
-            None => Ok(()),
+    fn check_allowance(&mut self) -> Result<(), Error> {
+        if let Some(left) = self.allowance.and_then(|allowance| allowance.refuses(self.calls)) {
+            return Err(refusal("the coordinator has asked for a pause", left));
         }
+        // While calls meet no queue, the pace shows only how far the window has opened.
+        if self.window.is_delayed()
+            && let Some(pause) = self.backlog.refuses(self.calls)
+        {
+            return Err(refusal("more calls wait than are served in time", pause));
+        }
+        Ok(())
+    }
+
+    fn note_calls(&mut self) {
+        self.backlog.note_calls(self.calls, self.window.earned());
     }
 
     /// Returns the number of turns that the allowance permits, while an overload is remembered.
@@ -308,14 +366,16 @@ impl State {
     }
 
     fn widen(&mut self) {
-        if self.allowed().is_none() {
+        // In an overload, more turns would only move the queue to where it is not measured.
+        let is_overloaded = self.backlog.has_refused() && self.window.is_delayed();
+        if self.allowed().is_none() && !is_overloaded {
             self.window.widen(self.calls);
         }
     }
 
     /// Returns the number of turns that exceed the allowance, or else the window.
     fn surplus_turns(&self) -> usize {
-        MAX_RUNNING.saturating_sub(self.allowed().unwrap_or(self.window.turns()))
+        MAX_CALLS.saturating_sub(self.allowed().unwrap_or(self.window.turns()))
     }
 
     /// Returns the time at which a call stops waiting, unless another one is served before.
@@ -326,7 +386,7 @@ impl State {
     }
 
     fn turns(&self) -> usize {
-        MAX_RUNNING - self.withheld
+        MAX_CALLS - self.withheld
     }
 
     fn waiting(&self) -> usize {
@@ -337,7 +397,7 @@ impl State {
     fn expected_wait(&self) -> Duration {
         // In the time of an average turn, one call leaves the queue for each turn.
         // The window opens within a few rounds, so it hardly delays a long queue.
-        let turns = self.allowed().unwrap_or(MAX_RUNNING);
+        let turns = self.allowed().unwrap_or(self.window.limit());
         self.duration.mul_f64(self.calls.saturating_sub(turns) as f64 / turns as f64)
     }
 
@@ -362,10 +422,14 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(10);
 
+    pub(super) fn queue(length: usize) -> Queue {
+        Queue::new(length, PATIENCE, false)
+    }
+
     /// Returns a queue whose window is fully open.
     fn open(length: usize) -> Queue {
-        let queue = Queue::new(length);
-        queue.lock().window = Window::new(MAX_RUNNING);
+        let queue = queue(length);
+        queue.lock().window.set(NEAR_TURNS);
         queue
     }
 
@@ -383,7 +447,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn thousands_wait_and_hopeless_calls_fail_immediately() {
-        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let queue = Arc::new(queue(DEFAULT_LENGTH));
         assert!(burst(&queue, 6000, 100).await.is_empty());
         // At this pace 6,400 calls get their turn in time.
         let refused = burst(&queue, 10_000, 100).await;
@@ -395,7 +459,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn window_opens_with_demand_and_closes_when_idle() {
-        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let queue = Arc::new(queue(DEFAULT_LENGTH));
         let rounds = async |count| {
             let begun = Instant::now();
             assert!(burst(&queue, count, 100).await.is_empty());
@@ -416,7 +480,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn length_and_patience_bound_the_queue() {
         let queue = Arc::new(open(1));
-        let refused = burst(&queue, MAX_RUNNING + 2, 60_000).await;
+        let refused = burst(&queue, NEAR_TURNS + 2, 60_000).await;
         assert_eq!(refused.iter().map(|(_, took)| took.as_secs()).collect::<Vec<_>>(), [0, 10]);
         assert_eq!(queue.lock().calls, 0);
     }
@@ -435,7 +499,7 @@ mod tests {
             usize::from(is_refused)
         };
         let calls: JoinSet<_> = (0..2000).map(|_| call(Arc::clone(&queue))).collect();
-        assert_eq!(calls.join_all().await.into_iter().sum::<usize>(), MAX_RUNNING);
+        assert_eq!(calls.join_all().await.into_iter().sum::<usize>(), NEAR_TURNS);
     }
 
     /// Starts calls at a coordinator that runs `capacity` of them for `millis` each and refuses the
@@ -470,12 +534,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn moving_queue_doubles_the_patience_at_most() {
         // Turns begin every 3 seconds, the last one after 18.
-        assert_eq!(backlog(8 * MAX_RUNNING, MAX_RUNNING, 3000).await, (0, MAX_RUNNING));
+        assert_eq!(backlog(8 * NEAR_TURNS, NEAR_TURNS, 3000).await, (0, NEAR_TURNS));
     }
 
     #[tokio::test(start_paused = true)]
     async fn slow_call_does_not_keep_turns_withheld() {
-        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let queue = Arc::new(queue(DEFAULT_LENGTH));
         queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
         sleep(Duration::from_millis(300)).await;
         let _slow = queue.enter(PATIENCE).await.unwrap();
@@ -485,7 +549,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn requested_pause_is_kept_and_then_ends() {
-        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let queue = Arc::new(queue(DEFAULT_LENGTH));
         queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
         assert_eq!(burst(&queue, 10, 300).await.len(), 10);
         sleep(Duration::from_millis(250)).await;
@@ -496,7 +560,7 @@ mod tests {
 
     /// Returns a queue whose calls were refused before and after a pause.
     async fn overloaded_twice() -> Arc<Queue> {
-        let queue = Arc::new(Queue::new(DEFAULT_LENGTH));
+        let queue = Arc::new(queue(DEFAULT_LENGTH));
         for _ in 0..2 {
             queue.enter(PATIENCE).await.unwrap().note_overload(Duration::from_millis(250));
             sleep(Duration::from_millis(300)).await;
@@ -507,7 +571,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn lasting_overload_limits_calls_until_they_succeed() {
         let queue = overloaded_twice().await;
-        for allowed in 1..=MAX_RUNNING {
+        for allowed in 1..=NEAR_TURNS {
             let refused = burst(&queue, 100, 1).await;
             assert_eq!(refused.len(), 100 - allowed);
             assert!(

@@ -388,8 +388,11 @@ impl Visit {
         // distort.
         let channel = self.catch_up.nodes.pool.channel(self.node)?;
         let deadline = Deadline::after(timing::PROGRESS_TIMEOUT);
+        let begun = Instant::now();
         let answer = timeout_at(deadline.instant(), bring(channel, sightings, deadline)).await;
-        answer.ok()?.ok()
+        let answer = answer.ok().and_then(Result::ok);
+        self.catch_up.nodes.distances.note(self.node, answer.as_ref().map(|_| begun.elapsed()));
+        answer
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
     reply::{self, Reply},
 };
 use crate::base::{Failure, FailureKind, note_refusal};
-use futures_util::future::try_join_all;
+use futures_util::{TryStreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -93,12 +93,14 @@ impl<'a> Batch<'a> {
 
 /// Calls `work` once for all inputs with the same parameters, so that they share a request to the
 /// quorum. `work` must return one result for each input. Items that have failed stay failed.
+/// `for_distance` returns how many further groups should run at once because the nodes are far.
 ///
 /// # Errors
 /// A failure that the items did not cause, such as an outage or a refusal, fails the whole batch.
 /// A used-up limit fails only the groups that it refuses, and those that have not begun.
 pub(super) async fn in_groups<P: Ord, I, O, F>(
     items: Results<(P, I)>,
+    for_distance: impl Fn() -> usize,
     work: impl Fn(P, Vec<I>) -> F,
 ) -> Result<Results<O>, Failure>
 where
@@ -117,16 +119,16 @@ where
             }
         }
     }
-    // Run the groups in rounds, each with a limited number of concurrent requests.
-    while !groups.is_empty() {
-        let mut round = Vec::new();
-        while round.len() < PARALLEL_GROUPS
+    let mut running = FuturesUnordered::new();
+    loop {
+        // The first answers of a new gateway show the distance, so the window is read each time.
+        while running.len() < NEAR_GROUPS.saturating_add(for_distance()).min(MAX_GROUPS)
             && let Some((parameters, members)) = groups.pop_first()
         {
             let (positions, inputs) = members.into_iter().unzip();
-            round.push(with_positions(positions, work(parameters, inputs)));
+            running.push(with_positions(positions, work(parameters, inputs)));
         }
-        let ended: Vec<_> = try_join_all(round).await?.into_iter().flatten().collect();
+        let Some(ended) = running.try_next().await? else { break };
         if let Some(failure) = first_throttled(ended.iter().map(|(_, result)| result)) {
             // Nodes would have to log a refusal for each of the remaining groups.
             let rest = std::mem::take(&mut groups).into_values().flatten();
@@ -162,8 +164,10 @@ async fn with_positions<O>(
     }
 }
 
-/// The most requests that one batch has at the quorum at a time, so that others get their turn.
-const PARALLEL_GROUPS: usize = 8;
+/// The most requests that one batch has at near nodes at a time, so that others get their turn.
+const NEAR_GROUPS: usize = 8;
+/// The same at any distance: half of what the client runs at once.
+const MAX_GROUPS: usize = 256;
 
 #[cfg(test)]
 mod tests {
@@ -172,13 +176,17 @@ mod tests {
     /// Echoes 100 numbers in 20 groups, of which one fails.
     async fn echo(kind: FailureKind) -> Result<Results<u32>, Failure> {
         let items = (0..100).map(|number| Ok((number % 20, number))).collect();
-        in_groups(items, |group, numbers: Vec<u32>| async move {
-            assert_eq!(numbers.len(), 5);
-            if group == 7 {
-                return Err(Failure::new(kind, "no"));
-            }
-            Ok(numbers.into_iter().map(Ok).collect())
-        })
+        in_groups(
+            items,
+            || 0,
+            |group, numbers: Vec<u32>| async move {
+                assert_eq!(numbers.len(), 5);
+                if group == 7 {
+                    return Err(Failure::new(kind, "no"));
+                }
+                Ok(numbers.into_iter().map(Ok).collect())
+            },
+        )
         .await
     }
 
@@ -194,6 +202,21 @@ mod tests {
         let results = echo(FailureKind::Throttled).await.unwrap();
         let expected = (0..100).map(|number| (number % 20 < 7).then_some(number));
         assert!(results.into_iter().map(Result::ok).eq(expected));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn distant_nodes_get_a_batch_in_one_round() {
+        let trip = std::time::Duration::from_millis(100);
+        for (for_distance, rounds) in [(0, 32), (360, 1)] {
+            let begun = tokio::time::Instant::now();
+            let items = (0..256).map(|context| Ok((context, ()))).collect();
+            let request = |_: u32, _| async move {
+                tokio::time::sleep(trip).await;
+                Ok(vec![Ok(())])
+            };
+            assert_eq!(in_groups(items, || for_distance, request).await.unwrap().len(), 256);
+            assert_eq!(begun.elapsed(), trip * rounds);
+        }
     }
 
     #[tokio::test]

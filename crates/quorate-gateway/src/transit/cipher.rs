@@ -115,7 +115,11 @@ async fn encrypt_items(
 ) -> Result<Reply, Failure> {
     let versions = items.iter().flatten().map(|(target, _)| target.version);
     let oldest = versions.filter(|version| *version > 0).min().unwrap_or(0);
-    let results = in_groups(items, |target, group| encrypt_group(request, entry, target, group));
+    let results = in_groups(
+        items,
+        || request.client.requests_for_distance(),
+        |target, group| encrypt_group(request, entry, target, group),
+    );
     let reply = batch.reply(results.await?, &json!({}))?;
     Ok(warn_of_curve_alone(request, entry, oldest, reply).await)
 }
@@ -171,17 +175,21 @@ async fn decrypt_items(
         let (version, ciphertext) = read_ciphertext(request, entry, item)?;
         Ok(((version, context(item)?), ciphertext))
     });
-    in_groups(items, |(version, context): (u32, Pairs), ciphertexts: Vec<Bytes>| async move {
-        require_context(entry, &context)?;
-        if derives(entry) {
-            let key = request.key_version(&entry.key, version).await?;
-            let cipher = Convergent { client: &request.client, key: &key, context };
-            return cipher.decrypt(ciphertexts).await;
-        }
-        let context = Protocol::TRANSIT.context_with(context)?;
-        let results = request.client.decrypt_batch(&ciphertexts, &context).await?;
-        Ok(results.into_iter().map(|result| result.map_err(decryption_failure)).collect())
-    })
+    in_groups(
+        items,
+        || request.client.requests_for_distance(),
+        |(version, context): (u32, Pairs), ciphertexts: Vec<Bytes>| async move {
+            require_context(entry, &context)?;
+            if derives(entry) {
+                let key = request.key_version(&entry.key, version).await?;
+                let cipher = Convergent { client: &request.client, key: &key, context };
+                return cipher.decrypt(ciphertexts).await;
+            }
+            let context = Protocol::TRANSIT.context_with(context)?;
+            let results = request.client.decrypt_batch(&ciphertexts, &context).await?;
+            Ok(results.into_iter().map(|result| result.map_err(decryption_failure)).collect())
+        },
+    )
     .await
 }
 

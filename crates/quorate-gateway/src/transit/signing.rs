@@ -41,8 +41,11 @@ pub(super) async fn sign(
         }
         Ok((request.requested_version(item)?, prepared))
     });
-    let results =
-        in_groups(items, |version, group| sign_group(request, &key, version, group, options));
+    let results = in_groups(
+        items,
+        || request.client.requests_for_distance(),
+        |version, group| sign_group(request, &key, version, group, options),
+    );
     batch.reply(results.await?, &json!({ "key_version": 0 }))
 }
 
@@ -79,15 +82,20 @@ pub(super) async fn hmac(
     let entry = &request.key(Usage::Hmac).await?;
     let items = batch.read(|item| Ok((request.requested_version(item)?, input(item)?)));
     // Items can ask for different versions. Those of one version are computed together.
-    let results = in_groups(items, |version, inputs: Vec<Bytes>| async move {
-        let mut key = request.writing_version(entry, version).await?;
-        if key.public().purpose != Purpose::Derive {
-            key = request.catalog.create_companion(&key).await?;
-        }
-        let macs = compute_macs(request, &key, algorithm, &inputs).await?;
-        let texts = macs.iter().map(|mac| versioned::format(&BASE64_STANDARD, key.version(), mac));
-        Ok(texts.map(|text| Ok(json!({ "hmac": text }))).collect())
-    });
+    let results = in_groups(
+        items,
+        || request.client.requests_for_distance(),
+        |version, inputs: Vec<Bytes>| async move {
+            let mut key = request.writing_version(entry, version).await?;
+            if key.public().purpose != Purpose::Derive {
+                key = request.catalog.create_companion(&key).await?;
+            }
+            let macs = compute_macs(request, &key, algorithm, &inputs).await?;
+            let texts =
+                macs.iter().map(|mac| versioned::format(&BASE64_STANDARD, key.version(), mac));
+            Ok(texts.map(|text| Ok(json!({ "hmac": text }))).collect())
+        },
+    );
     batch.reply(results.await?, &json!({}))
 }
 
@@ -118,29 +126,33 @@ async fn verify_signatures(
     let scheme = Scheme::from_key(newest)?;
     let options = Options::read(request, algorithm, scheme)?;
     let items = batch.read(|item| read_tagged(item, "signature", options.base64));
-    let results = in_groups(items, |version, group: Vec<Tagged>| async move {
-        let key = request.key_version(newest, version).await?;
-        if !request.backend.allows_retired() {
-            policy.check_live(key.version())?;
-        }
-        let rows = group.into_iter().map(|Tagged { input, tag }| {
-            let encoding = options.encoding;
-            // To OpenBao, malformed ASN.1 is an error. Any other wrong signature is a result.
-            if scheme.is_ecdsa() && encoding == Encoding::Der {
-                encoding.decode(&tag)?;
+    let results = in_groups(
+        items,
+        || request.client.requests_for_distance(),
+        |version, group: Vec<Tagged>| async move {
+            let key = request.key_version(newest, version).await?;
+            if !request.backend.allows_retired() {
+                policy.check_live(key.version())?;
             }
-            let prepared = options.prepare(input)?;
-            let signed = ToVerify { input: prepared.as_input(), signature: &tag, encoding };
-            match signed.verify(&key) {
-                // A salt for which the key has no room is a mistake in the request.
-                Err(failure) if scheme.is_rsa() && failure.kind == FailureKind::Invalid => {
-                    Err(failure)
+            let rows = group.into_iter().map(|Tagged { input, tag }| {
+                let encoding = options.encoding;
+                // To OpenBao, malformed ASN.1 is an error. Any other wrong signature is a result.
+                if scheme.is_ecdsa() && encoding == Encoding::Der {
+                    encoding.decode(&tag)?;
                 }
-                verdict => Ok(json!({ "valid": verdict.is_ok() })),
-            }
-        });
-        Ok(rows.collect())
-    });
+                let prepared = options.prepare(input)?;
+                let signed = ToVerify { input: prepared.as_input(), signature: &tag, encoding };
+                match signed.verify(&key) {
+                    // A salt for which the key has no room is a mistake in the request.
+                    Err(failure) if scheme.is_rsa() && failure.kind == FailureKind::Invalid => {
+                        Err(failure)
+                    }
+                    verdict => Ok(json!({ "valid": verdict.is_ok() })),
+                }
+            });
+            Ok(rows.collect())
+        },
+    );
     batch.reply(results.await?, &json!({ "valid": false }))
 }
 
@@ -151,23 +163,27 @@ async fn verify_macs(
 ) -> Result<Reply, Failure> {
     let entry = &request.key(Usage::Hmac).await?;
     let items = batch.read(|item| read_tagged(item, "hmac", &BASE64_STANDARD));
-    let results = in_groups(items, |version, group: Vec<Tagged>| async move {
-        let mut key = request.key_version(&entry.key, version).await?;
-        entry.policy.check_live(key.version())?;
-        if key.public().purpose != Purpose::Derive {
-            let Some(companion) = request.catalog.companion(&key).await? else {
-                // This version has never computed a MAC.
-                return Ok(group.iter().map(|_| Ok(json!({ "valid": false }))).collect());
-            };
-            key = companion;
-        }
-        let (inputs, tags): (Vec<_>, Vec<_>) =
-            group.into_iter().map(|Tagged { input, tag }| (input, tag)).unzip();
-        // A MAC has no public check: the quorum computes it again, and logs that as a use.
-        let macs = compute_macs(request, &key, algorithm, &inputs).await?;
-        let verdicts = macs.iter().zip(&tags).map(|(mac, tag)| secrets_equal(mac, tag));
-        Ok(verdicts.map(|valid| Ok(json!({ "valid": valid }))).collect())
-    });
+    let results = in_groups(
+        items,
+        || request.client.requests_for_distance(),
+        |version, group: Vec<Tagged>| async move {
+            let mut key = request.key_version(&entry.key, version).await?;
+            entry.policy.check_live(key.version())?;
+            if key.public().purpose != Purpose::Derive {
+                let Some(companion) = request.catalog.companion(&key).await? else {
+                    // This version has never computed a MAC.
+                    return Ok(group.iter().map(|_| Ok(json!({ "valid": false }))).collect());
+                };
+                key = companion;
+            }
+            let (inputs, tags): (Vec<_>, Vec<_>) =
+                group.into_iter().map(|Tagged { input, tag }| (input, tag)).unzip();
+            // A MAC has no public check: the quorum computes it again, and logs that as a use.
+            let macs = compute_macs(request, &key, algorithm, &inputs).await?;
+            let verdicts = macs.iter().zip(&tags).map(|(mac, tag)| secrets_equal(mac, tag));
+            Ok(verdicts.map(|valid| Ok(json!({ "valid": valid }))).collect())
+        },
+    );
     batch.reply(results.await?, &json!({}))
 }
 

@@ -330,6 +330,27 @@ impl Transport for CoordinatorTransport {
         Box::pin(self.status(deadline))
     }
 
+    fn distances(
+        &self,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<(NodeIndex, std::time::Duration)>, Fault>> {
+        Box::pin(async move {
+            let call = |channel| async move {
+                let client = v1::distances_client::DistancesClient::new(channel);
+                let request = deadline.request(v1::GetDistancesRequest {})?;
+                let mut client = bounded!(client, quorate_rpc::MAX_REQUEST_BYTES);
+                Ok(client.get_distances(request).await?.into_inner().nodes)
+            };
+            let nodes = self.failover.call(deadline, call).await?.into_iter().filter_map(|n| {
+                Some((
+                    super::node_index(n.node)?,
+                    std::time::Duration::from_micros(n.micros.into()),
+                ))
+            });
+            Ok(nodes.collect())
+        })
+    }
+
     fn uses(
         &self,
         node: NodeIndex,

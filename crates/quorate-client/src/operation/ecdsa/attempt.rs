@@ -65,13 +65,15 @@ impl<'a> Attempt<'a> {
     pub(super) async fn run(mut self) -> Result<Done, Failed> {
         let client = self.call.client;
         let mut turn = None;
+        let mut nearer = self.nearer_signers();
         for _ in 0..MAX_REQUESTS {
             // A request that cannot finish would hide the real cause behind a timeout.
             if self.is_out_of_time() {
                 break;
             }
-            let preference = self.stock.preference();
-            let Some(signers) = self.choose(&preference) else { break };
+            let preference =
+                Preference { ranking: client.distances.ranking(), ..self.stock.preference() };
+            let Some(signers) = nearer.clone().or_else(|| self.choose(&preference)) else { break };
             let epoch = self.call.key.public().epoch;
             // Presignatures belong to one epoch and one set of signers.
             let handles = self.stock.take(epoch, &signers, self.presignable().len());
@@ -87,8 +89,21 @@ impl<'a> Attempt<'a> {
                 return Ok(done);
             }
             self.has_failed = true;
+            nearer = None;
         }
         Err(self.shortfall())
+    }
+
+    /// Returns a nearer set to try first, unless that would cost this call its presignatures.
+    fn nearer_signers(&self) -> Option<Nodes> {
+        let has_stock = self.stock.available(self.call.key.public().epoch) > 0;
+        if self.call.is_approved() || (has_stock && !matches!(self.goal, Goal::Presign(_))) {
+            return None;
+        }
+        let ranking = self.call.client.distances.ranking();
+        let signers = self.stock.begin_move(&ranking, self.call.candidates());
+        // A reshare may have changed the threshold since the last signature.
+        signers.filter(|signers| signers.len() == self.call.threshold())
     }
 
     /// Works towards the goal with one set. The `handles` are spent, whatever the result.
@@ -225,7 +240,7 @@ impl<'a> Attempt<'a> {
         match setback {
             Setback::Liar(node) => {
                 self.call.findings.liars.insert(node);
-                self.stock.note_failure(node);
+                self.stock.note_liar(node);
             }
             Setback::Disputes(groups) => {
                 groups.into_iter().for_each(|group| self.search.note_dispute(group));

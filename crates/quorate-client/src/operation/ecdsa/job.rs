@@ -14,7 +14,7 @@ use quorate_types::{
 use std::sync::Arc;
 
 /// The most signatures whose rounds one request runs. Slow nodes must finish them in time.
-const MAX_WITH_ROUNDS: u16 = 8;
+pub(super) const MAX_WITH_ROUNDS: u16 = 8;
 /// Bytes of items or of answers in one request, below the 1 MiB that either may have.
 const MAX_BYTES: usize = 900 * 1024;
 /// The most bytes of an item beside its message: epoch, 64 signers and a handle.
@@ -71,7 +71,9 @@ impl Work for Job<'_> {
     }
 
     fn attempt<'a>(&'a self, call: Call<'a>) -> BoxFuture<'a, Result<Done, Failed>> {
-        Box::pin(Attempt::new(call, self.goal).run())
+        let (client, transport) = (call.client, call.transport);
+        let attempt = Box::pin(Attempt::new(call, self.goal).run());
+        Box::pin(client.distances.around(transport, attempt))
     }
 }
 

@@ -34,7 +34,8 @@ impl Search {
             let is_new = !preference.signers.contains(node);
             let is_suspect = preference.suspects.contains(node);
             // The index breaks ties, so that all clients pick the same set and share its pairs.
-            (self.strikes.get(node), preference.unreliable.get(node), is_new, is_suspect, *node)
+            let place = (preference.ranking.distance(*node), *node);
+            (self.strikes.get(node), preference.unreliable.get(node), is_new, is_suspect, place)
         });
         let mut set = Nodes::new();
         self.complete(&mut set, &candidates, t, &mut 0).then_some(set)
@@ -164,6 +165,16 @@ pub(super) mod tests {
             // Node 1 stalls, and claims to wait for its peer.
             set.into_iter().for_each(|node| stock.note_failure(node));
         }
+    }
+
+    #[test]
+    fn nearest_signers_are_chosen_unless_suspected() {
+        let ranking = crate::request::distances::Ranking::from_millis(&[300, 20, 180, 100, 60]);
+        let mut preference = Preference { ranking, ..Preference::default() };
+        let all = Vec::from_iter(nodes(1..=5));
+        assert_eq!(Search::default().choose(all.clone(), 3, &preference), Some(nodes([2, 4, 5])));
+        preference.suspects = nodes([2]);
+        assert_eq!(Search::default().choose(all, 3, &preference), Some(nodes(3..=5)));
     }
 
     #[test]

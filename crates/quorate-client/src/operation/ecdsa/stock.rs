@@ -5,6 +5,7 @@
 use crate::{
     error::Error,
     key::Key,
+    request::{distances::Ranking, rest::Rest},
     timing::{NONCE_LIFETIME, ROUNDS_RETRY},
 };
 use quorate_host::sync;
@@ -31,6 +32,9 @@ const MAX_RUNNING: usize = MAX_OPEN / 2;
 const MAX_AHEAD: usize = 64;
 /// The number of recent calls from which a key gets a stock, so a single call leaves none behind.
 const MIN_USES: usize = 3;
+/// The presignatures that a call adds to the target if it leaves the stock empty. A refill takes as
+/// long as four presigned signatures.
+const SHORTAGE: usize = 4;
 /// The most key versions that are remembered. A full map is emptied.
 const MAX_KEYS: usize = 1024;
 
@@ -109,8 +113,12 @@ struct State {
     epoch: Option<EpochName>,
     /// The presignatures of these signers in this epoch, oldest first.
     handles: VecDeque<(Instant, PresignatureHandle)>,
-    /// The times of the latest calls that signed messages.
-    uses: VecDeque<Instant>,
+    /// The times of the latest calls that signed messages, and what each adds to the target.
+    uses: VecDeque<(Instant, usize)>,
+    /// The time without a move to nearer signers, after a failure or an earlier move.
+    rest: Rest,
+    /// Nodes that have sealed a wrong answer. No distance brings them back.
+    liars: Nodes,
     /// The origin of the latest signature.
     caller: Option<Caller>,
     /// The newest epoch in which pairing was begun ahead of a signature.
@@ -134,6 +142,8 @@ pub(super) struct Preference {
     pub(super) unreliable: BTreeMap<NodeIndex, u64>,
     /// Nodes that may have spoiled signatures.
     pub(super) suspects: Nodes,
+    /// The distances, which decide among nodes that are otherwise equal.
+    pub(super) ranking: Ranking,
 }
 
 /// The exclusive right to refill a stock.
@@ -201,7 +211,29 @@ impl Stock {
     }
 
     pub(super) fn note_failure(&self, node: NodeIndex) {
-        *self.lock().preference.unreliable.entry(node).or_default() += 1;
+        let mut state = self.lock();
+        *state.preference.unreliable.entry(node).or_default() += 1;
+        state.rest.begin();
+    }
+
+    pub(super) fn note_liar(&self, node: NodeIndex) {
+        self.note_failure(node);
+        self.lock().liars.insert(node);
+    }
+
+    /// Returns signers that are clearly nearer than the preferred ones, to one call after each rest.
+    /// Suspects stay out: nodes pause with them, and each new attempt would give a liar another guess.
+    pub(super) fn begin_move(
+        &self,
+        ranking: &Ranking,
+        candidates: impl Iterator<Item = NodeIndex>,
+    ) -> Option<Nodes> {
+        let mut state = self.lock();
+        let Preference { signers, suspects, .. } = &state.preference;
+        let trusted = candidates.filter(|n| !suspects.contains(n) && !state.liars.contains(n));
+        let nearer = ranking.nearer(signers, trusted).filter(|_| state.rest.is_over())?;
+        state.rest.begin();
+        Some(nearer)
     }
 
     pub(super) fn note_suspects(&self, suspects: Nodes) {
@@ -228,10 +260,11 @@ impl Stock {
         if state.uses.len() == MAX_AHEAD {
             state.uses.pop_front();
         }
-        state.uses.push_back(Instant::now());
+        let has_run_out = state.uses.len() >= MIN_USES && state.handles.is_empty();
+        state.uses.push_back((Instant::now(), if has_run_out { SHORTAGE } else { 1 }));
         // At the same pace, a stock of this size is used before it expires.
-        let target = state.uses.len();
-        if target < MIN_USES || state.handles.len() > target / 2 {
+        let target = state.uses.iter().map(|(_, count)| count).sum::<usize>().min(MAX_AHEAD);
+        if state.uses.len() < MIN_USES || state.handles.len() > target / 2 {
             return None;
         }
         Some(Refill { target, _turn: Arc::clone(&self.refilling).try_lock_owned().ok()? })
@@ -249,7 +282,7 @@ impl Stock {
         while state.handles.front().is_some_and(|(at, _)| at.elapsed() > NONCE_LIFETIME) {
             state.handles.pop_front();
         }
-        while state.uses.front().is_some_and(|at| at.elapsed() > NONCE_LIFETIME) {
+        while state.uses.front().is_some_and(|(at, _)| at.elapsed() > NONCE_LIFETIME) {
             state.uses.pop_front();
         }
         state
@@ -308,6 +341,26 @@ mod tests {
         stock.note_caller(Caller { claims: Claims::default(), context: Default::default() });
         let begun = [2, 4, 4, 3, 5].map(|number| stock.begin_pairing(epoch(number)).is_some());
         assert_eq!(begun, [false, true, false, false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn moves_to_nearer_signers_are_rare_and_avoid_liars() {
+        let (stock, ranking) = (filled(), Ranking::from_millis(&[300, 20, 180, 100, 60]));
+        let begin = || stock.begin_move(&ranking, nodes(1..=5).into_iter());
+        assert_eq!([begin(), begin()], [Some(nodes([2, 5])), None]);
+        stock.note_suspects(nodes([5]));
+        stock.note_liar(NodeIndex::new(4).unwrap());
+        tokio::time::advance(crate::timing::FIRST_SIGNER_REST).await;
+        assert_eq!(begin(), Some(nodes([2, 3])));
+        tokio::time::advance(crate::timing::FIRST_SIGNER_REST).await;
+        assert_eq!(begin(), None, "the second rest is twice as long");
+    }
+
+    #[test]
+    fn stock_that_runs_out_grows_faster() {
+        let stock = Stock::default();
+        let targets = [(); 5].map(|()| stock.note_use().map_or(0, |refill| refill.target));
+        assert_eq!(targets, [0, 0, 3, 7, 11]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use super::answers::{Answers, Nodes, Shape};
 use crate::{
     error::{Error, kind},
-    request::{Call, Collection, Exact, Failed, report::Report},
+    request::{Call, Collection, Exact, Failed, distances::Ranking, report::Report},
 };
 use quorate_crypto::rsa::{Item, PublicKey};
 use quorate_types::{Format, NodeIndex, Operation, rsa_signing::RsaItem};
@@ -42,12 +42,15 @@ impl Attempt<'_> {
         loop {
             let mut candidates: Vec<NodeIndex> = self.call.candidates().collect();
             // A liar spoils an approval, and must not be in the set of every new process.
-            if self.call.is_approved() {
+            let ranking = if self.call.is_approved() {
                 candidates.shuffle(&mut rand::rng());
-            }
-            self.call.client.absences.sort(&mut candidates);
-            if candidates.len() >= t {
-                return Some(candidates.into_iter().take(t).collect());
+                Ranking::default()
+            } else {
+                self.call.client.distances.ranking()
+            };
+            if let Some(signers) = self.call.client.absences.choose(candidates.clone(), t, &ranking)
+            {
+                return Some(signers);
             }
             let may_wait = candidates.len() + self.call.busy.len() >= t;
             if may_wait && !self.call.wait_for_busy().await.is_empty() {
@@ -93,7 +96,7 @@ impl Attempt<'_> {
             return Err(Error::internal("proved partials give no RSA signature").into());
         }
         for node in liars {
-            self.call.client.absences.note(node);
+            self.call.client.absences.note_liar(node);
             self.call.findings.liars.insert(node);
             // The approval is spent, so no report will follow.
             if prove {
@@ -124,7 +127,9 @@ impl Attempt<'_> {
         };
         for (node, (description, _)) in missing {
             // A decision may concern this caller alone, so later calls do not learn of it.
-            if !call.findings.decided.contains_key(&node) {
+            if call.findings.liars.contains(&node) {
+                call.client.absences.note_liar(node);
+            } else if !call.findings.decided.contains_key(&node) {
                 call.client.absences.note(node);
             }
             if !call.busy.contains(&node) {

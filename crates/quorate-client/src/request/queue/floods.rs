@@ -1,6 +1,6 @@
 //! Tests of whole calls in simulated time, up to a hundred clients at a coordinator's real queue.
 
-use super::*;
+use super::{tests::queue, *};
 use quorate_rpc::{
     Deadline,
     dispatch::{Account, Dispatcher, Room},
@@ -27,6 +27,10 @@ fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
+fn terms(may_repeat: bool, is_small: bool) -> Terms {
+    Terms { patience: PATIENCE, may_repeat, is_small }
+}
+
 fn busy(fault: Fault) -> Error {
     Error::party("the coordinator", fault)
 }
@@ -35,8 +39,30 @@ fn overloaded() -> Result<(), Error> {
     Err(busy(Fault::overloaded("busy", millis(500))))
 }
 
-/// A coordinator with its default limits, before nodes that serve 500 requests a second for each core.
+/// The machine and the clients of a flood.
+#[derive(Clone, Copy, Debug)]
+struct Load {
+    cores: u32,
+    /// The milliseconds that a request takes on a core.
+    cost: u32,
+    has_batches: bool,
+    /// The time until the clients are connected.
+    connecting: Duration,
+    /// Whether requests wait for the cores before they reach the coordinator, which then refuses none.
+    is_slow_before_admission: bool,
+}
+
+const LOAD: Load = Load {
+    cores: 3,
+    cost: 2,
+    has_batches: false,
+    connecting: Duration::ZERO,
+    is_slow_before_admission: false,
+};
+
+/// A coordinator with its default limits, and the cores of the nodes.
 struct Cluster {
+    load: Load,
     dispatcher: Dispatcher<u8>,
     cores: Semaphore,
     /// No request arrives earlier.
@@ -47,15 +73,23 @@ struct Cluster {
 impl Cluster {
     async fn serve(&self, client: u16, weight: u32) -> Result<(), Error> {
         sleep_until(self.connected_at.max(Instant::now() + millis(5))).await;
+        if self.load.is_slow_before_admission {
+            self.compute(weight).await;
+            return Ok(());
+        }
         let connection = Some(([127, 0, 0, 1], client).into());
         let (account, work) = (Account { identity: Some(0), connection }, 1 + items(weight));
         let turn = self.dispatcher.admit(account, work, Deadline::after(PATIENCE)).await;
         self.refusals.fetch_add(usize::from(turn.is_err()), Ordering::Relaxed);
         let mut turn = turn.map_err(busy)?;
-        let _core = self.cores.acquire().await.unwrap();
-        sleep(millis(2) * weight).await;
+        self.compute(weight).await;
         turn.note_done();
         Ok(())
+    }
+
+    async fn compute(&self, weight: u32) {
+        let _core = self.cores.acquire().await.unwrap();
+        sleep(millis(1) * self.load.cost * weight).await;
     }
 }
 
@@ -63,19 +97,21 @@ fn items(weight: u32) -> usize {
     if weight == 1 { 1 } else { 256 }
 }
 
-/// Offers ten times the capacity, and checks goodput, fairness and the time that refusals take.
-async fn flood(cores: u32, has_batches: bool, connecting: Duration) {
+/// Offers ten times the capacity, and checks goodput, fairness and the time that calls take.
+async fn flood(load: Load) {
+    let Load { cores, cost, has_batches, connecting, .. } = load;
     let begun = Instant::now();
     let cluster = Arc::new(Cluster {
-        dispatcher: Dispatcher::new(Room { running: 106, waiting: 512, horizon: millis(500) }),
+        load,
+        dispatcher: Dispatcher::remote(Room { running: 106, waiting: 512, horizon: millis(500) }),
         cores: Semaphore::new(cores as usize),
         connected_at: begun + connecting,
         refusals: AtomicUsize::new(0),
     });
     let send = |client: u16| {
-        let (cluster, queue) = (Arc::clone(&cluster), Arc::new(Queue::new(DEFAULT_LENGTH)));
+        let (cluster, queue) = (Arc::clone(&cluster), Arc::new(queue(DEFAULT_LENGTH)));
         let weight = if has_batches && client.is_multiple_of(10) { BATCH_WEIGHT } else { 1 };
-        let interval = millis(20) * weight / cores;
+        let interval = millis(10) * cost * weight / cores;
         async move {
             let mut due = begun + interval * u32::from(client) / u32::from(CLIENTS);
             let mut calls = JoinSet::new();
@@ -83,7 +119,8 @@ async fn flood(cores: u32, has_batches: bool, connecting: Duration) {
                 sleep_until(due).await;
                 let (cluster, queue) = (Arc::clone(&cluster), Arc::clone(&queue));
                 calls.spawn(async move {
-                    let result = queue.run(PATIENCE, true, || cluster.serve(client, weight)).await;
+                    let result =
+                        queue.run(terms(true, weight == 1), || cluster.serve(client, weight)).await;
                     (result.is_ok(), due.elapsed(), begun.elapsed())
                 });
                 due += interval;
@@ -91,37 +128,114 @@ async fn flood(cores: u32, has_batches: bool, connecting: Duration) {
             (weight, calls.join_all().await)
         }
     };
-    let (mut served, mut refusals) = (Vec::new(), Vec::new());
+    let (mut served, mut refusals, mut longest) = (Vec::new(), Vec::new(), Duration::ZERO);
     for (weight, calls) in (0..CLIENTS).map(send).collect::<JoinSet<_>>().join_all().await {
         let in_time = calls.iter().filter(|(is_served, _, ended)| *is_served && *ended <= SPAN);
         served.push(in_time.map(|_| weight).sum::<u32>());
         refusals.extend(calls.iter().filter(|call| !call.0).map(|call| call.1));
+        longest = calls.iter().map(|call| call.1).fold(longest, Duration::max);
     }
     let (total, least) = (served.iter().sum::<u32>(), served.into_iter().min().unwrap());
-    let capacity = f64::from(500 * cores) * (SPAN - connecting).as_secs_f64();
+    let capacity = f64::from(1000 * cores / cost) * (SPAN - connecting).as_secs_f64();
     let late = refusals.iter().filter(|took| **took > millis(100)).count();
     let sent = cluster.refusals.load(Ordering::Relaxed);
     let facts = format!(
-        "{total} of {capacity} served, least {least}; {late} of {} refusals late, {sent} sent",
+        "{load:?}: {total} of {capacity} served, least {least}, longest {longest:?}; \
+         {late} of {} refusals late, {sent} sent",
         refusals.len()
     );
     assert!(f64::from(total) > 0.95 * capacity, "{facts}");
     assert!(2 * least * u32::from(CLIENTS) >= total, "{facts}");
     assert!(100 * late < refusals.len(), "{facts}");
+    // Before its first answer, a client takes ten seconds of work in each second.
+    assert!(longest < Duration::from_secs(9) + 10 * connecting, "{facts}");
     // The model's refusals cost nothing, so their number stands for their cost.
     assert!(20 * sent < refusals.len(), "{facts}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn hundred_clients_are_served_evenly_and_refused_promptly() {
-    flood(3, false, Duration::ZERO).await;
-    flood(3, true, Duration::ZERO).await;
-    flood(1, false, Duration::ZERO).await;
+    flood(LOAD).await;
+    flood(Load { has_batches: true, ..LOAD }).await;
+    flood(Load { cores: 1, ..LOAD }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn flood_is_refused_although_no_coordinator_sees_it() {
+    for (cores, cost) in [(1, 4), (1, 1), (3, 1)] {
+        flood(Load { cores, cost, is_slow_before_admission: true, ..LOAD }).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn flood_before_the_first_connection_is_refused_promptly() {
-    flood(3, false, millis(800)).await;
+    for (cores, is_slow_before_admission) in [(3, false), (1, true)] {
+        flood(Load { cores, connecting: millis(800), is_slow_before_admission, ..LOAD }).await;
+    }
+}
+
+/// Runs `count` calls at once that take `trip` each, and returns the number of rounds.
+async fn rounds(queue: &Arc<Queue>, count: usize, trip: Duration) -> u128 {
+    let begun = Instant::now();
+    let call = |queue: Arc<Queue>| async move {
+        let attempt = || async move {
+            sleep(trip).await;
+            Ok::<_, Error>(())
+        };
+        queue.run(terms(true, true), attempt).await.unwrap();
+    };
+    (0..count).map(|_| call(Arc::clone(queue))).collect::<JoinSet<_>>().join_all().await;
+    begun.elapsed().as_millis() / trip.as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn window_is_sized_by_distance() {
+    for (trip, first, after_pause, wide) in [(millis(5), 8, 5, 8), (millis(100), 3, 1, 2)] {
+        let queue = Arc::new(queue(DEFAULT_LENGTH));
+        assert_eq!(rounds(&queue, 256, trip).await, first, "{trip:?}");
+        sleep(crate::timing::WINDOW_MEMORY).await;
+        assert_eq!(rounds(&queue, 64, trip).await, after_pause, "{trip:?}");
+        rounds(&queue, 2000, trip).await;
+        assert_eq!(rounds(&queue, 512, trip).await, wide, "{trip:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_traffic_outlasts_a_stall() {
+    let (queue, begun) = (Arc::new(queue(DEFAULT_LENGTH)), Instant::now());
+    let stall = begun + millis(5000)..begun + millis(8000);
+    let mut calls = JoinSet::new();
+    for _ in 0..2000 {
+        sleep(millis(5)).await;
+        let (queue, stall) = (Arc::clone(&queue), stall.clone());
+        calls.spawn(async move {
+            let attempt = || async {
+                let start =
+                    if stall.contains(&Instant::now()) { stall.end } else { Instant::now() };
+                sleep_until(start + millis(100)).await;
+                Ok::<_, Error>(())
+            };
+            queue.run(terms(true, true), attempt).await.unwrap();
+        });
+    }
+    calls.join_all().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn callers_that_await_their_results_are_never_refused() {
+    // Each call waits for 7 seconds, longer than one of a flood may.
+    let (queue, core) = (Arc::new(queue(DEFAULT_LENGTH)), Arc::new(Semaphore::new(1)));
+    let caller = |(queue, core): (Arc<Queue>, Arc<Semaphore>)| async move {
+        let attempt = || async {
+            let _core = core.acquire().await.unwrap();
+            sleep(millis(10)).await;
+            Ok::<_, Error>(())
+        };
+        for _ in 0..3 {
+            queue.run(terms(true, true), attempt).await.unwrap();
+        }
+    };
+    std::iter::repeat_n((queue, core), 700).map(caller).collect::<JoinSet<_>>().join_all().await;
 }
 
 /// Runs `count` calls at once, and returns the time after which each refused one ended.
@@ -130,10 +244,10 @@ async fn refused<F: Future<Output = Result<(), Error>> + Send>(
     may_repeat: bool,
     attempt: impl Fn() -> F + Clone + Send + 'static,
 ) -> Vec<Duration> {
-    let (queue, begun) = (Arc::new(Queue::new(DEFAULT_LENGTH)), Instant::now());
+    let (queue, begun) = (Arc::new(queue(DEFAULT_LENGTH)), Instant::now());
     let call = |_| {
         let (queue, attempt) = (Arc::clone(&queue), attempt.clone());
-        async move { queue.run(PATIENCE, may_repeat, attempt).await.err().map(|_| begun.elapsed()) }
+        async move { queue.run(terms(may_repeat, true), attempt).await.err().map(|_| begun.elapsed()) }
     };
     let ends = (0..count).map(call).collect::<JoinSet<_>>().join_all().await;
     assert_eq!(queue.lock().calls, 0);
@@ -180,12 +294,12 @@ async fn calls_without_a_prospect_leave_early_in_an_overload() {
 
 #[tokio::test(start_paused = true)]
 async fn calls_that_hang_do_not_keep_the_window_narrow() {
-    let (queue, begun) = (Arc::new(Queue::new(DEFAULT_LENGTH)), Instant::now());
+    let (queue, begun) = (Arc::new(queue(DEFAULT_LENGTH)), Instant::now());
     let hang = |queue: Arc<Queue>| async move {
-        queue.run(PATIENCE, true, std::future::pending::<Result<(), Error>>).await.is_ok()
+        queue.run(terms(true, true), std::future::pending::<Result<(), Error>>).await.is_ok()
     };
     let _hanging: JoinSet<_> = (0..20).map(|_| hang(Arc::clone(&queue))).collect();
     sleep(millis(1)).await;
-    assert!(queue.run(PATIENCE, true, async || Ok::<_, Error>(())).await.is_ok());
+    assert!(queue.run(terms(true, true), async || Ok::<_, Error>(())).await.is_ok());
     assert_eq!(begun.elapsed(), 3 * SLOW_CALL);
 }

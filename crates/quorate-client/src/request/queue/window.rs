@@ -2,43 +2,79 @@
 //!
 //! Like TCP's slow start, it begins small and doubles in each round. Many clients that start together
 //! thus fill the coordinator's queue gradually, and learn of an overload before they have deepened it.
+//! Rounds are long at a distance, so there the window has a head start while calls meet no queue.
 
-use crate::timing::WINDOW_MEMORY;
+use crate::timing::{DELAY_MARGIN, SLOW_CALL, WINDOW_MEMORY};
+use quorate_rpc::{MAX_STREAMS, distance::Distance};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// The turns of a new client. Those of a hundred clients fit into a coordinator's queue.
 const FIRST_TURNS: usize = 4;
+/// The most turns near the nodes, where more would only wait there.
+pub(super) const NEAR_TURNS: usize = MAX_STREAMS as usize;
+/// The most turns that distance alone adds. A batch of 256 requests then takes two rounds.
+const MAX_HEAD_START: usize = 128;
 
 pub(super) struct Window {
-    turns: usize,
+    /// The turns that calls have earned.
+    earned: usize,
+    /// The most turns at any distance.
+    most: usize,
+    distance: Distance,
+    /// Whether the last served call took much longer than the distance explains.
+    is_delayed: bool,
     used_at: Instant,
 }
 
-impl Default for Window {
-    fn default() -> Self {
-        Self::new(FIRST_TURNS)
-    }
-}
-
 impl Window {
-    /// Returns a window of `turns`, or that of a new client if it is wider.
-    pub(super) fn new(turns: usize) -> Self {
-        Self { turns: turns.max(FIRST_TURNS), used_at: Instant::now() }
+    pub(super) fn new(most: usize) -> Self {
+        let (distance, used_at) = (Distance::default(), Instant::now());
+        Self { earned: FIRST_TURNS, most, distance, is_delayed: false, used_at }
     }
 
     pub(super) fn turns(&self) -> usize {
-        self.turns
+        let head_start = if self.is_delayed { 0 } else { self.distance.window(0) / 2 };
+        (self.earned + head_start.min(MAX_HEAD_START)).min(self.limit())
+    }
+
+    pub(super) fn earned(&self) -> usize {
+        self.earned.min(self.limit())
+    }
+
+    /// Returns the width at which the window stops growing.
+    pub(super) fn limit(&self) -> usize {
+        self.distance.window(NEAR_TURNS).min(self.most)
+    }
+
+    pub(super) fn is_delayed(&self) -> bool {
+        self.is_delayed
+    }
+
+    /// Sets the earned turns, but no fewer than a new client has.
+    pub(super) fn set(&mut self, turns: usize) {
+        (self.earned, self.used_at) = (turns.max(FIRST_TURNS), Instant::now());
     }
 
     /// Adds a turn if one of the client's `calls` lacks one. Unused turns would be untested.
     pub(super) fn widen(&mut self, calls: usize) {
-        self.turns += usize::from(self.turns < calls.min(super::MAX_RUNNING));
-        self.used_at = Instant::now();
+        self.set(self.earned + usize::from(self.earned < calls.min(self.limit())));
+    }
+
+    /// Records a served call that began beside `others`. Only a small one shows the distance.
+    pub(super) fn note_served(&mut self, took: Duration, others: usize, is_small: bool) {
+        if is_small {
+            self.distance.note(Instant::now(), took, others);
+        }
+        // A client that starts in an overload has seen only queues, and must not take them for distance.
+        let distance = self.distance.get().unwrap_or_default().min(SLOW_CALL);
+        self.is_delayed = took > distance * 3 / 2 + DELAY_MARGIN;
     }
 
     pub(super) fn restart_if_stale(&mut self) {
         if self.used_at.elapsed() >= WINDOW_MEMORY {
-            *self = Self::default();
+            self.set(FIRST_TURNS);
+            self.is_delayed = false;
         }
     }
 }
