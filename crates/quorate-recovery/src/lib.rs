@@ -63,7 +63,7 @@ pub use parcel::{
 #[doc(hidden)]
 pub use plan::{
     Approval, Berth, Choices, Consent, ConsentError, Fate, Plan, PlanError, Recovery, Signatures,
-    SignedBerth, hold_of, is_hold, is_hold_revision, is_move, recovery_between,
+    SignedBerth, has_saved_pieces, hold_of, is_hold, is_hold_revision, is_move, recovery_between,
 };
 /// Not a stable interface.
 #[doc(hidden)]

@@ -16,7 +16,7 @@ mod signed;
 pub use berth::{Berth, SignedBerth};
 pub use choices::Choices;
 pub use consent::{Consent, ConsentError};
-pub use orders::{hold_of, is_hold, is_hold_revision, is_move, recovery_between};
+pub use orders::{has_saved_pieces, hold_of, is_hold, is_hold_revision, is_move, recovery_between};
 pub use signed::{Approval, Recovery, Signatures};
 
 use crate::{

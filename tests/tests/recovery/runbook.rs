@@ -203,7 +203,8 @@ fn paper_and_backup_outlast_ransomware() {
         assert_has(&review, part);
     }
     assert!(!review.contains("it acts at once, until"), "{review}");
-    assert_has(&review, "until `quorate share refresh` has run for: rsa-2048");
+    assert_has(&review, "has refreshed: rsa-2048");
+    assert_old_copies_count(reader.cluster, true);
     // Bob's signature completes the keys' orders, but he has not dropped the freeze.
     assert_has(&ends(&reader.attempt().output().unwrap(), NO_QUORUM), "no key is enabled before");
     assert_has(&ends(&reader.cluster.decrypt(&first), REFUSED), "disabled");
@@ -213,6 +214,9 @@ fn paper_and_backup_outlast_ransomware() {
     let proposed = freezes.find_map(|freeze| freeze["order"].as_str()).unwrap();
     ok(&quorate(reader.cluster, BOB, &format!("freeze lift {proposed}")));
     reader.add_option("bob: quorate recovery confirm", &format!("--drop {freeze}"));
+    // His first attempt has completed the signatures for the refresh.
+    assert!(!reader.stop_after("recovery confirm").contains("RSA pieces come back"));
+    assert_old_copies_count(reader.cluster, false);
     reader.finish();
 
     restrictions::assert_rules_are_back(&cluster);
@@ -221,6 +225,14 @@ fn paper_and_backup_outlast_ransomware() {
     suites.assert_unchanged(&cluster);
     assert_leaver_is_out(&cluster, &first);
     assert_administrable(&cluster, &first);
+}
+
+/// Checks whether the status and `who-owns` report RSA pieces that have come back unchanged.
+fn assert_old_copies_count(cluster: &Cluster, is_expected: bool) {
+    for line in ["cluster status".to_owned(), format!("who-owns {RSA}")] {
+        let report = String::from_utf8(quorate(cluster, ALICE, &line).stdout).unwrap();
+        assert_eq!(report.contains("count back to the founding"), is_expected, "{line}: {report}");
+    }
 }
 
 /// What a client has of the keys that do not decrypt directly.
@@ -318,7 +330,7 @@ fn assert_leaver_is_out(cluster: &Cluster, ciphertext: &[u8]) {
 }
 
 /// Copies the home of a running node.
-fn snapshot(cluster: &Cluster, node: u16) {
+pub(super) fn snapshot(cluster: &Cluster, node: u16) {
     cluster.freeze(node);
     copy(cluster, &format!("node-{node}"), &format!("snapshot-{node}"));
     cluster.thaw(node);

@@ -31,6 +31,10 @@ pub(crate) fn age(days: u64) -> String {
 pub(crate) fn copies(identities: &Identities) -> String {
     let since = identities.copies_count_since();
     match identities.is_checked {
+        _ if !identities.saved_pieces.is_empty() => format!(
+            "copies of disks count back to the founding on {since}, until the RSA pieces that a \
+             recovery has brought back are refreshed"
+        ),
         true if identities.due_next().is_some_and(|oldest| oldest.roster_version == 1) => {
             format!("copies of disks still count, back to the founding on {since}")
         }
@@ -64,6 +68,7 @@ pub(crate) fn json(identities: &Identities, now: Millis) -> Value {
         "open_renewals": open,
         "unerased": unerased,
         "fullest_seating": seating,
+        "saved_pieces": identities.saved_pieces.iter().map(|key| key.as_str()).collect::<Value>(),
     })
 }
 

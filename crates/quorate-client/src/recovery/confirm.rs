@@ -3,6 +3,7 @@
 mod access;
 mod earlier;
 mod late;
+mod refresh;
 mod release;
 mod restrictions;
 mod seen;
@@ -31,6 +32,7 @@ use quorate_types::{
     SignedOrder, VerifiedOrder,
     authority::meet::{effect, meet},
 };
+use refresh::Refreshes;
 use seen::EarlierSigners;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,6 +109,7 @@ pub struct Review {
     /// The postings that the plan lacks.
     late_postings: Vec<Lasting>,
     unexpired: Unexpired,
+    refreshes: Refreshes,
     values: Values,
     /// The state that each key gets, where that differs from its hold.
     wanted: BTreeMap<KeyName, SetKeyState>,
@@ -133,6 +136,10 @@ pub struct Confirmed {
     pub outdated: BTreeSet<PartyName>,
     /// The nodes that have not signed that their receiving key is erased; `None` while it is needed.
     pub receiving: Option<BTreeSet<NodeIndex>>,
+    /// The versions of [`Review::old_pieces`] that have got new pieces now.
+    pub refreshed: Vec<VersionId>,
+    /// The RSA keys whose refresh had its signatures and has failed, each with an unsigned reason.
+    pub unrefreshed: BTreeMap<KeyName, String>,
 }
 
 impl Confirmed {
@@ -174,8 +181,7 @@ impl Review {
             return Err(RecoveryError::NothingBack);
         }
         let old_pieces = (back.iter())
-            .filter(|to| to.committee.layer().is_some_and(|layer| layer.rsa_public_key().is_some()))
-            .filter(|to| !holdings.has_moved(to))
+            .filter(|to| refresh::is_rsa(to) && !holdings.has_moved(to))
             .map(|to| (to.name.clone(), to.version))
             .collect();
 
@@ -231,6 +237,7 @@ impl Review {
             restrictions,
             late_postings,
             unexpired,
+            refreshes: Refreshes::new(operator, recovery, &holdings),
             values,
             wanted: BTreeMap::new(),
             finish: options.finish,
@@ -250,7 +257,7 @@ impl Review {
 
     /// Signs the earlier freezes and rules anew. Signs the orders that enable [`Self::keys`], and stores
     /// them in the folder. Once the restrictions bind, the orders that have their quorum with this
-    /// signature are submitted and proven.
+    /// signature are submitted and proven. The same signers refresh the RSA keys.
     ///
     /// # Errors
     /// [`RecoveryError::File`], [`RecoveryError::Call`].
@@ -281,6 +288,9 @@ impl Review {
         if self.awaited.is_empty() || self.finish {
             result.receiving = Some(nodes.finish(recovery).await?);
         }
+        // This comes last, since service must not wait for it.
+        (result.refreshed, result.unrefreshed) =
+            Box::pin(self.refreshes.carry_out(operator, folder)).await?;
         Ok(result)
     }
 

@@ -6,6 +6,7 @@
 //! roster.json          the chain with the new roster, once a quorum has signed
 //! NAME….dealt.qvol     what a disk or a custodian has dealt
 //! confirm/NAME.qvol    an operator's confirmation of access
+//! refresh/NAME.qvol    an operator's signatures for the refresh of RSA keys
 //! ```
 //!
 //! Each party writes files of its own, so copies of the folder can be merged.
@@ -26,6 +27,7 @@ use std::{
 pub(super) const PLAN: &str = "plan.qvol";
 pub(super) const ROSTER: &str = "roster.json";
 const CONFIRMATIONS: &str = "confirm";
+const REFRESHES: &str = "refresh";
 
 /// The folder of a recovery. None of its files has a secret in the clear.
 #[derive(Clone, Debug)]
@@ -137,7 +139,29 @@ impl Folder {
         operator: &PartyName,
         volume: &[u8],
     ) -> Result<(), RecoveryError> {
-        let dir = self.0.join(CONFIRMATIONS);
+        self.write_below(CONFIRMATIONS, operator, volume)
+    }
+
+    /// Reads the operators' signatures for refreshes. Those in damaged files are merely lacking.
+    pub(super) fn refreshes(&self) -> Remains {
+        Self(self.0.join(REFRESHES)).read(|_| true).0
+    }
+
+    pub(super) fn write_refreshes(
+        &self,
+        operator: &PartyName,
+        volume: &[u8],
+    ) -> Result<(), RecoveryError> {
+        self.write_below(REFRESHES, operator, volume)
+    }
+
+    fn write_below(
+        &self,
+        dir: &str,
+        operator: &PartyName,
+        volume: &[u8],
+    ) -> Result<(), RecoveryError> {
+        let dir = self.0.join(dir);
         fs::create_dir_all(&dir).map_err(|error| RecoveryError::io(&dir, error))?;
         Ok(file::replace(&dir.join(format!("{operator}.qvol")), volume, 0o644)?)
     }

@@ -68,7 +68,7 @@ impl Backups {
         let mut wanted = Wanted::default();
         for known in versions.iter().filter(|known| order.coverage.includes(&known.public().key)) {
             let public = known.public();
-            // An RSA key that has moved may have other sets of seats, which the index has yet to see.
+            // An RSA key is dealt again after a move, which the index has yet to see.
             let has_moved = public.rsa_public_key().is_some()
                 && index.lacks_committee(known.birth.public(), public);
             let key = Some(public.public_key());

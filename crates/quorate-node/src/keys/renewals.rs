@@ -1,5 +1,6 @@
 //! Finds the shares whose committees have an identity that has left the roster, and so keep its
-//! renewal open. The same pass finds the hybrid version whose seating renewals will use up first.
+//! renewal open. The same pass finds the hybrid version whose seating renewals will use up first, and
+//! the RSA keys whose pieces a recovery has brought back.
 
 use super::{Keys, committees::has_dealt};
 use crate::{
@@ -7,11 +8,12 @@ use crate::{
     sync::lock,
 };
 use quorate_ceremony::Standing;
+use quorate_recovery::has_saved_pieces;
 use quorate_rpc::Fault;
 use quorate_store::{Store, Tree};
 use quorate_types::{
     Cluster, Committee, EpochPublic, Format,
-    renewal_report::{FormerMember, MAX_FORMER, RenewalReport, SeatingUse},
+    renewal_report::{FormerMember, MAX_FORMER, MAX_SAVED, RenewalReport, SeatingUse},
     share_proof::ShareId,
 };
 use std::{
@@ -59,7 +61,8 @@ pub(crate) fn report(keys: &Keys) -> Read<RenewalReport> {
     }
     let (report, is_moving) = read(&*keys.local.store, &cluster)?;
     // The count notices that a move begins or ends, but not each secret that comes or goes meanwhile.
-    *latest = (!is_moving && report.former.is_empty()).then(|| (changes, report.clone()));
+    let is_settled = !is_moving && report.former.is_empty() && report.saved_pieces.is_empty();
+    *latest = is_settled.then(|| (changes, report.clone()));
     Ok(report)
 }
 
@@ -70,11 +73,12 @@ fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
         former: Vec::new(),
         fullest_seating: None,
         has_former_home: false,
+        saved_pieces: Vec::new(),
     };
     if cluster.departed().is_empty() {
         return Ok((report, false));
     }
-    let (mut former, mut is_moving) = (BTreeMap::new(), false);
+    let (mut former, mut saved, mut is_moving) = (BTreeMap::new(), BTreeSet::new(), false);
     for record in Scan::new(store, Tree::Records, tag::EPOCHS) {
         let (place, bytes) = record?;
         let epochs = Standing::from_bytes(&bytes).map_err(|_| RecordError::Damaged("standing"))?;
@@ -84,6 +88,7 @@ fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
         let seatings = report.fullest_seating.take().into_iter();
         let seatings = seatings.chain(held.iter().filter_map(seating_use));
         report.fullest_seating = seatings.min_by_key(SeatingUse::room);
+        saved.extend(held.iter().filter(|held| has_saved_pieces(held)).map(|e| e.key.clone()));
         let held = held.into_iter().map(|public| (ShareId::from(&public), public.committee));
         for (share, committee) in held.chain(awaited(store, &place, &epochs)?) {
             let members = committee.members().iter();
@@ -96,6 +101,7 @@ fn read(store: &dyn Store, cluster: &Cluster) -> Read<(RenewalReport, bool)> {
         }
     }
     report.former = former.into_values().collect();
+    report.saved_pieces = saved.into_iter().take(MAX_SAVED).collect();
     Ok((report, is_moving))
 }
 

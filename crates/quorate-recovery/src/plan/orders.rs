@@ -9,7 +9,8 @@ use super::{
 use crate::survey::{Survey, Version};
 use quorate_crypto::hash::{Label, hash32};
 use quorate_types::{
-    Action, Disabled, Format, Hash, KeyName, Order, Reshare, Roster, SetKeyState, VerifiedOrder,
+    Action, Disabled, EpochName, EpochPublic, Format, Hash, KeyName, Order, Reshare, Roster,
+    SetKeyState, VerifiedOrder,
     order::{MAX_ORDER_LIFE, NUMBERS_PER_ORDER, check_rules, order_hash},
     roster::roster_hash,
 };
@@ -56,6 +57,13 @@ pub fn is_hold_revision(revision: u64) -> bool {
 pub fn recovery_between(earlier: u64, later: u64) -> Option<u32> {
     let roster = later / EPOCHS_PER_ROSTER;
     u32::try_from(roster).ok().filter(|_| earlier / EPOCHS_PER_ROSTER < roster)
+}
+
+/// Returns whether an epoch of an RSA key repeats the pieces that a recovery has found.
+#[must_use]
+pub fn has_saved_pieces(public: &EpochPublic) -> bool {
+    let is_recovered = |parent: EpochName| recovery_between(parent.number, public.epoch.number);
+    public.rsa_public_key().is_some() && public.parent.and_then(is_recovered).is_some()
 }
 
 /// Returns the hash by which a decree names its moves, in any sequence.

@@ -14,6 +14,9 @@ use quorate_crypto::PublicKey;
 /// would pass for a closed renewal.
 pub const MAX_FORMER: usize = 2048;
 
+/// The most keys with saved pieces that a report names. One is enough to keep old copies counting.
+pub const MAX_SAVED: usize = 16;
+
 /// The question for a node's [`RenewalReport`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RenewalQuery {
@@ -32,6 +35,8 @@ pub struct RenewalReport {
     pub fullest_seating: Option<SeatingUse>,
     /// Whether the node's disk still has the home of its predecessor, with its identity and shares.
     pub has_former_home: bool,
+    /// The first RSA keys of which the node holds pieces that a recovery has brought back, ascending.
+    pub saved_pieces: Vec<KeyName>,
 }
 
 /// An identity that has left the roster, but not the committees of some shares.
@@ -97,13 +102,16 @@ impl Part for RenewalReport {
         w.list(&self.former);
         w.option(self.fullest_seating.as_ref());
         w.bool(self.has_former_home);
+        w.list(&self.saved_pieces);
     }
     fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
         let roster = Part::read(r)?;
         let former: Vec<FormerMember> = r.list(MAX_FORMER, "former members")?;
         ascending(&former, "former members", |member| *member.identity.as_bytes())?;
         let fullest_seating = r.option("seating")?;
-        Ok(Self { roster, former, fullest_seating, has_former_home: r.bool("former home")? })
+        let has_former_home = r.bool("former home")?;
+        let saved_pieces = r.list(MAX_SAVED, "keys with saved pieces")?;
+        Ok(Self { roster, former, fullest_seating, has_former_home, saved_pieces })
     }
 }
 

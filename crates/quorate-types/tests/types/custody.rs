@@ -91,8 +91,9 @@ fn custody_formats_are_pinned() {
     let former = vec![FormerMember { identity: public(2), versions: 3, example: share.clone() }];
     let fullest_seating =
         Some(SeatingUse { key: share.key.clone(), version: share.version, holders: 6, seats: 5 });
+    let (roster, saved_pieces) = (Hash([4; 32]), vec![share.key.clone()]);
     let report =
-        RenewalReport { roster: Hash([4; 32]), former, fullest_seating, has_former_home: true };
+        RenewalReport { roster, former, fullest_seating, has_former_home: true, saved_pieces };
     pinned_format("renewal-report", &report);
     pinned_format(
         "share-query-prove",

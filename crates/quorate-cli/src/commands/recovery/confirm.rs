@@ -20,7 +20,9 @@ use crate::{
     time::now,
 };
 use clap::Args;
-use quorate_client::recovery::{ConfirmOptions, Confirmed, Folder, KeptDisabled, Review, Sources};
+use quorate_client::recovery::{
+    ConfirmOptions, Confirmed, Folder, KeptDisabled, Review, Sources, VersionId,
+};
 use quorate_types::{Cluster, Grantee, KeyGrant, KeyName, Roster};
 use serde_json::{Value, json};
 use std::{
@@ -193,6 +195,13 @@ pub(super) struct ConfirmReport {
     again: String,
 }
 
+impl ConfirmReport {
+    fn old_pieces(&self) -> Vec<VersionId> {
+        let old = self.review.old_pieces.iter();
+        old.filter(|version| !self.result.refreshed.contains(version)).cloned().collect()
+    }
+}
+
 impl Render for ConfirmReport {
     fn text(&self) -> String {
         let (review, result) = (&self.review, &self.result);
@@ -203,7 +212,10 @@ impl Render for ConfirmReport {
             _ => format!("{} enabled", count(enabled, "key is", "keys are")),
         }];
         lines.extend(listed("not back", review.awaited.iter().map(title)));
-        lines.extend(listed(OLD_PIECES, review.old_pieces.iter().map(title)));
+        lines.extend(listed("refreshed, with new RSA pieces", result.refreshed.iter().map(title)));
+        lines.extend(listed(OLD_PIECES, self.old_pieces().iter().map(title)));
+        let unrefreshed = result.unrefreshed.iter().map(|(key, why)| format!("{key} ({why})"));
+        lines.extend(listed("NOT REFRESHED; run quorate share refresh KEY", unrefreshed));
         let unproven = result.unproven.iter().map(|(key, reason)| format!("{key} ({reason})"));
         lines.extend(listed("NOT PROVEN", unproven));
         let unrenewed = result.unrenewed.iter().map(|order| order.short());
@@ -250,7 +262,8 @@ impl Render for ConfirmReport {
             "mandates": strings(review.restrictions.mandates.iter().map(|p| p.hash())),
             "unrenewed": strings(&result.unrenewed),
             "complete": result.is_in_effect() && review.is_complete(),
-            "old_pieces": versions_json(&review.old_pieces),
+            "old_pieces": versions_json(&self.old_pieces()),
+            "refreshed": versions_json(&result.refreshed),
             "unsettled": strings(&review.unsettled),
             "known_until": review.known_until.0,
             "left_out": strings(&review.left_out),

@@ -16,7 +16,8 @@ use std::{collections::BTreeMap, fmt::Display, path::Path};
 const SHOWN: usize = 8;
 pub(super) const UNPROVEN: &str = "signed, but not proven in effect; they only take away";
 pub(super) const OLD_PIECES: &str = "WARNING: RSA pieces come back unchanged, so old disks and \
-    copies add up with the new nodes until `quorate share refresh` has run for";
+    copies add up with the new nodes until the last `recovery confirm`, or `share refresh`, has \
+    refreshed";
 const SECOND_SEAT: &str = "DANGER: --danger-concentrated gives a node the RSA pieces of a second \
     seat, so that it counts twice towards the threshold of";
 

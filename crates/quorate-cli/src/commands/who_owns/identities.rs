@@ -9,6 +9,7 @@ use quorate_client::{
     admin::{hint, internal::identities::fetch},
     custody::Identities,
 };
+use quorate_recovery::has_saved_pieces;
 use quorate_types::KeyCustody;
 
 /// Keeps the nodes in the places of any version's members. All open renewals stay, since the nodes
@@ -24,6 +25,9 @@ pub(super) async fn read(operator: Option<&Operator>, custody: &KeyCustody) -> I
     let committees = || custody.versions.iter().map(|(_, epoch)| &epoch.public().committee);
     identities.current.retain(|held| committees().any(|c| c.member(held.node.index).is_some()));
     identities.fullest_seating = None;
+    // The records show this of one key, also to a client.
+    let is_saved = custody.versions.iter().any(|(_, epoch)| has_saved_pieces(epoch.public()));
+    identities.saved_pieces = Vec::from_iter(is_saved.then(|| custody.name().clone()));
     identities
 }
 

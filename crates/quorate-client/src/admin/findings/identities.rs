@@ -8,7 +8,7 @@ use crate::{
     operator::Operator,
 };
 use quorate_quorum::holders::{Obstacle, Obstacles};
-use quorate_types::{Millis, NodeIndex, renewal_report::SeatingUse};
+use quorate_types::{KeyName, Millis, NodeIndex, renewal_report::SeatingUse};
 
 /// Asks the nodes that are not known to be silent. A client may not ask, and gets the ages alone.
 ///
@@ -33,6 +33,7 @@ pub fn findings(identities: &Identities) -> Vec<Finding> {
     let (unconfirmed, unfinished): (Vec<_>, Vec<_>) = open.partition(|open| open.is_unconfirmed());
     let mut found: Vec<Finding> = unfinished.into_iter().map(open_renewal).collect();
     found.extend(unerased_homes(identities));
+    found.extend(saved_pieces(&identities.saved_pieces));
     found.extend(unconfirmed_renewals(&unconfirmed));
     found.extend(identities.fullest_seating.as_ref().and_then(seating));
     found
@@ -104,6 +105,20 @@ fn unerased_homes(identities: &Identities) -> Option<Finding> {
             short_list(&names)
         ),
         mend: "its administrator runs quorate-node erase-former".into(),
+    })
+}
+
+fn saved_pieces(keys: &[KeyName]) -> Option<Finding> {
+    let names: Vec<&str> = keys.iter().map(KeyName::as_str).collect();
+    (!names.is_empty()).then(|| Finding {
+        severity: Severity::Warning,
+        about: "identities",
+        text: format!(
+            "a recovery has brought back old RSA pieces of {}, so old copies of disks add up with \
+             today's nodes",
+            short_list(&names)
+        ),
+        mend: "quorate share refresh KEY".into(),
     })
 }
 

@@ -22,11 +22,11 @@ use crate::{
 use quorate_crypto::PublicKey;
 use quorate_rpc::FaultKind;
 use quorate_types::{
-    Attested, Cluster, Format, Hash, Millis, NodeEntry, NodeIndex, Roster,
+    Attested, Cluster, Format, Hash, KeyName, Millis, NodeEntry, NodeIndex, Roster,
     renewal_report::{RenewalQuery, RenewalReport, SeatingUse},
     share_proof::ShareId,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The identities whose copies still count.
 #[derive(Clone, Debug)]
@@ -44,6 +44,10 @@ pub struct Identities {
     /// The hybrid version that renewals will use up first. Not a stable interface.
     #[doc(hidden)]
     pub fullest_seating: Option<SeatingUse>,
+    /// Some of the RSA keys that still have the pieces which a recovery has brought back. Copies of
+    /// any age may have those too.
+    pub saved_pieces: Vec<KeyName>,
+    founded_at: Millis,
 }
 
 /// A node's identity, with the first roster that names it.
@@ -208,7 +212,18 @@ impl Identities {
         let open = open.collect();
         let seatings = reports.values().filter_map(|report| report.fullest_seating.clone());
         let fullest_seating = seatings.min_by_key(SeatingUse::room);
-        Self { current, open, unerased, is_checked: true, fullest_seating }
+        let saved: BTreeSet<_> = reports.values().flat_map(|report| &report.saved_pieces).collect();
+        let saved_pieces = saved.into_iter().cloned().collect();
+        let founded_at = rosters.first().map(|(first, _)| first.written_at).unwrap_or_default();
+        Self {
+            current,
+            open,
+            unerased,
+            is_checked: true,
+            fullest_seating,
+            saved_pieces,
+            founded_at,
+        }
     }
 
     /// Returns the identity that has been in the roster longest, and of several the lowest index.
@@ -229,6 +244,10 @@ impl Identities {
     /// identity exists, and can be copied, some time before it joins.
     #[must_use]
     pub fn copies_count_since(&self) -> Millis {
+        // Nodes do not know which epochs were dealt to them, so the oldest is assumed.
+        if !self.saved_pieces.is_empty() {
+            return self.founded_at;
+        }
         let counting = self.current.iter().chain(self.open.iter().map(|renewal| &renewal.old));
         counting.chain(&self.unerased).map(|identity| identity.since).min().unwrap_or_default()
     }

@@ -36,7 +36,7 @@ impl Holdings {
     }
 
     /// Returns the members without a proof.
-    pub(super) fn lacking(&self, to: &Reshare) -> Vec<NodeIndex> {
+    pub(in crate::recovery) fn lacking(&self, to: &Reshare) -> Vec<NodeIndex> {
         match self.result(to) {
             Some(result) => result.failed.keys().copied().collect(),
             None => to.committee.indices().collect(),

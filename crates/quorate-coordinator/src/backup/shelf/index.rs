@@ -109,8 +109,8 @@ impl Index {
     /// A version that a recovery has lost can be created again, so a caller names the public key if it
     /// knows it.
     ///
-    /// An RSA key comes back only with the threshold and the size of the epoch that was dealt, so that
-    /// epoch must have those of the newest. The dealers of a hybrid key must [agree](Agreement).
+    /// An RSA key comes back with the very pieces that were dealt, so their epoch must have the newest
+    /// committee. The dealers of a hybrid key must [agree](Agreement).
     pub(crate) fn is_backed(
         &self,
         version: &VersionId,
@@ -124,11 +124,11 @@ impl Index {
                     && dealt.count(committee) >= Agreement::needed(committee)
             })
         };
-        let has_newest_seats = |dealt: &Epoch| {
-            let seats = |e: &Epoch| (e.public.committee.threshold(), e.public.committee.size());
+        let has_newest_members = |dealt: &Epoch| {
             let own = |e: &&Epoch| e.public.public_key() == dealt.public.public_key();
             let newest = || self.epochs_of(version).filter(own).max_by_key(|e| e.public.epoch);
-            dealt.public.committee.layer().is_none() || newest().map(seats) == Some(seats(dealt))
+            dealt.public.rsa_public_key().is_none()
+                || newest().is_some_and(|e| e.public.committee == dealt.public.committee)
         };
         let births = self.epochs_of(version).filter(|epoch| epoch.public.parent.is_none());
         let mut keys = births.map(|birth| birth.public.public_key());
@@ -136,7 +136,7 @@ impl Index {
             public_key.is_none_or(|wanted| wanted == key)
                 && self
                     .epochs_of(version)
-                    .any(|e| e.public.public_key() == key && is_dealt(e) && has_newest_seats(e))
+                    .any(|e| e.public.public_key() == key && is_dealt(e) && has_newest_members(e))
         })
     }
 

@@ -66,6 +66,7 @@ fn reports(cluster: &Cluster, nodes: &[(u16, u32)]) -> Reports {
                 former: Vec::new(),
                 fullest_seating: None,
                 has_former_home: false,
+                saved_pieces: Vec::new(),
             },
         )
     };
@@ -148,6 +149,15 @@ fn unerased_home_keeps_old_copies_counting() {
     let identities = Identities::from_reports(&cluster, &reports, &Reports::new());
     let unerased: Vec<_> = identities.unerased.iter().map(|old| old.node.identity).collect();
     assert_eq!((unerased, identities.copies_count_since()), (vec![key(12).public()], day(200)));
+}
+
+#[test]
+fn saved_rsa_pieces_keep_all_copies_counting() {
+    let cluster = chain(&[[1, 2, 3], [11, 12, 13], [21, 22, 23]]);
+    let mut reports = reports(&cluster, &[(1, 3), (2, 3), (3, 3)]);
+    reports.get_mut(&index(2)).unwrap().saved_pieces.push("root".parse().unwrap());
+    let identities = Identities::from_reports(&cluster, &reports, &Reports::new());
+    assert_eq!((identities.copies_count_since(), identities.open.len()), (day(100), 0));
 }
 
 #[test]
