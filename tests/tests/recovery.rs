@@ -5,6 +5,7 @@
 mod decisions;
 mod hybrid;
 mod mishaps;
+mod owner;
 mod reader;
 mod restrictions;
 mod route;

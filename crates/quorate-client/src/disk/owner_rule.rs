@@ -2,8 +2,9 @@
 //! a coordinator could silence the own nodes, and deny that there is a rule.
 
 use super::{file, home::Home};
-use quorate_board::{SignedPosting, VerifiedPosting, posting::TITLE};
+use quorate_board::{Notice, SignedPosting, VerifiedPosting, lasting::Lasting, posting::TITLE};
 use quorate_host::sync::lock;
+use quorate_recovery::last_recovery;
 use quorate_types::{Cluster, armor};
 use std::{
     path::PathBuf,
@@ -43,4 +44,14 @@ impl OwnerPin {
             tracing::warn!(%error, "the owner's rule is not pinned in the home");
         }
     }
+}
+
+/// Returns a home's pinned rule for a recovery, whose other sources may all be older. A rule from before
+/// the last recovery was given again or dropped there.
+pub(crate) fn lasting(home: &Home) -> Option<Lasting> {
+    let cluster = home.cluster();
+    let pinned = OwnerPin::new(Some(home)).get(cluster)?;
+    let is_rule = matches!(pinned.notice(), Notice::OwnerRule(rule) if !rule.is_end());
+    (is_rule && pinned.posting().roster_version >= last_recovery(cluster, u32::MAX))
+        .then(|| Lasting { signed: pinned.signed().clone(), has_passed: true })
 }

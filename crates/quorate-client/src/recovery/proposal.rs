@@ -2,7 +2,7 @@
 
 use super::{Folder, Outlook, PartlySigned, RecoveryError, Sources, partly_signed, pledge::Pledge};
 use crate::{
-    disk::{home::Home, withdrawals::is_withdrawal},
+    disk::{home::Home, owner_rule, withdrawals::is_withdrawal},
     ssh_agent::SshAgent,
     timing::now,
 };
@@ -83,8 +83,10 @@ impl Proposal {
     /// # Errors
     /// [`RecoveryError::Plan`], [`RecoveryError::DamagedPlan`], [`RecoveryError::File`].
     pub fn read(folder: &Folder, home: &Home) -> Result<Self, RecoveryError> {
-        let file = folder.plan_file()?;
+        let mut file = folder.plan_file()?;
         let plan = Plan::read(home.cluster(), &file)?;
+        // The author may have chosen sources from before the rule.
+        owner_rule::lasting(home).iter().for_each(|rule| file.add(rule));
         keep_owner_rule(&plan, &file)?;
         Ok(Self { plan, unwritten: None })
     }

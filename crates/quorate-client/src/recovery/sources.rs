@@ -8,6 +8,7 @@ use super::{
 use crate::disk::{
     file,
     home::Home,
+    owner_rule,
     pins::remains::{PIN_TITLE, add_pin},
     volumes::{DamagedFile, EXTENSION, read_volumes},
 };
@@ -61,6 +62,7 @@ impl Sources {
     #[must_use]
     pub fn from_home(home: &Home) -> Self {
         let mut sources = Self::new(home.cluster().clone());
+        owner_rule::lasting(home).iter().for_each(|rule| sources.remains.add(rule));
         for dir in home.evidence_dirs().into_iter().filter(|dir| dir.exists()) {
             if let Err(error) = sources.add(&dir) {
                 sources.note_damage(dir, error);

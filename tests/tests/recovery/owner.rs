@@ -1,0 +1,93 @@
+//! A recovery under the owner's rule: 3 of 4, with the own nodes 1 and 2.
+
+use super::{
+    PLAINTEXT, Reader, assert_opens, file, quorate,
+    route::RESCUE,
+    runbook::{order, snapshot},
+};
+use crate::holders::{assert_has, copy};
+use quorate_tests::{Cluster, binary, json, ok, stderr};
+use serde_json::json;
+use std::{
+    fs,
+    process::{Command, Output},
+};
+
+const ALICE: &str = "operator-1";
+const BOB: &str = "operator-2";
+const OTHER_PROVIDER: &str = "has node 1 as an own node, and its successor has another provider";
+
+#[test]
+fn recovery_keeps_own_nodes_with_their_owner() {
+    let mut cluster = Cluster::of(4).threshold(3).operators(3).start();
+    order(&cluster, "key create files --client client");
+    let ciphertext = cluster.encrypt("files", PLAINTEXT.as_bytes());
+    (1..=4).for_each(|node| snapshot(&cluster, node));
+    for home in [ALICE, BOB] {
+        copy(&cluster, home, &format!("{home}.old"));
+    }
+    order(&cluster, "cluster owner --own 1,2");
+    for home in [ALICE, BOB] {
+        assert_has(&ok(&quorate(&cluster, home, "cluster owner")), "the own nodes enforce it");
+    }
+    (1..=4).for_each(|node| cluster.kill(node));
+    old_sources_hide_the_rule_in_vain(&cluster);
+
+    let mut reader = Reader::new(&mut cluster, &RESCUE);
+    reader.stop_before("recovery plan offers");
+    let (offers, short) = (file(reader.cluster, "offers"), file(reader.cluster, "short"));
+    // This home knows the rule only from the offers.
+    let plan = format!("recovery plan {offers} --without 1 --acknowledge-fragile --out {short}");
+    refuses(
+        &quorate(reader.cluster, "operator-3", &plan),
+        "needs 2 own nodes in the roster, got 1",
+    );
+    assert_has(&reader.stop_after("recovery confirm"), "keys need one of the owner's nodes");
+    reader.finish();
+
+    assert_opens(&cluster, &ciphertext);
+    let rule = &json(&quorate(&cluster, ALICE, "--output json cluster owner"))["owner"];
+    assert_eq!((&rule["own"], &rule["confirmed"]), (&json!([1, 2]), &json!(true)), "{rule}");
+    refuses(&quorate(&cluster, ALICE, "share reshare files --threshold 2"), "the nearest shape");
+}
+
+/// Plans from the snapshots before the rule, with node 1 at a provider.
+fn old_sources_hide_the_rule_in_vain(cluster: &Cluster) {
+    let (offers, dir) = (file(cluster, "old-offers"), file(cluster, "rented"));
+    fs::create_dir(&offers).unwrap();
+    let codes = [1, 2, 3, 4].map(|node| {
+        let mut prepare = administrator(cluster, "prepare", node, &format!("snapshot-{node}"));
+        prepare.args(["--out", &format!("{offers}/{node}.qvol")]);
+        prepare.args(["--provider", "Rented"].into_iter().filter(|_| node == 1));
+        digits(&prepare.output().unwrap(), "code ")
+    });
+    let plan = format!("recovery plan {offers} --out {dir}");
+    let sign = format!("recovery sign {dir} --node-codes {} --yes", codes.join(","));
+    refuses(&quorate(cluster, ALICE, &plan), OTHER_PROVIDER);
+    let recovery = digits(&quorate(cluster, "operator-1.old", &plan), "recovery ");
+    refuses(&quorate(cluster, BOB, &sign), OTHER_PROVIDER);
+    ok(&quorate(cluster, "operator-2.old", &sign));
+    let mut deal = administrator(cluster, "deal", 2, "node-2");
+    refuses(&deal.args([&dir, "--consent", &recovery]).output().unwrap(), OTHER_PROVIDER);
+}
+
+fn administrator(cluster: &Cluster, step: &str, node: u16, disk: &str) -> Command {
+    let mut command = Command::new(binary("quorate-node"));
+    command.args(["recovery", step, "--home"]).arg(cluster.home(&format!("rented-{node}")));
+    command.arg("--from").arg(cluster.home(disk));
+    command
+}
+
+/// Returns the 16 digits after a word at the start of a line.
+fn digits(output: &Output, word: &str) -> String {
+    let printed = ok(output) + &stderr(output);
+    let found = printed.lines().filter_map(|line| line.strip_prefix(word)?.get(..16));
+    let mut found = found.filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
+    found.next().unwrap_or_else(|| panic!("no {word}in: {printed}")).to_owned()
+}
+
+#[track_caller]
+fn refuses(output: &Output, words: &str) {
+    assert!(!output.status.success(), "{}", stderr(output));
+    assert_has(&stderr(output), words);
+}
