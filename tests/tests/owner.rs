@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+mod upgrade;
+
 use quorate_tests::{Cluster, binary, json, ok, stderr};
 use serde_json::{Value, json};
 use std::{
@@ -71,6 +73,7 @@ fn keys_need_their_owner() {
 
     // Five nodes prove a withdrawal, unless the sixth is the owner's.
     cluster.kill(3);
+    has(&ok(&run(&cluster, "client", "who-owns k")), "so an unfinished one may be hidden");
     let withdrawn = order(&cluster, "key ungrant old --client client");
     assert_eq!(withdrawn.status.code(), Some(NO_QUORUM), "{}", stderr(&withdrawn));
     has(&stderr(&withdrawn), "node-3");

@@ -24,9 +24,9 @@ impl From<OrderingError> for Failure {
             OrderingError::Backup(error) => error.into(),
             OrderingError::Unverified(_) => Self::verification(error),
             OrderingError::Objection(_) => Self::usage(error),
-            OrderingError::Shortfall { .. } | OrderingError::NotSpread => {
-                Self::with_code(code::NO_QUORUM, error)
-            }
+            OrderingError::Shortfall { .. }
+            | OrderingError::NotSpread
+            | OrderingError::NotEnforced => Self::with_code(code::NO_QUORUM, error),
             _ => Self::new(error),
         }
     }

@@ -39,6 +39,10 @@ pub(crate) fn state(rule: &OwnerRule, roster: &Roster) -> Vec<String> {
     )];
     lines.extend(sides(&rule.nodes, roster));
     lines.push(unconfirmed(rule, roster).unwrap_or_else(|| "the own nodes enforce it".into()));
+    if !rule.lacking.is_empty() {
+        let lacking = nodes(roster, &rule.lacking);
+        lines.push(format!("NOT ENFORCED by {lacking}: behind, or of an earlier release"));
+    }
     lines
 }
 

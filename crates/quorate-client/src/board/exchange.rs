@@ -34,6 +34,8 @@ pub struct Posted {
     pub holders: BTreeMap<NodeIndex, Entry>,
     /// The other nodes, each with an unsigned reason.
     pub missing: Vec<Missing>,
+    /// Those of them that are said to have refused it, as earlier releases do with a kind that they lack.
+    pub refused_by: Vec<NodeIndex>,
 }
 
 impl Posted {
@@ -93,11 +95,13 @@ impl Client {
         if holders.is_empty() {
             return Err(failure(faults.into_iter().map(|(_, fault)| fault)));
         }
+        let refusals = faults.iter().filter(|(_, fault)| fault.kind.is_decision());
+        let refused_by = refusals.map(|(node, _)| *node).collect();
         let missing = faults.into_iter().map(|(node, fault)| Missing {
             node: NodeRef::from_roster(cluster.roster(), node),
             reason: reason(&fault),
         });
-        Ok(Posted { posting, holders, missing: missing.collect() })
+        Ok(Posted { posting, holders, missing: missing.collect(), refused_by })
     }
 
     /// Returns the node's first signed entry that any route delivers.

@@ -59,6 +59,12 @@ pub enum OrderingError {
     /// So many nodes lack a rule, freeze or veto that they could serve against it.
     #[error("it acts only at the nodes that hold it, until a coordinator reaches the others")]
     NotSpread,
+    /// A node has refused the owner's rule, so no coordinator will bring it there.
+    #[error(
+        "a node has refused the rule and does not enforce it, and shares cannot move to it; if it \
+         runs an earlier release, upgrade it, and then see quorate cluster owner"
+    )]
+    NotEnforced,
     /// The orders about this many keys have failed. The [`Tally`](super::Tally) has the reasons.
     #[error("the orders about {0} of the keys have failed")]
     Keys(usize),

@@ -47,6 +47,9 @@ impl Ordering<'_> {
                     false => State::Incomplete(OrderingError::NotSpread),
                 }
             }
+            Notice::OwnerRule(rule) if !rule.is_end() && !posted.refused_by.is_empty() => {
+                State::Incomplete(OrderingError::NotEnforced)
+            }
             _ if posted.missing.len() >= too_many => State::Incomplete(OrderingError::NotSpread),
             Notice::Veto(_) => State::InEffect,
             _ if Box::pin(self.misses_own_node(&posted)).await => {

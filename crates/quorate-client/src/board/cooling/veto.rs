@@ -86,6 +86,11 @@ impl Operator {
                 }),
             }
         }
-        (!holders.is_empty()).then_some(Posted { posting, holders, missing })
+        (!holders.is_empty()).then_some(Posted {
+            posting,
+            holders,
+            missing,
+            refused_by: Vec::new(),
+        })
     }
 }

@@ -22,7 +22,8 @@ impl OwnerRule {
             found.push(finding(
                 if is_own { Severity::Critical } else { Severity::Warning },
                 format!("node {} does not enforce the owner's rule", lacking.join(", ")),
-                "run a coordinator of this release, which spreads the rule and its changes",
+                "upgrade it if it runs an earlier release, and run a coordinator of this release, \
+                 which spreads the rule and its changes",
             ));
         }
         if let Err(error) = self.nodes.check_roster(roster) {
