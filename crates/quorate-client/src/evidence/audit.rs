@@ -51,7 +51,7 @@ use coverage::Committees;
 use logs::Logs;
 use quorate_crypto::PublicKey;
 use quorate_types::{
-    KeyName, Millis, Operation,
+    KeyName, Member, Millis, Operation, VerifiedOrder,
     uses::{MAX_PAGE, UseSelection},
 };
 use std::cmp::Reverse;
@@ -158,6 +158,21 @@ impl Client {
     #[doc(hidden)]
     pub async fn has_former_log(&self, identity: &PublicKey) -> bool {
         Logs::new(self, UseSelection::default()).finds_former(identity).await
+    }
+
+    /// Returns the newest orders that state a key's committees, as one node has signed their list. So no
+    /// coordinator can leave one out. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if the node does not answer, or lists an order that does not verify here.
+    #[doc(hidden)]
+    pub async fn committee_orders(
+        &self,
+        node: &Member,
+        key: &KeyName,
+    ) -> Result<Vec<VerifiedOrder>, Error> {
+        let (orders, cluster) = (page::orders(self, node, key, None).await?, self.cluster());
+        orders.iter().map(|order| Ok(VerifiedOrder::verify(&cluster, order)?)).collect()
     }
 
     /// Returns the part of a filter that each node can apply alone.

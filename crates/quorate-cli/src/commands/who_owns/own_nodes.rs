@@ -1,21 +1,28 @@
 //! Says whether a key can be used without one of its owner's nodes, and since when it cannot.
 //!
 //! Each version is judged by its committees, not by the rule: a reshare keeps the public key, so
-//! whoever once had enough shares has the version for good.
+//! whoever once had enough shares has the version for good. No epoch names a move that never finished,
+//! so the own members sign which orders they hold: only one of them can have dealt for it.
 
 use crate::{
     io::output::joined,
     render::{self, version_title},
 };
+use futures_util::future::join_all;
 use quorate_client::{Client, Key, board::OwnerRule};
-use quorate_types::{Action, Hash, Roster, VerifiedOrder, history::Topic, owner::OwnNodes};
+use quorate_types::{
+    Action, Hash, KeyName, Member, NodeIndex, Roster, VerifiedOrder, history::Topic,
+    owner::OwnNodes,
+};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The owner's rule, and what it has done for each version of a key.
 pub(super) struct Dependence {
     rule: OwnerRule,
     versions: Vec<(u32, Since)>,
+    /// The own members that have not signed which of the key's orders they hold.
+    unheard: BTreeSet<NodeIndex>,
 }
 
 /// The time since which a version has needed an own node, from the weakest to the strongest.
@@ -27,6 +34,8 @@ enum Since {
     Epoch(u64),
     /// This epoch at least. The orders before it could not be read.
     Unread(u64),
+    /// Its creation, unless a coordinator hides a move that never finished.
+    Unconfirmed,
     Creation,
 }
 
@@ -34,16 +43,32 @@ impl Dependence {
     /// Returns `None` if no rule is known.
     pub(super) async fn read(client: &Client, versions: &[Key]) -> Option<Self> {
         let rule = client.owner_rule_among(&|_| true).await?;
-        let topics = [Topic::Key(versions.first()?.name().clone())];
-        let orders = match client.chain_reader() {
+        let name = versions.first()?.name();
+        let topics = [Topic::Key(name.clone())];
+        let mut orders = match client.chain_reader() {
             Ok(reader) => reader.history(&topics).await.unwrap_or_default(),
             Err(_) => Vec::new(),
         };
+        let members = versions.iter().flat_map(|key| key.public().committee.members());
+        let own: BTreeMap<_, _> = (members.filter(|member| rule.nodes.contains(&member.identity)))
+            .map(|member| (member.identity, *member))
+            .collect();
+        let lists: Vec<_> = own.values().map(|own| held_by(client, &rule, own, name)).collect();
+        let mut unheard = BTreeSet::new();
+        for (member, listed) in own.values().zip(join_all(lists).await) {
+            unheard.extend(listed.is_none().then_some(member.index));
+            orders.extend(listed.into_iter().flatten());
+        }
+        orders.retain(|order| order.order().action.key() == Some(name));
         let orders: BTreeMap<Hash, VerifiedOrder> =
             orders.into_iter().map(|order| (order.hash(), order)).collect();
-        let judge = |key: &Key| (key.version().get(), since(&rule.nodes, key, &orders));
+        let judge = |key: &Key| {
+            let is_heard = key.public().committee.indices().all(|node| !unheard.contains(&node));
+            let most = if is_heard { Since::Creation } else { Since::Unconfirmed };
+            (key.version().get(), since(&rule.nodes, key, &orders).min(most))
+        };
         let versions = versions.iter().map(judge).collect();
-        Some(Self { rule, versions })
+        Some(Self { rule, versions, unheard })
     }
 
     /// Returns the plain answer. `has_ways_around` announces the lines that follow it.
@@ -52,7 +77,7 @@ impl Dependence {
         let needs = format!("Nobody can use {name} without a node of yours");
         match self.versions.iter().map(|(_, since)| *since).min() {
             Some(Since::Creation) => format!("{needs}, since its creation{end}"),
-            Some(Since::Epoch(_) | Since::Unread(_)) => {
+            Some(Since::Epoch(_) | Since::Unread(_) | Since::Unconfirmed) => {
                 format!("{needs} today, except in these ways:")
             }
             _ => format!("Outside nodes together can use {name} without a node of yours."),
@@ -60,8 +85,8 @@ impl Dependence {
     }
 
     /// Returns a line for each version that has not always needed an own node.
-    pub(super) fn exceptions(&self, name: &str) -> Vec<String> {
-        let t = self.rule.nodes.threshold();
+    pub(super) fn exceptions(&self, name: &str, roster: &Roster) -> Vec<String> {
+        let (t, unheard) = (self.rule.nodes.threshold(), render::nodes(roster, &self.unheard));
         let lines = self.versions.iter().filter_map(|(version, since)| {
             let title = version_title(name, *version);
             Some(match since {
@@ -77,6 +102,10 @@ impl Dependence {
                 Since::Unread(epoch) => format!(
                     "THE PAST    {title} has needed your nodes since epoch {epoch}; its moves \
                      before that could not be read"
+                ),
+                Since::Unconfirmed => format!(
+                    "THE PAST    no known move has given {title} to outside nodes; but {unheard} \
+                     did not sign a list of moves, so an unfinished one may be hidden"
                 ),
             })
         });
@@ -99,6 +128,7 @@ impl Dependence {
                 Since::Never => ("never", None),
                 Since::Epoch(epoch) => ("epoch", Some(epoch)),
                 Since::Unread(epoch) => ("unread", Some(epoch)),
+                Since::Unconfirmed => ("unconfirmed", None),
                 Since::Creation => ("creation", None),
             };
             json!({ "version": version, "since": word, "epoch": epoch })
@@ -106,6 +136,20 @@ impl Dependence {
         let versions = json!({ "versions": versions.collect::<Value>() });
         joined([render::owner::json(&self.rule, roster), versions])
     }
+}
+
+/// Returns the orders that a member has signed a list of. One that has just been silent is not asked.
+async fn held_by(
+    client: &Client,
+    rule: &OwnerRule,
+    member: &Member,
+    key: &KeyName,
+) -> Option<Vec<VerifiedOrder>> {
+    let has_answered = rule.enforced_by.iter().chain(&rule.lacking).any(|n| *n == member.index);
+    if !has_answered || !client.cluster().names(member.index, &member.identity) {
+        return None;
+    }
+    client.committee_orders(member, key).await.ok()
 }
 
 fn since(own: &OwnNodes, key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> Since {
@@ -132,7 +176,7 @@ fn since(own: &OwnNodes, key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> S
 }
 
 /// Returns whether each order from the version's birth to its current epoch is known. They name each
-/// other by hash, so nobody can withhold one of those unnoticed. A later one that never finished can be.
+/// other by hash, so nobody can withhold one of those unnoticed.
 fn is_unbroken(key: &Key, orders: &BTreeMap<Hash, VerifiedOrder>) -> bool {
     let birth = key.verified().order();
     // The order of a schedule stands in a chain of its own.

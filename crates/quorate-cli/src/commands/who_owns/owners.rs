@@ -75,41 +75,55 @@ impl Owners {
         let custodians = self.custodians().coalition_sentences();
         render::ownership_in_brief(self.cluster.roster(), &self.key.public().committee, &custodians)
     }
-}
 
-impl Render for Owners {
-    fn text(&self) -> String {
+    /// Returns the answer under the owner's rule for the console: the first line, the ways around, and
+    /// the lines about the own nodes.
+    pub(crate) fn answer_json(&self) -> Option<Value> {
+        let (dependence, (headline, exceptions)) = (self.dependence.as_ref()?, self.answer());
+        Some(json!({
+            "headline": headline, "exceptions": exceptions,
+            "nodes": dependence.node_lines(self.cluster.roster()),
+        }))
+    }
+
+    /// Returns the first line, and the warnings that go directly below it.
+    fn answer(&self) -> (String, Vec<String>) {
         let name = self.key.name();
         let custodians = self.custodians();
         let imported = self.versions.iter().filter(|version| is_imported(version));
         let mut outside = self.exports.lines();
         outside.extend(imported.map(|version| imported_line(&self.key, version)));
-        let mut lines = Vec::new();
-        if let Some(dependence) = &self.dependence {
+        let mut warnings = Vec::new();
+        let headline = if let Some(dependence) = &self.dependence {
             let has_ways_around = !outside.is_empty() || !custodians.is_unrecoverable();
-            lines.push(dependence.headline(name.as_str(), has_ways_around));
-            lines.extend(dependence.exceptions(name.as_str()));
-            lines.extend(custodians.headline());
+            warnings.extend(dependence.exceptions(name.as_str(), self.cluster.roster()));
+            warnings.extend(custodians.headline());
+            dependence.headline(name.as_str(), has_ways_around)
+        } else if outside.is_empty() {
+            custodians.headline().unwrap_or_else(|| format!("Nobody alone owns {name}."))
         } else {
-            lines.push(match outside[..] {
-                [] => custodians.headline().unwrap_or_else(|| format!("Nobody alone owns {name}.")),
-                _ => format!("Whoever has {name} outside of its nodes can use it alone, unseen:"),
-            });
-        }
-        // The warnings go directly below the headline, before the reassuring details.
-        lines.extend(outside.into_iter().rev());
-        lines.extend(custodians.unknown_line());
-        lines.extend(self.recovered().as_ref().map(Recovered::sentence));
+            format!("Whoever has {name} outside of its nodes can use it alone, unseen:")
+        };
+        warnings.extend(outside.into_iter().rev());
+        warnings.extend(custodians.unknown_line());
+        warnings.extend(self.recovered().as_ref().map(Recovered::sentence));
+        (headline, warnings)
+    }
+}
+
+impl Render for Owners {
+    fn text(&self) -> String {
+        let (headline, warnings) = self.answer();
+        let mut lines = vec![headline];
         // The exceptions to the rule are a list, which an empty line ends.
-        if self.dependence.is_some() && lines.len() > 1 {
-            for line in &mut lines[1..] {
-                line.insert_str(0, "  - ");
-            }
-            lines.push(String::new());
+        if self.dependence.is_some() && !warnings.is_empty() {
+            lines.extend(warnings.iter().map(|line| format!("  - {line}")).chain([String::new()]));
+        } else {
+            lines.extend(warnings);
         }
         lines.extend(self.dependence.iter().flat_map(|d| d.node_lines(self.cluster.roster())));
         lines.extend(self.holders().0);
-        lines.extend(custodians.custodian_lines());
+        lines.extend(self.custodians().custodian_lines());
         lines.join("\n")
     }
 

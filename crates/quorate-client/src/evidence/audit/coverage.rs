@@ -2,8 +2,7 @@
 
 use super::{Outcome, Use, UseEntry, logs::Logs, page};
 use quorate_types::{
-    Committee, Decision, KeyName, Member, Millis, NodeIndex, Operation, VerifiedOrder,
-    terms::Terms, uses::UseSelection,
+    Committee, Decision, KeyName, Member, Millis, NodeIndex, Operation, VerifiedOrder, terms::Terms,
 };
 use std::collections::{HashMap, HashSet};
 
@@ -143,17 +142,11 @@ impl Committees {
         if !self.asked.insert((node, used.key.clone(), used.at.0 / Millis::DAY)) {
             return;
         }
-        let mut selection = UseSelection::default();
-        selection.key = Some(used.key.clone());
         // The rest of this day, and another for the clocks of operators.
-        selection.until = Some(used.at.plus(2 * Millis::DAY));
-        // The empty range asks for orders only.
-        let mut query = page::query(&logs.client, selection, 0..0, 0);
-        query.with_orders = true;
-        let Ok(page) = page::fetch(&logs.client, member, &query).await else { return };
+        let until = Some(used.at.plus(2 * Millis::DAY));
+        let Ok(orders) = page::orders(&logs.client, member, &used.key, until).await else { return };
         let known = self.orders.entry(used.key.clone()).or_default();
-        for order in page.orders.iter().filter_map(|o| VerifiedOrder::verify(&logs.cluster, o).ok())
-        {
+        for order in orders.iter().filter_map(|o| VerifiedOrder::verify(&logs.cluster, o).ok()) {
             let is_new = known.iter().all(|other| other.hash() != order.hash());
             // `terms` compares only versions, so another key's order could supply a lower `t`.
             if is_new && order.order().action.key() == Some(&used.key) {

@@ -11,7 +11,7 @@ use quorate_crypto::hash::Label;
 use quorate_host::cores;
 use quorate_rpc::Deadline;
 use quorate_types::{
-    AuditEntry, Event, Fingerprint, Format, Hash, Member,
+    AuditEntry, Event, Fingerprint, Format, Hash, KeyName, Member, Millis, SignedOrder,
     digests::{DigestList, ItemDigest},
     uses::{LoggedUse, PageEntry, UsePage, UseQuery, UseSelection},
 };
@@ -77,6 +77,22 @@ pub(super) async fn fetch(
         Ok(page)
     };
     first_success(client.0.routes.in_order(), Error::may_succeed_elsewhere, ask).await
+}
+
+/// Fetches the newest orders before a time that state a key's committees, as one node has signed their
+/// list. They are not verified yet.
+pub(super) async fn orders(
+    client: &Client,
+    node: &Member,
+    key: &KeyName,
+    until: Option<Millis>,
+) -> Result<Vec<SignedOrder>, Error> {
+    let mut selection = UseSelection::default();
+    (selection.key, selection.until) = (Some(key.clone()), until);
+    // The empty range asks for orders only.
+    let mut query = query(client, selection, 0..0, 0);
+    query.with_orders = true;
+    Ok(fetch(client, node, &query).await?.orders)
 }
 
 /// Returns the error that blames a node for a defect in its signed page.
