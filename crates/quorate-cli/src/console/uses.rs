@@ -40,6 +40,9 @@ pub(super) struct Window {
     undecided: Vec<Arc<Use>>,
     activity: Activity,
     unread: Vec<Unread>,
+    /// The logs that had left at the start, and so are missing in the past that was read then.
+    departed_before: Option<String>,
+    /// Those that have left since, and have not been read to their end.
     departed: Option<String>,
     /// Whether the logs have entries that are not read yet.
     pub(super) is_behind: bool,
@@ -56,7 +59,7 @@ impl Follower {
                 // The cursor comes first, so that no use falls between the past and the stream.
                 let cursor = client.use_cursor().await?;
                 let UseList { uses: past, departed, .. } = client.last_uses(&any_use, PAST).await?;
-                self.window.departed = departed.map(|logs| logs.to_string());
+                self.window.departed_before = departed.map(|logs| logs.to_string());
                 self.open = past.iter().filter(|u| is_open(u)).map(|u| (u.id, u.at)).collect();
                 if let Some(oldest) = past.get(PAST - 1) {
                     self.window.activity.known_since = oldest.at;
@@ -75,6 +78,9 @@ impl Follower {
             self.window.add(batch, &mut self.counted);
         }
         self.window.unread = stream.unread();
+        if !self.window.is_behind {
+            self.window.departed = stream.departed().map(ToString::to_string);
+        }
         if self.reviewed.is_none_or(|at| at.elapsed() > CONSOLE_REVIEW) {
             self.review(client).await?;
         }
@@ -138,7 +144,7 @@ impl Window {
             "undecided": list(&self.undecided, KEPT),
             "chart": self.activity.chart(1, &Filter::default(), orders, now()),
             "kept": KEPT, "unread": unread_json(&self.unread), "behind": self.is_behind,
-            "departed": self.departed,
+            "departed": self.departed.as_ref().or(self.departed_before.as_ref()),
         })
     }
 

@@ -79,7 +79,15 @@ pub(crate) fn read(
 
 fn former_log(core: &Core, prefix: &[u8]) -> Result<FormerLog, Fault> {
     let none = || Fault::new(FaultKind::NotFound, "this node keeps no former log");
-    core.archive.former.get().ok_or_else(none)?.open(&core.local, prefix)
+    // This is read first: the erasure puts the log in place before it removes the old home.
+    let is_awaited = core.keys.renewals.has_former_home();
+    match core.archive.former.get().ok_or_else(none)?.open(&core.local, prefix) {
+        // A follower gives up a log that is not found.
+        Err(fault) if fault.kind == FaultKind::NotFound && is_awaited => {
+            Err(Fault::unavailable("the former log is served once the old home is erased"))
+        }
+        opened => opened,
+    }
 }
 
 fn authenticate(

@@ -88,7 +88,7 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
         }
         sleep(pause).await;
     };
-    super::query::warn(&[], uses.departed())?;
+    let mut departed = None;
     // The backlog's first delivery can fail for long, and a restart must not count `--since` anew.
     if filter.since.is_some() {
         watch.store(&uses).await?;
@@ -113,7 +113,14 @@ pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> 
                 // Work through a backlog without pausing.
                 continue;
             }
-            Ok(None) => watch.report_unread(&uses).await?,
+            Ok(None) => {
+                watch.report_unread(&uses).await?;
+                // Only the end of a pass shows which former logs the nodes have kept.
+                if uses.departed() != departed.as_ref() {
+                    departed = uses.departed().cloned();
+                    super::query::warn(&[], departed.as_ref())?;
+                }
+            }
             Err(error) => watch.report_outage(error).await?,
         }
         if !has_more_orders {

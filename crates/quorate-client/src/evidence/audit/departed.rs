@@ -24,6 +24,12 @@ impl Departed {
         self.nodes.len() >= 2
     }
 
+    /// Describes the logs of these former identities.
+    pub(super) fn new(cluster: &Cluster, identities: &[PublicKey]) -> Option<Self> {
+        let positions: Vec<_> = identities.iter().map(|identity| (*identity, 0)).collect();
+        (!positions.is_empty()).then(|| Self::find(cluster, None, None, &positions, &[]))?
+    }
+
     /// Finds those of a period. If a reader has `positions` in some logs, only those logs count. The logs
     /// of the `kept` identities have been read.
     pub(super) fn find(
@@ -64,6 +70,17 @@ pub(super) fn departures(
         }
     }
     left
+}
+
+/// Returns whether a follower with these positions has left a former identity's log behind. It keeps a
+/// position in that log until then, so one in a later log of the same index shows it.
+pub(super) fn is_passed(cluster: &Cluster, node: &Member, positions: &[(PublicKey, u64)]) -> bool {
+    let joined_at = cluster.joined_at(&node.identity);
+    positions.iter().all(|(identity, _)| *identity != node.identity)
+        && positions.iter().any(|(identity, _)| {
+            cluster.entry_of(identity).is_some_and(|entry| entry.index == node.index)
+                && cluster.joined_at(identity) > joined_at
+        })
 }
 
 /// Returns the time from which on a roster can have been written, if its leaving nodes served at `since`.

@@ -2,7 +2,7 @@
 
 use super::{
     Departed, Outcome, Use, UseCursor,
-    departed::{departures, written_since},
+    departed::{departures, is_passed, written_since},
     page::{self, Verifier},
 };
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
 };
 use futures_util::future::join_all;
 use quorate_crypto::PublicKey;
+use quorate_rpc::FaultKind;
 use quorate_types::{
     Cluster, Hash, Member, Millis, NodeIndex,
     request::MAX_TTL,
@@ -64,6 +65,8 @@ struct Log {
     fruitless: Duration,
     /// The failure that ended the reading, and the time from which a later pass tries again.
     failure: Option<(Unread, Instant)>,
+    /// Whether the keeper has answered that it has no such former log, and awaits none.
+    is_gone: bool,
 }
 
 impl Logs {
@@ -90,7 +93,10 @@ impl Logs {
     /// Adds the logs of the identities that have served in the period, and whose index is still in use.
     pub(super) fn add_former(&mut self) {
         for node in self.former_of_period() {
-            self.logs.extend(self.former_log(node));
+            // A follower's search begins with those that it has not finished.
+            if self.log(&node).is_none() {
+                self.logs.extend(self.former_log(node));
+            }
         }
     }
 
@@ -135,11 +141,25 @@ impl Logs {
         lost.map(|node| node.identity).collect()
     }
 
-    /// Begins the next pass at these positions, with the nodes of the newest known roster.
+    /// Returns whether this pass has read a former identity's log to its end.
+    pub(super) fn has_finished(&self, identity: &PublicKey) -> bool {
+        self.logs.iter().any(|log| log.node.identity == *identity && log.is_over() && log.is_read())
+    }
+
+    /// Begins the next pass at these positions, with the nodes of the newest known roster, and the
+    /// former logs that the follower has yet to finish.
     pub(super) fn resume(&mut self, positions: &[(PublicKey, u64)]) {
         let before = mem::replace(self, Self::new(&self.client, self.selection.clone()));
         // If every log has failed, there is no other to delay, and all are tried again at once.
         let has_others = before.logs.iter().any(|log| log.failure.is_none());
+        let of_period = self.former_of_period();
+        for (node, ..) in departures(&self.cluster, None, None, &[]) {
+            let is_begun = positions.iter().any(|(identity, _)| *identity == node.identity);
+            if is_begun || of_period.contains(&node) && !is_passed(&self.cluster, &node, positions)
+            {
+                self.logs.extend(self.former_log(node));
+            }
+        }
         for log in &mut self.logs {
             // Positions go by identity, because a replacement starts a new log under the old index.
             let position = positions.iter().find(|(node, _)| *node == log.node.identity);
@@ -150,9 +170,13 @@ impl Logs {
         }
     }
 
-    /// Returns the next index in each log.
+    /// Returns the next index in each log that can have further entries.
     pub(super) fn positions(&self) -> Vec<(PublicKey, u64)> {
-        self.logs.iter().map(|log| (log.node.identity, log.rest.start)).collect()
+        self.logs
+            .iter()
+            .filter(|log| !log.is_over())
+            .map(|log| (log.node.identity, log.rest.start))
+            .collect()
     }
 
     /// Returns whether this or an earlier pass has come beyond an entry.
@@ -313,6 +337,7 @@ impl Logs {
                 ..Log::new(log.node)
             });
             let mut search = Self { logs: logs.collect(), ..Self::new(&self.client, selection) };
+            search.add_former();
             while search.horizon().is_some() {
                 search
                     .read(|_, _| true)
@@ -395,12 +420,18 @@ impl Log {
             archived_until: None,
             fruitless: Duration::ZERO,
             failure: None,
+            is_gone: false,
         }
     }
 
     /// Returns whether the log has answered, and has had no gap so far.
     fn is_read(&self) -> bool {
         self.snapshot.is_some() && self.failure.is_none() && self.archived_until.is_none()
+    }
+
+    /// Returns whether this is a former log from which nothing more will come.
+    fn is_over(&self) -> bool {
+        self.keeper.is_some() && (self.is_gone || self.snapshot.is_some() && self.rest.is_empty())
     }
 
     fn is_open(&self) -> bool {
@@ -442,6 +473,9 @@ impl Log {
     fn fail(&mut self, node: NodeRef, error: &Error) {
         let is_proven_fault =
             matches!(error, Error::Verification { culprit: Culprit::Nodes(_), .. });
+        // An earlier release answers from its own log, which does not verify as the former one.
+        self.is_gone = is_proven_fault
+            || matches!(error, Error::Party { fault, .. } if fault.kind == FaultKind::NotFound);
         // The text may come from a hostile party, and goes to terminals.
         let reason = error.to_string().chars().filter(|c| !c.is_control()).take(300).collect();
         // At most a sixth of a follower's time goes into waiting for this node.

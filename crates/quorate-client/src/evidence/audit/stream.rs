@@ -6,9 +6,11 @@
 //! result independent of clocks that jumped, of cursors, and of the limit on memory.
 
 use super::{
-    Coverage, Departed, Outcome, Unread, Use, UseCursor, coverage::Committees, logs::Logs,
+    Coverage, Departed, Outcome, Unread, Use, UseCursor, coverage::Committees,
+    departed::departures, logs::Logs,
 };
 use crate::{client::Client, error::Error};
+use quorate_crypto::PublicKey;
 use quorate_types::{
     Hash, Millis, NodeIndex,
     uses::{MAX_CURSOR_USES, UseSelection},
@@ -38,6 +40,8 @@ struct Follower {
     undecided: BTreeSet<(Millis, Hash)>,
     /// The logs that the previous pass could not read.
     unread: Option<Vec<NodeIndex>>,
+    /// The identities that have left, and whose logs the follower has not read to their end.
+    unfinished: Vec<PublicKey>,
 }
 
 impl Uses {
@@ -51,18 +55,18 @@ impl Uses {
         let departed =
             Departed::find(&client.cluster(), selection.since, selection.until, positions, &[]);
         let mut logs = Logs::new(client, selection);
-        // A former log never grows, and a follower that lost its position would get it all again.
         if from.is_none() {
             logs.add_former();
         }
         // With a cursor the stream follows the logs, and resumes the uses that were still open.
         let follower = from.map(|cursor| {
-            logs.resume(&cursor.positions);
-            Follower {
+            let mut follower = Follower {
                 waiting: cursor.waiting.iter().copied().collect(),
                 undecided: cursor.undecided.iter().copied().collect(),
                 ..Follower::default()
-            }
+            };
+            follower.resume(&mut logs, &cursor.positions);
+            follower
         });
         Self {
             logs,
@@ -82,9 +86,10 @@ impl Uses {
     /// [`Error::Party`] or [`Error::Verification`] if no log at all can be read.
     pub async fn next_batch(&mut self) -> Result<Option<Vec<Use>>, Error> {
         // A follower's next pass continues where the last one ended, and includes new nodes.
-        if self.has_ended && self.follower.is_some() {
+        if let Some(follower) = self.follower.as_mut().filter(|_| self.has_ended) {
             self.logs.client.learn_nodes().await?;
-            self.logs.resume(&self.logs.positions());
+            let positions = self.logs.positions();
+            follower.resume(&mut self.logs, &positions);
             self.committees.begin_pass();
             self.has_ended = false;
         }
@@ -104,6 +109,8 @@ impl Uses {
         }
         if let Some(follower) = &mut self.follower {
             follower.unread = Some(unread_nodes(&self.logs));
+            follower.unfinished.retain(|identity| !self.logs.has_finished(identity));
+            self.departed = Departed::new(&self.logs.cluster, &follower.unfinished);
         } else {
             self.departed =
                 self.logs.departed(self.logs.selection.since, self.logs.selection.until);
@@ -118,8 +125,8 @@ impl Uses {
         self.logs.unread()
     }
 
-    /// Returns the logs of the period, or of the cursor, that had left the cluster at the start. At the
-    /// end of a query, those that renewed nodes have shown are no longer among them.
+    /// Returns the logs of the period, or of the cursor, that have left the cluster. At the end of a
+    /// pass, those that renewed nodes have shown are no longer among them.
     #[must_use]
     pub fn departed(&self) -> Option<&Departed> {
         self.departed.as_ref()
@@ -249,6 +256,19 @@ impl Uses {
 }
 
 impl Follower {
+    /// Begins a pass, and notes the logs that have left since these positions.
+    fn resume(&mut self, logs: &mut Logs, positions: &[(PublicKey, u64)]) {
+        // The last pass may have finished a log and then failed.
+        self.unfinished.retain(|identity| !logs.has_finished(identity));
+        logs.resume(positions);
+        let UseSelection { since, until, .. } = logs.selection;
+        for (node, ..) in departures(&logs.cluster, since, until, positions) {
+            if !self.unfinished.contains(&node.identity) {
+                self.unfinished.push(node.identity);
+            }
+        }
+    }
+
     /// Forgets a use unless it is undecided. Returns whether its state is news to the caller.
     fn close(&mut self, used: &Use) -> bool {
         let id = (used.at, used.id);
