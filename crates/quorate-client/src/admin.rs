@@ -116,7 +116,7 @@ pub mod internal {
             Known, about_keys, age, backups::findings as backup_findings,
             ends::findings as end_findings, engine::finding as engine_finding, findings,
             identities, logs::findings as log_findings, of_keys as key_findings, out_of_reach,
-            schedules as schedule_finding,
+            schedules as schedule_finding, with_suspects,
         },
         hybrid::hybrid_committee,
         refreshes::{cannot_list, is_gap},

@@ -28,6 +28,7 @@ pub(super) fn freezes(list: &FreezeList, orders: &Orders) -> Value {
             "nodes": freeze.nodes.iter().map(|node| node.get()).collect::<Value>(),
             "finding": freeze.finding().json(),
             "dealings": matches!(freeze.target, FreezeTarget::Dealings(_)),
+            "suspect": freeze.suspect.as_ref().map(|(_, name)| name),
         })
     };
     json!({

@@ -2,6 +2,7 @@
 
 use super::{sources::Sources, uses};
 use crate::{
+    commands::who_owns::owners::Owners,
     io::output::joined,
     render::{
         self,
@@ -22,13 +23,19 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
     let mut filter = UseFilter::default();
     filter.key = Some(name.clone());
     // The lookups are independent, so they run concurrently.
-    let (custody, state, last, backups) = tokio::join!(
+    let (custody, state, last, backups, rule) = tokio::join!(
         client.custody(name.as_str()),
         client.key_state(name.as_str()),
         client.last_uses(&filter, LAST_USES),
         Box::pin(Backups::read_signed(&sources.operator, &[])),
+        Box::pin(client.owner_rule_among(&|_| true)),
     );
     let (custody, state) = (custody?, state?);
+    // The custody has just brought the pins up to date that this reads.
+    let owners = match rule {
+        Some(_) => Box::pin(Owners::read(client, name.as_str())).await.ok(),
+        None => None,
+    };
     let receipts = client.destruction_receipts(&state.state).await?;
     let destructions = Destruction::in_custody(&custody, &receipts);
     let cluster = client.cluster();
@@ -59,6 +66,7 @@ pub(super) async fn fetch(sources: &Sources, name: &KeyName) -> Result<Value, Er
         "decided_by": custody.decided_by().iter().map(PartyName::as_str).collect::<Vec<_>>(),
         "versions": custody.versions.iter().rev().map(|v| version(v, &destructions)).collect::<Vec<_>>(),
         "uses": last, "backup": backup(&backups, &custody),
+        "owner": owners.as_ref().and_then(Owners::answer_json),
     }))
 }
 

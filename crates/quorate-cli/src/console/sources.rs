@@ -14,7 +14,7 @@ use quorate_client::{
         hint,
         internal::{Backups, identities},
     },
-    board::FreezeList,
+    board::{FreezeList, OwnerRule},
     custody::{Canaries, Identities},
 };
 use quorate_types::PartyName;
@@ -40,6 +40,7 @@ pub(super) struct Sources {
     pub(super) canaries: Feed<Canaries>,
     pub(super) backups: Feed<Backups>,
     pub(super) identities: Feed<Identities>,
+    pub(super) owner: Feed<Option<OwnerRule>>,
     pub(super) freezes: Feed<FreezeList>,
     pub(super) pending: Feed<Value>,
     pub(super) waiting: Feed<Value>,
@@ -62,6 +63,7 @@ impl Sources {
             canaries: Feed::new(),
             backups: Feed::new(),
             identities: Feed::new(),
+            owner: Feed::new(),
             freezes: Feed::new(),
             pending: Feed::new(),
             waiting: Feed::new(),
@@ -94,6 +96,7 @@ impl Sources {
             self.repeat(&self.canaries, CONSOLE_SLOW, || operator.client().canaries()),
             self.repeat(&self.backups, CONSOLE_SLOW, || self.fetch_backups()),
             self.repeat(&self.identities, CONSOLE_SLOW, || self.fetch_identities()),
+            self.repeat(&self.owner, CONSOLE_SLOW, || operator.client().owner_rule()),
             self.repeat(&self.freezes, CONSOLE_BRISK, || operator.freezes()),
             self.repeat(&self.pending, CONSOLE_BRISK, || board::pending(operator)),
             self.follow_uses(),

@@ -7,7 +7,9 @@ use quorate_client::{
     admin::{
         Finding,
         hint::{self, Hint},
-        internal::{Known, backup_findings, findings, identities, notice_horizon, out_of_reach},
+        internal::{
+            Known, backup_findings, identities, notice_horizon, out_of_reach, with_suspects,
+        },
     },
 };
 use quorate_types::{NodeEntry, Roster};
@@ -25,17 +27,23 @@ pub(super) fn json(sources: &Sources) -> Value {
     // Each version of a key has a refresh schedule of its own.
     ended.dedup_by_key(|schedule| (schedule.key, schedule.kind));
     let nodes = sources.nodes.value().unwrap_or_default();
-    let mut found = findings(Known {
-        nodes: &nodes,
-        keys: &keys,
-        silent: &sources.silent_coordinators.value().unwrap_or_default(),
-        ended: &ended.iter().map(|schedule| schedule.key.to_string()).collect::<Vec<_>>(),
-        now: now(),
-        ..Known::from_roster(roster)
-    });
+    let suspects = sources.freezes.value().map(|list| list.suspects()).unwrap_or_default();
+    let mut found = with_suspects(
+        Known {
+            nodes: &nodes,
+            keys: &keys,
+            silent: &sources.silent_coordinators.value().unwrap_or_default(),
+            ended: &ended.iter().map(|schedule| schedule.key.to_string()).collect::<Vec<_>>(),
+            now: now(),
+            ..Known::from_roster(roster)
+        },
+        &suspects,
+    );
     let backups = sources.backups.value().unwrap_or_default();
     found.extend(backup_findings(&backups, &cluster, &keys, now()));
     found.extend(sources.identities.value().iter().flat_map(|all| identities::findings(all)));
+    let owner = sources.owner.value().unwrap_or_default();
+    found.extend(owner.iter().flat_map(|rule| rule.findings(roster, &keys)));
     out_of_reach::revise(&mut found, &nodes, &keys);
     found.sort_by_key(|finding| Reverse(finding.severity));
     let is_out_of_reach = out_of_reach::applies(&nodes, &keys);
@@ -49,6 +57,7 @@ pub(super) fn json(sources: &Sources) -> Value {
         "canaries": sources.canaries.json(|canaries| evidence::canaries(canaries, roster)),
         "freezes": sources.freezes.json(|list| board::freezes(list, &orders)),
         "identities": sources.identities.json(|all| render::identities::json(all, now())),
+        "owner": sources.owner.json(|rule| rule.as_ref().map(|r| render::owner::json(r, roster)).into()),
         "pending": sources.pending.json(Value::clone),
         "backups": sources.backups.json(|b| joined([b.json(), json!({ "line": b.line(now()) })])),
     });

@@ -114,7 +114,8 @@ pub fn findings(known: Known<'_>) -> Vec<Finding> {
 }
 
 /// Does [`findings`], and advises nobody to start these nodes, to which dealings are halted.
-pub(super) fn with_suspects(known: Known<'_>, suspects: &[NodeIndex]) -> Vec<Finding> {
+#[must_use]
+pub fn with_suspects(known: Known<'_>, suspects: &[NodeIndex]) -> Vec<Finding> {
     let mut found: Vec<Finding> =
         operators(known.roster).into_iter().chain(coordinators(known.roster)).collect();
     found.extend(silent(known));

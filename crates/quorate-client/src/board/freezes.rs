@@ -182,8 +182,10 @@ impl FreezeList {
         self.freezes.iter().map(Frozen::finding).chain(gaps).collect()
     }
 
-    /// Returns the nodes to whose present identities dealings are halted.
-    pub(crate) fn suspects(&self) -> Vec<NodeIndex> {
+    /// Returns the nodes to whose present identities dealings are halted. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn suspects(&self) -> Vec<NodeIndex> {
         self.freezes.iter().filter_map(|freeze| Some(freeze.suspect.as_ref()?.0)).collect()
     }
 }

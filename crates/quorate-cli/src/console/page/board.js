@@ -18,7 +18,7 @@ export function boardFindings(state) {
   const { role, roster, feeds } = state;
   const frozen = (feeds.freezes.data?.rows ?? []).map((freeze) => {
     const client = freeze.client && `Client ${freeze.client_name ?? freeze.client.slice(0, 16)}`;
-    const what = freeze.key ? `Key ${freeze.key}` : (client ?? (freeze.dealings ? "Dealing to a node" : "Every key"));
+    const what = freeze.key ? `Key ${freeze.key}` : (client ?? (freeze.dealings ? `Dealing to ${freeze.suspect ?? "a node"}` : "Every key"));
     const nodes = freeze.dealings ? freeze.nodes.length : frozenNodes(state, freeze);
     const where = nodes < roster.nodes.length ? ` at ${nodes} of ${count(roster.nodes.length, "node")}` : "";
     return { ...freeze.finding, headline: `${what} is frozen${where}`, view: role === "operator" && "freeze" };

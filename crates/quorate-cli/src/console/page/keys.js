@@ -75,6 +75,7 @@ export function key(state, feed, parameters) {
     ),
     freezesOn(state, { key: key.name }).map(({ finding }) => h("p.notice.bad", finding.text)),
     cautions(key).map((text) => h("p.notice.warn", text)),
+    key.owner && section("answer", "Your nodes", answer(key.owner)),
     h(
       "div.columns",
       { id: "custody" },
@@ -90,19 +91,32 @@ export function key(state, feed, parameters) {
   ];
 }
 
-function cautions({ state, confirmed, destroyed, exported, versions, backup, seats }) {
+function cautions({ state, confirmed, destroyed, exported, versions, backup, seats, owner }) {
   const outside = "Whoever has that copy can use the key alone, and no node logs it.";
+  const waysAround = [
+    versions.some((version) => version.imported) && `This key was imported. ${outside}`,
+    exported && `This key was exported. ${outside}`,
+    ...backup.cautions,
+  ];
   return [
     !confirmed && "Too few nodes confirm that these records are the newest. A later change may be missing.",
     destroyed && "This key is destroyed at the nodes.",
     !destroyed && state.deletion && ["This key will be destroyed at the nodes ", time(state.deletion), "."],
     ...(state.deletion ? backup.deletion.map((line) => `Backup: ${line}.`) : []),
     state.disabled === "all" && "This key is disabled.",
-    versions.some((version) => version.imported) && `This key was imported. ${outside}`,
-    exported && `This key was exported. ${outside}`,
-    ...backup.cautions,
+    // The answer under the owner's rule lists these itself.
+    ...(owner ? [] : waysAround),
     ...seats.filter(isDanger),
   ].filter(Boolean);
+}
+
+/** The first lines of `who-owns`. */
+function answer({ headline, exceptions, nodes }) {
+  return [
+    h("p.prose", h("strong", headline)),
+    exceptions.map((line) => h("p.notice.warn", line.replace(/^([A-Z][A-Z ]*?) {2,}/, "$1: "))),
+    h("p.prose", nodes.join(" ")),
+  ];
 }
 
 const isDanger = (sentence) => sentence.includes("DANGER");

@@ -41,6 +41,7 @@ export function overview(state) {
     ),
     card({ id: "activity", title: "The last hour", trust: verified(), feeds: [feeds.uses] }, uses && chart(uses.chart)),
     h("div.columns", { id: "outlook" }, !tone && others, endingsCard(state), feeds.moves && movesCard(state)),
+    feeds.owner.data && ownerCard(roster, feeds.owner),
     backupsCard(feeds.backups),
     identitiesCard(feeds.identities),
     card(
@@ -86,11 +87,28 @@ function worstCard(finding) {
 function findingsCard(feeds, findings, worst) {
   const item = (finding) =>
     h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
-  const sources = ["nodes", "keys", "uses", "canaries", "backups", "identities", "logs", "freezes", "waiting"].flatMap((name) => feeds[name] ?? []);
+  const sources = ["nodes", "keys", "uses", "canaries", "backups", "identities", "owner", "logs", "freezes", "waiting"].flatMap((name) => feeds[name] ?? []);
   return card(
     { id: "findings", title: worst ? "Other findings" : "Findings", trust: reported(), feeds: sources },
     h("ul.list", findings.map(item)),
     findings.length === 0 && sources.every(isCurrent) && empty(worst ? "Nothing else needs attention." : "Nothing needs attention."),
+  );
+}
+
+function ownerCard(roster, feed) {
+  const { threshold, own, outside, enforced_by: enforcing, confirmed } = feed.data;
+  const names = (nodes) => nodes.map((node) => nodeName(roster, node)).join(", ");
+  const standing = confirmed
+    ? status("good", "enforced")
+    : status("warn", `not confirmed by ${names(own.filter((node) => !enforcing.includes(node)))}`);
+  return card(
+    { id: "owner", title: "The owner's rule", trust: verified(), feeds: [feed] },
+    h("p.prose", `New versions and moves need a threshold of at least ${threshold}, and a node of yours. Each key's page says whether it needs one.`),
+    h(
+      "ul.list",
+      h("li", h("div", h("strong", "Your nodes"), note(names(own))), h("div.end", standing)),
+      h("li", h("div", h("strong", "Outside nodes"), note(names(outside)))),
+    ),
   );
 }
 
