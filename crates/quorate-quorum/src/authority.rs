@@ -1,7 +1,7 @@
 //! Carries questions about orders, acknowledgements and seals to nodes. Coordinators use this, and
 //! operators who reach the nodes directly. Nothing here is verified.
 
-use crate::Pool;
+use crate::{Pool, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{
@@ -29,7 +29,7 @@ impl Pool {
         query: &[u8],
         deadline: Deadline,
     ) -> AskNodesResponse {
-        let outcome = self.ask_all(nodes, deadline, |_, channel| {
+        let outcome = self.read(Read::Statement, nodes, deadline, |_, channel| {
             let request = AskNodesRequest { query: query.to_vec(), node: 0 };
             async move {
                 let mut node = client(channel).max_decoding_message_size(MAX_ANSWER);
@@ -83,7 +83,7 @@ impl Pool {
         deadline: Deadline,
     ) -> Result<Vec<u8>, Fault> {
         let nodes = self.indices();
-        let outcome = self.ask(&nodes, 1, deadline, |_, channel| {
+        let outcome = self.read(Read::Page, &nodes, deadline, |_, channel| {
             let request = deadline.request(request.clone()).map(|mut request| {
                 quorate_rpc::state_memberships(request.metadata_mut(), statements);
                 request
@@ -107,7 +107,7 @@ impl Pool {
         request: &PutSealRequest,
         deadline: Deadline,
     ) -> Vec<(NodeIndex, Option<u32>)> {
-        let outcome = self.ask_all(nodes, deadline, |_, channel| {
+        let outcome = self.read(Read::Delivery, nodes, deadline, |_, channel| {
             let request = deadline.request(request.clone());
             async move {
                 let answer = client(channel).put_seal(request?).await?.into_inner();

@@ -1,7 +1,7 @@
 //! Carries the calls about the board to nodes, and reads a section from all of them.
 
 use crate::Pool;
-use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use quorate_board::{
     Held, Sheet, VerifiedPosting,
     call::{Call, Entry, Listing, MAX_FETCHED, Query, Reply},
@@ -84,7 +84,8 @@ impl Pool {
     ) -> Result<Vec<u8>, Fault> {
         let unknown = || Fault::invalid(format!("the roster here has no node {node}"));
         let channel = self.channel(node).ok_or_else(unknown)?;
-        call(channel, BoardRequest { node: 0, call: bytes }, deadline).await
+        let request = BoardRequest { node: 0, call: bytes };
+        self.unless_silent(node, deadline, call(channel, request, deadline)).await
     }
 }
 
@@ -148,18 +149,22 @@ impl Reading {
     where
         F: Future<Output = Result<Reply, Fault>>,
     {
-        let nodes: Vec<_> = cluster.roster().nodes.iter().map(|node| node.index).collect();
-        let replies =
-            join_all(nodes.iter().map(|node| ask(*node, Call::List(query.clone())))).await;
+        let mut replies = FuturesUnordered::new();
+        for node in cluster.roster().nodes.iter().map(|node| node.index) {
+            replies.push(ask(node, Call::List(query.clone())).map(move |reply| (node, reply)));
+        }
         let mut reading = Self::default();
-        for (node, reply) in nodes.into_iter().zip(replies) {
+        // In the sequence of the answers, so that the nearest node is asked for the postings.
+        let mut listed: Vec<(NodeIndex, Vec<Entry>)> = Vec::new();
+        while let Some((node, reply)) = replies.next().await {
             match reply.and_then(|reply| listing_for(cluster, node, question, reply)) {
-                Ok(listing) => drop(reading.by.insert(node, listing)),
+                Ok(listing) => {
+                    listed.push((node, listing.body.entries.clone()));
+                    reading.by.insert(node, listing);
+                }
                 Err(fault) => drop(reading.silent.insert(node, fault)),
             }
         }
-        let listed: Vec<(NodeIndex, Vec<Entry>)> =
-            reading.by.iter().map(|(node, l)| (*node, l.body.entries.clone())).collect();
         for entry in listed.iter().flat_map(|(_, entries)| entries) {
             if let Some(known) = last.postings.get(&entry.hash) {
                 reading.postings.insert(entry.hash, Arc::clone(known));

@@ -1,6 +1,6 @@
 //! Asks all nodes for canaries or for their view of a key, and joins the unverified answers.
 
-use crate::{Outcome, Pool};
+use crate::{Outcome, Pool, reads::Read};
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded, state_memberships,
     v1::{
@@ -34,7 +34,7 @@ impl Pool {
         let mut reports = Vec::new();
         // Nearly all nodes send the same canaries.
         let mut canaries = BTreeSet::new();
-        for answer in answers(self.ask_all(&self.indices(), deadline, call).await)? {
+        for answer in answers(self.read(Read::Statement, &self.indices(), deadline, call).await)? {
             // A node has one report, and must not crowd out those of others in `merge_canaries`.
             reports.extend(answer.reports.into_iter().take(1));
             canaries.extend(answer.canaries.into_iter().take(MAX_NODES));
@@ -60,7 +60,7 @@ impl Pool {
             let mut node = bounded!(CustodyClient::new(channel), MAX_REQUEST_BYTES);
             async move { Ok(node.attest(request?).await?.into_inner()) }
         };
-        let answers = answers(self.ask_all(&self.indices(), deadline, call).await)?;
+        let answers = answers(self.read(Read::Statement, &self.indices(), deadline, call).await)?;
         // Take one view from each node, however many it has sent.
         Ok(AttestResponse { views: answers.filter_map(|mut answer| answer.views.pop()).collect() })
     }

@@ -4,7 +4,8 @@
 //!
 //! * [`Pool::ask`] asks the `t` fastest nodes, and another one for each that fails or is slow
 //!   (*hedging*).
-//! * [`Pool::ask_all`] asks all nodes and waits for them.
+//! * [`Pool::ask_all`] asks all nodes and waits for them. The module `reads` states which questions
+//!   need fewer, and stop waiting for a node that is silent.
 //! * [`Pool::carry_inquiry`] carries a node's inquiry to its peers.
 //! * [`Pool::carry_rounds`] carries the letters between the signers of an ECDSA request.
 //! * [`share_audit`] has all nodes prove that they hold their shares.
@@ -30,6 +31,8 @@ pub mod holders;
 mod inquiry;
 mod outside;
 mod pool;
+#[doc(hidden)]
+pub mod reads;
 #[doc(hidden)]
 pub mod recovery;
 pub mod share_audit;

@@ -1,6 +1,9 @@
 //! A pool of channels to peers, and parallel calls to several of them.
 
-use crate::{budget::Budget, health::Health, timing};
+mod reading;
+mod silence;
+
+use crate::{budget::Budget, health::Health, reads::Read, timing};
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_host::sync;
 use quorate_rpc::{
@@ -49,6 +52,7 @@ struct Link {
     /// A second connection, since rounds of ECDSA could occupy all streams of the first.
     rounds: Channel,
     health: Mutex<Health>,
+    presence: silence::Presence,
 }
 
 impl Link {
@@ -133,6 +137,7 @@ impl Pool {
                     pipeline: Pipeline::new(self.dialer.channel(peer.endpoint.as_str(), peer.key)?),
                     rounds: self.dialer.channel(peer.endpoint.as_str(), peer.key)?,
                     health: Mutex::default(),
+                    presence: silence::Presence::default(),
                     peer,
                 }),
             };
@@ -255,18 +260,7 @@ impl Pool {
         Fut: Future<Output = Result<T, Fault>> + Send + 'static,
         T: Send + 'static,
     {
-        let call = erase(call);
-        let mut round = Round::new(deadline);
-        for link in candidates.iter().filter_map(|i| self.link(*i)) {
-            round.start(link, &call);
-        }
-        while round.under_way() > 0 {
-            if let Finished::TimeIsUp = round.next().await {
-                break;
-            }
-        }
-        // No number of answers is enough here, so every unfinished call is a failure.
-        restore(round.end(usize::MAX))
+        self.read(Read::Everybody, candidates, deadline, call).await
     }
 
     /// Asks a waiting node for each overdue one, within the budget. Returns the time until the next
@@ -291,10 +285,10 @@ impl Pool {
         delay
     }
 
-    /// Peers without a penalty come first, and among them the fastest.
+    /// Peers without a penalty come first, and among them the fastest. Silent ones come last.
     fn ranked(&self, candidates: &[NodeIndex]) -> VecDeque<Arc<Link>> {
         let mut links: Vec<Arc<Link>> = candidates.iter().filter_map(|i| self.link(*i)).collect();
-        links.sort_by_key(|link| link.health().rank());
+        links.sort_by_cached_key(|link| (link.presence.is_silent(), link.health().rank()));
         links.into()
     }
 
@@ -329,14 +323,20 @@ fn restore<T: 'static>(Outcome { answers, failures }: Outcome<Answer>) -> Outcom
     Outcome { answers, failures }
 }
 
+fn late() -> Fault {
+    Fault::new(FaultKind::DeadlineExceeded, "the node gave no answer in time")
+}
+
 enum Finished {
     Answered,
     Failed,
     TimeIsUp,
 }
 
-/// The calls of one [`Pool::ask`] or [`Pool::ask_all`].
+/// The calls of one [`Pool::ask`] or [`Pool::read`].
 struct Round {
+    /// The kind of read, if all nodes are asked. An overdue one is then pinged, not replaced.
+    read: Option<Read>,
     deadline: Deadline,
     calls: JoinSet<(Arc<Link>, Duration, Result<Answer, Fault>)>,
     asked: BTreeMap<NodeIndex, (Arc<Link>, Instant)>,
@@ -347,6 +347,7 @@ struct Round {
 impl Round {
     fn new(deadline: Deadline) -> Self {
         Self {
+            read: None,
             deadline,
             calls: JoinSet::new(),
             asked: BTreeMap::new(),
@@ -376,13 +377,17 @@ impl Round {
 
     fn start(&mut self, link: Arc<Link>, call: &dyn Fn(NodeIndex, Channel) -> Call) {
         let index = link.peer.index;
-        link.note(Health::asked);
+        self.note(&link, Health::asked);
         self.asked.insert(index, (Arc::clone(&link), Instant::now()));
         let work = call(index, link.pipeline.channel());
-        let begun = Instant::now();
+        let (begun, is_watched) = (Instant::now(), self.read.is_some());
         // The task measures the latency itself, so the wait to be collected does not count.
         self.calls.spawn(async move {
-            let result = work.await;
+            let result = tokio::select! {
+                biased;
+                result = work => result,
+                never = silence::watch_over(&link), if is_watched => match never {},
+            };
             (link, begun.elapsed(), result)
         });
     }
@@ -396,14 +401,17 @@ impl Round {
         let Ok((link, latency, result)) = joined else { return Finished::Failed };
         let index = link.peer.index;
         self.asked.remove(&index);
+        if result.as_ref().map_or_else(|fault| fault.kind.is_decision(), |_| true) {
+            link.presence.heard();
+        }
         match result {
             Ok(answer) => {
-                link.note(|h| h.answered(latency));
+                self.note(&link, |h| h.answered(latency));
                 self.answers.push((index, answer));
                 Finished::Answered
             }
             Err(fault) => {
-                link.note(|h| match fault.kind {
+                self.note(&link, |h| match fault.kind {
                     // A node that refuses is healthy, and a caller must not be able to demote it.
                     kind if kind.is_decision() => h.answered(latency),
                     FaultKind::DeadlineExceeded => h.timed_out(latency),
@@ -416,6 +424,12 @@ impl Round {
         }
     }
 
+    fn note(&self, link: &Link, change: impl FnOnce(&mut Health)) {
+        if self.read.is_none_or(Read::is_timed) {
+            link.note(change);
+        }
+    }
+
     /// Drops the running calls and returns the results.
     fn end(mut self, want: usize) -> Outcome<Answer> {
         let enough = self.answers.len() >= want;
@@ -425,9 +439,8 @@ impl Round {
                 // This node has only lost a race, which is not a failure.
                 link.note(|h| h.outrun(waited));
             } else {
-                link.note(|h| h.timed_out(waited));
-                let text = "the node gave no answer in time";
-                self.failures.push((index, Fault::new(FaultKind::DeadlineExceeded, text)));
+                self.note(&link, |h| h.timed_out(waited));
+                self.failures.push((index, late()));
             }
         }
         Outcome { answers: self.answers, failures: self.failures }

@@ -1,7 +1,7 @@
 //! Carries the calls about backups and recoveries to nodes, and reads the nodes' papers.
 
 use crate::Pool;
-use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use quorate_recovery::{Call, MAX_FETCHED, Paper, Papers, Register, Reply, VerifiedDecree};
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_CEREMONY_BYTES, bounded,
@@ -48,7 +48,8 @@ impl Pool {
     ) -> Result<Vec<u8>, Fault> {
         let unknown = || Fault::invalid(format!("the roster here has no node {node}"));
         let channel = self.channel(node).ok_or_else(unknown)?;
-        call(channel, RecoveryRequest { node: 0, call: bytes }, deadline).await
+        let request = RecoveryRequest { node: 0, call: bytes };
+        self.unless_silent(node, deadline, call(channel, request, deadline)).await
     }
 }
 
@@ -82,22 +83,25 @@ impl Registers {
     {
         let (by, silent) = (BTreeMap::new(), BTreeMap::new());
         let mut read = Self { nonce, by, silent, papers: known, withheld: 0 };
-        let nodes: Vec<NodeIndex> = cluster.roster().nodes.iter().map(|node| node.index).collect();
-        let replies = join_all(nodes.iter().map(|node| call(*node, Call::Read(nonce)))).await;
-        let question = Call::Read(nonce).to_bytes();
-        for (node, reply) in nodes.into_iter().zip(replies) {
+        let mut replies = FuturesUnordered::new();
+        for node in cluster.roster().nodes.iter().map(|node| node.index) {
+            replies.push(call(node, Call::Read(nonce)).map(move |reply| (node, reply)));
+        }
+        let (question, mut nearest_first) = (Call::Read(nonce).to_bytes(), Vec::new());
+        while let Some((node, reply)) = replies.next().await {
             match reply {
                 Ok(Reply::Register(signed))
                     if signed.node == node
                         && signed.answers(&question, cluster.fingerprint(), cluster.roster()) =>
                 {
                     read.by.insert(node, signed);
+                    nearest_first.push(node);
                 }
                 Ok(_) => drop(read.silent.insert(node, Fault::unavailable("it has not signed"))),
                 Err(fault) => drop(read.silent.insert(node, fault)),
             }
         }
-        read.fetch(cluster, call).await;
+        read.fetch(cluster, nearest_first, &call).await;
         read
     }
 
@@ -114,14 +118,18 @@ impl Registers {
         self.by.values().filter(|r| r.body.obeys == Some(*order)).map(|r| r.node).collect()
     }
 
-    async fn fetch<F>(&mut self, cluster: &Cluster, call: impl Fn(NodeIndex, Call) -> F)
-    where
+    async fn fetch<F>(
+        &mut self,
+        cluster: &Cluster,
+        nodes: Vec<NodeIndex>,
+        call: impl Fn(NodeIndex, Call) -> F,
+    ) where
         F: Future<Output = Result<Reply, Fault>>,
     {
         let mut seen: BTreeSet<Hash> =
             self.papers.to_list().iter().map(|(hash, _)| *hash).collect();
         let mut notes = Vec::new();
-        for node in self.by.keys().copied().collect::<Vec<_>>() {
+        for node in nodes {
             let listed = self.by[&node].body.papers.iter();
             let lacking: Vec<Hash> = listed.filter(|hash| !seen.contains(hash)).copied().collect();
             for wanted in lacking.chunks(MAX_FETCHED) {

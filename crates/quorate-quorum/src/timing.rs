@@ -35,3 +35,15 @@ pub(crate) const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);
 pub(crate) const MAX_LETTER_WAIT: Duration = Duration::from_secs(12);
 /// The longest time for all rounds. A node drops a request after a minute.
 pub(crate) const MAX_ROUNDS_TIME: Duration = Duration::from_secs(55);
+
+/// The least time after which a peer with an unanswered call is pinged: several flushes of a disk.
+pub(crate) const FIRST_PING: Duration = Duration::from_millis(250);
+/// The time between the pings of a peer that is at work on a long call.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time for a ping, which covers two lost packets and a crowded processor.
+pub(crate) const MIN_PING_PATIENCE: Duration = Duration::from_millis(750);
+/// The most time for a ping, and that of a peer whose distance is unknown: a connection across the
+/// world. It is below the limit for connecting, after which a ping fails.
+pub(crate) const MAX_PING_PATIENCE: Duration = Duration::from_millis(2500);
+/// The time after which the ping of a silent peer is sent again.
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);

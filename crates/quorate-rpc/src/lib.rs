@@ -32,6 +32,9 @@ pub mod distance;
 mod fairness;
 mod fields;
 mod gate;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod haste;
 mod limits;
 mod listen;
 /// Not a stable interface.
@@ -59,6 +62,8 @@ pub use channel::{DialError, DialOptions, Dialer, EndpointError};
 pub use connection::Peer;
 pub use deadline::Deadline;
 pub use fields::{FieldError, array, array32, array64, index, version};
+#[doc(hidden)]
+pub use haste::ask_for_quorum;
 pub use limits::{
     ANONYMOUS_STREAMS, Class, DescriptorError, Limits, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES,
     MAX_STREAMS, check_descriptors,
