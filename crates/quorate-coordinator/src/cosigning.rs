@@ -15,6 +15,7 @@ use crate::{
     timing::{RELEASE_STEP_TIMEOUT, SWEEP_STEP_TIMEOUT},
 };
 use quorate_host::sync::lock;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, array32, bounded,
     v1::{CosignRequest, OfferRequest, ReleaseRequest, cosigning_client::CosigningClient},
@@ -100,7 +101,7 @@ impl Carrier {
         let nonce = joint_nonce(&challenges);
         let deadline = Deadline::after(SWEEP_STEP_TIMEOUT);
         let offer = |node, _| Arc::clone(self).offer_to_peers(node, nonce, deadline);
-        let offers = self.nodes.cosigning.ask_all(&nodes, deadline, offer).await.answers;
+        let offers = self.nodes.cosigning.read(Read::Upkeep, &nodes, deadline, offer).await.answers;
         let offers: Vec<Offer> = offers.into_iter().map(|(_, offer)| offer).collect();
         let convicted = lock(&self.evidence).len();
         // Each witness gets all offers in one call, which costs it one flush at most.
@@ -131,7 +132,7 @@ impl Carrier {
         let show = |witness, _| {
             Arc::clone(self).show(witness, self.request(witness, offers, challenges), deadline)
         };
-        let outcome = self.nodes.cosigning.ask_all(witnesses, deadline, show).await;
+        let outcome = self.nodes.cosigning.read(Read::Upkeep, witnesses, deadline, show).await;
         outcome.answers.into_iter().map(|(witness, _)| witness).collect()
     }
 

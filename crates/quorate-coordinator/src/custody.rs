@@ -40,6 +40,7 @@ impl CustodyWatch {
             channel.ok_or_else(|| Fault::invalid("the roster has no node with this index"))?;
         let mut client = bounded!(SharesClient::new(channel), MAX_REQUEST_BYTES);
         let request = deadline.request(SharesRequest { node: node.get().into(), query })?;
-        Ok(client.ask(request).await?.into_inner().report)
+        let call = async move { Ok(client.ask(request).await?.into_inner().report) };
+        self.nodes.pool.unless_silent(node, deadline, call).await
     }
 }

@@ -17,12 +17,11 @@ use crate::{
     schedule::Schedules,
     timing,
 };
-use quorate_quorum::cooling::must_wait;
+use quorate_quorum::{cooling::must_wait, reads::Read};
 use quorate_rpc::{Deadline, Fault, FaultKind, v1::OrderProgress};
 use quorate_types::{Format, NodeIndex, VerifiedOrder, schedule};
 use reservations::Reservations;
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::task::JoinSet;
 
 /// Carries out the orders that operators submit.
 #[derive(Debug)]
@@ -59,9 +58,10 @@ impl Executor {
         self.check_public_key(order, deadline).await?;
         // Before any node sees the order, so that a concurrent one cannot fork the chain.
         self.reservations.take(order)?;
-        self.pass_gate(order, deadline).await.inspect_err(|_| self.reservations.release(order))?;
+        let gate = self.pass_gate(order, deadline).await;
+        let gate = gate.inspect_err(|_| self.reservations.release(order))?;
         // The order goes to every node of the roster, not only to the key's committee.
-        let mut delivery = self.deliver(order, &self.nodes.all(), deadline).await;
+        let mut delivery = self.deliver(order, &self.nodes.all(), gate, deadline).await;
         self.retry_lagging_nodes(order, &mut delivery, deadline).await;
         // A node that missed only this call would otherwise stay behind until its next absence.
         let missed = delivery.failed.iter().filter(|(_, fault)| !fault.kind.is_decision());
@@ -105,21 +105,33 @@ impl Executor {
 
     /// Delivers a holder's order to one member of its name's committee first. All coordinators choose
     /// the same, so rivals for a name, a revision or the quota's last key do not split the nodes.
-    async fn pass_gate(&self, order: &VerifiedOrder, deadline: Deadline) -> Result<(), Fault> {
+    /// Returns that member if it has applied the order.
+    async fn pass_gate(
+        &self,
+        order: &VerifiedOrder,
+        deadline: Deadline,
+    ) -> Result<Option<NodeIndex>, Fault> {
         let (Some(warrant), Some(name)) = (order.warrant(), order.order().action.key()) else {
-            return Ok(());
+            return Ok(None);
         };
         let (mandate, informed) = (warrant.mandate(), self.nodes.informed());
         let members = mandate.seats[mandate.seat_of(name)].committee.indices();
         for member in members.filter(|member| informed.contains(member)) {
-            match self.deliver(order, &[member], deadline).await.failed.remove(&member) {
+            let only = [member];
+            let mut delivery = tokio::select! {
+                biased;
+                () = self.nodes.pool.silence(member) => continue,
+                delivery = self.deliver(order, &only, None, deadline) => delivery,
+            };
+            match delivery.failed.remove(&member) {
+                None => return Ok(Some(member)),
                 Some(fault) if fault.kind == FaultKind::AlreadyExists => return Err(fault),
                 Some(fault) if !fault.kind.is_decision() => {}
                 // A member that lags refuses for other reasons, so then all nodes decide.
-                _ => break,
+                Some(_) => break,
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Brings earlier orders to the nodes that have missed them, and delivers `order` again.
@@ -135,7 +147,7 @@ impl Executor {
             // The second delivery decides, so the first refusal must not remain.
             delivery.failed.remove(node);
         }
-        let retried = self.deliver(order, &lagging, deadline).await;
+        let retried = self.deliver(order, &lagging, None, deadline).await;
         delivery.applied.extend(retried.applied);
         delivery.failed.extend(retried.failed);
     }
@@ -178,31 +190,30 @@ impl Executor {
         }
     }
 
-    /// Delivers the order to these nodes in parallel.
+    /// Delivers the order to these nodes in parallel, except to the one that is known to hold it. It
+    /// stays on its way to a silent node.
     async fn deliver(
         &self,
         order: &VerifiedOrder,
         nodes: &[NodeIndex],
+        holder: Option<NodeIndex>,
         deadline: Deadline,
     ) -> Delivery {
         let deadline = deadline.within(timing::ORDER_TIMEOUT);
         let bytes = order.signed().to_bytes();
-        let mut under_way = JoinSet::new();
-        for node in nodes.iter().copied() {
-            let postman = self.nodes.postman.clone();
-            let order = bytes.clone();
-            under_way.spawn(async move { (node, postman.order(node, order, deadline).await) });
-        }
-        let mut applied = Vec::new();
-        let mut failed = BTreeMap::new();
-        while let Some(result) = under_way.join_next().await {
-            match result {
-                Ok((node, Ok(()))) => applied.push(node),
-                Ok((node, Err(fault))) => drop(failed.insert(node, fault)),
-                // A call that panicked counts as lost, below.
-                Err(_) => {}
+        let call = |node, _| {
+            let (postman, order) = (self.nodes.postman.clone(), bytes.clone());
+            async move {
+                if holder == Some(node) {
+                    Ok(())
+                } else {
+                    postman.order(node, order, deadline).await
+                }
             }
-        }
+        };
+        let outcome = self.nodes.pool.read(Read::Delivery, nodes, deadline, call).await;
+        let applied: Vec<NodeIndex> = outcome.answers.into_iter().map(|(node, ())| node).collect();
+        let mut failed: BTreeMap<NodeIndex, Fault> = outcome.failures.into_iter().collect();
         // Every node must end up in one of the two lists.
         for node in nodes.iter().filter(|n| !applied.contains(n)) {
             failed.entry(*node).or_insert_with(|| Fault::unavailable("the call was ended"));

@@ -1,5 +1,6 @@
 //! Reads what the nodes hold about keys: their records, states and lists.
 
+mod agreement;
 pub(crate) mod census;
 mod exports;
 mod list;

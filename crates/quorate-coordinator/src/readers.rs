@@ -10,18 +10,29 @@ use crate::{
     timing,
 };
 use quorate_crypto::PublicKey;
-use quorate_quorum::Outcome;
+use quorate_host::sync::lock;
+use quorate_quorum::{Outcome, reads::Read};
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, Peer, bounded, stated_memberships,
     v1::{ReadableRequest, ReadableResponse, Reader as Kind, readers_client::ReadersClient},
 };
 use quorate_types::{KeyName, NodeIndex, Order};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::{Arc, Mutex},
+};
 use tokio::sync::Semaphore;
 use tonic::Request;
 
 /// The most concurrent look-ups of callers, well below the number of calls that a node accepts.
 const MAX_LOOKUPS: usize = 32;
+/// The same for callers that were admitted before. A gateway's start has hundreds, and each holds its
+/// permit for a round trip.
+const MAX_KNOWN_LOOKUPS: usize = 64;
+/// The most such callers that are remembered. A full set is emptied.
+const MAX_KNOWN: usize = 4096;
+/// The most reads that run before their callers are admitted, and so the most that strangers cause.
+const MAX_EARLY_READS: usize = 16;
 
 /// A caller: the identity that its connection or pass has proved, and its issuers' statements.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,11 +83,42 @@ pub(crate) struct Readers {
     metrics: Metrics,
     /// The permits for looking up callers at the nodes.
     lookups: Semaphore,
+    /// The callers whom the nodes admitted last time. That only chooses their permits.
+    known: Mutex<HashSet<PublicKey>>,
+    known_lookups: Semaphore,
+    /// The permits for reads beside such a look-up.
+    early_reads: Semaphore,
 }
 
 impl Readers {
     pub(crate) fn new(nodes: Arc<Nodes>, metrics: Metrics) -> Self {
-        Self { nodes, metrics, lookups: Semaphore::new(MAX_LOOKUPS) }
+        Self {
+            nodes,
+            metrics,
+            lookups: Semaphore::new(MAX_LOOKUPS),
+            known: Mutex::default(),
+            known_lookups: Semaphore::new(MAX_KNOWN_LOOKUPS),
+            early_reads: Semaphore::new(MAX_EARLY_READS),
+        }
+    }
+
+    /// Runs a read beside the check of its caller, which saves a round trip to the nodes.
+    ///
+    /// # Errors
+    /// The check's fault, as soon as it is known and whatever the read has found.
+    pub(crate) async fn beside<C, T>(
+        &self,
+        check: impl Future<Output = Result<C, Fault>>,
+        read: impl Future<Output = T>,
+    ) -> Result<(C, T), Fault> {
+        let Ok(permit) = self.early_reads.try_acquire() else {
+            return Ok((check.await?, read.await));
+        };
+        let check = async move {
+            let _permit = permit;
+            check.await
+        };
+        tokio::try_join!(check, async { Ok(read.await) })
     }
 
     /// Returns the read access of a caller.
@@ -163,6 +205,16 @@ impl Readers {
     }
 
     fn admit(&self, caller: Caller, kind: Kind) -> Result<Reader, Fault> {
+        if let Some(identity) = caller.identity {
+            let mut known = lock(&self.known);
+            if known.len() >= MAX_KNOWN {
+                known.clear();
+            }
+            match kind {
+                Kind::Stranger => known.remove(&identity),
+                Kind::Party | Kind::Client => known.insert(identity),
+            };
+        }
         match kind {
             Kind::Party => Ok(Reader::Party),
             Kind::Client => Ok(Reader::Client(caller)),
@@ -187,12 +239,14 @@ impl Readers {
         let Some(identity) = &caller.identity else {
             return Ok(Judgement::new(Kind::Stranger));
         };
+        let is_known = lock(&self.known).contains(identity);
+        let lookups = if is_known { &self.known_lookups } else { &self.lookups };
         let identity = identity.as_bytes().to_vec();
         let statements = caller.statements.clone();
         let request = ReadableRequest { identity, statements, keys };
         let until = until.within(timing::LOOKUP_TIMEOUT);
         // This limit keeps a flood of strangers from overloading the nodes.
-        let permit = tokio::time::timeout_at(until.instant(), self.lookups.acquire()).await;
+        let permit = tokio::time::timeout_at(until.instant(), lookups.acquire()).await;
         let Ok(Ok(_permit)) = permit else {
             return Err(Fault::overloaded(
                 "too many callers are looked up; try again later",
@@ -201,7 +255,7 @@ impl Readers {
         };
         // A node that was away may have missed a revocation or a new grant.
         let nodes = self.nodes.informed();
-        let majority = nodes.len() / 2 + 1;
+        let majority = Read::Caller.quorum(nodes.len());
         let mut outcome = self.ask_readable(&nodes, majority, &request, until).await;
         // Two answers cannot outvote each other, so either node could hide a client's keys.
         if nodes.len() > 2 && matches!(&outcome.answers[..], [(_, a), (_, b)] if a != b) {

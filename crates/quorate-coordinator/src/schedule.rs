@@ -20,6 +20,7 @@ use crate::{
 };
 use quorate_ceremony::fault::{DESTROYED, NOT_DUE};
 use quorate_host::sync::lock;
+use quorate_quorum::reads::Read;
 use quorate_recovery::recovery_between;
 use quorate_rpc::{Deadline, FaultKind};
 use quorate_types::{
@@ -352,7 +353,9 @@ impl Scheduler {
     /// Returns whether the newest verified state of a key has a deletion, and most answering
     /// nodes hold it. If none answers, the ceremony is tried, so that its failure is reported.
     async fn is_pending_deletion(&self, key: &KeyName, deadline: Deadline) -> bool {
-        let Ok(response) = self.directory.key_state(key, deadline).await else { return false };
+        let Ok(response) = self.directory.key_state(key, Read::Report, deadline).await else {
+            return false;
+        };
         let answering = response.nodes.iter().filter(|node| node.reason.is_empty());
         // One node may keep a signed deletion that operators have abandoned.
         let is_held = |revision| {

@@ -1,6 +1,6 @@
 //! The time limits and intervals of a coordinator, each with its reason.
 //!
-//! A question to all nodes lasts until its time limit if a single node hangs. So a call that has
+//! A question to all nodes lasts until its time limit if a node answers pings and not that. So a call that has
 //! several phases gives each phase a limit that leaves time for the next one.
 
 use std::time::Duration;

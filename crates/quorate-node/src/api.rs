@@ -37,7 +37,7 @@ use quorate_ceremony::StepKind;
 use quorate_crypto::PublicKey;
 use quorate_rpc::dispatch::{Dispatcher, Room};
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, KnownSuites, Peer, stated_memberships,
+    Deadline, Fault, FaultKind, KnownSuites, Peer, haste, stated_memberships,
     v1::{
         CheckpointRequest, CheckpointResponse, ExportRequest, ExportResponse, GetKeyRequest,
         GetKeyResponse, HeadsRequest, HeadsResponse, KeyStateRequest, KeyStateResponse,
@@ -179,10 +179,25 @@ impl Node for Api {
     ) -> Result<Response<GetKeyResponse>, Status> {
         // No grant is required: a client that only encrypts or verifies needs the certificate too.
         let reader = self.reader("get_key", &request)?;
+        // The number would tell a client of keys that it may not see.
+        let is_lookup =
+            haste::asks_for_quorum(request.metadata()) && matches!(reader, Reader::Party);
         let GetKeyRequest { name, version, .. } = request.into_inner();
-        self.run("get_key", move |core| readers::get_key(&core.access, &reader, &name, version))
-            .await
-            .map(Response::new)
+        let read = self.run("get_key", move |core| {
+            let ordered = is_lookup.then(|| views::ordered_version(&core.local, &name)).flatten();
+            match readers::get_key(&core.access, &reader, &name, version) {
+                Err(fault) if ordered.is_none() => Err(fault),
+                records => Ok((records, ordered)),
+            }
+        });
+        let (records, ordered) = read.await?;
+        let mut answer = records.map(Response::new).map_err(Status::from);
+        if let Some(ordered) = ordered {
+            let metadata =
+                answer.as_mut().map_or_else(Status::metadata_mut, Response::metadata_mut);
+            haste::state_ordered(metadata, ordered);
+        }
+        answer
     }
 
     async fn list_keys(

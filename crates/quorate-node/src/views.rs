@@ -29,7 +29,7 @@ use quorate_rpc::{
     },
 };
 use quorate_types::{
-    Action, DestroyedReceipt, EpochPublic, Format, KeyName, KeyRecord, KeyVersion, Order,
+    Action, ChainId, DestroyedReceipt, EpochPublic, Format, KeyName, KeyRecord, KeyVersion, Order,
     RefusalReason, SetKeyState, Tag, Terms,
 };
 
@@ -56,6 +56,30 @@ pub(crate) fn get_key(local: &Local, name: &str, version: u32) -> Result<GetKeyR
     let exports = exports::history(store, &name, version).map_err(failed)?;
     let exports = exports.iter().map(Format::to_bytes).collect();
     Ok(GetKeyResponse { record: record.to_bytes(), newest, exports })
+}
+
+/// Returns the highest version of a key that this node's orders can have created by now, on any nodes;
+/// 0 if there is no order. `None` if the store does not tell.
+pub(crate) fn ordered_version(local: &Local, name: &str) -> Option<u32> {
+    let name = KeyName::new(name).ok()?;
+    let head = |chain| match records::head_order(&*local.store, &chain).ok()? {
+        Some(head) => records::parse_order(&head).ok().map(|order| Some(order.action)),
+        None => Some(None),
+    };
+    let mut highest = match head(ChainId::Key(name.clone()))? {
+        Some(action) => Terms::from_action(&action)?.newest.get(),
+        None => 0,
+    };
+    if let Some(Action::RotateKey(rotate)) = head(ChainId::Rotation(name))? {
+        let first = rotate.create.version.get();
+        // A schedule continues the versions of those that it has replaced.
+        highest = highest.max(first.saturating_sub(1));
+        let now = local.now().wall;
+        let is_due =
+            |v: &u32| KeyVersion::new(*v).and_then(|v| rotate.due(v)).is_some_and(|at| at <= now);
+        highest = highest.max((first..).take_while(is_due).last().unwrap_or(0));
+    }
+    Some(highest)
 }
 
 /// Returns a page of the visible keys by name. The page ends early if the summaries are large.

@@ -9,8 +9,10 @@ use crate::{
     state::State,
     timing,
 };
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, Peer, PipelineHandler, Unserved,
+    haste::asks_for_quorum,
     v1::{
         EvaluateRequest, EvaluateResponse, GetKeyRequest, GetKeyResponse, GetRosterRequest,
         GetRosterResponse, KeyStateRequest, KeyStateResponse, ListKeysRequest, ListKeysResponse,
@@ -50,18 +52,26 @@ impl Keys for KeysService {
     ) -> Result<Response<GetKeyResponse>, Status> {
         let deadline =
             Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT).for_collecting();
-        let caller = Caller::new(&request);
+        let (caller, read) = (Caller::new(&request), kind_of_read(&request));
         let GetKeyRequest { name, version, fresh } = request.into_inner();
         let name = KeyName::new(name).map_err(|e| Fault::invalid(e.to_string()))?;
         // A client needs no grant here, because encrypting and verifying use only the record.
-        let is_stranger_to_key = match self.0.readers.reader_for_key(caller, &name, deadline).await
-        {
-            Err(fault) if fault == Fault::not_granted() => true,
-            reader => reader.map(|_| false)?,
+        let check = async {
+            match self.0.readers.reader_for_key(caller, &name, deadline).await {
+                Err(fault) if fault == Fault::not_granted() => Ok(true),
+                reader => reader.map(|_| false),
+            }
         };
+        let fetch = async {
+            match fresh {
+                true => self.0.fresh_record(&name, version, deadline).await,
+                false => self.0.directory.record_for(read, &name, version, deadline).await,
+            }
+        };
+        let (is_stranger_to_key, key) = self.0.readers.beside(check, fetch).await?;
         // But a holder's key is its tenant's alone, and looks to others like a free name.
         if is_stranger_to_key {
-            match self.0.record(&name, 1, deadline).await {
+            match self.0.directory.record_for(read, &name, 1, deadline).await {
                 Ok(first) if first.birth.order().is_mandated() => {
                     return Err(crate::key::records::unknown(&name).into());
                 }
@@ -71,11 +81,7 @@ impl Keys for KeysService {
                 _ => {}
             }
         }
-        let key = if fresh {
-            self.0.fresh_record(&name, version, deadline).await?
-        } else {
-            self.0.record(&name, version, deadline).await?
-        };
+        let key = key?;
         let newest = key.newest.as_ref().map(|e| e.record().to_bytes()).unwrap_or_default();
         let exports = key.exports.values().map(|order| order.signed().to_bytes()).collect();
         Ok(Response::new(GetKeyResponse { record: key.birth.record().to_bytes(), newest, exports }))
@@ -107,11 +113,13 @@ impl Keys for KeysService {
     ) -> Result<Response<KeyStateResponse>, Status> {
         let deadline =
             Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT).for_collecting();
-        let caller = Caller::new(&request);
+        let (caller, read) = (Caller::new(&request), kind_of_read(&request));
         let name = KeyName::new(request.into_inner().name);
         let name = name.map_err(|e| Fault::invalid(e.to_string()))?;
-        let reader = self.0.readers.reader_for_key(caller, &name, deadline).await?;
-        let mut state = self.0.directory.key_state(&name, deadline).await?;
+        let check = self.0.readers.reader_for_key(caller, &name, deadline);
+        let fetch = self.0.directory.key_state(&name, read, deadline);
+        let (reader, state) = self.0.readers.beside(check, fetch).await?;
+        let mut state = state?;
         if let Reader::Client(_) = reader {
             // A client must not learn the other members of a group.
             state.access.retain(|order| matches!(About::order(order), About::Key(_)));
@@ -155,8 +163,9 @@ impl Keys for KeysService {
     ) -> Result<Response<StatusResponse>, Status> {
         let deadline = Deadline::from_metadata(request.metadata(), timing::REQUEST_TIMEOUT);
         // Only the check matters: every admitted reader gets the same status.
-        self.0.readers.reader(Caller::new(&request), deadline).await?;
-        let nodes = self.0.node_health(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
+        let check = self.0.readers.reader(Caller::new(&request), deadline);
+        let health = async { self.0.node_health(Deadline::after(timing::LOOKUP_TIMEOUT)).await };
+        let (_, nodes) = self.0.readers.beside(check, health).await?;
         Ok(Response::new(StatusResponse {
             coordinator: self.0.name.to_string(),
             version: Some(ProtocolVersion::spoken()),
@@ -165,6 +174,10 @@ impl Keys for KeysService {
             nodes,
         }))
     }
+}
+
+fn kind_of_read<T>(request: &Request<T>) -> Read {
+    if asks_for_quorum(request.metadata()) { Read::Lookup } else { Read::Report }
 }
 
 impl PipelineHandler for KeysService {

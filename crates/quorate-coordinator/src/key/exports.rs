@@ -2,6 +2,7 @@
 //! the recipient that the order names can open them.
 
 use super::KeyDirectory;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{ExportRequest, ExportResponse, NodeFailure, orders_client::OrdersClient},
@@ -31,7 +32,7 @@ impl KeyDirectory {
         let outcome = self
             .nodes
             .pool
-            .ask_all(&nodes, deadline, |node, channel| {
+            .read(Read::Statement, &nodes, deadline, |node, channel| {
                 let request = deadline.request(request.clone());
                 async move {
                     let mut orders = bounded!(OrdersClient::new(channel), MAX_REQUEST_BYTES);

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{paging::MAX_PAGE_BYTES, timing};
 use prost::Message;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{
@@ -61,7 +62,7 @@ impl KeyDirectory {
         request: &ListKeysRequest,
         deadline: Deadline,
     ) -> Vec<(NodeIndex, ListKeysResponse)> {
-        let outcome = self.nodes.pool.ask_all(nodes, deadline, |_, channel| {
+        let outcome = self.nodes.pool.read(Read::Report, nodes, deadline, |_, channel| {
             let request = deadline.request(request.clone());
             async move {
                 let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
@@ -75,7 +76,7 @@ impl KeyDirectory {
 
     /// Returns whether one of the nodes shows an order that operators have signed for this key.
     async fn proves_key(&self, nodes: &[NodeIndex], name: &str, deadline: Deadline) -> bool {
-        let outcome = self.nodes.pool.ask_all(nodes, deadline, |_, channel| {
+        let outcome = self.nodes.pool.read(Read::Report, nodes, deadline, |_, channel| {
             let request = deadline.request(HeadsRequest { key: name.to_owned() });
             async move {
                 let mut orders = bounded!(OrdersClient::new(channel), MAX_REQUEST_BYTES);

@@ -1,11 +1,11 @@
 //! Key records, fetched from the nodes and verified before they are used or passed on.
 
-use super::KeyDirectory;
+use super::{KeyDirectory, agreement::Shown};
 use crate::{nodes::postman::Lookup, timing};
 use quorate_host::sync::lock;
-use quorate_quorum::Outcome;
+use quorate_quorum::{Outcome, reads::Read};
 use quorate_rpc::{
-    Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
+    Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded, haste,
     v1::{GetKeyRequest, GetKeyResponse, node_client::NodeClient},
 };
 use quorate_types::{
@@ -140,6 +140,17 @@ impl KeyDirectory {
         version: u32,
         deadline: Deadline,
     ) -> Result<Arc<Known>, Fault> {
+        self.record_for(Read::Report, name, version, deadline).await
+    }
+
+    /// Does [`Self::record`] as this kind of read.
+    pub(crate) async fn record_for(
+        &self,
+        read: Read,
+        name: &KeyName,
+        version: u32,
+        deadline: Deadline,
+    ) -> Result<Arc<Known>, Fault> {
         // An entry never expires. Callers that suspect a newer epoch use `fresh_record`. Members that
         // have left the roster are not asked, and so would never raise that suspicion.
         if version != 0
@@ -148,7 +159,7 @@ impl KeyDirectory {
         {
             return Ok(key);
         }
-        self.fresh_record(name, version, deadline).await
+        self.fetch_record(read, name, version, deadline).await
     }
 
     /// Fetches the records of a key version from the nodes.
@@ -161,11 +172,25 @@ impl KeyDirectory {
         version: u32,
         deadline: Deadline,
     ) -> Result<Arc<Known>, Fault> {
-        let outcome = self.ask_records(name, version, deadline).await;
-        let failures = outcome.failures;
+        self.fetch_record(Read::Report, name, version, deadline).await
+    }
+
+    async fn fetch_record(
+        &self,
+        read: Read,
+        name: &KeyName,
+        version: u32,
+        deadline: Deadline,
+    ) -> Result<Arc<Known>, Fault> {
+        let (outcome, settled) = self.ask_records(read, name, version, deadline).await;
+        if let Some(key) = settled {
+            return Ok(self.records.keep(key));
+        }
+        let is_unknown = outcome.answers.iter().any(|(_, answer)| answer.records.is_none());
         // Most nodes send the same bytes, which are verified only once.
         let mut shown: Vec<(NodeIndex, GetKeyResponse)> = Vec::new();
         for (node, answer) in outcome.answers {
+            let Some(answer) = answer.records else { continue };
             if shown.iter().all(|(_, known)| *known != answer) {
                 shown.push((node, answer));
             }
@@ -190,8 +215,7 @@ impl KeyDirectory {
             return Ok(self.records.keep(key));
         }
         // An unreachable node may know the key, but then too few of its members answer to use it.
-        let decided = failures.iter().filter(|(_, f)| f.kind == FaultKind::NotFound).count();
-        if decided > 0 {
+        if is_unknown {
             return Err(unknown(name));
         }
         Err(Fault::unavailable("no node could be asked for the key"))
@@ -225,32 +249,87 @@ impl KeyDirectory {
         is_own.then_some(Known { birth, newest: Some(newest), exports })
     }
 
+    /// Asks all nodes. Also returns the verified records, if a look-up has ended early with them.
     async fn ask_records(
         &self,
+        read: Read,
         name: &KeyName,
         version: u32,
         deadline: Deadline,
-    ) -> Outcome<GetKeyResponse> {
+    ) -> (Outcome<Shown>, Option<Known>) {
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
         let request = GetKeyRequest { name: name.as_str().to_owned(), version, fresh: false };
-        self.nodes
-            .pool
-            .ask_all(&self.nodes.all(), deadline, |node, channel| {
-                let request = request.clone();
-                let postman = self.nodes.postman.clone();
-                async move {
-                    // While many ceremonies run, the question joins a batch. Otherwise it is a call
-                    // of its own.
-                    if let Some(answer) =
+        let call = |node, channel| {
+            let (request, postman) = (request.clone(), self.nodes.postman.clone());
+            async move {
+                // While many ceremonies run, the question joins a batch, unless a use waits for it.
+                if read != Read::Lookup
+                    && let Some(answer) =
                         postman.look_up(node, Lookup::Records, &request, deadline).await
-                    {
-                        return answer;
-                    }
-                    let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
-                    Ok(node.get_key(deadline.request(request)?).await?.into_inner())
+                {
+                    return shown(answer, None);
                 }
-            })
-            .await
+                ask_node(channel, request, read, deadline).await
+            }
+        };
+        let mut verified = None;
+        let mut is_settled = false;
+        let check = |outcome: &Outcome<Shown>| {
+            is_settled = read == Read::Lookup
+                && self.are_settled(name, version, &outcome.answers, &mut verified);
+            is_settled
+        };
+        let nodes = self.nodes.all();
+        let outcome = self.nodes.pool.read_until(read, &nodes, deadline, call, check).await;
+        (outcome, verified.flatten().filter(|_| is_settled))
+    }
+
+    /// Returns whether further answers could change nothing for a use. `verified` keeps the verdict on
+    /// the first records, from which no others may differ.
+    fn are_settled(
+        &self,
+        name: &KeyName,
+        version: u32,
+        answers: &[(NodeIndex, Shown)],
+        verified: &mut Option<Option<Known>>,
+    ) -> bool {
+        let records = || answers.iter().filter_map(|(node, a)| Some((*node, a.records.as_ref()?)));
+        // Only its members hold a version, but every node holds the order of a later one.
+        let ordered = answers.iter().map(|(node, answer)| (*node, answer.ordered));
+        let wanted = match (version, self.agreed(ordered, self.majority()).flatten()) {
+            (_, Some(0)) => return records().next().is_none(),
+            (0, Some(newest)) => newest,
+            (0, None) => return false,
+            (version, _) => version,
+        };
+        let Some(first) = self.agreed(records(), 1) else { return false };
+        verified.get_or_insert_with(|| self.verify_records(name, first)).as_ref().is_some_and(|k| {
+            let threshold = k.public().committee.threshold().as_usize();
+            k.birth.create().version.get() == wanted && self.agreed(records(), threshold).is_some()
+        })
+    }
+}
+
+async fn ask_node(
+    channel: Channel,
+    request: GetKeyRequest,
+    read: Read,
+    deadline: Deadline,
+) -> Result<Shown, Fault> {
+    let mut request = deadline.request(request)?;
+    if read == Read::Lookup {
+        haste::ask_for_quorum(request.metadata_mut());
+    }
+    let answer = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES).get_key(request).await;
+    let metadata = answer.as_ref().map_or_else(|status| status.metadata(), |ok| ok.metadata());
+    let ordered = haste::stated_ordered(metadata);
+    shown(answer.map(tonic::Response::into_inner).map_err(Fault::from), ordered)
+}
+
+fn shown(answer: Result<GetKeyResponse, Fault>, ordered: Option<u32>) -> Result<Shown, Fault> {
+    match answer {
+        Err(fault) if fault.kind == FaultKind::NotFound => Ok(Shown { records: None, ordered }),
+        answer => Ok(Shown { records: Some(answer?), ordered }),
     }
 }
 

@@ -3,11 +3,15 @@
 
 use super::KeyDirectory;
 use crate::timing;
+use quorate_quorum::{Outcome, reads::Read};
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{KeyStateRequest, KeyStateResponse, NodeKeyState, node_client::NodeClient},
 };
-use quorate_types::{Format, KeyName, NodeIndex, Revised, VerifiedOrder, access::MAX_KEY_GRANTS};
+use quorate_types::{
+    Action, Format, KeyName, NodeIndex, Order, Revised, SignedOrder, VerifiedOrder,
+    access::MAX_KEY_GRANTS, mandate::Warrant,
+};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The most orders about key state that are read from one node. An honest node has one for a name.
@@ -20,21 +24,22 @@ impl KeyDirectory {
     pub(crate) async fn key_state(
         &self,
         name: &KeyName,
+        read: Read,
         deadline: Deadline,
     ) -> Result<KeyStateResponse, Fault> {
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
         let request = KeyStateRequest { name: name.as_str().to_owned() };
-        let outcome = self
-            .nodes
-            .pool
-            .ask_all(&self.nodes.all(), deadline, |_, channel| {
-                let request = deadline.request(request.clone());
-                async move {
-                    let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
-                    Ok(node.key_state(request?).await?.into_inner())
-                }
-            })
-            .await;
+        let call = |_, channel| {
+            let request = deadline.request(request.clone());
+            async move {
+                let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
+                Ok(node.key_state(request?).await?.into_inner())
+            }
+        };
+        let is_settled =
+            |outcome: &Outcome<_>| read == Read::Lookup && self.is_settled(&outcome.answers);
+        let nodes = self.nodes.all();
+        let outcome = self.nodes.pool.read_until(read, &nodes, deadline, call, is_settled).await;
         // An empty response would claim that no order has disabled or deleted the key.
         if outcome.answers.is_empty() {
             return Err(Fault::unavailable("no node could be asked for the key's state"));
@@ -86,6 +91,21 @@ impl KeyDirectory {
         let access = access.values().map(|order| order.signed().to_bytes()).collect();
         Ok(KeyStateResponse { orders, nodes, access })
     }
+
+    /// Returns whether a majority shows the same orders, and these need no further node's word.
+    fn is_settled(&self, answers: &[(NodeIndex, KeyStateResponse)]) -> bool {
+        let shown = answers.iter().map(|(node, answer)| (*node, (&answer.orders, &answer.access)));
+        let Some((states, access)) = self.agreed(shown, self.majority()) else { return false };
+        states.iter().chain(access).all(|bytes| {
+            let Ok(signed) = SignedOrder::from_bytes(bytes) else { return false };
+            let Ok(Order { action, .. }) = Order::from_bytes(&signed.0.body) else { return false };
+            // Readers count the receipts of a deletion, and each node has only its own.
+            let deletes = matches!(&action, Action::SetKeyState(state)
+                if state.deletion.is_some() || !state.version_deletions().is_empty());
+            let warrant = Warrant::from_order(&signed).zip(action.key());
+            !deletes && warrant.is_none_or(|(w, name)| answers.len() >= threshold(&w, name))
+        })
+    }
 }
 
 /// Keeps an order about access, if it is the newest about its subject.
@@ -104,10 +124,14 @@ fn note<R: Ord>(
 /// order with fewer, so one lying node could otherwise hide the true one.
 fn is_supported(order: &VerifiedOrder, reports: &HashMap<Vec<u8>, usize>) -> bool {
     order.warrant().zip(order.order().action.key()).is_none_or(|(warrant, name)| {
-        let mandate = warrant.mandate();
-        let needed = mandate.seats[mandate.seat_of(name)].committee.threshold().as_usize();
+        let needed = threshold(&warrant, name);
         reports.get(&order.signed().to_bytes()).is_some_and(|count| *count >= needed)
     })
+}
+
+fn threshold(warrant: &Warrant, name: &KeyName) -> usize {
+    let mandate = warrant.mandate();
+    mandate.seats[mandate.seat_of(name)].committee.threshold().as_usize()
 }
 
 /// Ranks orders by revision. In a tie, an order that keeps the key beats a deletion, as at the

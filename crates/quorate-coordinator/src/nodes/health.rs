@@ -2,6 +2,7 @@
 
 use super::Nodes;
 use crate::{clock::now, nodes::clocks};
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{NodeHealth, NodeStatusRequest, node_client::NodeClient},
@@ -14,7 +15,7 @@ impl Nodes {
     pub(crate) async fn health(&self, deadline: Deadline) -> Vec<NodeHealth> {
         let outcome = self
             .pool
-            .ask_all(&self.all(), deadline, |_, channel| async move {
+            .read(Read::Report, &self.all(), deadline, |_, channel| async move {
                 let request = deadline.request(NodeStatusRequest {})?;
                 let mut node = bounded!(NodeClient::new(channel), MAX_REQUEST_BYTES);
                 Ok(node.status(request).await?.into_inner())

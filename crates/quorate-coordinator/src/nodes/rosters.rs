@@ -4,8 +4,8 @@
 use super::Nodes;
 use crate::{paging::MAX_PAGE_BYTES, timing};
 use quorate_host::sync::{self, lock};
-use quorate_quorum::Pool;
 use quorate_quorum::cooling::must_wait;
+use quorate_quorum::{Pool, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{PutRosterRequest, RosterRequest, RosterResponse, orders_client::OrdersClient},
@@ -241,7 +241,7 @@ async fn ask(
     after: u32,
     deadline: Deadline,
 ) -> Vec<(NodeIndex, RosterResponse)> {
-    let outcome = pool.ask_all(nodes, deadline, |_, channel| async move {
+    let outcome = pool.read(Read::Report, nodes, deadline, |_, channel| async move {
         let mut node = bounded!(OrdersClient::new(channel), MAX_REQUEST_BYTES);
         let request = deadline.request(RosterRequest { after })?;
         Ok(node.get_roster(request).await?.into_inner())

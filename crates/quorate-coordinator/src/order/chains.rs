@@ -3,6 +3,7 @@
 use super::NodeOrders;
 use crate::{nodes::authority::parse_order, timing};
 use quorate_ceremony::message::MAX_EARLIER;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{ReadChainRequest, ReadChainResponse, chains_client::ChainsClient},
@@ -65,7 +66,7 @@ impl NodeOrders {
         deadline: Deadline,
     ) -> Option<Vec<Vec<u8>>> {
         // The pool asks a node that hangs last from then on, so it does not delay every page.
-        let outcome = self.nodes.pool.ask(nodes, 1, deadline, |_, channel| {
+        let outcome = self.nodes.pool.read(Read::Page, nodes, deadline, |_, channel| {
             read_page(
                 channel,
                 self.nodes.cluster(),

@@ -8,6 +8,7 @@ pub(crate) use buckets::Inventory;
 use super::NodeOrders;
 use crate::paging::MAX_PAGE_SIZE;
 use quorate_host::sync::lock;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_REQUEST_BYTES, bounded,
     v1::{ListOrdersRequest, orders_client::OrdersClient},
@@ -119,7 +120,7 @@ impl NodeOrders {
         let outcome = self
             .nodes
             .pool
-            .ask_all(&self.nodes.all(), deadline, |node, channel| {
+            .read(Read::Report, &self.nodes.all(), deadline, |node, channel| {
                 let gathering = Arc::clone(&gathering);
                 let cluster = Arc::clone(&cluster);
                 read(channel, filter.clone(), deadline, move |page| {

@@ -3,6 +3,7 @@
 use super::NodeOrders;
 use crate::{nodes::postman::Lookup, paging::MAX_PAGE_SIZE};
 use quorate_host::sync::lock;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{HeadsRequest, HeadsResponse, orders_client::OrdersClient},
@@ -22,7 +23,7 @@ impl NodeOrders {
         deadline: Deadline,
     ) -> Result<HeadsResponse, Fault> {
         let nodes = self.nodes.all();
-        let outcome = self.nodes.pool.ask_all(&nodes, answers_due, |node, channel| {
+        let outcome = self.nodes.pool.read(Read::Report, &nodes, answers_due, |node, channel| {
             let request = request.clone();
             let postman = self.nodes.postman.clone();
             async move {

@@ -6,6 +6,7 @@ mod merge;
 use super::NodeOrders;
 use crate::{paging::page_size, timing};
 use merge::Merge;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, bounded,
     v1::{ArrivalsRequest, ArrivalsResponse, ReadHistoryRequest, history_client::HistoryClient},
@@ -57,7 +58,7 @@ impl NodeOrders {
         // A node that hangs would delay every page of a long list.
         let nodes = if after.is_some() { self.nodes.informed() } else { self.nodes.all() };
         let soon = deadline.within(timing::HISTORY_TIMEOUT);
-        let outcome = self.nodes.pool.ask_all(&nodes, soon, |_, channel| {
+        let outcome = self.nodes.pool.read(Read::Report, &nodes, soon, |_, channel| {
             let request = soon.request(request.clone());
             async move {
                 let mut node = bounded!(HistoryClient::new(channel), MAX_REQUEST_BYTES);
@@ -87,7 +88,7 @@ impl NodeOrders {
         let from = |node: NodeIndex| request.nodes.iter().find(|f| f.node == u32::from(node.get()));
         let nodes: Vec<_> = self.nodes.all().into_iter().filter(|n| from(*n).is_some()).collect();
         let soon = deadline.within(timing::HISTORY_TIMEOUT);
-        let outcome = self.nodes.pool.ask_all(&nodes, soon, |node, channel| {
+        let outcome = self.nodes.pool.read(Read::Report, &nodes, soon, |node, channel| {
             let request =
                 soon.request(ArrivalsRequest { nodes: Vec::from_iter(from(node).copied()) });
             async move {

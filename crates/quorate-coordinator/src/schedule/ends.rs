@@ -5,7 +5,7 @@ use super::{
     list::{MAX_ENTRIES, Page, merge, verify},
 };
 use crate::timing;
-use quorate_quorum::Outcome;
+use quorate_quorum::{Outcome, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{
@@ -26,7 +26,8 @@ impl Scheduler {
         let (cluster, nodes) = (self.nodes.cluster(), self.nodes.all());
         let soon = deadline.within(timing::SCHEDULE_PAGE_TIMEOUT);
         let ask = |_, channel| read(channel, request.clone(), soon);
-        let Outcome { answers, failures, .. } = self.nodes.pool.ask_all(&nodes, soon, ask).await;
+        let Outcome { answers, failures, .. } =
+            self.nodes.pool.read(Read::Report, &nodes, soon, ask).await;
         if answers.is_empty() {
             if failures.iter().any(|(_, fault)| fault.kind == FaultKind::Unimplemented) {
                 let text = "the nodes run a release that lists no ends of schedules";

@@ -6,7 +6,7 @@
 
 use super::{Scheduler, Slot, first_number};
 use crate::timing;
-use quorate_quorum::Outcome;
+use quorate_quorum::{Outcome, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{
@@ -75,7 +75,8 @@ impl Scheduler {
         request.known = orders.keys().map(|hash| hash.0.to_vec()).collect();
         let soon = deadline.within(timing::SCHEDULE_PAGE_TIMEOUT);
         let ask = |_, channel| read(channel, request.clone(), soon);
-        let Outcome { answers, failures, .. } = self.nodes.pool.ask_all(&nodes, soon, ask).await;
+        let Outcome { answers, failures, .. } =
+            self.nodes.pool.read(Read::Report, &nodes, soon, ask).await;
         if answers.is_empty() {
             if failures.iter().any(|(_, fault)| fault.kind == FaultKind::Unimplemented) {
                 let text = "the nodes run a release that lists no schedules";

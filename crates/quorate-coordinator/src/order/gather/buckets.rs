@@ -7,6 +7,7 @@
 use super::{Gathered, Gathering, read};
 use crate::order::NodeOrders;
 use quorate_host::sync::lock;
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{ListOrdersRequest, OrderDigestsRequest, lookups_client::LookupsClient},
@@ -77,18 +78,19 @@ impl NodeOrders {
     }
 
     async fn ask_digests(&self, nodes: &[NodeIndex], deadline: Deadline) -> Option<Digests> {
-        let outcome = self.nodes.pool.ask_all(nodes, deadline, |_, channel| async move {
-            let mut node = bounded!(LookupsClient::new(channel), MAX_REQUEST_BYTES);
-            match node
-                .order_digests(deadline.request(OrderDigestsRequest {})?)
-                .await
-                .map_err(Fault::from)
-            {
-                // The pool must not count an earlier release as a failing node.
-                Err(fault) if fault.kind == FaultKind::Unimplemented => Ok(None),
-                answer => Ok(Some(answer?.into_inner())),
-            }
-        });
+        let outcome =
+            self.nodes.pool.read(Read::Report, nodes, deadline, |_, channel| async move {
+                let mut node = bounded!(LookupsClient::new(channel), MAX_REQUEST_BYTES);
+                match node
+                    .order_digests(deadline.request(OrderDigestsRequest {})?)
+                    .await
+                    .map_err(Fault::from)
+                {
+                    // The pool must not count an earlier release as a failing node.
+                    Err(fault) if fault.kind == FaultKind::Unimplemented => Ok(None),
+                    answer => Ok(Some(answer?.into_inner())),
+                }
+            });
         let mut by_node = Digests::new();
         for (node, answer) in outcome.await.answers {
             // A node without digests could hold any order, so the caller must read the full lists.
@@ -148,7 +150,7 @@ impl NodeOrders {
         deadline: Deadline,
     ) -> BTreeSet<NodeIndex> {
         let nodes: Vec<NodeIndex> = asked.keys().copied().collect();
-        let outcome = self.nodes.pool.ask_all(&nodes, deadline, |node, channel| {
+        let outcome = self.nodes.pool.read(Read::Report, &nodes, deadline, |node, channel| {
             let filter = ListOrdersRequest { buckets: asked[&node].clone(), ..Default::default() };
             let gathering = Arc::clone(gathering);
             let cluster = self.nodes.cluster();
