@@ -124,6 +124,7 @@ pub mod internal {
         rotations::next_rotation,
         submission::outdated,
         values::{refuse_pending_deletion, sort_group, sort_state},
+        versions::KeyOutline,
     };
     pub use crate::{
         operator::submit::draft,

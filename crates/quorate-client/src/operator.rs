@@ -49,7 +49,7 @@ use quorate_rpc::Deadline;
 use quorate_types::{AuditEntry, Cluster, Endpoint, NodeIndex, RosterError, SignedRoster};
 use std::{
     path::PathBuf,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{Arc, Mutex, atomic::AtomicBool},
 };
 
 /// The parties to which an operator connects.
@@ -71,6 +71,8 @@ pub struct Operator {
     client: Client,
     parties: Arc<Parties>,
     is_unproven: AtomicBool,
+    /// The value of [`Operator::rely_on`].
+    basis: Mutex<Option<Current>>,
 }
 
 impl Operator {
@@ -100,7 +102,13 @@ impl Operator {
         let client = builder.build()?;
         client.0.pins.share_listings();
         let parties = Arc::new(Parties::new(identity.clone(), selection, &client)?);
-        Ok(Self { client, identity, parties, is_unproven: AtomicBool::new(false) })
+        Ok(Self {
+            client,
+            identity,
+            parties,
+            is_unproven: AtomicBool::new(false),
+            basis: Mutex::default(),
+        })
     }
 
     /// Opens the operator of a home directory with a coordinator that the operator runs itself, for
@@ -122,7 +130,13 @@ impl Operator {
         client.0.pins.share_listings();
         let selection = Selection::Beside(coordinator);
         let parties = Arc::new(Parties::new(identity.clone(), selection, &client)?);
-        Ok(Self { client, identity, parties, is_unproven: AtomicBool::new(false) })
+        Ok(Self {
+            client,
+            identity,
+            parties,
+            is_unproven: AtomicBool::new(false),
+            basis: Mutex::default(),
+        })
     }
 
     /// Returns the key with which the operator signs orders.
@@ -158,6 +172,7 @@ impl Operator {
             client: self.client.clone(),
             parties: Arc::clone(&self.parties),
             is_unproven: self.accepts_unproven().into(),
+            basis: Mutex::default(),
         }
     }
 
@@ -326,6 +341,12 @@ impl Client {
             Selection::Coordinators(self.0.routes.endpoints().to_vec())
         };
         let parties = Arc::new(Parties::new(identity.clone(), selection, self)?);
-        Ok(Operator { identity, client: self.clone(), parties, is_unproven: false.into() })
+        Ok(Operator {
+            identity,
+            client: self.clone(),
+            parties,
+            is_unproven: false.into(),
+            basis: Mutex::default(),
+        })
     }
 }

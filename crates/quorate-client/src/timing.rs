@@ -167,6 +167,10 @@ pub(crate) const RENEWAL_TICK_MILLIS: u64 = 1000;
 /// attempts. The order's grace period is added.
 pub(crate) const CEREMONY_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The time for which a command's checks use the value that its draft has read. A signer who takes
+/// longer has it read again.
+pub(crate) const VALUE_LIFETIME: Duration = Duration::from_secs(1);
+
 /// The time that operators have to submit a drafted order. Several people must sign it first.
 pub(crate) const ORDER_LIFE: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 

@@ -28,9 +28,14 @@ impl Revision {
         subject: &Revised,
         unfinished: Unfinished,
     ) -> Result<Self, Failure> {
-        let current = operator.current(subject).await?;
+        Ok(Self::new(operator, operator.current(subject).await?, unfinished))
+    }
+
+    /// Does [`Self::read`] with a value that the caller has read beside other things.
+    pub(crate) fn new(operator: &Operator, current: Current, unfinished: Unfinished) -> Self {
         caveats(operator, &current).iter().for_each(|line| eprintln!("warning: {line}"));
-        Ok(Self { current, unfinished })
+        operator.rely_on(&current);
+        Self { current, unfinished }
     }
 
     /// Signs `action` as the next revision, and submits it or writes it to a file.

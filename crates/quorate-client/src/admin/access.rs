@@ -120,8 +120,13 @@ impl Admin<'_> {
     /// [`AdminError::UnknownClient`], [`AdminError::UnknownGroup`]; [`AdminError::Invalid`] for an
     /// operation that the key cannot perform.
     pub async fn grant(&self, key: &KeyName, grant: &NewGrant) -> Result<Order, AdminError> {
-        let grantees = self.grantees(key.as_str(), grant).await?;
-        self.change_access(key, |access| self.put_grants(access, grantees, grant)).await
+        let subject = Revised::Access(key.clone());
+        let (grantees, current) = tokio::join!(
+            Box::pin(self.grantees(key.as_str(), grant)),
+            Box::pin(self.operator.current(&subject))
+        );
+        let grantees = grantees?;
+        self.change_access(current?, |access| self.put_grants(access, grantees, grant)).await
     }
 
     /// Drafts the order that withdraws the grants of clients, by name or public key, and of groups.
@@ -134,15 +139,15 @@ impl Admin<'_> {
         clients: &[&str],
         groups: &[&str],
     ) -> Result<Order, AdminError> {
-        self.change_access(key, |access| withdraw(access, clients, groups)).await
+        let current = self.operator.current(&Revised::Access(key.clone())).await?;
+        self.change_access(current, |access| withdraw(access, clients, groups)).await
     }
 
     async fn change_access(
         &self,
-        key: &KeyName,
+        current: Current,
         edit: impl FnOnce(&mut SetAccess) -> Result<(), AdminError>,
     ) -> Result<Order, AdminError> {
-        let current = self.operator.current(&Revised::Access(key.clone())).await?;
         let (_, mut access) = self.next_access(&current).await?;
         edit(&mut access)?;
         Ok(self.operator.draft_change(&current, Action::SetAccess(access), self.life))
@@ -171,7 +176,15 @@ impl Admin<'_> {
     /// As [`Admin::grant`].
     #[doc(hidden)]
     pub async fn grantees(&self, name: &str, grant: &NewGrant) -> Result<Vec<Grantee>, AdminError> {
-        let key = self.operator.client().key(name).await?;
+        let groups = async {
+            if grant.groups.is_empty() { Ok(Vec::new()) } else { self.operator.groups().await }
+        };
+        let (key, known, groups) = tokio::join!(
+            Box::pin(self.operator.client().key(name)),
+            Box::pin(self.operator.known_clients()),
+            Box::pin(groups)
+        );
+        let key = key?;
         let purpose = key.public().purpose;
         if let Some(other) = grant.operations.iter().find(|o| !purpose.allows(**o)) {
             let rule = format!("{name} has the purpose {purpose}, so a grant cannot allow {other}");
@@ -186,22 +199,20 @@ impl Admin<'_> {
             );
             return Err(AdminError::Invalid(rule));
         }
-        let known = self.operator.known_clients().await?;
+        let known = known?;
         let mut grantees = Vec::new();
         for text in &grant.clients {
             let (name, client) = find_client(&known, text)?;
             grantees.push(Grantee::Client { client, name });
         }
-        if !grant.groups.is_empty() {
-            let known = self.operator.groups().await?;
-            for text in &grant.groups {
-                let name = GroupName::new(text).map_err(AdminError::invalid)?;
-                // A grant to a mistyped group would take effect once somebody creates that group.
-                if known.iter().all(|group| group.name != name) {
-                    return Err(AdminError::UnknownGroup(name));
-                }
-                grantees.push(Grantee::Group(name));
+        let groups = groups?;
+        for text in &grant.groups {
+            let name = GroupName::new(text).map_err(AdminError::invalid)?;
+            // A grant to a mistyped group would take effect once somebody creates that group.
+            if groups.iter().all(|group| group.name != name) {
+                return Err(AdminError::UnknownGroup(name));
             }
+            grantees.push(Grantee::Group(name));
         }
         Ok(grantees)
     }
@@ -234,7 +245,11 @@ impl Admin<'_> {
             return Ok(());
         }
         let client = self.operator.client();
-        let newest = client.key(access.name.as_str()).await?;
+        // The reading of these grants has pinned the version that they come from.
+        let newest = match client.pinned_key(access.name.as_str())? {
+            Some(newest) => newest,
+            None => client.key(access.name.as_str()).await?,
+        };
         for key in client.versions(&newest).await? {
             for grant in &key.ordered().grants {
                 // The old grant is still valid, and the new order does not name its client.

@@ -26,7 +26,11 @@ impl Admin<'_> {
     /// # Errors
     /// [`AdminError::RevokedKey`]; [`AdminError::Invalid`] if another client has the name.
     pub async fn add_client(&self, name: PartyName, key: PublicKey) -> Result<Order, AdminError> {
-        let known = self.operator.known_clients().await?;
+        let (known, order) = tokio::join!(
+            Box::pin(self.operator.known_clients()),
+            Box::pin(self.operator.draft_client(name.clone(), key, self.life))
+        );
+        let known = known?;
         if known.iter().any(|k| k.client == key && k.revoked) {
             return Err(AdminError::RevokedKey(name));
         }
@@ -35,7 +39,7 @@ impl Admin<'_> {
             let rule = format!("another client is called {name}; revoke it first");
             return Err(AdminError::Invalid(rule));
         }
-        Ok(self.operator.draft_client(name, key, self.life).await?)
+        Ok(order?)
     }
 
     /// Drafts the order that ends all access of a client, permanently.
@@ -54,16 +58,23 @@ impl Admin<'_> {
             Err(error) if error.is_denied() => Vec::new(),
             clients => clients?,
         };
-        let active = clients.into_iter().filter(|c| !c.revoked);
-        Ok(active.filter_map(|c| Some((c.name?, c.client))).collect())
+        Ok(active(clients))
     }
 
     /// Returns the grants whose clients are not revoked.
     pub(super) async fn unrevoked(&self, grants: &[Grant]) -> Result<Vec<Grant>, AdminError> {
-        let clients = self.operator.known_clients().await?;
-        let is_revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
-        Ok(grants.iter().filter(|grant| !is_revoked(grant)).cloned().collect())
+        Ok(unrevoked(&self.operator.known_clients().await?, grants))
     }
+}
+
+pub(super) fn active(clients: Vec<ClientEntry>) -> Vec<(PartyName, PublicKey)> {
+    let active = clients.into_iter().filter(|c| !c.revoked);
+    active.filter_map(|c| Some((c.name?, c.client))).collect()
+}
+
+pub(super) fn unrevoked(clients: &[ClientEntry], grants: &[Grant]) -> Vec<Grant> {
+    let is_revoked = |g: &Grant| clients.iter().any(|c| c.client == g.client && c.revoked);
+    grants.iter().filter(|grant| !is_revoked(grant)).cloned().collect()
 }
 
 /// Finds a registered, unrevoked client by name or public key.

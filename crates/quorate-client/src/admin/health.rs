@@ -70,20 +70,39 @@ impl Admin<'_> {
     /// Examines nodes, coordinators, keys, schedules, seal, renewals, canaries, logs and backups. It
     /// also works during an outage, and then lists what it could not check.
     pub async fn health(&self) -> Health {
-        let status = self.operator.status().await;
-        let version = status.as_ref().ok().map(|status| status.roster_version);
-        let mut health = self.health_with(status.map(|status| status.nodes)).await;
+        let mut version = None;
+        let nodes = async {
+            let status = self.operator.status().await?;
+            version = Some(status.roster_version);
+            Ok(status.nodes)
+        };
+        let mut health = self.health_with(Box::pin(nodes)).await;
         version.into_iter().for_each(|version| health.note_coordinator_roster(version));
         health
     }
 
-    /// Does [`Admin::health`] with a status that the caller has fetched. Not a stable interface.
+    /// Does [`Admin::health`] beside the caller's question for the status. Not a stable interface.
     #[doc(hidden)]
-    pub async fn health_with(&self, nodes: Result<Vec<NodeStatus>, Error>) -> Health {
+    pub async fn health_with(
+        &self,
+        nodes: impl Future<Output = Result<Vec<NodeStatus>, Error>>,
+    ) -> Health {
         let operator = self.operator;
         let no_filter = KeyFilter::default();
-        let status = nodes.as_deref().unwrap_or_default();
-        let obstacles = hint::obstacles(status);
+        // Every look-up is about the nodes of the newest roster.
+        operator.try_newer_roster().await;
+        // These leave out the nodes that cannot answer, and so follow the status.
+        let by_status = async {
+            let nodes = nodes.await;
+            let status = nodes.as_deref().unwrap_or_default();
+            let obstacles = hint::obstacles(status);
+            let found = tokio::join!(
+                age::fetch(operator, &obstacles),
+                Box::pin(identities::fetch(operator, &obstacles)),
+                Box::pin(Backups::read(operator, None, status)),
+            );
+            (nodes, found)
+        };
         // Concurrently, so that the timeouts of an outage do not add up.
         let (
             alarms,
@@ -93,13 +112,11 @@ impl Admin<'_> {
             ended,
             ending,
             standings,
-            oldest,
-            renewed,
+            (nodes, (oldest, renewed, backups)),
             freezes,
             mandates,
             approvals,
             cooling,
-            backups,
         ) = tokio::join!(
             operator.log_alarms(),
             operator.client().canaries(),
@@ -108,13 +125,11 @@ impl Admin<'_> {
             self.names_of_gaps(ScheduleScope::FirstGaps),
             Box::pin(operator.schedule_ends(ScheduleScope::FirstGaps)),
             seal::fetch(operator),
-            age::fetch(operator, &obstacles),
-            Box::pin(identities::fetch(operator, &obstacles)),
+            Box::pin(by_status),
             Box::pin(operator.freezes()),
             Box::pin(operator.mandates()),
             Box::pin(operator.approval_findings()),
             Box::pin(operator.cooling_off()),
-            Box::pin(Backups::read(operator, None, status)),
         );
         let mut omitted = Vec::new();
         let mut unchecked = Vec::new();

@@ -17,12 +17,30 @@ impl Admin<'_> {
         wanted: Option<bool>,
         was_hybrid: bool,
     ) -> Result<bool, AdminError> {
+        let may_matter = !wanted.unwrap_or(was_hybrid) && purpose.can_be_hybrid();
+        let is_required = may_matter && self.is_hybrid_required().await;
+        self.settle_hybrid_under(is_required, name, purpose, wanted, was_hybrid)
+    }
+
+    pub(super) async fn is_hybrid_required(&self) -> bool {
+        let rule = tokio::time::timeout(RULE_LOOKUP, Box::pin(self.operator.hybrid_rule())).await;
+        matches!(rule, Ok(Ok(rule)) if rule.is_in_force())
+    }
+
+    /// Does [`Self::settle_hybrid`] with a rule that has been read.
+    pub(super) fn settle_hybrid_under(
+        &self,
+        is_required: bool,
+        name: &KeyName,
+        purpose: Purpose,
+        wanted: Option<bool>,
+        was_hybrid: bool,
+    ) -> Result<bool, AdminError> {
         let is_hybrid = wanted.unwrap_or(was_hybrid);
         if is_hybrid || !purpose.can_be_hybrid() {
             return Ok(is_hybrid);
         }
-        let rule = tokio::time::timeout(RULE_LOOKUP, Box::pin(self.operator.hybrid_rule())).await;
-        if !matches!(rule, Ok(Ok(rule)) if rule.is_in_force()) {
+        if !is_required {
             return Ok(false);
         }
         if wanted.is_some() {

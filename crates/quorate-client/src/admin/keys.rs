@@ -8,13 +8,15 @@ use super::{
     hybrid::{make_hybrid, refuse_import},
 };
 use crate::{
+    board::OwnerRule,
     error::Error,
     network::api::{Heads, KeySummary},
     transfer::import::OwnedKey,
 };
+use quorate_crypto::PublicKey;
 use quorate_types::{
-    Action, Committee, CreateKey, Grant, Hash, ImportKey, KeyName, KeyVersion, Order, Purpose,
-    Rights, Suite,
+    Action, Committee, CreateKey, Grant, Hash, ImportKey, KeyName, KeyVersion, Order, PartyName,
+    Purpose, Rights, Suite,
 };
 
 /// The options of a new key.
@@ -96,16 +98,24 @@ impl NewKey {
     }
 }
 
+/// The state of the cluster on which the order for a new key builds.
+struct Setting {
+    threshold: Option<u16>,
+    is_hybrid_required: bool,
+    owner_rule: Option<OwnerRule>,
+    clients: Result<Vec<(PartyName, PublicKey)>, AdminError>,
+}
+
 impl Admin<'_> {
     /// Drafts the order that creates a key.
     ///
     /// # Errors
     /// [`AdminError::KeyExists`]; the errors about committees and clients.
     pub async fn create_key(&self, key: &NewKey) -> Result<Order, AdminError> {
-        let threshold = self.threshold(key.threshold).await?;
-        let heads = self.operator.heads(Some(&key.name)).await?;
+        let (setting, heads) = self.read_setting(key).await?;
+        let heads = heads?;
         self.refuse_existing(key, &heads).await?;
-        let create = self.creation(key, threshold, &heads).await?;
+        let create = self.creation(key, setting, &heads).await?;
         Ok(self.order(Action::CreateKey(create), heads.key))
     }
 
@@ -140,33 +150,52 @@ impl Admin<'_> {
     /// As [`Admin::import_key`].
     #[doc(hidden)]
     pub async fn imported_version(&self, key: &NewKey) -> Result<(CreateKey, Hash), AdminError> {
-        let threshold = self.threshold(key.threshold).await?;
-        let heads = match self.operator.heads(Some(&key.name)).await {
+        let (setting, heads) = self.read_setting(key).await?;
+        let heads = match heads {
             // The owner may be unknown to the cluster, and a new key's order has no predecessor anyway.
             Err(error) if error.is_denied() => Heads::default(),
             heads => heads?,
         };
-        let create = self.creation(key, threshold, &heads).await?;
+        let create = self.creation(key, setting, &heads).await?;
         refuse_import(&create)?;
         Ok((create, heads.key))
+    }
+
+    /// Reads in one round what a new key depends on, and the heads of its chains.
+    async fn read_setting(
+        &self,
+        key: &NewKey,
+    ) -> Result<(Setting, Result<Heads, Error>), AdminError> {
+        let may_need_rule = !key.hybrid && key.purpose.can_be_hybrid();
+        let (threshold, heads, is_hybrid_required, owner_rule, clients) = tokio::join!(
+            Box::pin(self.threshold(key.threshold)),
+            Box::pin(self.operator.heads(Some(&key.name))),
+            Box::pin(async { may_need_rule && self.is_hybrid_required().await }),
+            Box::pin(self.operator.client().owner_rule_among(&|_| true)),
+            Box::pin(self.active_clients()),
+        );
+        Ok((Setting { threshold: threshold?, is_hybrid_required, owner_rule, clients }, heads))
     }
 
     async fn creation(
         &self,
         key: &NewKey,
-        threshold: Option<u16>,
+        setting: Setting,
         heads: &Heads,
     ) -> Result<CreateKey, AdminError> {
         let was_hybrid = key.version > KeyVersion::FIRST
             && heads.key_order.is_some()
             && self.operator.key_in_force(&key.name).await.is_ok_and(|k| k.scheme().is_hybrid());
-        let hybrid = self.settle_hybrid(&key.name, key.purpose, None, key.hybrid || was_hybrid);
-        let key = &NewKey { hybrid: hybrid.await?, ..key.clone() };
-        let committee = self.choose_committee(&key.nodes, threshold, key.tolerance).await?;
+        let Setting { threshold, is_hybrid_required, owner_rule, clients } = setting;
+        let was_hybrid = key.hybrid || was_hybrid;
+        let hybrid =
+            self.settle_hybrid_under(is_hybrid_required, &key.name, key.purpose, None, was_hybrid)?;
+        let key = &NewKey { hybrid, ..key.clone() };
+        let committee =
+            self.choose_committee_under(owner_rule, &key.nodes, threshold, key.tolerance).await?;
         let acknowledge_fragile =
             key.tolerance.acknowledge_fragile || self.excuses_site(&key.name, &committee).await?;
-        let known = self.active_clients().await?;
-        let grants = grants(&known, &key.clients, end_of_grants(key.grant_days, self.now()))?;
+        let grants = grants(&clients?, &key.clients, end_of_grants(key.grant_days, self.now()))?;
         // Failed attempts have used up epoch numbers, so start above those of earlier orders.
         Ok(CreateKey { acknowledge_fragile, ..key.action(committee, first_number(heads), grants)? })
     }

@@ -3,12 +3,15 @@
 use super::{
     Admin, AdminError, Clients, Notice, RefreshSchedule, Tolerance,
     chain::Chain,
-    clients::{end_of_grants, grants, restated},
+    clients::{active, end_of_grants, grants, restated, unrevoked},
     committee::{committee, indices, receipts},
     hybrid::make_hybrid,
     rotations::next_rotation,
 };
-use crate::{key::Key, network::api::Heads, transfer::import::OwnedKey};
+use crate::{
+    key::Key, network::api::Heads, operator::ClientEntry, transfer::import::OwnedKey,
+    trust::access::KeyAccess,
+};
 use quorate_recovery::recovery_between;
 use quorate_types::{
     Action, CreateKey, Grant, Grantee, KeyName, KeyVersion, Order, Repeat, Roster, RotateKey,
@@ -52,6 +55,20 @@ pub struct Rotation {
     pub heads: Heads,
 }
 
+/// What the draft of a key's next version builds on. Not a stable interface.
+#[doc(hidden)]
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct KeyOutline {
+    /// The newest version.
+    pub newest: Key,
+    /// The key's grants.
+    pub access: KeyAccess,
+    heads: Heads,
+    clients: Vec<ClientEntry>,
+    is_hybrid_required: bool,
+}
+
 impl Admin<'_> {
     /// Drafts the order that creates the next version of a key. Older versions still decrypt, and
     /// never sign again.
@@ -64,7 +81,7 @@ impl Admin<'_> {
         name: &KeyName,
         new: &NewVersion,
     ) -> Result<Rotation, AdminError> {
-        self.rotation(name, new, None).await
+        self.rotation(self.outline(name).await?, new, None)
     }
 
     /// Drafts the order under which this home deals `owned` as the next version of a key.
@@ -78,22 +95,48 @@ impl Admin<'_> {
         new: &NewVersion,
         owned: &OwnedKey,
     ) -> Result<Rotation, AdminError> {
-        self.rotation(name, new, Some(owned)).await
+        self.rotation(self.outline(name).await?, new, Some(owned))
     }
 
-    async fn rotation(
+    /// Reads in one round what [`Self::rotation`] needs. Not a stable interface.
+    ///
+    /// # Errors
+    /// [`AdminError::Call`].
+    #[doc(hidden)]
+    pub async fn outline(&self, name: &KeyName) -> Result<KeyOutline, AdminError> {
+        let operator = self.operator;
+        let (newest, heads, access, clients, is_hybrid_required) = tokio::join!(
+            Box::pin(operator.key_in_force(name)),
+            Box::pin(operator.heads(Some(name))),
+            Box::pin(operator.client().access(name.as_str())),
+            Box::pin(operator.known_clients()),
+            Box::pin(self.is_hybrid_required()),
+        );
+        let (newest, heads, access, clients) = (newest?, heads?, access?, clients?);
+        Ok(KeyOutline { newest, access, heads, clients, is_hybrid_required })
+    }
+
+    /// Drafts the next version, which this home deals if it is `owned`. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Admin::rotate_key_to`].
+    #[doc(hidden)]
+    pub fn rotation(
         &self,
-        name: &KeyName,
+        outline: KeyOutline,
         new: &NewVersion,
         owned: Option<&OwnedKey>,
     ) -> Result<Rotation, AdminError> {
-        let previous = self.operator.key_in_force(name).await?;
-        let new = &self.settled(new, &previous).await?;
-        let heads = self.operator.heads(Some(name)).await?;
+        let KeyOutline { newest: previous, access, heads, clients, is_hybrid_required } = outline;
+        let (name, purpose) = (&previous.name().clone(), previous.public().purpose);
+        let was_hybrid = previous.scheme().is_hybrid();
+        let hybrid =
+            self.settle_hybrid_under(is_hybrid_required, name, purpose, new.hybrid, was_hybrid)?;
+        let new = &NewVersion { hybrid: Some(hybrid), ..new.clone() };
         let chain = Chain::from_heads(name, &heads)?;
         let skips = new.past_failed || may_be_lost(&heads);
         let version = next_version(chain.newest, previous.version(), skips)?;
-        let grants = self.grants_of_version(&previous, new).await?;
+        let grants = self.grants_under(&access, clients, &previous, new)?;
         let cluster = self.operator.cluster();
         let roster = cluster.roster();
         let first = chain.first_number;
@@ -140,16 +183,29 @@ impl Admin<'_> {
         newest: &Key,
         new: &NewVersion,
     ) -> Result<Vec<Grant>, AdminError> {
-        let current = self.operator.client().access(newest.name().as_str()).await?;
+        let (current, clients) = tokio::join!(
+            Box::pin(self.operator.client().access(newest.name().as_str())),
+            Box::pin(self.operator.known_clients())
+        );
+        self.grants_under(&current?, clients?, newest, new)
+    }
+
+    fn grants_under(
+        &self,
+        current: &KeyAccess,
+        clients: Vec<ClientEntry>,
+        newest: &Key,
+        new: &NewVersion,
+    ) -> Result<Vec<Grant>, AdminError> {
         if !new.clients.is_empty() {
             if current.order.is_some() {
                 self.notice(Notice::GrantsCoverVersions(newest.name().clone()));
             }
-            let known = self.active_clients().await?;
+            let known = active(clients);
             let named = Clients::Named(new.clients.clone());
             return grants(&known, &named, end_of_grants(new.grant_days, self.now()));
         }
-        let mut grants = self.unrevoked(&newest.ordered().grants).await?;
+        let mut grants = unrevoked(&clients, &newest.ordered().grants);
         let now = self.now();
         if current.order.is_some() {
             // Signers would take a client whose grant was withdrawn for one that gets the version.

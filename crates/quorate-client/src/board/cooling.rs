@@ -174,6 +174,13 @@ impl Operator {
         Ok(CoolingOff { owner: self.client().owner_rule_in(&rules), ..cooling })
     }
 
+    /// Reads only the rules, and only through coordinators, for a warning that the nodes check again.
+    pub(crate) async fn cooling_rules(&self) -> Result<CoolingOff, Error> {
+        let rules = self.client().read_board(Section::Cooling, None).await?;
+        let now = (self.client().0.clock)();
+        Ok(CoolingOff::new(&self.cluster(), &rules, &Reading::default(), &[], [now; 2]))
+    }
+
     /// Reads a section, and calls directly the nodes that the coordinators keep silent.
     async fn read_beside(
         &self,

@@ -25,7 +25,7 @@ use quorate_board::{
     Held, Notice, Section, SignedPosting, VerifiedPosting,
     mandate::{self, EndMandate, InForce, Mandates},
 };
-use quorate_quorum::board::Reading;
+use quorate_quorum::{board::Reading, reads::Read};
 use quorate_rpc::Fault;
 use quorate_types::{
     Action, Cluster, Committee, Format, Grantee, GroupName, Hash, KeyName, KeyVersion, Millis,
@@ -217,7 +217,7 @@ impl Client {
 
     async fn read_mandates(&self) -> Result<Reading, Error> {
         let reading = self.read_board(Section::Mandates, None).await?;
-        let most = self.cluster().roster().nodes.len() / 2 + 1;
+        let most = Read::Statement.quorum(self.cluster().roster().nodes.len());
         let is_withheld =
             reading.withheld.iter().any(|hash| reading.holders(*hash).count() >= most);
         if (reading.by.len() < most && !reading.is_unknown()) || is_withheld {
@@ -234,13 +234,15 @@ impl Operator {
     /// # Errors
     /// As there, and as [`Operator::known_clients`].
     pub async fn mandates(&self) -> Result<Vec<MandateStatus>, Error> {
-        let mut listed = self.client().mandates().await?;
+        let (listed, known) =
+            tokio::join!(Box::pin(self.client().mandates()), Box::pin(self.known_clients()));
+        let mut listed = listed?;
         let holder = |status: &MandateStatus| match status.holder {
             Grantee::Client { client, .. } if status.is_current => Some(client),
             _ => None,
         };
         if listed.iter().any(|status| holder(status).is_some()) {
-            let mut revoked = self.known_clients().await?;
+            let mut revoked = known?;
             revoked.retain(|known| known.revoked);
             for status in &mut listed {
                 if revoked.iter().any(|known| Some(known.client) == holder(status)) {

@@ -105,6 +105,7 @@ impl Operator {
     ) -> Result<CarriedOut, Error> {
         self.client.0.ask_roster_once().await?;
         self.keep_withdrawal(order);
+        *quorate_host::sync::lock(&self.basis) = None;
         // Nodes check this too. Here a missing signature gets a precise error without a call.
         let verified = VerifiedOrder::verify(&self.cluster(), order)?;
         verified.check_fresh(now())?;

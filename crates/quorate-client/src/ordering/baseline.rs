@@ -112,11 +112,15 @@ impl Ordering<'_> {
     }
 
     async fn compare_order(&self, reviewed: &mut ReviewedOrder) {
-        if reviewed.objection.is_none() {
-            reviewed.stale = self.admin.objection(&reviewed.order).await.ok().flatten();
-        }
-        reviewed.grants = self.grants_before(&reviewed.order).await;
-        reviewed.epoch = self.epoch_before(&reviewed.order).await;
+        let (order, is_valid) = (&reviewed.order, reviewed.objection.is_none());
+        let stale = async {
+            if is_valid { self.admin.objection(order).await.ok().flatten() } else { None }
+        };
+        (reviewed.stale, reviewed.grants, reviewed.epoch) = tokio::join!(
+            Box::pin(stale),
+            Box::pin(self.grants_before(order)),
+            Box::pin(self.epoch_before(order))
+        );
         if let Some(home) = &self.operator.client().0.home {
             reviewed.fall_back_on_pin(home);
         }
@@ -175,5 +179,5 @@ fn concerns_grants(order: &Order) -> bool {
 
 pub(super) const NOT_ASKED: &str =
     "the cluster was not asked; `quorate order sign` asks before it signs";
-/// The number of orders that are looked up concurrently.
-const AT_ONCE: usize = 16;
+/// The number of orders that are looked up concurrently, each with up to four questions.
+const AT_ONCE: usize = 8;

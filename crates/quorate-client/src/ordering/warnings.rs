@@ -65,7 +65,7 @@ impl Ordering<'_> {
             return None;
         }
         let rules =
-            timeout(COOLING_LOOKUP, Box::pin(self.operator.cooling_off())).await.ok()?.ok()?;
+            timeout(COOLING_LOOKUP, Box::pin(self.operator.cooling_rules())).await.ok()?.ok()?;
         giving.iter().find_map(|order| {
             let wait = rules.wait(order.action.key()).as_secs().saturating_mul(1000);
             (wait > 0 && order.issued_at.plus(wait) >= order.expires_at).then(|| {

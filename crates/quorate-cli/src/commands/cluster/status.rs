@@ -21,6 +21,7 @@ use quorate_client::{
 };
 use quorate_host::version;
 use serde_json::{Value, json};
+use tokio::sync::oneshot;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ClusterStatus {
@@ -36,9 +37,14 @@ pub(crate) struct ClusterStatus {
 /// Fails if no coordinator answers.
 pub(crate) async fn run(cx: &Context, args: &ClusterStatus) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
-    let status = operator.status().await?;
     let (admin, inbox) = (admin(&operator), Inbox::new(&operator));
-    let (mut health, pending) = tokio::join!(admin.health_with(Ok(status.nodes)), inbox.findings());
+    let (sender, nodes) = oneshot::channel();
+    let status =
+        async { operator.status().await.inspect(|status| drop(sender.send(status.nodes.clone()))) };
+    // Without the status there is no report, so its failure ends the other look-ups.
+    let nodes = async { Ok(nodes.await.unwrap_or_default()) };
+    let found = async { Ok(tokio::join!(admin.health_with(nodes), inbox.findings())) };
+    let (status, (mut health, pending)) = tokio::try_join!(Box::pin(status), Box::pin(found))?;
     health.add_findings(pending);
     let too_old = |limit| identities::too_old(&health.identities, limit, now());
     let too_old = args.max_identity_age.and_then(too_old);

@@ -10,15 +10,16 @@ use crate::{
     ordering::{
         Fate, OrderOut, Revision, Unfinished, admin,
         inbox::add_clients,
-        revision::{in_effect, revocation_doubt},
+        revision::{InEffect, in_effect, revocation_doubt},
     },
     render,
     time::{date, now},
 };
 use clap::Args;
 use quorate_client::{
-    Client, KeyAccess, Operator, PublicKey,
+    Client, Error, KeyAccess, Operator, PublicKey,
     admin::{NewGrant, internal::withdraw},
+    operator::ClientEntry,
 };
 use quorate_types::{
     Action, Grantee, KeyName, Limits, Millis, Operation, Order, PartyName, Purpose, Required,
@@ -85,15 +86,21 @@ pub(crate) struct GrantArgs {
 pub(crate) async fn grant(cx: &Context, args: &GrantArgs) -> Result<ChangeReport, Failure> {
     let operator = cx.up_to_date().await?;
     let grant = terms(args)?;
-    let mut grantees = admin(&operator).grantees(&args.name, &grant).await?;
+    let (admin, subject) = (admin(&operator), subject(&args.name)?);
+    let (grantees, current) = tokio::join!(
+        Box::pin(admin.grantees(&args.name, &grant)),
+        Box::pin(operator.current(&subject))
+    );
+    let mut grantees = grantees?;
     check_terms(operator.client(), args).await?;
     let added = add_clients(&operator, &args.new_client, &args.order).await?;
     let new = added.clients.into_iter();
     grantees.extend(new.map(|(name, client)| Grantee::Client { client, name }));
     let unfinished = Unfinished::new(cx, &format!("grant {}", args.name))?;
-    change(&operator, &args.name, &args.order, &added.orders, unfinished, |access| {
+    let next = Revision::new(&operator, current?, unfinished);
+    change(&operator, next, &args.order, &added.orders, |access| {
         super::claims::warn_of_names(access, &grantees, &grant.added_claims);
-        Ok(admin(&operator).put_grants(access, grantees, &grant)?)
+        Ok(admin.put_grants(access, grantees, &grant)?)
     })
     .await
 }
@@ -172,8 +179,13 @@ pub(crate) struct KeyUngrant {
 pub(crate) async fn ungrant(cx: &Context, args: &KeyUngrant) -> Result<ChangeReport, Failure> {
     let operator = cx.up_to_date().await?;
     let command = format!("ungrant {} {:?} {:?}", args.name, args.client, args.group);
-    let groups = operator.client().access(&args.name).await.map(|a| a.groups).unwrap_or_default();
-    change(&operator, &args.name, &args.order, &[], Unfinished::new(cx, &command)?, |access| {
+    let subject = subject(&args.name)?;
+    let (shown, next) = tokio::join!(
+        Box::pin(operator.client().access(&args.name)),
+        Box::pin(Revision::read(&operator, &subject, Unfinished::new(cx, &command)?))
+    );
+    let groups = shown.map(|access| access.groups).unwrap_or_default();
+    change(&operator, next?, &args.order, &[], |access| {
         withdraw(access, &args.client, &args.group)?;
         // Otherwise the command would seem to lock out a client that a group still lets in.
         for group in groups.iter().filter(|g| !args.group.iter().any(|n| n == g.name.as_str())) {
@@ -206,8 +218,7 @@ pub(crate) struct ShowAccess {
 /// Fails if the grants do not verify, or nobody answers.
 pub(crate) async fn show(cx: &Context, args: &ShowAccess) -> Result<AccessReport, Failure> {
     let reader = cx.reader()?;
-    let mut current = reader.client.access(&args.name).await?;
-    let checked = check(&reader, &mut current).await;
+    let (current, checked) = read(&reader, &args.name).await?;
     Ok(AccessReport { current, checked })
 }
 
@@ -264,9 +275,26 @@ impl Checked {
     }
 }
 
-/// Replaces a key's grants and groups by those that the nodes sign, if the reader may ask them.
-pub(super) async fn check(reader: &Reader, current: &mut KeyAccess) -> Checked {
-    let effect = in_effect(reader, &Revised::Access(current.access.name.clone())).await;
+/// Reads a key's grants and groups: as the nodes sign them, if the reader may ask those.
+pub(super) async fn read(reader: &Reader, name: &str) -> Result<(KeyAccess, Checked), Error> {
+    let signed = async {
+        let Ok(name) = KeyName::new(name) else { return InEffect::default() };
+        in_effect(reader, &Revised::Access(name)).await
+    };
+    let clients = async { reader.operator.as_ref()?.known_clients().await.ok() };
+    let (current, effect, clients) =
+        tokio::join!(Box::pin(reader.client.access(name)), Box::pin(signed), Box::pin(clients));
+    let mut current = current?;
+    let checked = check(reader, &mut current, effect, &clients.unwrap_or_default()).await;
+    Ok((current, checked))
+}
+
+async fn check(
+    reader: &Reader,
+    current: &mut KeyAccess,
+    effect: InEffect,
+    clients: &[ClientEntry],
+) -> Checked {
     let is_signed = effect.value.is_some();
     if let Some((Action::SetAccess(access), order)) = effect.value {
         (current.access, current.order) = (access, order);
@@ -281,7 +309,7 @@ pub(super) async fn check(reader: &Reader, current: &mut KeyAccess) -> Checked {
     }
     let mut proven = Vec::new();
     if let Some(operator) = &reader.operator {
-        for (client, name) in revoked(operator, current).await {
+        for (client, name) in revoked(clients, current) {
             match revocation_doubt(operator, client).await {
                 Some(doubt) => doubts.push(format!("the revocation of {name}: {doubt}")),
                 None => proven.push((client, name)),
@@ -292,8 +320,7 @@ pub(super) async fn check(reader: &Reader, current: &mut KeyAccess) -> Checked {
 }
 
 /// Returns the revoked clients that a key's grants or groups name.
-async fn revoked(operator: &Operator, current: &KeyAccess) -> Vec<(PublicKey, PartyName)> {
-    let Ok(clients) = operator.known_clients().await else { return Vec::new() };
+fn revoked(clients: &[ClientEntry], current: &KeyAccess) -> Vec<(PublicKey, PartyName)> {
     let granted = current.access.grants.iter().filter_map(|grant| match &grant.to {
         Grantee::Client { client, name } => Some((*client, name.clone())),
         Grantee::Group(_) => None,
@@ -306,17 +333,18 @@ async fn revoked(operator: &Operator, current: &KeyAccess) -> Vec<(PublicKey, Pa
     named.into_iter().collect()
 }
 
+fn subject(name: &str) -> Result<Revised, Failure> {
+    Ok(Revised::Access(KeyName::new(name).map_err(Failure::usage)?))
+}
+
 /// Applies `edit` to a key's grants, and orders the result as their next revision.
 async fn change(
     operator: &Operator,
-    name: &str,
+    next: Revision,
     out: &OrderOut,
     earlier: &[Order],
-    unfinished: Unfinished,
     edit: impl FnOnce(&mut SetAccess) -> Result<(), Failure>,
 ) -> Result<ChangeReport, Failure> {
-    let name = KeyName::new(name).map_err(Failure::usage)?;
-    let next = Revision::read(operator, &Revised::Access(name), unfinished).await?;
     let (before, mut access) = admin(operator).next_access(&next.current).await?;
     if let Err(failure) = edit(&mut access) {
         next.resume(operator, failure).await?;

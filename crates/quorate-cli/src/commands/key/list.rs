@@ -99,14 +99,18 @@ pub(crate) async fn run(cx: &Context, args: &KeyList) -> Result<ListReport, Fail
         // On stderr, so that stdout stays a plain table or one JSON document.
         eprintln!("there may be more: --after {after}");
     }
+    let admin = admin(&operator);
+    let (unproven, unprotected, reverted) = tokio::join!(
+        Box::pin(admin.unproven_cancellations(&keys)),
+        Box::pin(unprotected(operator.client(), &keys)),
+        Box::pin(reverted(&operator, &keys)),
+    );
     // The list is still worth showing without the nodes' word.
-    let unproven = admin(&operator).unproven_cancellations(&keys).await.unwrap_or_else(|error| {
+    let unproven = unproven.unwrap_or_else(|error| {
         eprintln!("warning: could not check whether cancelled deletions are in effect: {error}");
         None
     });
     let unproven = unproven.map(|names| names.iter().map(KeyName::to_string).collect());
-    let unprotected = unprotected(operator.client(), &keys).await;
-    let reverted = reverted(&operator, &keys).await;
     Ok(ListReport { keys, obstacles, unproven, unprotected, reverted, check: args.check })
 }
 

@@ -52,12 +52,12 @@ pub(super) async fn run(cx: &Context, command: &Key) -> Result<Option<Report>, F
     if client.cluster().roster().is_operator(&client.identity()) {
         return Ok(None);
     }
+    let holder = client.mandated();
     match client.mandates().await {
-        Ok(mandates) if !mandates.is_empty() => {}
+        Ok(mandates) if !mandates.is_empty() => holder.learn_from(&mandates)?,
         Err(error) if !error.is_denied() => return Err(error.into()),
         _ => return Ok(None),
     }
-    let holder = client.mandated();
     Ok(Some(match command {
         Key::Create(args) => create(&client, args).await?,
         Key::Rotate(args) => rotate(&client, args).await?,

@@ -83,16 +83,20 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
     let name = KeyName::new(args.name.as_str()).map_err(Failure::usage)?;
     let mut new = new_version(&args.new);
     new.past_failed = args.past_failed;
-    let generated = match operator.key_in_force(&name).await?.public().scheme() {
+    let admin = drafter(&operator, &args.order);
+    let mut outline = admin.outline(&name).await?;
+    let generated = match outline.newest.public().scheme() {
         // An imported key may have a size between those that can be generated.
         Scheme::Rsa { bits } => Some(dealer::generate(bits.next_multiple_of(1024), &args.order)?),
         _ => None,
     };
-    let admin = drafter(&operator, &args.order);
-    let Rotation { order, previous, refresh: schedule, heads, .. } = match &generated {
-        Some(owned) => admin.rotate_key_to(&name, &new, owned).await?,
-        None => admin.rotate_key(&name, &new).await?,
-    };
+    if generated.is_some() {
+        // Finding primes can take minutes.
+        outline = admin.outline(&name).await?;
+    }
+    let has_access_order = outline.access.order.is_some();
+    let Rotation { order, previous, refresh: schedule, heads, .. } =
+        admin.rotation(outline, &new, generated.as_ref())?;
     warn_of_ended_signing(&order.action, args.new.yes)?;
     warn_of_few_liars(&order.action, args.new.yes)?;
     let mut fate = match generated {
@@ -114,7 +118,6 @@ pub(crate) async fn run(cx: &Context, args: &KeyRotate) -> Result<Ordered<Rotate
     {
         ahead = Some(!fetched.state.disabled.includes(previous.version()));
     }
-    let has_access_order = operator.client().access(name.as_str()).await?.order.is_some();
     let refresh = follow_rotation::cover(&operator, &key, schedule, &args.new).await;
     let rotation = RotationStatus::from_heads(&heads, Some(key.create().version));
     Ok(Ordered::Done(Rotated { key, previous, ahead, has_access_order, refresh, rotation }))

@@ -230,21 +230,31 @@ impl ShowReport {
         args: &KeyShow,
     ) -> Result<Self, Failure> {
         let client = &reader.client;
-        let grants = Grants::read(reader, &key).await?;
         let asker = client.chain_reader()?;
         // A named version comes from its pin, which keeps the epoch of its last use.
         let fetch = async {
             args.version?;
             asker.version_in_force(key.name(), key.version()).await.ok()
         };
-        let (today, state, backups, approvals, freezes) = tokio::join!(
+        let rotation =
+            async { if args.version.is_none() { read_rotation(cx, &key).await } else { None } };
+        let ends = async {
+            let operator = reader.operator.as_ref().filter(|_| args.version.is_none())?;
+            let scope = quorate_client::operator::ScheduleScope::Key(key.name());
+            // A pinned key is also shown offline.
+            end_findings(operator, scope).await.ok()
+        };
+        let (grants, today, state, rotation, ends, backups, approvals, freezes) = tokio::join!(
+            Box::pin(Grants::read(reader, &key)),
             Box::pin(fetch),
-            State::read(reader, &key),
+            Box::pin(State::read(reader, &key)),
+            Box::pin(rotation),
+            Box::pin(ends),
             Box::pin(Backups::read(&asker, Some(key.name()), &[])),
             Box::pin(client.approval_rules(Some(key.name().as_str()))),
             Box::pin(asker.freezes()),
         );
-        let key = today.unwrap_or(key);
+        let (grants, key) = (grants?, today.unwrap_or(key));
         let mut freezes = freezes.map_or(Vec::new(), |list| list.freezes);
         freezes.retain(|freeze| freeze.target.covers(Some(key.name()), None));
         let mut state = state?;
@@ -280,13 +290,7 @@ impl ShowReport {
         }
         let mut history = None;
         if args.version.is_none() {
-            let rotation = read_rotation(cx, &key).await;
-            let mut ends = Vec::new();
-            if let Some(operator) = &reader.operator {
-                let scope = quorate_client::operator::ScheduleScope::Key(key.name());
-                // A pinned key is also shown offline.
-                ends = end_findings(operator, scope).await.unwrap_or_default();
-            }
+            let ends = ends.unwrap_or_default();
             history =
                 Some(History { rotation, ends, exports: Exports::read(client, &versions).await });
         }
@@ -489,7 +493,13 @@ impl State {
     }
 
     async fn read(reader: &Reader, key: &Key) -> Result<Option<Self>, Failure> {
-        let reported = match reader.client.key_state(key.name().as_str()).await {
+        // Operators learn from the nodes themselves whether the reported state is in effect.
+        let subject = Revised::KeyState(key.name().clone());
+        let (reported, effect) = tokio::join!(
+            Box::pin(reader.client.key_state(key.name().as_str())),
+            Box::pin(in_effect(reader, &subject))
+        );
+        let reported = match reported {
             // A pinned key can be shown offline, but only nodes know its state.
             Err(error @ Error::Party { .. }) => {
                 eprintln!("the key's state is unavailable: {error}");
@@ -497,8 +507,6 @@ impl State {
             }
             reported => reported?,
         };
-        // Operators learn from the nodes themselves whether that state is in effect.
-        let effect = in_effect(reader, &Revised::KeyState(key.name().clone())).await;
         let other = effect.value.filter(|(_, order)| *order != reported.order);
         let doubts = other.map(|_| OTHER_STATE.into()).into_iter().chain(effect.lines).collect();
         let receipts = reader.client.destruction_receipts(&reported.state).await?;
@@ -508,10 +516,9 @@ impl State {
 
 impl Grants {
     async fn read(reader: &Reader, key: &Key) -> Result<Self, Failure> {
-        let mut current = reader.client.access(key.name().as_str()).await;
-        let checked = match &mut current {
-            Ok(current) => Some(access::check(reader, current).await),
-            Err(_) => None,
+        let (current, checked) = match access::read(reader, key.name().as_str()).await {
+            Ok((current, checked)) => (Ok(current), Some(checked)),
+            Err(error) => (Err(error), None),
         };
         let access = match current {
             Ok(current) if current.order.is_some() => current.access,

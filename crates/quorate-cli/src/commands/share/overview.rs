@@ -51,7 +51,11 @@ pub(crate) async fn run(cx: &Context, args: &ShareStatus) -> Result<OverviewRepo
     keys.retain(|key| !key.is_destroyed());
     let limit = usize::try_from(args.limit).unwrap_or(usize::MAX);
     let plan = Plan::new(&keys, &obstacles, limit, args.all);
-    let surveyed = survey(&operator, &plan.survey, &obstacles).await?;
+    let upkeep = async {
+        if keys.is_empty() { None } else { Some(Upkeep::read(&operator, &obstacles).await) }
+    };
+    let (surveyed, upkeep) = tokio::join!(survey(&operator, &plan.survey, &obstacles), upkeep);
+    let surveyed = surveyed?;
     let counts = Counts::new(&keys, &obstacles, &plan, &surveyed);
     let mut lines: Vec<Line> =
         surveyed.into_iter().flat_map(|key| Line::surveyed(key.name, key.status)).collect();
@@ -63,12 +67,6 @@ pub(crate) async fn run(cx: &Context, args: &ShareStatus) -> Result<OverviewRepo
     // A list of problems alone keeps its order, with the worst first.
     if !plan.many || args.all {
         lines.sort_by_cached_key(Line::title);
-    }
-    let mut upkeep = None;
-    if !keys.is_empty() {
-        let gaps = admin(&operator).names_of_gaps(ScheduleScope::Gaps).await;
-        let ends = crate::commands::schedules::end_findings(&operator, ScheduleScope::All).await;
-        upkeep = Some(Upkeep { gaps, ends, oldest: age::fetch(&operator, &obstacles).await });
     }
     let behind = behind(&keys, &obstacles);
     Ok(OverviewReport {
@@ -100,6 +98,16 @@ struct Upkeep {
 }
 
 impl Upkeep {
+    async fn read(operator: &Operator, obstacles: &Obstacles) -> Self {
+        let admin = admin(operator);
+        let (gaps, ends, oldest) = tokio::join!(
+            Box::pin(admin.names_of_gaps(ScheduleScope::Gaps)),
+            Box::pin(crate::commands::schedules::end_findings(operator, ScheduleScope::All)),
+            Box::pin(age::fetch(operator, obstacles)),
+        );
+        Self { gaps, ends, oldest }
+    }
+
     fn oldest(&self) -> Option<&DatedShare> {
         self.oldest.as_ref().ok()?.as_ref()
     }

@@ -62,17 +62,22 @@ pub(crate) async fn run(
     args: &ShareStatus,
 ) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
-    let obstacles = hint::fetch_obstacles(&operator).await?;
-    let versions = Status::survey(&operator, key, &obstacles).await?;
-    let newest = versions.last().map(|status| status.key.version());
     let name = KeyName::new(key).map_err(Failure::usage)?;
-    let heads = operator.heads(Some(&name)).await?;
-    let deletion = Some(operator.key_state(&name).await?).filter(|s| s.state.deletion.is_some());
+    let (obstacles, versions, heads, state, ends) = tokio::join!(
+        Box::pin(hint::fetch_obstacles(&operator)),
+        Box::pin(operator.versions_in_force(&name)),
+        Box::pin(operator.heads(Some(&name))),
+        Box::pin(operator.key_state(&name)),
+        Box::pin(crate::commands::schedules::end_findings(&operator, ScheduleScope::Key(&name))),
+    );
+    let obstacles = obstacles?;
+    let versions = Status::survey_versions(&operator, versions?, &obstacles).await?;
+    let (newest, heads) = (versions.last().map(|status| status.key.version()), heads?);
+    let deletion = Some(state?).filter(|s| s.state.deletion.is_some());
     let cluster = operator.cluster();
     let rotation = RotationStatus::from_heads(&heads, newest);
     let rotation = rotation.map(|rotation| rotation.under(&heads, cluster.roster()));
-    let ends =
-        crate::commands::schedules::end_findings(&operator, ScheduleScope::Key(&name)).await?;
+    let ends = ends?;
     Ok(StatusReport { cluster, versions, rotation, ends, deletion, check: args.check })
 }
 
@@ -150,7 +155,14 @@ impl Status {
         obstacles: &Obstacles,
     ) -> Result<Vec<Self>, Failure> {
         let name = KeyName::new(name).map_err(Failure::usage)?;
-        let versions = operator.versions_in_force(&name).await?;
+        Self::survey_versions(operator, operator.versions_in_force(&name).await?, obstacles).await
+    }
+
+    async fn survey_versions(
+        operator: &Operator,
+        versions: Vec<Key>,
+        obstacles: &Obstacles,
+    ) -> Result<Vec<Self>, Failure> {
         let coverage = Coverage::of_versions(operator, &versions).await?;
         let mut statuses = Vec::new();
         for (key, coverage) in versions.into_iter().zip(coverage) {

@@ -15,14 +15,16 @@ use crate::{
     timing::APPROVAL_POLL,
 };
 use quorate_board::{
-    Notice, Posting, Section, SignedPosting, VerifiedPosting,
+    Notice, Posting, Section, Sheet, SignedPosting, VerifiedPosting,
     approvals::{
         Approver, CLAIM_APPROVERS, CLAIM_USE, Item, Rule, Use, binders, binding_of, rejection_of,
     },
     notice::Remark,
 };
 use quorate_crypto::hash::Label;
-use quorate_types::{Committee, Grantee, NodeIndex, Operation, RefusalReason, Unapproved, Why};
+use quorate_types::{
+    Committee, Grantee, NodeIndex, Operation, RefusalReason, SetAccess, Unapproved, Why,
+};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex},
@@ -44,13 +46,18 @@ impl Client {
         }
         rules.iter().try_for_each(|rule| self.check_attainable(rule))?;
         // A pin may have an old committee, whose approval no node would take.
-        let moved = self.0.routes.in_order();
-        let moved = match moved.first() {
-            Some(route) => self.0.moved_key(route.transport(), key).await.ok(),
-            None => None,
+        let moved = async {
+            let routes = self.0.routes.in_order();
+            self.0.moved_key(routes.first()?.transport(), key).await.ok()
         };
-        let asked = self.describe_use(ask, moved.as_ref().unwrap_or(key), work, &rules).await?;
-        let open = self.open_use(ask, &asked).await?;
+        let (moved, grants, uses) = tokio::join!(
+            Box::pin(moved),
+            Box::pin(self.access(key.name().as_str())),
+            Box::pin(self.read_board(Section::Uses, None))
+        );
+        let key_in_force = moved.as_ref().unwrap_or(key);
+        let asked = self.describe_use(ask, key_in_force, &grants?.access, work, &rules)?;
+        let open = self.open_use(ask, &asked, &uses?.sheet()).await?;
         if let Some(notify) = &ask.notify {
             let names: BTreeSet<_> = (rules.iter().flat_map(|rule| &rule.approvers))
                 .filter(|approver| approver.key != asked.requester)
@@ -103,15 +110,15 @@ impl Client {
         Ok(rules.into_iter().map(|rule| rule.rule).collect())
     }
 
-    async fn describe_use(
+    fn describe_use(
         &self,
         ask: &AskApproval,
         key: &Key,
+        grants: &SetAccess,
         work: &impl Work,
         rules: &[Rule],
     ) -> Result<Use, Error> {
         let requester = self.identity();
-        let grants = self.access(key.name().as_str()).await?.access;
         let name = grants.grants_for(requester).find_map(|grant| match &grant.to {
             Grantee::Client { name, .. } => Some(name.clone()),
             Grantee::Group(_) => None,
@@ -139,15 +146,16 @@ impl Client {
         &self,
         ask: &AskApproval,
         asked: &Use,
+        sheet: &Sheet,
     ) -> Result<Arc<VerifiedPosting>, Error> {
-        let (sheet, now) = (self.read_board(Section::Uses, None).await?.sheet(), (self.0.clock)());
+        let now = (self.0.clock)();
         let equal = sheet.0.iter().filter(|(id, held)| {
             let Notice::Use(open) = held.posting.notice() else { return false };
             *open == Use { nonce: open.nonce, ..asked.clone() }
                 && held.posting.signers().contains(&asked.requester)
                 && !held.is_over(now)
-                && binding_of(&sheet, id).is_none()
-                && rejection_of(&sheet, id).is_none()
+                && binding_of(sheet, id).is_none()
+                && rejection_of(sheet, id).is_none()
         });
         if let Some((_, held)) = equal.max_by_key(|(_, held)| held.posting.signers().len()) {
             return Ok(Arc::clone(&held.posting));

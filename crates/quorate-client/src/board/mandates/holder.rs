@@ -111,8 +111,12 @@ impl Mandated {
         let mut wanted = None;
         for _ in 0..ATTEMPTS {
             let errand = self.errand(name).await?;
-            let Some((facts, _)) = errand.own_facts().await? else { continue };
-            let newest = self.client.0.newest_key(name, true).await?;
+            let (facts, newest) = tokio::join!(
+                Box::pin(errand.own_facts()),
+                Box::pin(self.client.0.newest_key(name, true))
+            );
+            let Some((facts, _)) = facts? else { continue };
+            let newest = newest?;
             let next = KeyVersion::new(newest.version().get() + 1).unwrap_or(KeyVersion::FIRST);
             let version = *wanted.get_or_insert(next.max(facts.ordered));
             if newest.version() >= version {

@@ -1,6 +1,6 @@
 //! Signs and submits a holder's orders, and learns from the nodes what became of them.
 
-use super::{MandateError, MandateStage, Mandated};
+use super::{MandateError, MandateStage, MandateStatus, Mandated};
 use crate::{
     error::Error,
     network::api::Progress,
@@ -59,10 +59,19 @@ impl Mandated {
 
     /// Replaces the known mandates by those that the nodes state.
     async fn learn(&self) -> Result<(), Error> {
+        self.learn_from(&self.client.mandates().await?)
+    }
+
+    /// Takes the mandates from a list that the caller has just read. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails for a mandate that cannot be decoded.
+    #[doc(hidden)]
+    pub fn learn_from(&self, mandates: &[MandateStatus]) -> Result<(), Error> {
         let (inner, me) = (&self.client.0, self.client.identity());
         let mut warrants = Vec::new();
         // An operator sees all mandates, and holds none.
-        for status in self.client.mandates().await? {
+        for status in mandates {
             if status.is_current
                 && status.stage != MandateStage::Expired
                 && !inner.cluster().roster().is_operator(&me)

@@ -9,7 +9,7 @@ use crate::{error::Error, trust::mandated::Reports};
 use quorate_board::mandate::Facts;
 use quorate_rpc::Fault;
 use quorate_types::{
-    Action, Demands, Disabled, Grantee, KeyGrant, KeyName, Millis, NodeIndex, SetAccess,
+    Action, Demands, Disabled, Grantee, Hash, KeyGrant, KeyName, Millis, NodeIndex, SetAccess,
     SetKeyState, Tag, TagName, TagValue,
     authority::{Effect, Lineage, lineage::prefix, meet::effect, proof::Claim},
 };
@@ -114,16 +114,41 @@ impl Mandated {
         claim: Claim,
         edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
     ) -> Result<SetKeyState, MandateError> {
-        let edit = |facts: &Facts, now| {
-            let mut state = facts.state.value.clone();
-            edit(&mut state, now);
-            state.disable_deleted_versions();
-            Action::SetKeyState(state)
-        };
+        let edit = |facts: &Facts, now| edited(facts.state.value.clone(), edit, now);
         match self.revise(&parse(name)?, claim, &edit).await? {
             Action::SetKeyState(state) => Ok(state),
             _ => unreachable!("the result is what the edit has returned"),
         }
+    }
+
+    /// Orders the first state of a key that this client has just created, without reading it. Returns
+    /// `None` unless that is proven, and [`Self::revise_state`] then finds out why. Not a stable
+    /// interface.
+    #[doc(hidden)]
+    pub async fn first_state(
+        &self,
+        name: &KeyName,
+        edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
+    ) -> Option<SetKeyState> {
+        let errand = self.errand(name).await.ok()?;
+        let (before, now) = (SetKeyState::initial(name.clone()), errand.now());
+        let wanted = edited(before.clone(), edit, now);
+        let stated = effect(&Action::SetKeyState(before), &wanted);
+        let nonce = Lineage { effect: stated, merges: Vec::new() }.to_nonce(rand::random());
+        // Nodes refuse an order that does not build on their state, so a wrong guess changes nothing.
+        let order =
+            errand.sign(wanted.with_revision(1), Hash::default(), now, nonce).await.ok()??;
+        errand.submit(&order).await.ok()?;
+        let cluster = self.client.cluster();
+        let is_proven = |reports: &Reports| {
+            let holders = reports.holders().collect();
+            let lacks =
+                |claim: &Claim| claim.shortfall(errand.committee(), cluster.roster(), &holders);
+            claims(stated).iter().find_map(lacks).is_none()
+        };
+        let reports = errand.inspect(Some(&order), &is_proven).await.ok()?;
+        self.client.0.demands.forget(name);
+        order.key_state().cloned().filter(|_| is_proven(&reports))
     }
 
     /// Changes a key's grants, like [`Self::revise_state`]. Not a stable interface.
@@ -240,6 +265,16 @@ impl Errand<'_> {
         }
         Ok(())
     }
+}
+
+fn edited(
+    mut state: SetKeyState,
+    edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
+    now: Millis,
+) -> Action {
+    edit(&mut state, now);
+    state.disable_deleted_versions();
+    Action::SetKeyState(state)
 }
 
 fn claims(effect: Effect) -> Vec<Claim> {

@@ -14,7 +14,7 @@ use crate::{
     timing::PROBE_TIMEOUT,
 };
 use quorate_crypto::{IdentityKey, tdh2::Divisor};
-use quorate_quorum::{Peer, Pool, carrier::signers_with_rounds};
+use quorate_quorum::{Peer, Pool, carrier::signers_with_rounds, reads::Read};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, bounded,
     v1::{self, node_client::NodeClient, orders_client::OrdersClient},
@@ -94,7 +94,7 @@ impl NodesTransport {
             }
         };
         // Ask half of the nodes, so that a lagging one does not hide the newest order.
-        let outcome = self.pool.ask(&nodes, nodes.len().div_ceil(2), deadline, call).await;
+        let outcome = self.pool.read(Read::Direct, &nodes, deadline, call).await;
         if outcome.answers.is_empty() {
             return Err(most_informative(outcome.failures));
         }
@@ -143,7 +143,7 @@ impl Transport for NodesTransport {
             let nodes = self.pool.indices();
             let reading = Reading::new(&self.statements, deadline).await;
             let call = |_: NodeIndex, channel: Channel| fetch_chain(channel, reading.clone());
-            let outcome = self.pool.ask(&nodes, nodes.len().div_ceil(2), deadline, call).await;
+            let outcome = self.pool.read(Read::Direct, &nodes, deadline, call).await;
             if outcome.answers.is_empty() {
                 return Err(most_informative(outcome.failures));
             }
@@ -169,7 +169,6 @@ impl Transport for NodesTransport {
     ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
         Box::pin(async move {
             let nodes = self.pool.indices();
-            let want = nodes.len().div_ceil(2);
             let reading = Reading::new(&self.statements, deadline).await;
             let call = |_: NodeIndex, channel: Channel| {
                 let name = name.to_string();
@@ -182,7 +181,7 @@ impl Transport for NodesTransport {
                     Ok(records(node(channel).get_key(request).await?.into_inner()))
                 }
             };
-            let outcome = self.pool.ask(&nodes, want, deadline, call).await;
+            let outcome = self.pool.read(Read::Direct, &nodes, deadline, call).await;
             // One answer is enough to go on, since the caller verifies the records.
             if outcome.answers.is_empty() {
                 return Err(most_informative(outcome.failures));
@@ -244,7 +243,7 @@ impl Transport for NodesTransport {
                 let request = reading.request(v1::NodeStatusRequest {});
                 async move { Ok(node(channel).status(request?).await?.into_inner()) }
             };
-            let outcome = self.pool.ask_all(&self.pool.indices(), deadline, call).await;
+            let outcome = self.pool.read(Read::Report, &self.pool.indices(), deadline, call).await;
             if outcome.answers.is_empty() {
                 return Err(Error::party(&self.party(), most_informative(outcome.failures)));
             }
@@ -289,7 +288,7 @@ impl Transport for NodesTransport {
                     reading.request(v1::ListKeysRequest { page_size: 0, after: after.clone() });
                 async move { Ok(node(channel).list_keys(request?).await?.into_inner()) }
             };
-            let outcome = self.pool.ask_all(&self.pool.indices(), deadline, call).await;
+            let outcome = self.pool.read(Read::Report, &self.pool.indices(), deadline, call).await;
             if outcome.answers.is_empty() {
                 return Err(Error::party(&self.party(), most_informative(outcome.failures)));
             }

@@ -1,8 +1,12 @@
 //! Reads the value of a subject from the nodes' signed reports, and drafts the orders that build on it.
 
 use super::{Answers, Operator};
-use crate::{error::Error, timing::now};
+use crate::{
+    error::Error,
+    timing::{VALUE_LIFETIME, now},
+};
 use quorate_crypto::PublicKey;
+use quorate_host::sync::lock;
 use quorate_types::{
     Action, Hash, KeyName, Millis, NodeIndex, Order, PartyName, Revised, SetAccess, SetGroup,
     SetKeyState, VerifiedOrder,
@@ -21,7 +25,7 @@ use quorate_types::{
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// The value of a key's access, a key's state or a group, on which the next order builds.
@@ -42,6 +46,8 @@ pub struct Current {
     pub threshold: usize,
     /// The predecessor of an order as released programs write it, if the value is a party's word.
     unproven: Option<Hash>,
+    /// The time at which the nodes' reports arrived, if they are the source of the value.
+    read_at: Option<Instant>,
 }
 
 impl Current {
@@ -52,7 +58,16 @@ impl Current {
         threshold: usize,
     ) -> Self {
         let (value, forks, dismissed) = (base.order().action.clone(), Vec::new(), Vec::new());
-        Self { value, base: Some(base), forks, dismissed, reported_by, threshold, unproven: None }
+        Self {
+            value,
+            base: Some(base),
+            forks,
+            dismissed,
+            reported_by,
+            threshold,
+            unproven: None,
+            read_at: None,
+        }
     }
 
     /// Returns the revision of the next order.
@@ -112,8 +127,19 @@ impl Operator {
         if !self.may_ask_nodes().await? {
             return self.unproven_value(subject).await;
         }
-        let answers: Answers<ValueReport> =
-            self.ask_nodes(About::Value(subject.clone()), None).await?;
+        let is_about =
+            |known: &Current| known.value.revises().is_some_and(|(of, _)| of == *subject);
+        let is_recent =
+            |known: &Current| known.read_at.is_some_and(|at| at.elapsed() < VALUE_LIFETIME);
+        if let Some(known) = lock(&self.basis).as_ref().filter(|k| is_about(k) && is_recent(k)) {
+            return Ok(known.clone());
+        }
+        // The first grants come from the key's record. Asking for it only afterwards would cost a round.
+        let (answers, initial) = tokio::join!(
+            self.ask_nodes(About::Value(subject.clone()), None),
+            Box::pin(self.initial_value(subject))
+        );
+        let (answers, read_at): (Answers<ValueReport>, _) = (answers?, Some(Instant::now()));
         if answers.by.is_empty() {
             return Err(self.too_few(&answers, 1));
         }
@@ -147,7 +173,7 @@ impl Operator {
 
         let mut value = match &base {
             Some(base) => base.order().action.clone(),
-            None => self.initial_value(subject).await?,
+            None => initial?,
         };
         let floor = base.as_ref().map_or(0, revision);
         let (mut forks, mut dismissed, mut highest) = (Vec::new(), Vec::new(), floor);
@@ -197,7 +223,23 @@ impl Operator {
         }
         let reported_by = answers.by.keys().copied().collect();
         let value = value.with_revision(highest);
-        Ok(Current { value, base, forks, dismissed, reported_by, threshold, unproven: None })
+        Ok(Current {
+            value,
+            base,
+            forks,
+            dismissed,
+            reported_by,
+            threshold,
+            unproven: None,
+            read_at,
+        })
+    }
+
+    /// Has [`Self::current`] return this value for a second after it was read, and until the next
+    /// submission. A command that signs at once then reads once. Not a stable interface.
+    #[doc(hidden)]
+    pub fn rely_on(&self, current: &Current) {
+        *lock(&self.basis) = Some(current.clone());
     }
 
     /// Creates the unsigned order that replaces a value by `action`, which has the next revision.
@@ -225,11 +267,15 @@ impl Operator {
         life: Duration,
     ) -> Result<Order, Error> {
         let action = Action::AddClient { name, client };
-        let order = self.draft(action, self.heads(None).await?.policy, life);
         // Nodes of an earlier release keep these orders in one chain, which a marked one would fork.
-        let probe =
-            self.ask_nodes::<Acknowledgement>(About::Orders(Vec::new(), Committees::None), None);
-        if !self.may_ask_nodes().await? || probe.await?.has_older_release() {
+        let may_mark = async {
+            let about = About::Orders(Vec::new(), Committees::None);
+            let probe = self.ask_nodes::<Acknowledgement>(about, None);
+            Ok::<_, Error>(self.may_ask_nodes().await? && !probe.await?.has_older_release())
+        };
+        let (heads, may_mark) = tokio::join!(Box::pin(self.heads(None)), Box::pin(may_mark));
+        let order = self.draft(action, heads?.policy, life);
+        if !may_mark? {
             return Ok(order);
         }
         let effect = Effect { gives: true, ..Effect::default() };
@@ -271,7 +317,7 @@ impl Operator {
             Revised::KeyState(name) => Action::SetKeyState(SetKeyState::initial(name.clone())),
             Revised::Group(name) => Action::SetGroup(SetGroup::initial(name.clone())),
             Revised::Access(name) => {
-                let key = self.client.0.newest_key(name, false).await?;
+                let key = self.client.0.newest_key(name, true).await?;
                 let issued_at = key.verified().order().order().issued_at;
                 Action::SetAccess(SetAccess::initial(key.ordered(), issued_at))
             }
@@ -302,6 +348,7 @@ impl Operator {
             reported_by: Vec::new(),
             threshold: 0,
             unproven: Some(if key.is_some() { heads.key } else { heads.policy }),
+            read_at: None,
         })
     }
 }

@@ -43,6 +43,20 @@ impl Backend {
         Ok(key)
     }
 
+    /// Orders the first state of a key that this gateway has just created. Returns `None` unless the
+    /// nodes have proven it.
+    pub(crate) async fn finish_key(
+        &self,
+        key: &Key,
+        edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
+    ) -> Option<SetKeyState> {
+        let state = self.client.mandated().first_state(key.name(), edit).await?;
+        if let Some(cached) = self.cache().get_mut(key.name().as_str()) {
+            cached.remember(state.clone());
+        }
+        Some(state)
+    }
+
     /// Changes a key's description, tags, disabled versions or deletion in one order. `edit` gets
     /// the order's issue time, and runs again if another order comes first.
     pub(crate) async fn revise_key(

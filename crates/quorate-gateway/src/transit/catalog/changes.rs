@@ -50,7 +50,13 @@ impl Catalog {
             };
             let own_name = self.key_name(&mount, name, generation)?;
             let key = match self.backend.create_key(&own_name, purpose, suite).await? {
-                Created::New(key) => key,
+                Created::New(key) => {
+                    if self.finish_new(&key, policy).await {
+                        tracing::info!(key = own_name, "created a key");
+                        break;
+                    }
+                    key
+                }
                 Created::Taken => self.backend.fresh_key(&own_name).await?,
             };
             let fits = (key.public().purpose, key.public().suite) == (purpose, suite);
@@ -67,6 +73,14 @@ impl Catalog {
         }
         let contended = || Failure::new(FailureKind::Unavailable, "other requests change this key");
         self.find(&mount.path, name, Source::Cluster).await?.ok_or_else(contended)
+    }
+
+    /// Gives a key that was just created its settings. Returns whether the nodes have proven them.
+    async fn finish_new(&self, key: &Key, policy: &Policy) -> bool {
+        let mut first = SetKeyState::initial(key.name().clone());
+        let is_written = policy.write(&mut first).is_ok();
+        is_written
+            && self.backend.finish_key(key, &|state, _| *state = first.clone()).await.is_some()
     }
 
     pub(in crate::transit) async fn rotate(&self, key: &Key) -> Result<Key, Failure> {
