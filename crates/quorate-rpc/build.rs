@@ -16,6 +16,7 @@ const FILES: [&str; 23] = [
     "issuer",
     "log",
     "lookup",
+    "news",
     "node",
     "order",
     "pairing",

@@ -43,6 +43,10 @@ pub mod mandate;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod news;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod notice;
 
 /// Not a stable interface.

@@ -43,6 +43,8 @@ mod evidence;
 mod formats;
 mod key;
 mod network;
+#[doc(hidden)]
+pub mod news;
 mod operation;
 pub mod operator;
 pub mod ordering;

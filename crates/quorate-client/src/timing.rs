@@ -123,6 +123,9 @@ pub(crate) const GRANT_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// overlooks a withdrawal.
 pub(crate) const CANARY_LIFETIME: Duration = Duration::from_secs(30);
 
+/// The wait for a node's news at one coordinator. The node may have to read a thousand keys.
+pub(crate) const NEWS_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// One call for a proof of shares, in which a node rereads its store.
 pub(crate) const SHARE_PROOF_TIMEOUT: Duration = Duration::from_secs(50);
 

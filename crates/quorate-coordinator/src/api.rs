@@ -11,6 +11,7 @@ pub mod healthcheck;
 pub(crate) mod history;
 pub mod keys;
 pub(crate) mod log;
+pub(crate) mod news;
 pub mod observe;
 pub mod orders;
 pub(crate) mod schedules;

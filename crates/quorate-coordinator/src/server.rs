@@ -44,6 +44,7 @@ use quorate_rpc::{
         history_server::HistoryServer,
         keys_server::{self, KeysServer},
         log_server::LogServer,
+        news_server::NewsServer,
         orders_server::OrdersServer,
         recovery_server::RecoveryServer,
         schedule_ends_server::ScheduleEndsServer,
@@ -73,6 +74,9 @@ pub const BACKUP_DIR_VARIABLE: &str = "QUORATE_BACKUP_DIR";
 
 /// The descriptors that a coordinator needs besides those for clients, mainly to reach nodes.
 const OTHER_DESCRIPTORS: u64 = 512;
+
+/// Room for a question or an answer about news with the longest names.
+const MAX_NEWS_BYTES: usize = 512 * 1024;
 
 /// A handle to a running coordinator.
 #[derive(Debug)]
@@ -301,7 +305,7 @@ pub(crate) fn serve<'a>(
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
         let distances = DistancesServer::new(DistancesService(Arc::clone(state)));
-        let builder = add_board(add_backups(builder, state), state)
+        let builder = add_news(add_board(add_backups(builder, state), state), state)
             .add_service(&status, log)
             .add_service(&orders, schedules)
             .add_service(&orders, ends)
@@ -335,6 +339,13 @@ fn add_board(port: ServerBuilder, state: &Arc<State>) -> ServerBuilder {
         .reserved_for(move |key| current.cluster().roster().is_operator(key));
     let board = BoardServer::new(crate::api::board::BoardService(Arc::clone(state)));
     port.add_service(&class, board.max_decoding_message_size(MAX_REQUEST_BYTES))
+}
+
+fn add_news(port: ServerBuilder, state: &Arc<State>) -> ServerBuilder {
+    // Each gateway has a question open for a node that hangs, and a flood of uses must not stop the others.
+    let class = Class::new("news", 2048, timing::ORDER_QUEUE_WAIT, timing::REQUEST_TIMEOUT).fair();
+    let news = NewsServer::new(crate::api::news::NewsService(Arc::clone(state)));
+    port.add_service(&class, bounded!(news, MAX_NEWS_BYTES))
 }
 
 fn add_backups(port: ServerBuilder, state: &Arc<State>) -> ServerBuilder {

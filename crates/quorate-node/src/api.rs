@@ -12,6 +12,7 @@ mod evaluate;
 mod history;
 mod log;
 mod lookups;
+mod news;
 mod pairing;
 mod recovery;
 mod rounds;

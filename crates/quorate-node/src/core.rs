@@ -11,6 +11,7 @@ use crate::{
     cosigning::Cosigner,
     custody::Custody,
     deletion::Deletion,
+    journal::Journal,
     keys::{Keys, evaluator::Evaluator},
     local::{Local, permits::Permits},
     log::AuditLog,
@@ -45,6 +46,8 @@ pub(crate) struct CoreLimits {
 /// A node without its network. Each subject builds only on those listed before it.
 pub(crate) struct Core {
     pub(crate) local: Arc<Local>,
+    /// The store of `local`, with its latest changes.
+    pub(crate) journal: Arc<Journal>,
     pub(crate) log: Arc<AuditLog>,
     pub(crate) cosigner: Arc<Cosigner>,
     pub(crate) access: Arc<Access>,
@@ -74,6 +77,8 @@ impl Core {
     ) -> records::Read<Self> {
         let life = Life::begin(&*store, clock.now().wall)?;
         records::index::complete(&*store)?;
+        let journal = Arc::new(Journal::new(store));
+        let store: Arc<dyn Store> = journal.clone();
         let permits = Permits::new(limits.computing);
         let replay = ReplayLimits {
             total: limits.replay_entries,
@@ -97,6 +102,7 @@ impl Core {
             Arc::new(Requests::new(&local, &access, &keys, &quarantine, &custody, replay));
         Ok(Self {
             local,
+            journal,
             log,
             cosigner,
             access,

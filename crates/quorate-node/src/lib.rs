@@ -31,6 +31,7 @@ mod deletion;
 mod entropy;
 #[doc(hidden)]
 pub mod erasure;
+mod journal;
 mod keys;
 mod lifecycle;
 mod local;

@@ -29,6 +29,7 @@ mod inquiry;
 mod item_digests;
 mod mandates;
 mod metrics;
+mod news;
 mod orders;
 mod owner;
 mod power;

@@ -4,6 +4,7 @@
 //! a hint for people.
 
 pub(crate) mod history;
+pub(crate) mod news;
 pub(crate) mod readers;
 pub(crate) mod schedules;
 pub(crate) mod served;

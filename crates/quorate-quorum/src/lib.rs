@@ -29,6 +29,9 @@ mod health;
 #[doc(hidden)]
 pub mod holders;
 mod inquiry;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod news;
 mod outside;
 mod pool;
 #[doc(hidden)]

@@ -172,6 +172,17 @@ impl Batch {
         self.changes.is_empty()
     }
 
+    /// Returns the tree and the key of each record that it sets or removes. Not a stable interface.
+    #[doc(hidden)]
+    pub fn places(&self) -> impl Iterator<Item = (Tree, &[u8])> {
+        self.changes.iter().filter_map(|change| match change {
+            Change::Put { tree, key, .. }
+            | Change::Seal { tree, key, .. }
+            | Change::Delete { tree, key } => Some((*tree, &key[..])),
+            Change::Erase { .. } => None,
+        })
+    }
+
     pub(crate) fn changes(&self) -> &[Change] {
         &self.changes
     }

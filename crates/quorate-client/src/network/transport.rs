@@ -173,6 +173,17 @@ pub trait Transport: Send + Sync {
         Box::pin(async { Err(Fault::new(FaultKind::Unimplemented, "this transport has no board")) })
     }
 
+    /// Asks one node a canonical question about what has changed. Not a stable interface.
+    #[doc(hidden)]
+    fn news(
+        &self,
+        _node: NodeIndex,
+        _question: Vec<u8>,
+        _deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async { Err(Fault::new(FaultKind::Unimplemented, "this transport has no news")) })
+    }
+
     /// Submits an order, and returns its last step. Not a stable interface.
     #[doc(hidden)]
     fn submit<'a>(

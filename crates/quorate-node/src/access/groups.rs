@@ -66,6 +66,12 @@ impl Groups {
         member.map(|member| member.name.clone())
     }
 
+    /// Returns the groups into which operators have put a client.
+    pub(crate) fn of(&self, client: &PublicKey) -> Vec<GroupName> {
+        let groups = sync::read(&self.groups);
+        groups.values().filter(|group| group.has(client)).map(|group| group.name.clone()).collect()
+    }
+
     /// Returns whether operators have put a client into any group.
     pub(crate) fn know(&self, client: &PublicKey) -> bool {
         let groups = sync::read(&self.groups);

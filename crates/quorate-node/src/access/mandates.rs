@@ -16,7 +16,7 @@ use quorate_types::{
     ChainId, Grantee, GroupName, Hash, KeyName, KeyVersion, SignedOrder,
     mandate::{Mandate, Warrant},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// The index of the board's mandates.
 pub(crate) type Index = Derived<Mandates>;
@@ -85,6 +85,23 @@ pub(crate) fn holds(
         Grantee::Client { client: holder, .. } => holder == client,
         Grantee::Group(group) => is_member(access, group, client, vouched),
     }
+}
+
+/// Returns the prefixes whose mandate in force a client holds.
+pub(crate) fn held_by(
+    access: &Access,
+    client: &PublicKey,
+    vouched: &[GroupName],
+) -> Result<BTreeSet<KeyName>, Fault> {
+    let sheet = access.local.sheet(Section::Mandates)?;
+    let is_held = |mandate: &Mandate| holds(access, mandate, client, vouched);
+    let mut prefixes = BTreeSet::new();
+    for given in sheet.0.values().filter_map(mandate::given).filter(|given| is_held(given)) {
+        if of_prefix(access, &given.prefix)?.is_some_and(|(_, in_force)| is_held(&in_force)) {
+            prefixes.insert(given.prefix.clone());
+        }
+    }
+    Ok(prefixes)
 }
 
 /// Returns whether a client holds a mandate, or belongs to the group that can get its keys.

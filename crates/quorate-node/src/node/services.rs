@@ -13,11 +13,11 @@ use quorate_rpc::{
         ceremony_server::CeremonyServer, chains_server::ChainsServer,
         cosigning_server::CosigningServer, custody_server::CustodyServer,
         epochs_server::EpochsServer, history_server::HistoryServer, log_server::LogServer,
-        lookups_server::LookupsServer, node_server::NodeServer, orders_server::OrdersServer,
-        pairing_server::PairingServer, readers_server::ReadersServer,
+        lookups_server::LookupsServer, news_server::NewsServer, node_server::NodeServer,
+        orders_server::OrdersServer, pairing_server::PairingServer, readers_server::ReadersServer,
         recovery_server::RecoveryServer, rounds_server::RoundsServer,
         schedule_ends_server::ScheduleEndsServer, schedules_server::SchedulesServer,
-        shares_server::SharesServer, uses_server::UsesServer,
+        shares_server::SharesServer, summaries_server::SummariesServer, uses_server::UsesServer,
     },
 };
 use std::sync::Arc;
@@ -31,6 +31,7 @@ pub(super) struct Classes {
     cosigning: Class,
     ceremony: Class,
     board: Class,
+    news: Class,
     pub(super) status: Class,
 }
 
@@ -51,11 +52,13 @@ impl Classes {
         let rounds = Class::new("rounds", 128, QUEUE_TIMEOUT, REQUEST_TIMEOUT);
         // A freeze must not wait behind ceremonies.
         let board = Class::new("board", 64, REQUEST_TIMEOUT, REQUEST_TIMEOUT);
+        // Any client can ask about a thousand keys at once, and must not crowd out ceremonies.
+        let news = Class::new("news", 32, REQUEST_TIMEOUT, REQUEST_TIMEOUT);
         // Any client can connect, and must not take the places of coordinators and operators.
-        let [requests, rounds, ceremony, cosigning, board, status] =
-            [requests, rounds, ceremony, cosigning, board, Class::status()]
+        let [requests, rounds, ceremony, cosigning, board, news, status] =
+            [requests, rounds, ceremony, cosigning, board, news, Class::status()]
                 .map(|class| for_conductors(class, core));
-        Self { requests, streamed, rounds, searches, cosigning, ceremony, board, status }
+        Self { requests, streamed, rounds, searches, cosigning, ceremony, board, news, status }
     }
 
     pub(super) fn into_vec(self) -> Vec<Class> {
@@ -67,6 +70,7 @@ impl Classes {
             self.cosigning,
             self.ceremony,
             self.board,
+            self.news,
             self.status,
         ]
     }
@@ -74,7 +78,7 @@ impl Classes {
 
 /// Adds every service of a node, each under its class and its limit on the size of messages.
 pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) -> ServerBuilder {
-    let Classes { requests, streamed, rounds, searches, cosigning, ceremony, board, status } =
+    let Classes { requests, streamed, rounds, searches, cosigning, ceremony, board, news, status } =
         classes;
     // Questions about the log are short, but a page of entries with its proof is not.
     let log = LogServer::new(api.clone())
@@ -100,6 +104,8 @@ pub(super) fn add_services(builder: ServerBuilder, api: Api, classes: &Classes) 
         .add_service(ceremony, bounded!(LookupsServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(SchedulesServer::new(api.clone()), MAX_CEREMONY_BYTES))
         .add_service(ceremony, bounded!(ScheduleEndsServer::new(api.clone()), MAX_CEREMONY_BYTES))
+        .add_service(ceremony, bounded!(SummariesServer::new(api.clone()), MAX_REQUEST_BYTES))
+        .add_service(news, bounded!(NewsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(ceremony, bounded!(EpochsServer::new(api.clone()), MAX_REQUEST_BYTES))
         .add_service(
             board,

@@ -442,6 +442,8 @@ fn other_clients_see_nothing_of_a_tenant() {
         for key in ["shop/a", "shop/free"] {
             assert_eq!(readers::key_state(&core.access, &reader, key).is_ok(), sees, "{key}");
         }
+        let marks = super::news::ask(&world, viewer, None, &["shop/a", "shop/free"]).named;
+        assert_eq!(marks[0] != marks[1], sees);
         let report = inspect(&world, Some(viewer), Some(&rival));
         assert_eq!([report.verdict.is_some(), report.facts.is_some()], [sees; 2]);
         let viewer = Some(Viewer { key: public(viewer), statements: Vec::new() });

@@ -279,6 +279,19 @@ impl Transport for CoordinatorTransport {
         })
     }
 
+    fn news(
+        &self,
+        node: quorate_types::NodeIndex,
+        question: Vec<u8>,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(async move {
+            let request = &v1::NewsRequest { node: node.get().into(), question };
+            let call = |channel| quorate_quorum::news::ask(channel, request.clone(), deadline);
+            quorate_quorum::news::answer(self.failover.call(deadline, call).await?)
+        })
+    }
+
     fn submit<'a>(
         &'a self,
         order: &'a quorate_types::VerifiedOrder,

@@ -213,6 +213,15 @@ impl Transport for NodesTransport {
         Box::pin(self.pool.call_board(node, call, deadline))
     }
 
+    fn news(
+        &self,
+        node: quorate_types::NodeIndex,
+        question: Vec<u8>,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
+        Box::pin(self.pool.ask_news(node, question, deadline))
+    }
+
     fn canaries(
         &self,
         request: v1::CanariesRequest,
