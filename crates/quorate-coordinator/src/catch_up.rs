@@ -10,11 +10,15 @@ pub(crate) mod visits;
 pub(crate) mod watch;
 mod withdrawals;
 
-use crate::{key::KeyDirectory, nodes::Nodes, order::NodeOrders};
+use crate::{
+    key::KeyDirectory,
+    nodes::{Nodes, summaries::Summaries},
+    order::NodeOrders,
+};
 use quorate_host::sync::lock;
 use quorate_types::NodeIndex;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard},
 };
 
@@ -28,6 +32,8 @@ pub(crate) struct CatchUp {
     briefed: inheritance::Briefed,
     /// Nodes that wait for the next comparison of all epochs.
     unswept: Mutex<BTreeSet<NodeIndex>>,
+    /// The summaries with which the last complete catch-up of each node began.
+    compared: Mutex<BTreeMap<NodeIndex, Summaries>>,
     /// Nodes whose catch-up is running in a background task.
     catching_up: Mutex<BTreeSet<NodeIndex>>,
 }
@@ -46,6 +52,7 @@ impl CatchUp {
             board,
             briefed: inheritance::Briefed::default(),
             unswept: Mutex::default(),
+            compared: Mutex::default(),
             catching_up: Mutex::default(),
         }
     }

@@ -49,12 +49,13 @@ pub(crate) async fn run(executor: Arc<Executor>) {
     let mut due: BTreeMap<Hash, Attempts> = BTreeMap::new();
     let mut finished: BTreeSet<Hash> = BTreeSet::new();
     let mut running = JoinSet::new();
+    let mut settled = Vec::new();
     loop {
         sleep(timing::COOLING_INTERVAL).await;
         while let Some(result) = running.try_join_next() {
             finished.extend(result.unwrap_or(None));
         }
-        vouch_for_postings(catch_up).await;
+        vouch_for_postings(catch_up, &mut settled).await;
         let Some(reading) = read(catch_up, Section::Waiting).await else { continue };
         let (mut courses, nodes) = (courses(&reading, &[]), reading.by.len());
         finished.retain(|hash| courses.contains_key(hash));
@@ -186,22 +187,31 @@ async fn submit(executor: Arc<Executor>, course: Course) {
     }
 }
 
-/// Shows the nodes at which a posting has not passed that it has at their peers.
-async fn vouch_for_postings(catch_up: &CatchUp) {
-    let is_used = |section| catch_up.board.reading(section).is_some_and(|r| !r.postings.is_empty());
-    if ![Section::Cooling, Section::Mandates, Section::Approvers].into_iter().any(is_used) {
+/// Shows the nodes at which a posting has not passed that it has at their peers. `settled` has the
+/// board's readings under which nothing was left to pass.
+async fn vouch_for_postings(catch_up: &CatchUp, settled: &mut Vec<Arc<Reading>>) {
+    let sections = [Section::Cooling, Section::Mandates, Section::Approvers].into_iter();
+    let boards: Vec<_> = sections.filter_map(|section| catch_up.board.reading(section)).collect();
+    // A section is read anew whenever it changes at any node.
+    let is_settled = boards.iter().map(Arc::as_ptr).eq(settled.iter().map(Arc::as_ptr));
+    if is_settled || boards.iter().all(|board| board.postings.is_empty()) {
         return;
     }
     // The stages of all three come with the rules.
     let last = catch_up.board.reading(Section::Cooling).unwrap_or_default();
     let reading = read_now(catch_up, Section::Cooling, &last).await;
     let mut lagging: BTreeMap<NodeIndex, Vec<Hash>> = BTreeMap::new();
+    let mut may_pass = reading.by.len() < last.by.len();
     for (hash, course) in courses(&reading, &[]) {
+        may_pass |= matches!(course.stage(), Stage::Waits(_) | Stage::Due);
         let open = course.stages.iter().filter(|(_, stage)| **stage != Stage::Passed);
         let open: Vec<NodeIndex> = open.map(|(node, _)| *node).collect();
         if open.len() < reading.by.len() {
             open.into_iter().for_each(|node| lagging.entry(node).or_default().push(hash));
         }
+    }
+    if !may_pass && lagging.is_empty() {
+        *settled = boards;
     }
     let deadline = Deadline::after(timing::ORDER_TIMEOUT);
     join_all(lagging.iter().map(|(node, hashes)| catch_up.nodes.vouch(*node, hashes, deadline)))

@@ -8,6 +8,7 @@ mod health;
 mod pair_requests;
 pub mod postman;
 pub(crate) mod rosters;
+pub(crate) mod summaries;
 
 use crate::home::saved_roster::SavedRoster;
 use distances::Distances;

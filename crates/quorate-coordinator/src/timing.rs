@@ -219,6 +219,9 @@ pub const HEALTHCHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between two comparisons of a node's orders with its peers'. They spread an order that an
 /// operator gave to a single node, while no node was away.
 pub(crate) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// The time for which a reading of all nodes holds while none reports a change. Its repetition mends
+/// what has failed unnoticed.
+pub(crate) const UNCHANGED_LIFETIME: Duration = Duration::from_secs(3 * 60 * 60);
 /// The pause before a member is shown a dealer's policy again. An order reaches all nodes within it.
 pub(crate) const POLICY_RETRY: Duration = Duration::from_millis(300);
 

@@ -19,6 +19,10 @@ impl Backups {
     pub(super) async fn pass(&self) -> bool {
         {
             let mut tally = lock(&self.tally);
+            // A pass that somebody has asked for lists the keys in any case.
+            if tally.is_wanted {
+                tally.idle_since = None;
+            }
             (tally.is_wanted, tally.is_running, tally.has_begun) = (false, true, true);
         }
         let (begun, view) = (now(), self.papers.current().await);
@@ -89,6 +93,10 @@ impl Backups {
     /// Enters the living versions into the tally, and returns those that need work.
     async fn list_open_versions(&self) -> Result<Vec<Listed>, Fault> {
         let basis = (self.nodes.cluster().sealing_hash(), self.shelf.edition().await?);
+        let summaries = self.nodes.summaries(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
+        if lock(&self.tally).is_idle(basis, summaries.as_ref()) {
+            return Ok(Vec::new());
+        }
         lock(&self.tally).begin_listing(basis);
         let (mut open, mut after) = (Vec::new(), String::new());
         loop {
@@ -99,6 +107,7 @@ impl Backups {
             open.append(&mut page);
             if next.is_empty() {
                 tally.end_listing();
+                tally.idle_since = summaries.filter(|_| open.is_empty());
                 return Ok(open);
             }
             after = next;

@@ -4,7 +4,7 @@ use super::{
     papers::{Arrangement, View},
     shelf::Index,
 };
-use crate::metrics::BackupFigures;
+use crate::{metrics::BackupFigures, nodes::summaries::Summaries};
 use quorate_recovery::VersionId;
 use quorate_rpc::v1::BackupStatusResponse;
 use quorate_types::{EpochPublic, Hash, KeyName, KeyVersion, Millis};
@@ -18,6 +18,8 @@ pub(super) struct Tally {
     arrangement: Option<Arc<Arrangement>>,
     /// The sealing roster and the edition of the index under which their records were copied.
     basis: Option<(Hash, u64)>,
+    /// The summaries before a listing that found nothing to do, while that holds.
+    pub(super) idle_since: Option<Summaries>,
     /// Whether a task runs passes. A coordinator under a client's key has none.
     pub(super) has_worker: bool,
     pub(super) has_begun: bool,
@@ -61,6 +63,7 @@ impl Tally {
             return;
         }
         self.arrangement.clone_from(&view.arrangement);
+        self.idle_since = None;
         (self.complete_at, self.problem) = (Millis::default(), String::new());
         for (version, living) in &mut self.versions {
             living.judge(version, self.arrangement.as_deref(), index);
@@ -72,8 +75,14 @@ impl Tally {
         self.arrangement.as_ref().map(|a| a.order) == view.arrangement.as_ref().map(|a| a.order)
     }
 
+    /// Returns whether another listing would find nothing to do, as the last one did.
+    pub(super) fn is_idle(&self, basis: (Hash, u64), now: Option<&Summaries>) -> bool {
+        self.basis == Some(basis) && Summaries::are_unchanged(now, self.idle_since.as_ref())
+    }
+
     /// Begins a listing. Under another basis, a seal may have voided records, or the folder lost some.
     pub(super) fn begin_listing(&mut self, basis: (Hash, u64)) {
+        self.idle_since = None;
         let holds = self.basis.replace(basis) == Some(basis);
         for living in self.versions.values_mut() {
             (living.copied, living.is_recent) = (living.copied.filter(|_| holds), false);

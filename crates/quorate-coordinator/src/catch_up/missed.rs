@@ -1,7 +1,11 @@
 //! Brings a node the orders that it has missed, with the rosters that they were made under.
 
 use super::CatchUp;
-use crate::{key::state::drop_superseded, nodes::authority::parse_order, order::gather::Gathered};
+use crate::{
+    key::state::drop_superseded,
+    nodes::{authority::parse_order, summaries::Summaries},
+    order::gather::Gathered,
+};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_REQUEST_BYTES, bounded,
     v1::{SubmitOrderRequest, orders_client::OrdersClient},
@@ -18,9 +22,21 @@ impl CatchUp {
     /// Brings a node every order that another node holds, so that a missed revocation does not wait
     /// for the next order. Returns false if the node or the deadline cut this short.
     pub(crate) async fn bring_orders(&self, node: NodeIndex, deadline: Deadline) -> bool {
+        self.bring_orders_by(node, None, deadline).await
+    }
+
+    /// Does [`Self::bring_orders`], and reads no order if the summaries show that none is missing.
+    pub(super) async fn bring_orders_by(
+        &self,
+        node: NodeIndex,
+        summaries: Option<&Summaries>,
+        deadline: Deadline,
+    ) -> bool {
+        let has_all = summaries.is_some_and(|summaries| summaries.has_all_orders(node));
+        summaries.into_iter().for_each(|summaries| self.orders.inventory.note(summaries));
         // A gathering is bounded, so a long backlog takes several rounds.
         loop {
-            match self.bring_orders_once(node, deadline).await {
+            match self.bring_orders_once(node, has_all, deadline).await {
                 Some(true) => {}
                 Some(false) => return true,
                 None => return false,
@@ -30,9 +46,17 @@ impl CatchUp {
 
     /// Runs one round, and returns whether another is useful: orders remain and the node has made
     /// progress. Returns `None` if the node is away or the time has run out.
-    async fn bring_orders_once(&self, node: NodeIndex, deadline: Deadline) -> Option<bool> {
-        let Gathered { mut orders, cut, is_late } =
-            self.orders.gather_missed(node, deadline).await?;
+    async fn bring_orders_once(
+        &self,
+        node: NodeIndex,
+        has_all: bool,
+        deadline: Deadline,
+    ) -> Option<bool> {
+        // A node that has all orders may still lack a roster or its seal.
+        let Gathered { mut orders, cut, is_late } = match has_all {
+            true => Gathered::default(),
+            false => self.orders.gather_missed(node, deadline).await?,
+        };
         let only = [node];
         let versions = self.nodes.learn_rosters(deadline).await;
         self.nodes.bring_seal(&self.nodes.pool, node, deadline).await;

@@ -11,6 +11,7 @@ use crate::{
 };
 use prost::Message;
 use quorate_ceremony::{RetireRequest, StepKind};
+use quorate_quorum::reads::Read;
 use quorate_rpc::{
     Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, MAX_REQUEST_BYTES, bounded,
     v1::{
@@ -70,7 +71,7 @@ impl CatchUp {
         deadline: Deadline,
     ) -> Vec<(NodeIndex, Vec<ServedEpoch>)> {
         let deadline = deadline.within(timing::LOOKUP_TIMEOUT);
-        let outcome = self.nodes.pool.ask_all(peers, deadline, |_, channel| {
+        let outcome = self.nodes.pool.read(Read::Upkeep, peers, deadline, |_, channel| {
             let request = deadline.request(page.clone());
             async move {
                 let mut peer = bounded!(EpochsClient::new(channel), MAX_REQUEST_BYTES);

@@ -1,7 +1,7 @@
 //! Counts the key versions that too few nodes serve, for the metrics.
 
 use super::{KeyDirectory, list::is_created};
-use crate::{metrics::Metrics, timing};
+use crate::{metrics::Metrics, nodes::summaries::Summaries, timing};
 use quorate_host::rest;
 use quorate_quorum::holders::{Holders, Obstacle, Obstacles};
 use quorate_rpc::{
@@ -26,9 +26,12 @@ pub(crate) async fn run(directory: Arc<KeyDirectory>, metrics: Metrics) {
         let begun = Instant::now();
         let mut pause = timing::CENSUS_INTERVAL;
         let obstacles = read_obstacles(&directory).await;
+        let summaries = read_summaries(&directory).await;
+        let mut counted = None;
         match take(&directory, &obstacles).await {
             Ok(census) => {
                 last = census;
+                counted = summaries.filter(|_| census.is_calm());
                 pause = pause.max(begun.elapsed() * timing::CENSUS_REST_FACTOR);
             }
             // No node answers, so no key is in reach.
@@ -37,10 +40,20 @@ pub(crate) async fn run(directory: Arc<KeyDirectory>, metrics: Metrics) {
         metrics.census(last.out_of_reach, last.without_spare);
         let due = Instant::now() + last.rest();
         tokio::time::sleep(pause.min(timing::CENSUS_LONGEST_PAUSE)).await;
-        while Instant::now() < due && read_obstacles(&directory).await == obstacles {
+        while read_obstacles(&directory).await == obstacles
+            && (Instant::now() < due || is_unchanged(&directory, counted.as_ref()).await)
+        {
             tokio::time::sleep(timing::CENSUS_INTERVAL).await;
         }
     }
+}
+
+async fn read_summaries(directory: &KeyDirectory) -> Option<Summaries> {
+    directory.nodes.summaries(Deadline::after(timing::LOOKUP_TIMEOUT)).await
+}
+
+async fn is_unchanged(directory: &KeyDirectory, counted: Option<&Summaries>) -> bool {
+    counted.is_some() && Summaries::are_unchanged(read_summaries(directory).await.as_ref(), counted)
 }
 
 async fn read_obstacles(directory: &KeyDirectory) -> Obstacles {
@@ -66,11 +79,15 @@ async fn take(directory: &KeyDirectory, obstacles: &Obstacles) -> Result<Census,
 }
 
 impl Census {
+    /// Returns whether the count raises no alert. Any other is repeated soon, since it may have met
+    /// a restart.
+    fn is_calm(&self) -> bool {
+        self.out_of_reach == 0 && self.without_spare == 0
+    }
+
     /// Returns how long the count stays valid while no node goes or returns.
     fn rest(&self) -> Duration {
-        // A count that raises an alert is repeated soon, since it may have met a restart.
-        let is_calm = self.out_of_reach == 0 && self.without_spare == 0;
-        let versions = usize::try_from(self.versions).ok().filter(|_| is_calm);
+        let versions = usize::try_from(self.versions).ok().filter(|_| self.is_calm());
         rest::after(versions.unwrap_or(0), Duration::ZERO)
     }
 

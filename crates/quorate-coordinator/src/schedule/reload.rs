@@ -3,6 +3,7 @@
 use super::{Scheduler, Schedules, Slot, StandingOrder, first_number};
 use crate::{
     clock::{millis, monotonic, now},
+    nodes::summaries::Summaries,
     timing,
 };
 use quorate_host::{rest, sync::lock};
@@ -17,15 +18,28 @@ const PAGE_KEYS: usize = 2048;
 
 /// Reads the schedules at intervals, until the future is dropped.
 pub(super) async fn run(scheduler: Arc<Scheduler>) {
+    // The summaries before the last reading, its basis, and its full pages.
+    let mut last: Option<(Summaries, (Hash, bool), usize)> = None;
     loop {
         let basis = scheduler.basis();
+        let soon = || Deadline::after(timing::DIGEST_TIMEOUT);
+        let summaries = scheduler.nodes.summaries(soon()).await;
         // The count of orders decides how other tasks read them, and must not grow stale.
-        scheduler
-            .orders
-            .measure_orders(&scheduler.nodes.all(), Deadline::after(timing::DIGEST_TIMEOUT))
-            .await;
-        let pause = match scheduler.read_schedules().await {
+        match &summaries {
+            Some(summaries) => scheduler.orders.inventory.note(summaries),
+            None => scheduler.orders.measure_orders(&scheduler.nodes.all(), soon()).await,
+        }
+        last.take_if(|(earlier, known, _)| {
+            *known != basis || !Summaries::are_unchanged(summaries.as_ref(), Some(earlier))
+        });
+        let read = match &last {
+            Some((.., pages)) => Ok(*pages),
+            None => scheduler.read_schedules().await,
+        };
+        let pause = match read {
             Ok(pages) => {
+                last = last.or(summaries.map(|summaries| (summaries, basis, pages)));
+                // Ends come nearer without any change at a node.
                 if let Err(fault) = scheduler.count_ends(MAX_PAGES).await {
                     tracing::debug!(%fault, "the ends of schedules could not be read");
                 }

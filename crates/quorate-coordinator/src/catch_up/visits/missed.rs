@@ -2,7 +2,7 @@
 //! lacks its seal, and at long intervals.
 
 use super::{Findings, Visit};
-use crate::{catch_up::CatchUp, timing};
+use crate::{catch_up::CatchUp, nodes::summaries::Summaries, timing};
 use quorate_host::sync::lock;
 use quorate_rpc::{Deadline, v1::CheckpointResponse};
 use quorate_types::NodeIndex;
@@ -57,15 +57,23 @@ impl Visit {
         None
     }
 
-    /// Performs the regular comparison. With few keys that is a whole catch-up. With many it leaves
-    /// out their epochs, which take minutes to compare, and which only an absent node misses.
+    /// Performs the regular comparison, if any node has changed since the last one. With few keys
+    /// that is a whole catch-up. With many it leaves out their epochs, which take minutes to compare,
+    /// and which only an absent node misses.
     pub(super) async fn compare_orders(&self, next: &mut Findings) {
-        if !self.catch_up.orders.inventory.is_large() {
+        let (catch_up, node) = (&self.catch_up, self.node);
+        let summaries = catch_up.nodes.summaries(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
+        if Summaries::are_unchanged(summaries.as_ref(), lock(&catch_up.compared).get(&node)) {
+            return;
+        }
+        if !catch_up.orders.inventory.is_large() {
             next.lacks = true;
         } else if !next.lacks && !next.quarantined {
             let deadline = Deadline::after(timing::QUICK_CATCH_UP_TIMEOUT);
             // What one comparison leaves, the next one brings.
-            self.catch_up.bring_orders(self.node, deadline).await;
+            if catch_up.bring_orders_by(node, summaries.as_ref(), deadline).await {
+                lock(&catch_up.compared).extend(summaries.map(|summaries| (node, summaries)));
+            }
         }
     }
 
@@ -111,12 +119,17 @@ enum Delivered {
 
 /// Brings a node the orders, rosters and epochs that it has missed.
 async fn bring(catch_up: &CatchUp, node: NodeIndex, patience: Duration) -> Delivered {
-    let orders = catch_up.bring_orders(node, Deadline::after(patience)).await;
+    // A slow peer gets about as long for its summary as it would for its orders.
+    let summaries = catch_up.nodes.summaries_with_epochs(Deadline::after(patience / 4)).await;
+    let orders =
+        catch_up.bring_orders_by(node, summaries.as_ref(), Deadline::after(patience)).await;
     // A missing posting could be a freeze or a veto.
     let orders = catch_up.board.spread(&[node], Deadline::after(patience)).await && orders;
     // Epochs are brought even if orders remain, so that the node erases superseded shares.
     let deadline = Deadline::after(patience);
-    let delivered = if catch_up.orders.inventory.is_large() {
+    let delivered = if summaries.as_ref().is_some_and(|summaries| summaries.has_all_epochs(node)) {
+        Delivered::Everything
+    } else if catch_up.orders.inventory.is_large() {
         // Listing all keys would outlast the visit, so `behind::sweep` brings the other records.
         lock(&catch_up.unswept).insert(node);
         match catch_up.erase_superseded(node, deadline).await {
@@ -128,6 +141,9 @@ async fn bring(catch_up: &CatchUp, node: NodeIndex, patience: Duration) -> Deliv
     } else {
         Delivered::AllOrders
     };
+    if orders && delivered == Delivered::Everything {
+        lock(&catch_up.compared).extend(summaries.map(|summaries| (node, summaries)));
+    }
     if orders { delivered } else { Delivered::SomeOrders }
 }
 

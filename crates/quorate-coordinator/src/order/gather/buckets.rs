@@ -5,7 +5,7 @@
 //! other holders are asked. So the result has the orders of every honest node that answers.
 
 use super::{Gathered, Gathering, read};
-use crate::order::NodeOrders;
+use crate::{nodes::summaries::Summaries, order::NodeOrders};
 use quorate_host::sync::lock;
 use quorate_quorum::reads::Read;
 use quorate_rpc::{
@@ -43,6 +43,11 @@ pub(crate) struct Inventory {
 impl Inventory {
     pub(crate) fn is_large(&self) -> bool {
         self.is_large.load(Ordering::Relaxed)
+    }
+
+    /// Learns the amount of orders from summaries.
+    pub(crate) fn note(&self, summaries: &Summaries) {
+        self.is_large.fetch_or(summaries.most_orders() > MANY_ORDERS, Ordering::Relaxed);
     }
 }
 
