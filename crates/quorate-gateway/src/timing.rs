@@ -76,13 +76,22 @@ pub(crate) const AGENT_FIRST_LIST_FACTOR: u32 = 2;
 /// The pause between refreshes: short enough for Kubernetes, which
 /// polls an unhealthy plugin every ten seconds.
 pub(crate) const DEFAULT_REFRESH_MS: u64 = 5000;
+/// The time after which a key that too few nodes have confirmed is stale. It outlasts a restart of
+/// the coordinators.
+pub(crate) const STALE_AFTER: Duration = Duration::from_secs(30);
+/// With longer pauses between refreshes, that time is this many of them.
+pub(crate) const STALE_PAUSES: u32 = 6;
+/// The longest pause between two reviews of the cached keys, which read memory only.
+pub(crate) const REVIEW_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause between lookups of a change that too few nodes claim.
+pub(crate) const LONGEST_NEWS_RETRY: Duration = Duration::from_secs(3600);
 /// In a fuller cache, a key that nobody has used for this long is dropped.
 pub(crate) const KEY_IDLE: Duration = Duration::from_secs(15 * 60);
 /// The pause between two attempts to rotate a key that is due. Each can delay one request.
 pub(crate) const TRANSIT_ROTATION_RETRY: Duration = Duration::from_secs(60);
 /// The pause between two looks at the cached health.
 pub(crate) const HEALTH_PAUSE: Duration = Duration::from_millis(250);
-/// The pause between listings. The specification permits results that are a minute old.
+/// The least pause between listings. The specification permits results that are a minute old.
 pub(crate) const XKS_LIST_PAUSE: Duration = Duration::from_secs(30);
 /// The pause while no threshold is known: the cluster was away at the start, or no key exists yet.
 pub(crate) const XKS_LIST_RETRY: Duration = Duration::from_secs(3);
@@ -104,7 +113,7 @@ pub(crate) const CLIENT_EXPIRY_DIVISOR: u32 = 5;
 pub(crate) const EXPIRY_CHECK: Duration = Duration::from_secs(3600);
 /// The pause between two looks at files that no request reads. Scrapes are rarely more frequent.
 pub(crate) const FILE_CHECK: Duration = Duration::from_secs(5);
-/// The pause between two looks at a key's grants, each of which asks the cluster.
+/// The pause between two warnings of a grant's end, and between two looks at grants without news.
 pub(crate) const GRANT_CHECK: Duration = Duration::from_secs(600);
 /// The warning begins this long before a grant ends, since several operators must sign a new one.
 pub(crate) const GRANT_NOTICE_MS: u64 = 14 * Millis::DAY;

@@ -1,19 +1,25 @@
 //! The doors' view of the cluster.
 //!
 //! Looking up a key costs a round trip, as much as using it. So the keys in use and the nodes'
-//! health are cached and refreshed in the background. The cache holds public values only and
-//! permits nothing: the nodes decide every request.
+//! health are cached, and a key is looked up again when nodes report a change. The cache holds
+//! public values only and permits nothing: the nodes decide every request.
 //!
 //! A silent cluster fails a lookup only after several timeouts. So a lookup outlives its caller,
 //! and operations that need no node go on with the key's pin in the meantime.
 
+mod entry;
+mod freshness;
 mod managed;
+mod news;
+mod refresh;
 mod retired;
 
 pub(crate) use managed::Created;
 
-use super::{Failure, FailureKind, Health, grant};
-use crate::timing::{GRANT_CHECK, KEY_IDLE};
+use super::{Failure, FailureKind, Health};
+use entry::CachedKey;
+use freshness::Verdict;
+use news::News;
 use quorate_client::{
     Client, Key, KeyName, KeySummary, KeyVersion, Millis, Purpose, types::SetKeyState,
 };
@@ -21,12 +27,14 @@ use quorate_host::sync;
 use std::{
     collections::HashMap,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::{
     sync::{Semaphore, mpsc, watch},
-    task::JoinSet,
     time::timeout,
 };
 
@@ -36,6 +44,9 @@ pub(crate) struct Backend {
     client: Client,
     /// By the name or alias that callers use.
     keys: Arc<Mutex<HashMap<String, CachedKey>>>,
+    /// The number of keys up to which further ones are cached.
+    room: Arc<AtomicUsize>,
+    news: Arc<News>,
     /// `None` until the first check has ended.
     health: watch::Sender<Option<Arc<Health>>>,
     /// The time after which an unanswered lookup counts as an outage, until it ends.
@@ -44,42 +55,14 @@ pub(crate) struct Backend {
     allows_retired: bool,
 }
 
-struct CachedKey {
-    newest: Key,
-    /// Fetched only for the keys whose state a door asks about. A failure is kept until the next
-    /// refresh, so that not every request waits for a cluster that is away.
-    state: Option<Result<SetKeyState, Failure>>,
-    last_used: Instant,
-    grant_end: Option<Millis>,
-    grant_checked: Option<Instant>,
-}
-
-impl CachedKey {
-    fn new(newest: Key) -> Self {
-        Self {
-            newest,
-            state: None,
-            last_used: Instant::now(),
-            grant_end: None,
-            grant_checked: None,
-        }
-    }
-
-    /// Keeps a state, unless a slow lookup brings it after a later one.
-    fn remember(&mut self, state: SetKeyState) {
-        let known = self.state.as_ref().and_then(|known| known.as_ref().ok());
-        if known.is_none_or(|known| known.revision <= state.revision) {
-            self.state = Some(Ok(state));
-        }
-    }
-}
-
 impl Backend {
     pub(crate) fn new(client: Client, patience: Duration) -> Self {
         let lookups = Arc::new(Semaphore::new(MAX_LOOKUPS));
         Self {
             client,
             keys: Arc::default(),
+            room: Arc::new(MAX_KEYS.into()),
+            news: Arc::default(),
             health: watch::Sender::default(),
             patience,
             lookups,
@@ -100,12 +83,14 @@ impl Backend {
     pub(crate) async fn key(&self, name: &str) -> Result<Key, Failure> {
         let cached = self.cache().get_mut(name).map(|cached| {
             cached.last_used = Instant::now();
-            cached.newest.clone()
+            (cached.newest.clone(), cached.is_usable())
         });
         match cached {
             // A recovery has lost this version, and the key's newest one is now an earlier one.
-            Some(key) if self.client.is_void(&key) => drop(self.cache().remove(name)),
-            Some(key) => return Ok(key),
+            Some((key, _)) if self.client.is_void(&key) => drop(self.cache().remove(name)),
+            Some((key, true)) => return Ok(key),
+            // So a change acts at once, however many keys have changed with this one.
+            Some(_) => return self.look_up(name, Self::refresh_key, Self::keep_outdated).await,
             None => {}
         }
         self.look_up(name, Self::fetch_key, |backend, name| backend.cache_pin(name).map(Ok)).await
@@ -173,15 +158,28 @@ impl Backend {
         self.last_health()
     }
 
-    /// Returns whether a key in use has a quorum, or most nodes serve while no key is in use.
     pub(crate) fn is_ready(&self) -> bool {
+        self.obstacle().is_none()
+    }
+
+    /// Returns why the gateway is not ready. It is ready if a key in use has a quorum and is not
+    /// stale, and no change is withheld; while no key is in use, if most nodes serve.
+    pub(crate) fn obstacle(&self) -> Option<&'static str> {
         let health = self.last_health();
         let cache = self.cache();
-        if cache.is_empty() {
-            return health.is_ready();
+        let in_use = || cache.values().filter_map(|cached| Some((cached, cached.verdict()?)));
+        if in_use().next().is_none() {
+            return (!health.is_ready()).then_some("no quorum");
         }
         // One key is enough: taking the gateway out of service would stop the keys that work.
-        cache.values().any(|cached| health.quorum(&cached.newest).is_available())
+        let mut served =
+            in_use().filter(|(c, _)| health.quorum(&c.newest).is_available()).peekable();
+        if served.peek().is_none() {
+            return Some("no quorum");
+        }
+        let is_stale = served.all(|(_, verdict)| verdict == Verdict::Stale)
+            || in_use().any(|(_, verdict)| verdict == Verdict::Withheld);
+        is_stale.then_some("stale")
     }
 
     /// Returns the cached keys whose grant has an end.
@@ -203,13 +201,7 @@ impl Backend {
                 tokio::time::sleep(pause).await;
             }
         };
-        let keys = async {
-            loop {
-                tokio::time::sleep(pause).await;
-                self.refresh_keys().await;
-            }
-        };
-        tokio::join!(health, keys);
+        tokio::join!(health, self.refresh_keys(pause));
     }
 
     async fn refresh_health(&self) {
@@ -225,49 +217,6 @@ impl Backend {
             tracing::info!(nodes, "all nodes serve");
         } else {
             tracing::warn!(serving, nodes, error = health.error, "some nodes do not serve");
-        }
-    }
-
-    async fn refresh_keys(&self) {
-        if self.cache().len() > WARM_KEYS {
-            self.cache().retain(|_, cached| cached.last_used.elapsed() < KEY_IDLE);
-        }
-        // Copy the names, so that requests can use the cache during the lookups.
-        let names: Vec<String> = self.cache().keys().cloned().collect();
-        for batch in names.chunks(PARALLEL_LOOKUPS) {
-            let lookups = batch.iter().map(|name| self.clone().refresh_key(name.clone()));
-            lookups.collect::<JoinSet<()>>().join_all().await;
-        }
-    }
-
-    async fn refresh_key(self, name: String) {
-        let mut failure = self.clone().fetch_key(name.clone()).await.err();
-        if failure.is_none() && self.cached_state(&name).is_some() {
-            failure = self.clone().fetch_state(name.clone()).await.err();
-        }
-        if failure.is_none() {
-            self.refresh_grant(&name).await;
-        }
-        // An outage leaves the entry in place. After any other failure, the next caller repeats
-        // the lookup and sees the reason.
-        if failure.is_some_and(|failure| failure.kind != FailureKind::Unavailable) {
-            self.cache().remove(&name);
-        }
-    }
-
-    async fn refresh_grant(&self, name: &str) {
-        let key = match self.cache().get_mut(name) {
-            Some(cached) if cached.grant_checked.is_none_or(|at| at.elapsed() >= GRANT_CHECK) => {
-                // A failed check counts too, or it would slow down every refresh during an outage.
-                cached.grant_checked = Some(Instant::now());
-                cached.newest.clone()
-            }
-            _ => return,
-        };
-        if let Ok(end) = grant::check_end(&self.client, &key).await
-            && let Some(cached) = self.cache().get_mut(name)
-        {
-            cached.grant_end = end;
         }
     }
 
@@ -314,11 +263,11 @@ impl Backend {
             let is_later =
                 cached.newest.name() == key.name() && cached.newest.version() > key.version();
             if !is_later || self.client.is_void(&cached.newest) {
-                cached.newest = key;
+                cached.replace(key);
             }
             return Ok(cached.newest.clone());
         }
-        if cache.len() < MAX_KEYS {
+        if cache.len() < self.room.load(Ordering::Relaxed) {
             cache.insert(name, CachedKey::new(key.clone()));
         }
         Ok(key)
@@ -332,7 +281,7 @@ impl Backend {
             return None;
         }
         let mut cache = self.cache();
-        if cache.len() >= MAX_KEYS {
+        if cache.len() >= self.room.load(Ordering::Relaxed) {
             return Some(key);
         }
         // Another lookup may have been answered, and the pin must not replace its result.
@@ -406,11 +355,7 @@ pub(crate) fn refuse_bulky_batch(key: &Key, items: usize, room: usize) -> Result
     }
 }
 
-/// Up to this many keys stay cached even when idle: a lookup can exceed the deadline of XKS.
-const WARM_KEYS: usize = 64;
 /// Cached keys. Further ones work too, with a lookup for each request.
-const MAX_KEYS: usize = 1024;
+const MAX_KEYS: usize = 16_384;
 /// Lookups at a time for callers, including those who have left. Further callers wait.
 const MAX_LOOKUPS: usize = 4096;
-/// Lookups at a time during a refresh, which must leave the coordinator to real requests.
-const PARALLEL_LOOKUPS: usize = 8;

@@ -10,9 +10,13 @@ pub(super) async fn check_end(client: &Client, key: &Key) -> Result<Option<Milli
     client.access(key.name().as_str()).await?;
     let status = client.standing(key, Duration::ZERO).await?;
     let (GrantStatus::Until(end) | GrantStatus::Ended(end)) = status else { return Ok(None) };
+    warn_if_near(key.name().as_str(), end);
+    Ok(Some(end))
+}
+
+pub(super) fn warn_if_near(key: &str, end: Millis) {
     let notice = Duration::from_millis(end.0.saturating_sub(GRANT_NOTICE_MS));
     if SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() >= notice {
-        tracing::warn!(key = %key.name(), %end, "the grant ends: ask for `quorate key grant`");
+        tracing::warn!(%key, %end, "the grant ends: ask for `quorate key grant`");
     }
-    Ok(Some(end))
 }

@@ -23,6 +23,8 @@ pub(crate) struct Metrics {
     durations: Family<Labels<2>, Histogram>,
     nodes_serving: Gauge,
     ready: Gauge,
+    stale_keys: Gauge,
+    polled_keys: Gauge,
     expiries: Family<Labels<1>, Gauge>,
     failing_reloads: Family<Labels<2>, Gauge>,
     grant_ends: Family<[(&'static str, String); 1], Gauge>,
@@ -38,6 +40,8 @@ impl Metrics {
             durations: Family::new_with_constructor(|| Histogram::new(BUCKETS)),
             nodes_serving: Gauge::default(),
             ready: Gauge::default(),
+            stale_keys: Gauge::default(),
+            polled_keys: Gauge::default(),
             expiries: Family::default(),
             failing_reloads: Family::default(),
             grant_ends: Family::default(),
@@ -49,6 +53,8 @@ impl Metrics {
             durations,
             nodes_serving,
             ready,
+            stale_keys,
+            polled_keys,
             expiries,
             failing_reloads,
             grant_ends,
@@ -59,6 +65,8 @@ impl Metrics {
         registry.register("request_duration_seconds", "Time to answer", durations.clone());
         registry.register("nodes_serving", "Nodes that serve", nodes_serving.clone());
         registry.register("ready", "Whether a quorum serves", ready.clone());
+        registry.register("stale_keys", "Keys that too few nodes confirm", stale_keys.clone());
+        registry.register("polled_keys", "Keys whose nodes have no news", polled_keys.clone());
         registry.register(
             "certificate_expiry_seconds",
             "First end in the TLS chain",
@@ -100,6 +108,9 @@ impl Metrics {
 async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> impl IntoResponse {
     metrics.nodes_serving.set(backend.last_health().serving().count().try_into().unwrap_or(0));
     metrics.ready.set(backend.is_ready().into());
+    let unconfirmed = backend.unconfirmed();
+    metrics.stale_keys.set(unconfirmed.stale.try_into().unwrap_or(i64::MAX));
+    metrics.polled_keys.set(unconfirmed.polled.try_into().unwrap_or(i64::MAX));
     let _turn = sync::lock(&metrics.scraping);
     // Rebuild the series, so that those of keys that have left the cache disappear.
     metrics.grant_ends.clear();
@@ -111,11 +122,10 @@ async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> im
     ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)
 }
 
-async fn readiness(State(backend): State<Backend>) -> (StatusCode, &'static str) {
-    if backend.is_ready() {
-        (StatusCode::OK, "ok\n")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "no quorum\n")
+async fn readiness(State(backend): State<Backend>) -> (StatusCode, String) {
+    match backend.obstacle() {
+        None => (StatusCode::OK, "ok\n".into()),
+        Some(obstacle) => (StatusCode::SERVICE_UNAVAILABLE, format!("{obstacle}\n")),
     }
 }
 

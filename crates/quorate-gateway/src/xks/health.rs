@@ -169,9 +169,13 @@ fn status(node: u32, serving: &[u32], committees: &BTreeSet<Committee>) -> Statu
 
 async fn list_committees(backend: Backend, sender: watch::Sender<Option<BTreeSet<Committee>>>) {
     let mut committees = BTreeSet::new();
+    let mut changes = backend.key_changes();
     loop {
+        changes.mark_unchanged();
         // In an outage the last listing stays valid: shares cannot move without the nodes.
-        if let Ok(keys) = backend.keys().await {
+        let listing = backend.keys().await;
+        let is_listed = listing.is_ok();
+        if let Ok(keys) = listing {
             committees = (keys.into_iter())
                 .filter(|key| key.purpose == Purpose::Wrap.as_str() && key.lifecycle.is_empty())
                 .map(|key| Committee {
@@ -185,6 +189,10 @@ async fn list_committees(backend: Backend, sender: watch::Sender<Option<BTreeSet
         sender.send_replace(Some(committees.clone()));
         tokio::time::sleep(if committees.is_empty() { XKS_LIST_RETRY } else { XKS_LIST_PAUSE })
             .await;
+        if is_listed {
+            // The channel cannot close: `backend` holds its sender.
+            let _ = changes.changed().await;
+        }
     }
 }
 

@@ -38,7 +38,7 @@ impl Backend {
         if let Some(cached) = self.cache().get_mut(name)
             && cached.newest.version() < key.version()
         {
-            cached.newest = key.clone();
+            cached.replace(key.clone());
         }
         Ok(key)
     }

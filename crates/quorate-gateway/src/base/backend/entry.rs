@@ -1,0 +1,126 @@
+//! One key in the cache.
+
+use super::freshness::{Cached, Feeds, Freshness, State, Verdict};
+use crate::base::{Failure, FailureKind};
+use quorate_client::{
+    Cluster, Key, Millis, NodeIndex,
+    news::Mark,
+    types::{SetAccess, SetKeyState},
+};
+use std::time::{Duration, Instant};
+
+pub(super) struct CachedKey {
+    pub(super) newest: Key,
+    /// Fetched only for the keys whose state a door asks about. A failure is kept until the next
+    /// refresh, so that not every request waits for a cluster that is away.
+    pub(super) state: Option<Result<SetKeyState, Failure>>,
+    pub(super) last_used: Instant,
+    pub(super) freshness: Freshness,
+    /// Whether the last lookup has failed for more than an outage. Each caller then repeats it,
+    /// and sees the reason.
+    pub(super) is_refused: bool,
+    pub(super) grant_end: Option<Millis>,
+    /// When the grants are to be read, if they may have another end.
+    pub(super) grant_due: Option<Instant>,
+    pub(super) grant_checked: Option<Instant>,
+}
+
+impl CachedKey {
+    pub(super) fn new(newest: Key) -> Self {
+        let now = Instant::now();
+        Self {
+            grant_due: is_born_with_end(&newest).then_some(now),
+            newest,
+            state: None,
+            last_used: now,
+            freshness: Freshness::new(now),
+            is_refused: false,
+            grant_end: None,
+            grant_checked: None,
+        }
+    }
+
+    /// Takes another version or epoch, or another key for an alias.
+    pub(super) fn replace(&mut self, key: Key) {
+        let is_other = (key.name(), key.version()) != (self.newest.name(), self.newest.version());
+        if is_other && (self.grant_end.is_some() || is_born_with_end(&key)) {
+            self.grant_due = Some(Instant::now());
+        }
+        self.newest = key;
+    }
+
+    /// Keeps a state, unless a slow lookup brings it after a later one.
+    pub(super) fn remember(&mut self, state: SetKeyState) {
+        let known = self.state.as_ref().and_then(|known| known.as_ref().ok());
+        if known.is_none_or(|known| known.revision <= state.revision) {
+            self.state = Some(Ok(state));
+        }
+    }
+
+    /// Returns whether a caller may use the entry without a lookup.
+    pub(super) fn is_usable(&self) -> bool {
+        !self.is_refused && !self.freshness.is_outdated()
+    }
+
+    /// Returns `None` for an entry that no caller gets.
+    pub(super) fn verdict(&self) -> Option<Verdict> {
+        (!self.is_refused).then_some(self.freshness.verdict)
+    }
+
+    /// Notes a node's signed mark. `name` is the one under which the entry is cached.
+    pub(super) fn note(
+        &mut self,
+        name: &str,
+        cluster: &Cluster,
+        node: NodeIndex,
+        mark: Mark,
+        asked: Instant,
+    ) {
+        let cached = describe(&self.newest, self.state.as_ref(), name, cluster);
+        let earlier = self.freshness.mark(node).map_or(0, |earlier| earlier.access);
+        if cached.members.contains(&node) && mark.is_own && mark.access != earlier {
+            self.grant_due = Some(asked);
+        }
+        self.freshness.note(&cached, node, mark, asked);
+    }
+
+    pub(super) fn review(&mut self, name: &str, cluster: &Cluster, feeds: &Feeds, pause: Duration) {
+        let cached = describe(&self.newest, self.state.as_ref(), name, cluster);
+        self.freshness.review(&cached, feeds, pause, Instant::now());
+    }
+
+    /// Returns whether `t` members sign something that the entry lacks.
+    pub(super) fn is_behind(&self, name: &str, cluster: &Cluster) -> bool {
+        self.freshness.is_behind(&describe(&self.newest, self.state.as_ref(), name, cluster))
+    }
+}
+
+fn describe<'a>(
+    key: &'a Key,
+    state: Option<&Result<SetKeyState, Failure>>,
+    name: &str,
+    cluster: &Cluster,
+) -> Cached<'a> {
+    let committee = &key.public().committee;
+    // A node that has replaced a member has none of its records.
+    let members = committee.members().iter().filter(|m| cluster.names(m.index, &m.identity));
+    Cached {
+        alias_of: Some(key.name()).filter(|own| own.as_str() != name),
+        version: key.version().get(),
+        epoch: key.public().epoch.number,
+        state: match state {
+            None => State::Unasked,
+            Some(Ok(state)) => State::Known(state.rank()),
+            Some(Err(failure)) if failure.kind == FailureKind::Denied => State::Denied,
+            Some(Err(_)) => State::Unknown,
+        },
+        members: members.map(|member| member.index).collect(),
+        threshold: committee.threshold().as_usize(),
+    }
+}
+
+/// Returns whether the order that created a version gives any grant an end.
+fn is_born_with_end(key: &Key) -> bool {
+    let access = SetAccess::initial(key.ordered(), key.verified().order().order().issued_at);
+    access.grants.iter().any(|grant| grant.until.is_some())
+}
