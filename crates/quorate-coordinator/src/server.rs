@@ -123,6 +123,9 @@ impl Coordinator {
         let identity = read_key(&config.tls_key)?;
         let configured = read_roster(&config.roster)?;
         let witnesses = cosigning::read_witnesses(&config.tls_key)?;
+        if let Some(folder) = config.tls_key.parent() {
+            quorate_rpc::keep_addresses_in(folder);
+        }
         // An earlier run may have saved a newer roster than the configured file has.
         let cluster = saved_roster::newer(configured.clone(), &config.tls_key);
         // A coordinator that a newer roster has removed still starts; the nodes then refuse it.

@@ -16,6 +16,8 @@ pub struct Failover {
     channels: Vec<Pipeline>,
     preferred: AtomicUsize,
     budget: Budget,
+    /// Whether the channels differ only in the key that they accept.
+    is_one_address: bool,
 }
 
 impl Failover {
@@ -23,7 +25,20 @@ impl Failover {
     #[must_use]
     pub fn new(channels: Vec<Channel>) -> Self {
         let channels = channels.into_iter().map(Pipeline::new).collect();
-        Self { channels, preferred: AtomicUsize::new(0), budget: Budget::default() }
+        Self {
+            channels,
+            preferred: AtomicUsize::new(0),
+            budget: Budget::default(),
+            is_one_address: false,
+        }
+    }
+
+    /// Creates a failover among the keys that may answer at one address. Each attempt has all the
+    /// time, since an address that is slow is slow for every key. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at_one_address(channels: Vec<Channel>) -> Self {
+        Self { is_one_address: true, ..Self::new(channels) }
     }
 
     /// Calls the preferred server, then each other server in turn until one answers. A single
@@ -90,7 +105,7 @@ impl Failover {
             }
             let left = deadline.remaining();
             // A server that hangs must leave time for the remaining ones.
-            let span = if attempt + 1 < count { left / 2 } else { left };
+            let span = if attempt + 1 < count && !self.is_one_address { left / 2 } else { left };
             let answered = timeout(span, call(channel.clone())).await;
             match answered.unwrap_or_else(|_| Err(silent())) {
                 Ok(answer) => {

@@ -2,6 +2,8 @@
 
 use crate::{
     limits::MAX_STREAMS,
+    names,
+    pulse::{Monitored, Pulse},
     reach::{Progress, first_of},
     status::FaultKind,
     timing,
@@ -19,8 +21,8 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    net::{TcpStream, lookup_host},
-    time::timeout,
+    net::TcpStream,
+    time::{Instant, timeout},
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::{Channel, Endpoint};
@@ -93,7 +95,7 @@ impl DialError {
 /// The settings of outgoing connections. The defaults suit nodes on several continents.
 #[derive(Debug, Clone)]
 pub struct DialOptions {
-    /// The time for name resolution, TCP and TLS together.
+    /// The time for TCP and TLS together. The look-up of a name comes before it.
     pub connect_timeout: Duration,
     /// Silence after which the peer is pinged, also when no call is under way: a dead
     /// path is found before the next request needs it.
@@ -128,6 +130,7 @@ impl Default for DialOptions {
 pub struct Dialer {
     identity: TlsIdentity,
     options: DialOptions,
+    pulse: Option<Pulse>,
 }
 
 impl Dialer {
@@ -136,7 +139,14 @@ impl Dialer {
     /// # Errors
     /// [`TlsError`]: our bug or a broken build.
     pub fn new(identity: &IdentityKey, options: DialOptions) -> Result<Self, TlsError> {
-        Ok(Self { identity: TlsIdentity::new(identity)?, options })
+        Ok(Self { identity: TlsIdentity::new(identity)?, options, pulse: None })
+    }
+
+    /// Returns a dialer whose connections report to `pulse`. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pulse(&self, pulse: &Pulse) -> Self {
+        Self { pulse: Some(pulse.clone()), ..self.clone() }
     }
 
     /// Returns the key that this dialer proves.
@@ -182,7 +192,8 @@ impl Dialer {
 
         let config = Arc::new(self.identity.danger_client_config(expected)?);
         let DialOptions { connect_timeout: within, unacknowledged, .. } = self.options;
-        let dial = Arc::new(Dial { target, expected, within, unacknowledged, config });
+        let pulse = self.pulse.clone();
+        let dial = Arc::new(Dial { target, expected, within, unacknowledged, config, pulse });
         // tonic's own connector would verify names, not the roster's key.
         let connector = service_fn(move |_: http::Uri| {
             let dial = Arc::clone(&dial);
@@ -194,7 +205,7 @@ impl Dialer {
 }
 
 type Connecting =
-    Pin<Box<dyn Future<Output = Result<TokioIo<TlsStream<TcpStream>>, DialError>> + Send>>;
+    Pin<Box<dyn Future<Output = Result<TokioIo<TlsStream<Monitored>>, DialError>> + Send>>;
 
 /// The most bytes of an answer's headers, which hold a status, its message and a pause.
 const ANSWER_HEADER_BYTES: u32 = 16 * 1024;
@@ -205,23 +216,21 @@ struct Dial {
     within: Duration,
     unacknowledged: Duration,
     config: Arc<ClientConfig>,
+    pulse: Option<Pulse>,
 }
 
 impl Dial {
-    async fn connect(self: Arc<Self>) -> Result<TlsStream<TcpStream>, DialError> {
-        let reached = timeout(self.within, Arc::clone(&self).reach()).await;
-        reached.map_err(|_| DialError::TimedOut {
-            endpoint: self.target.authority(),
-            within: self.within,
-        })?
+    async fn connect(self: Arc<Self>) -> Result<TlsStream<Monitored>, DialError> {
+        let Target { host, port } = &self.target;
+        let reach = |addresses| Arc::clone(&self).reach(addresses);
+        names::PARTIES.connect(host, *port, reach, |error| self.unreachable(error)).await
     }
 
-    /// Looks the name up and connects to the first of its addresses where the peer answers.
-    async fn reach(self: Arc<Self>) -> Result<TlsStream<TcpStream>, DialError> {
-        let unreachable = |error| DialError::Connect { endpoint: self.target.authority(), error };
-        // Every connection resolves the name again, since a node's address may change.
-        let found = lookup_host((&*self.target.host, self.target.port)).await;
-        let addresses = found.map_err(unreachable)?.collect();
+    /// Connects to the first of these addresses where the peer answers.
+    async fn reach(
+        self: Arc<Self>,
+        addresses: Vec<SocketAddr>,
+    ) -> Result<TlsStream<Monitored>, DialError> {
         let attempt = |address, progress| {
             let this = Arc::clone(&self);
             async move { this.handshake(address, progress).await }
@@ -232,22 +241,32 @@ impl Dial {
             DialError::WrongPeer { .. } => 2,
             _ => 1,
         };
-        let reached = first_of(addresses, attempt, rank).await;
+        let reached = timeout(self.within, first_of(addresses, attempt, rank)).await;
+        let late =
+            |_| DialError::TimedOut { endpoint: self.target.authority(), within: self.within };
         // `None` means that the name has resolved to no address at all.
-        reached.unwrap_or_else(|| Err(unreachable(io::ErrorKind::NotFound.into())))
+        reached
+            .map_err(late)?
+            .unwrap_or_else(|| Err(self.unreachable(io::ErrorKind::NotFound.into())))
+    }
+
+    fn unreachable(&self, error: io::Error) -> DialError {
+        DialError::Connect { endpoint: self.target.authority(), error }
     }
 
     async fn handshake(
         &self,
         address: SocketAddr,
         progress: Progress,
-    ) -> Result<TlsStream<TcpStream>, DialError> {
+    ) -> Result<TlsStream<Monitored>, DialError> {
         let endpoint = || self.target.authority();
-        let tcp = TcpStream::connect(address)
-            .await
-            .map_err(|error| DialError::Connect { endpoint: endpoint(), error })?;
+        let began = Instant::now();
+        let tcp = TcpStream::connect(address).await.map_err(|error| self.unreachable(error))?;
         // TCP has answered, so this address gets more time before the next one is tried.
         progress.note();
+        if let Some(pulse) = &self.pulse {
+            pulse.note_distance(began.elapsed());
+        }
         // Nagle's algorithm would delay our small messages. A failure here only costs latency.
         let _ = tcp.set_nodelay(true);
         // If this fails, the keepalive still finds a dead path, only later.
@@ -256,7 +275,7 @@ impl Dial {
         // rustls requires a name, but none is sent and the verifier checks only the key.
         let name = ServerName::IpAddress(IpAddr::V4(Ipv4Addr::UNSPECIFIED).into());
         let tls = TlsConnector::from(Arc::clone(&self.config))
-            .connect(name, tcp)
+            .connect(name, Monitored { tcp, pulse: self.pulse.clone() })
             .await
             .map_err(|error| self.refused(error))?;
         // A server that ignores ALPN still completes the handshake.

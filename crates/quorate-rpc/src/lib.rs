@@ -40,7 +40,9 @@ mod listen;
 /// Not a stable interface.
 #[doc(hidden)]
 pub mod metrics_port;
+mod names;
 mod pipeline;
+mod pulse;
 mod reach;
 mod reservation;
 mod server;
@@ -69,7 +71,11 @@ pub use limits::{
     MAX_STREAMS, check_descriptors,
 };
 pub use listen::{ListenAddressError, everywhere, listen, listen_address};
+#[doc(hidden)]
+pub use names::keep_addresses_in;
 pub use pipeline::{Pipeline, PipelineHandler};
+#[doc(hidden)]
+pub use pulse::Pulse;
 pub use server::{OpenPort, ServeError, Server, ServerBuilder, ServerHandle};
 pub use statements::{state_memberships, stated_memberships};
 pub use status::{Fault, FaultKind, Retry};

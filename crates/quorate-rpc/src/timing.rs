@@ -16,7 +16,11 @@ pub(crate) const MAX_DEADLINE: Duration = Duration::from_secs(86_400);
 
 // Connections
 
-/// The time for name resolution, TCP and TLS: a few round trips and one lost packet.
+/// The time for a name's look-up. The system's resolver waits 5 s for each silent name server.
+pub(crate) const NAME_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time for which a look-up runs alone, before the name's last addresses are tried too.
+pub(crate) const NAME_HEAD_START: Duration = Duration::from_millis(250);
+/// The time for TCP and TLS: a few round trips and one lost packet.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The head start of an address before the next one is tried too (RFC 8305, section 5).
 pub(crate) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

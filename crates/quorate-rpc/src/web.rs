@@ -1,8 +1,10 @@
 //! HTTP and HTTPS calls to servers outside the cluster: witnesses, webhooks, OIDC providers.
 //!
 //! Each call has its own connection, a time limit and a limit for the response. It follows no
-//! redirect and uses no proxy, so it reaches only the host that the URL names.
+//! redirect and uses no proxy, so it reaches only the host that the URL names. The look-up of that
+//! name comes before the time limit.
 
+use crate::names;
 use http::{Method, Request, Uri, header};
 use hyper::{body::Body, client::conn::http1};
 use hyper_util::rt::TokioIo;
@@ -26,8 +28,9 @@ use std::{
 use thiserror::Error;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpStream, lookup_host},
+    net::TcpStream,
     task::JoinSet,
+    time::{Instant, timeout as within},
 };
 use tokio_rustls::TlsConnector;
 
@@ -178,20 +181,37 @@ impl WebTarget {
         }
         // The builder defers errors, so an invalid header shows only here.
         let request = request.body(body).map_err(|_| WebError::Header)?;
-        let response = tokio::time::timeout(timeout, self.send(request, keep)).await;
-        let response = response.unwrap_or(Err(WebError::Timeout(timeout)));
+        let response = self.send(request, timeout, keep).await;
         if !response.as_ref().is_ok_and(|response| response.status < 500) {
             self.failures.fetch_add(1, Ordering::Relaxed);
         }
         response
     }
 
-    async fn send(&self, request: Request<String>, keep: usize) -> Result<WebResponse, WebError> {
-        let found = lookup_host((self.host.to_str().into_owned(), self.port)).await;
-        let mut addresses: Vec<SocketAddr> = found.map_err(broken)?.take(MAX_ADDRESSES).collect();
-        let first = self.failures.load(Ordering::Relaxed) % addresses.len().max(1);
-        addresses.rotate_left(first);
-        exchange(self.connect(addresses).await?, request, keep).await
+    async fn send(
+        &self,
+        request: Request<String>,
+        timeout: Duration,
+        keep: usize,
+    ) -> Result<WebResponse, WebError> {
+        let late = move |_| WebError::Timeout(timeout);
+        let attempt = |mut addresses: Vec<SocketAddr>| async move {
+            addresses.truncate(MAX_ADDRESSES);
+            let first = self.failures.load(Ordering::Relaxed) % addresses.len().max(1);
+            addresses.rotate_left(first);
+            let began = Instant::now();
+            let stream = within(timeout, self.connect(addresses)).await.map_err(late)??;
+            Ok::<_, WebError>((stream, timeout.saturating_sub(began.elapsed())))
+        };
+        let host = self.host.to_str();
+        let (stream, left) = if self.tls.is_some() {
+            names::OUTSIDE.connect(&host, self.port, attempt, broken).await?
+        } else {
+            // Nothing would show that an old address is somebody else's by now.
+            let addresses = names::OUTSIDE.resolve(&host, self.port).await.map_err(broken)?;
+            attempt(addresses).await?
+        };
+        within(left, exchange(stream, request, keep)).await.map_err(late)?
     }
 
     /// Returns the first connection that is ready. The next address is tried when one fails or is
