@@ -1,5 +1,6 @@
 //! What a client keeps on its machine: its home, pins, journal and memberships.
 
+pub(crate) mod detour;
 pub mod file;
 pub mod founding;
 pub mod home;

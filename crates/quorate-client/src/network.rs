@@ -2,6 +2,7 @@
 
 pub(crate) mod api;
 pub(crate) mod failover;
+pub(crate) mod lookout;
 pub(crate) mod routes;
 #[doc(hidden)] // tests replace the network through it
 pub mod transport;

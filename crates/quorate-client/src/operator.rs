@@ -51,6 +51,7 @@ use std::{
     path::PathBuf,
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
+use tokio::time::Instant;
 
 /// The parties to which an operator connects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -186,9 +187,9 @@ impl Operator {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let known = self.cluster();
+        let (known, began) = (self.cluster(), Instant::now());
         let result = match self.ask_parties_once(&mut ask).await {
-            Err(error) if self.were_replaced(&known, &error).await => {
+            Err(error) if self.deserves_retry(&known, began, &error).await => {
                 self.ask_parties_once(ask).await
             }
             other => other,
@@ -196,9 +197,12 @@ impl Operator {
         result.map_err(|error| self.explain_outage(error))
     }
 
-    /// Returns whether strangers have answered, and a newer roster names them.
-    async fn were_replaced(&self, known: &Cluster, error: &Error) -> bool {
-        error.met_stranger() && self.client.0.find_parties(known, error).await
+    /// Returns whether a coordinator that was left has returned, or strangers have answered whom a
+    /// newer roster names.
+    async fn deserves_retry(&self, known: &Cluster, began: Instant, error: &Error) -> bool {
+        let client = &self.client.0;
+        client.routes.lookout.has_returned(began, error).await
+            || error.met_stranger() && client.find_parties(known, error).await
     }
 
     async fn ask_parties_once<T, F>(&self, mut ask: impl FnMut(OrdersApi) -> F) -> Result<T, Error>
@@ -225,8 +229,9 @@ impl Operator {
     {
         self.try_newer_roster().await;
         let (known, coordinators) = (self.cluster(), || self.links().coordinators.clone());
+        let began = Instant::now();
         let result = match first_success(coordinators(), |_| true, &mut ask).await {
-            Err(error) if self.were_replaced(&known, &error).await => {
+            Err(error) if self.deserves_retry(&known, began, &error).await => {
                 first_success(coordinators(), |_| true, ask).await
             }
             other => other,

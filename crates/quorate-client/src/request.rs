@@ -169,11 +169,16 @@ impl Client {
 
     /// Performs `work` like [`Client::work`], without waiting in the client's queue.
     pub(crate) async fn work_now<W: Work>(&self, key: &Key, work: &W) -> Result<W::Output, Failed> {
-        let known = self.cluster();
+        let (known, began) = (self.cluster(), tokio::time::Instant::now());
         let result = match self.work_through_any(key, work).await {
             // A search would delay the refusal, and add connections to the overload.
             Err(Failed::Error(error)) if error.is_busy() && self.0.queue.was_served_lately() => {
                 return Err(error.into());
+            }
+            Err(Failed::Error(error))
+                if self.0.routes.lookout.has_returned(began, &error).await =>
+            {
+                self.work_through_any(key, work).await
             }
             // Operators may have replaced every party since this process started.
             Err(Failed::Error(error)) if self.0.find_parties(&known, &error).await => {
@@ -462,6 +467,8 @@ impl<'a> Call<'a> {
         let mut statements = self.client.statements.for_request(deadline).await;
         statements
             .push(self.client.answers.card(self.cluster.fingerprint(), &self.client.identity));
+        // An approval is bound to this request, so one through another coordinator would be refused.
+        let _hold = self.spends().map(|_| self.client.routes.lookout.hold());
         self.transport.evaluate_divided(question, statements, divisor, deadline).await
     }
 

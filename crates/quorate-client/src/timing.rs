@@ -26,8 +26,8 @@ pub(crate) const BUSY_PAUSES: [Duration; 4] = [
     Duration::from_millis(400),
 ];
 
-/// The time for which an operator begins with the party that answered in place of the first. It is
-/// long beside the wait for a party that hangs.
+/// The time for which an operator, and a home's next commands, begin with the party that answered in
+/// place of the first. It is long beside the wait for a party that hangs.
 pub(crate) const DETOUR: Duration = Duration::from_secs(120);
 
 /// The time for which a run over many keys shares one listing of the pins. For 100,000 pins, listing
@@ -132,6 +132,34 @@ pub(crate) const SHARE_PROOF_TIMEOUT: Duration = Duration::from_secs(50);
 /// The longest time for which a data key may be cached, and so escape a revocation.
 pub(crate) const MAX_DATA_KEY_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
+// Silent coordinators.
+
+/// The time without a byte after which a call pings its coordinator. Most calls have ended by then.
+pub(crate) const PING_DELAY: Duration = Duration::from_millis(250);
+
+/// The longest such time, for a call that has already run for long.
+pub(crate) const MAX_PING_DELAY: Duration = Duration::from_secs(2);
+
+/// The time by which a ping's answer must be overdue before a call is left. With [`PING_DELAY`] it
+/// stays below a second.
+pub(crate) const SILENCE: Duration = Duration::from_millis(500);
+
+/// The same for a ceremony, which a second conductor would disturb if the first had only stalled.
+pub(crate) const CEREMONY_SILENCE: Duration = Duration::from_secs(3);
+
+/// The silence up to which a coordinator that was left is awaited, if the others are of no use. It
+/// covers a lost packet and a far connection.
+pub(crate) const LAST_CHANCE: Duration = Duration::from_secs(3);
+
+/// The time between pings while none is answered, and for which an answer shows that a spare lives.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time after the last ping for which a silence counts, so that one command waits only once.
+pub(crate) const SILENCE_MEMORY: Duration = Duration::from_secs(10);
+
+/// The time between a call's looks at an unanswered ping.
+pub(crate) const LOOKOUT_TICK: Duration = Duration::from_millis(25);
+
 // The search for new parties, after all known ones have failed.
 
 /// The limit for asking all known addresses for a newer roster. It delays the error of an offline client.
@@ -186,7 +214,7 @@ pub(crate) const SWEEP_TIMEOUT: Duration = Duration::from_secs(40);
 /// The limit for exchanging roster chains with all nodes at once. A lost node costs this long.
 pub(crate) const ROSTER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The limit for probing all coordinators at once. A lost one delays a status report this long.
+/// The limit for probing a coordinator. It delays a status report only if no other one answers.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the time of the system's clock.

@@ -1,6 +1,5 @@
 //! A peer's signs of life, by which a caller tells a slow answer from silence.
 
-use crate::{Channel, Deadline, Fault};
 use quorate_host::sync::lock;
 use std::{
     io::{IoSlice, Result},
@@ -14,7 +13,6 @@ use tokio::{
     net::TcpStream,
     time::Instant,
 };
-use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 /// The signs of life on the connections of a [dialer](crate::Dialer::with_pulse). Any byte is one, so
 /// they authenticate nobody. Clones share them.
@@ -52,16 +50,6 @@ impl Pulse {
     /// Records the duration of a TCP handshake.
     pub fn note_distance(&self, distance: Duration) {
         lock(&self.0).distance = distance;
-    }
-
-    /// Makes a call that every release answers at once, without asking anybody else.
-    ///
-    /// # Errors
-    /// The peer's fault, or that of the connection.
-    pub async fn ping(channel: Channel, deadline: Deadline) -> std::result::Result<(), Fault> {
-        let request = deadline.request(HealthCheckRequest::default())?;
-        HealthClient::new(channel).check(request).await?;
-        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     client::{Client, Inner},
-    disk::{home::Home, journal::Journal, pins::Pins, statements::Statements},
+    disk::{detour::DetourFile, home::Home, journal::Journal, pins::Pins, statements::Statements},
     error::{Error, kind},
     network::{api::NodesTransport, routes::Routes, transport::Transport},
     operation::{ecdsa::stock::Stocks, rsa::absences::Absences, sign::pool::NoncePool},
@@ -172,6 +172,9 @@ impl ClientBuilder {
         let state = self.state.take();
         let home =
             self.home.take().map(|dir| Home::open_with_state(dir, state.as_deref())).transpose()?;
+        if let Some(home) = &home {
+            quorate_rpc::keep_addresses_in(home.written_dir());
+        }
         let workload = self.workload.take().or_else(|| home.as_ref()?.workload().cloned());
         // The home's key is read only if it is used, so a sealed one needs no passphrase otherwise.
         let identity = match (self.identity.take(), &home) {
@@ -243,7 +246,13 @@ impl ClientBuilder {
         if let Some(home) = home.filter(|_| endpoints.is_empty()) {
             endpoints = home.coordinators()?;
         }
-        Routes::coordinators(identity, cluster.roster(), endpoints, statements)
+        Routes::coordinators(
+            identity,
+            cluster.roster(),
+            endpoints,
+            statements,
+            DetourFile::new(home),
+        )
     }
 }
 

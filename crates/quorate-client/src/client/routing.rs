@@ -37,17 +37,20 @@ impl Client {
 
 impl Inner {
     /// Asks through each route in turn, until one succeeds or fails as all others would. Asks once
-    /// more if a newer roster explains the failure.
+    /// more if a coordinator that was left has returned, or a newer roster explains the failure.
     pub(crate) async fn ask_routes<T, F>(&self, mut ask: impl FnMut(Route) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let (known, try_next) = (self.cluster(), Error::may_succeed_elsewhere);
+        let began = tokio::time::Instant::now();
         let error = match first_success(self.routes.in_order(), try_next, &mut ask).await {
             Ok(answer) => return Ok(answer),
             Err(error) => error,
         };
-        if !self.was_behind(&known, &error).await {
+        if !self.routes.lookout.has_returned(began, &error).await
+            && !self.was_behind(&known, &error).await
+        {
             return Err(self.explain_outage(error));
         }
         let result = first_success(self.routes.in_order(), try_next, ask).await;

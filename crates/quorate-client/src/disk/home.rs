@@ -9,6 +9,8 @@
 //! recoveries/    the recoveries that an operator has signed
 //! memberships/   the issuers' statements about the identity
 //! tls/           each coordinator's root certificate, for other gRPC libraries
+//! detour         the coordinator that has lately answered in place of a silent one
+//! addresses      the last addresses of the parties' names
 //! operator.card  an operator's public key with a proof, for a roster
 //! client.card    a client's public key with a proof, for the cluster's founders
 //! founders       the operators who must sign the bundle for which the home waits

@@ -1,29 +1,28 @@
 //! The transports of a client, which follow the parties of the newest roster.
 
 use crate::{
-    disk::statements::Statements,
+    disk::{detour::DetourFile, statements::Statements},
     error::Error,
     network::{
         api::{CoordinatorTransport, NodesTransport},
+        lookout::{Address, Lookout},
         transport::Transport,
     },
+    timing::{PING_DELAY, SILENCE},
 };
 use quorate_crypto::IdentityKey;
 use quorate_host::sync;
 use quorate_types::{Endpoint, Roster};
 use std::{
-    sync::{
-        Arc, Mutex, RwLock,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex, RwLock},
     time::Instant,
 };
 
 /// The transports, in the configured order.
 pub(crate) struct Routes {
     transports: RwLock<Vec<Arc<dyn Transport>>>,
-    /// The index of the transport that succeeded last.
-    preferred: AtomicUsize,
+    /// Watches the coordinators, and knows the transport that succeeded last.
+    pub(crate) lookout: Arc<Lookout>,
     /// The configured addresses of coordinators: empty for the roster's, and `None` if the client
     /// uses no coordinators.
     coordinators: Option<Vec<Endpoint>>,
@@ -38,14 +37,21 @@ pub(crate) struct Routes {
 }
 
 /// A transport with its position among the client's transports.
+#[derive(Clone)]
 pub(crate) struct Route {
     index: usize,
+    /// The time at which the call began with another route, unless this is its first.
+    second_since: Option<Instant>,
     transport: Arc<dyn Transport>,
 }
 
 impl Route {
     pub(crate) fn transport(&self) -> &dyn Transport {
         self.transport.as_ref()
+    }
+
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.transport, &other.transport)
     }
 }
 
@@ -54,7 +60,7 @@ impl Routes {
     pub(crate) fn fixed(transports: Vec<Arc<dyn Transport>>) -> Self {
         Self {
             transports: RwLock::new(transports),
-            preferred: AtomicUsize::new(0),
+            lookout: Arc::default(),
             coordinators: None,
             statements: Arc::default(),
             dials_roster: false,
@@ -74,21 +80,33 @@ impl Routes {
         roster: &Roster,
         endpoints: Vec<Endpoint>,
         statements: &Arc<Statements>,
+        detour: DetourFile,
     ) -> Result<Self, Error> {
-        let transports = coordinator_transports(identity, roster, &endpoints, statements)?;
+        let lookout = Arc::new(Lookout::new(detour));
+        let transports =
+            coordinator_transports(identity, roster, &endpoints, statements, &lookout)?;
         let statements = Arc::clone(statements);
         let coordinators = Some(endpoints);
-        Ok(Self { coordinators, dials_roster: true, statements, ..Self::fixed(transports) })
+        Ok(Self {
+            coordinators,
+            dials_roster: true,
+            statements,
+            lookout,
+            ..Self::fixed(transports)
+        })
     }
 
     /// Returns all transports, the preferred one first.
     pub(crate) fn in_order(&self) -> Vec<Route> {
         let transports = sync::read(&self.transports);
-        let first = self.preferred.load(Ordering::Relaxed);
+        let (first, now) = (self.lookout.preferred(), Instant::now());
         // The caller gets a copy, since a newer roster may replace the list during its call.
         (0..transports.len())
-            .map(|offset| (first + offset) % transports.len())
-            .map(|index| Route { index, transport: Arc::clone(&transports[index]) })
+            .map(|offset| {
+                let index = (first + offset) % transports.len();
+                let second_since = (offset > 0).then_some(now);
+                Route { index, second_since, transport: Arc::clone(&transports[index]) }
+            })
             .collect()
     }
 
@@ -113,7 +131,12 @@ impl Routes {
 
     /// Makes later calls begin with this transport, so that they do not wait for a failed one.
     pub(crate) fn prefer(&self, route: &Route) {
-        self.preferred.store(route.index, Ordering::Relaxed);
+        // A coordinator that fails at once costs the next command nothing worth a file.
+        if route.second_since.is_some_and(|began| began.elapsed() >= PING_DELAY + SILENCE) {
+            self.lookout.remember(route.index);
+        } else {
+            self.lookout.prefer(route.index);
+        }
     }
 
     /// Switches to the parties of a newer roster.
@@ -127,12 +150,8 @@ impl Routes {
         if before.coordinators == newer.coordinators {
             return;
         }
-        match coordinator_transports(identity, newer, endpoints, &self.statements) {
-            Ok(transports) => {
-                *sync::write(&self.transports) = transports;
-                // The old index means nothing in the new list.
-                self.preferred.store(0, Ordering::Relaxed);
-            }
+        match coordinator_transports(identity, newer, endpoints, &self.statements, &self.lookout) {
+            Ok(transports) => *sync::write(&self.transports) = transports,
             Err(error) => {
                 tracing::warn!(%error, "the coordinators of a newer roster cannot be dialled");
             }
@@ -145,8 +164,10 @@ fn coordinator_transports(
     roster: &Roster,
     endpoints: &[Endpoint],
     statements: &Arc<Statements>,
+    lookout: &Arc<Lookout>,
 ) -> Result<Vec<Arc<dyn Transport>>, Error> {
-    let transports = CoordinatorTransport::all(identity, roster, endpoints)?;
+    lookout.follow(identity, &Address::all(roster, endpoints))?;
+    let transports = CoordinatorTransport::watched(identity, roster, endpoints, lookout)?;
     Ok(transports
         .into_iter()
         .map(|t| Arc::new(t.with_statements(statements)) as Arc<dyn Transport>)

@@ -43,10 +43,16 @@ impl Operator {
         // With the full roster, any coordinator at a configured address would pass for this one.
         let alone =
             Roster { coordinators: vec![coordinator.clone()], ..self.cluster().roster().clone() };
-        let mut routes = CoordinatorTransport::all(&self.identity, &alone, &[])?;
+        let lookout = &self.client.0.routes.lookout;
+        let mut routes = CoordinatorTransport::watched(&self.identity, &alone, &[], lookout)?;
         let configured = self.parties.endpoints();
         if !configured.is_empty() {
-            routes.extend(CoordinatorTransport::all(&self.identity, &alone, configured)?);
+            routes.extend(CoordinatorTransport::watched(
+                &self.identity,
+                &alone,
+                configured,
+                lookout,
+            )?);
         }
         Ok(routes)
     }

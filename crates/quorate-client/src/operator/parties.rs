@@ -5,7 +5,10 @@ use crate::{
     client::Client,
     disk::statements::Statements,
     error::Error,
-    network::api::{BESIDE, CoordinatorTransport, OrdersApi},
+    network::{
+        api::{BESIDE, CoordinatorTransport, OrdersApi},
+        lookout::{Address, Lookout, Watch},
+    },
 };
 use quorate_crypto::{IdentityKey, PublicKey};
 use quorate_host::sync;
@@ -48,9 +51,17 @@ impl Selection {
     }
 
     /// Returns a channel to each selected party. It connects at its first call.
-    fn dial(&self, dialer: &Dialer, roster: &Roster) -> Result<Vec<OrdersApi>, Error> {
+    fn dial(
+        &self,
+        dialer: &Dialer,
+        roster: &Roster,
+        lookout: &Arc<Lookout>,
+        connect: Connect,
+    ) -> Result<Vec<OrdersApi>, Error> {
         match self {
-            Self::Coordinators(endpoints) => coordinators(dialer, roster, endpoints),
+            Self::Coordinators(endpoints) => {
+                coordinators(dialer, Address::all(roster, endpoints), lookout, connect)
+            }
             Self::Node(endpoint) => Ok(vec![node(dialer, roster, endpoint)?]),
             Self::AnyNode => {
                 roster.nodes.iter().map(|entry| node(dialer, roster, &entry.endpoint)).collect()
@@ -61,6 +72,9 @@ impl Selection {
         }
     }
 }
+
+/// Chooses between the client's connection to a coordinator and a further one.
+type Connect = fn(&Watch, &Dialer, &Endpoint, PublicKey) -> Result<Channel, Error>;
 
 /// Channels to the parties of one roster.
 #[derive(Debug)]
@@ -80,16 +94,17 @@ impl Links {
         selection: &Selection,
         roster: &Roster,
         statements: &Arc<Statements>,
+        lookout: &Arc<Lookout>,
     ) -> Result<Self, Error> {
         let dialer = Dialer::new(identity, DialOptions::default())?;
-        let dial = || -> Result<Vec<OrdersApi>, Error> {
-            let parties = selection.dial(&dialer, roster)?;
+        let dial = |connect: Connect| -> Result<Vec<OrdersApi>, Error> {
+            let parties = selection.dial(&dialer, roster, lookout, connect)?;
             Ok(parties.into_iter().map(|party| party.with_statements(statements)).collect())
         };
-        let (orders, submissions) = (dial()?, dial()?);
-        let coordinators = match selection {
+        let (orders, submissions) = (dial(Watch::channel)?, dial(Watch::own_channel)?);
+        let mut coordinators = match selection {
             Selection::Coordinators(endpoints) => {
-                CoordinatorTransport::all(identity, roster, endpoints)?
+                CoordinatorTransport::watched(identity, roster, endpoints, lookout)?
             }
             // A node accepts orders, but only coordinators report on the whole cluster.
             Selection::Node(_) | Selection::AnyNode => {
@@ -99,10 +114,15 @@ impl Links {
                 vec![CoordinatorTransport::beside(identity, endpoint, *key)?]
             }
         };
+        // An earlier command may have found the first coordinator silent.
+        let detour = Detour::default();
+        detour
+            .note_success(orders.iter().position(|party| party.watch.is_preferred()).unwrap_or(0));
+        coordinators.sort_by_key(|coordinator| !coordinator.failover.watch.is_preferred());
         Ok(Self {
             orders,
             submissions,
-            detour: Detour::default(),
+            detour,
             coordinators: coordinators
                 .into_iter()
                 .map(|c| Arc::new(c.with_statements(statements)))
@@ -117,6 +137,7 @@ pub(crate) struct Parties {
     identity: IdentityKey,
     selection: Selection,
     statements: Arc<Statements>,
+    lookout: Arc<Lookout>,
     links: Mutex<(Hash, Arc<Links>)>,
 }
 
@@ -130,9 +151,10 @@ impl Parties {
         let cluster = client.cluster();
         // Operator and client share the statements, so that each is renewed only once.
         let statements = Arc::clone(&client.0.statements);
-        let links = Links::new(&identity, &selection, cluster.roster(), &statements)?;
+        let lookout = Arc::clone(&client.0.routes.lookout);
+        let links = Links::new(&identity, &selection, cluster.roster(), &statements, &lookout)?;
         let links = Mutex::new((cluster.roster_hash(), Arc::new(links)));
-        Ok(Self { identity, selection, statements, links })
+        Ok(Self { identity, selection, statements, lookout, links })
     }
 
     /// Returns whether orders go directly to one node.
@@ -170,7 +192,8 @@ impl Parties {
         let mut known = sync::lock(&self.links);
         // Compare hashes, not versions: after a fork two rosters have the same version.
         if known.0 != cluster.roster_hash() {
-            match Links::new(&self.identity, &self.selection, cluster.roster(), &self.statements) {
+            let Self { identity, selection, statements, lookout, .. } = self;
+            match Links::new(identity, selection, cluster.roster(), statements, lookout) {
                 Ok(links) => known.1 = Arc::new(links),
                 Err(error) => {
                     tracing::warn!(%error, "the parties of the newest roster cannot be dialled")
@@ -192,23 +215,20 @@ fn node(dialer: &Dialer, roster: &Roster, endpoint: &Endpoint) -> Result<OrdersA
     Ok(OrdersApi::new(node.name.to_string(), channel))
 }
 
-/// Connects to the roster's coordinators, at `endpoints` if any are given.
+/// Returns a channel for each address and each key that may answer there.
 fn coordinators(
     dialer: &Dialer,
-    roster: &Roster,
-    endpoints: &[Endpoint],
+    addresses: Vec<Address>,
+    lookout: &Arc<Lookout>,
+    connect: Connect,
 ) -> Result<Vec<OrdersApi>, Error> {
-    let dial = |endpoint: &Endpoint, key| -> Result<Channel, Error> {
-        Ok(dialer.channel(endpoint.as_str(), key)?)
-    };
-    if endpoints.is_empty() {
-        return (roster.coordinators.iter())
-            .map(|c| Ok(OrdersApi::new(c.name.to_string(), dial(&c.endpoint, c.tls_key)?)))
-            .collect();
+    let mut parties = Vec::new();
+    for Address { party, endpoint, keys } in addresses {
+        let watch = lookout.watch(&endpoint);
+        for key in keys {
+            let channel = connect(&watch, dialer, &endpoint, key)?;
+            parties.push(OrdersApi::new(party.clone(), channel).with_watch(watch.clone()));
+        }
     }
-    // The configuration does not record which coordinator has which address, so try every pair.
-    let pairs = endpoints.iter().flat_map(|e| roster.coordinators.iter().map(move |c| (e, c)));
-    pairs
-        .map(|(e, c)| Ok(OrdersApi::new(format!("coordinator {e}"), dial(e, c.tls_key)?)))
-        .collect()
+    Ok(parties)
 }

@@ -25,6 +25,7 @@ mod quorum;
 mod recovered;
 mod released;
 mod sign;
+mod silence;
 mod spawn;
 mod states;
 mod stream;

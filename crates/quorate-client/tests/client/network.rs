@@ -314,7 +314,7 @@ impl Node for WireNode {
 }
 
 /// The fake cluster on loopback ports. `coordinator` is the key that answers for it.
-async fn served(coordinator: u8) -> Arc<Fake> {
+pub(crate) async fn served(coordinator: u8) -> Arc<Fake> {
     served_after(coordinator, |_| {}).await
 }
 

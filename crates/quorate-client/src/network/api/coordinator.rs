@@ -7,13 +7,16 @@ use super::{
 use crate::{
     disk::statements::Statements,
     error::Error,
-    network::transport::{
-        BoxFuture, Details, KeyStates, Question, Records, Replies, SignedBytes, Transport,
+    network::{
+        lookout::{Address, Line, Lookout, Watch},
+        transport::{
+            BoxFuture, Details, KeyStates, Question, Records, Replies, SignedBytes, Transport,
+        },
     },
     timing::CALL_TIMEOUT,
 };
 use quorate_crypto::{IdentityKey, PublicKey, tdh2::Divisor};
-use quorate_quorum::{Failover, authority};
+use quorate_quorum::authority;
 use quorate_rpc::{
     Channel, Deadline, DialOptions, Dialer, Fault, MAX_CEREMONY_BYTES, Pipeline, bounded,
     v1::{
@@ -35,7 +38,7 @@ const PAGE: u32 = 500;
 pub struct CoordinatorTransport {
     party: String,
     /// A channel for each key that may answer at the address; only one if the roster names it.
-    pub(crate) failover: Failover,
+    pub(crate) failover: Line,
     statements: Arc<Statements>,
 }
 
@@ -55,26 +58,28 @@ impl CoordinatorTransport {
         roster: &Roster,
         endpoints: &[Endpoint],
     ) -> Result<Vec<Self>, Error> {
-        let dialer = Dialer::new(identity, DialOptions::default())?;
-        let mut transports = Vec::new();
-        if endpoints.is_empty() {
-            for entry in &roster.coordinators {
-                let channel = dialer.channel(entry.endpoint.as_str(), entry.tls_key)?;
-                transports.push(Self::new(entry.name.to_string(), vec![channel]));
-            }
-        }
-        for endpoint in endpoints {
-            // A channel accepts one key, and it is unknown which coordinator has this address.
-            let channels = (roster.coordinators.iter())
-                .map(|entry| dialer.channel(endpoint.as_str(), entry.tls_key))
-                .collect::<Result<_, _>>()?;
-            transports.push(Self::new(format!("coordinator {endpoint}"), channels));
-        }
-        Ok(transports)
+        Self::watched(identity, roster, endpoints, &Arc::default())
     }
 
-    fn new(party: String, channels: Vec<Channel>) -> Self {
-        Self { party, failover: Failover::new(channels), statements: Arc::default() }
+    /// Does the same on the connections of a lookout, which leaves a silent coordinator.
+    pub(crate) fn watched(
+        identity: &IdentityKey,
+        roster: &Roster,
+        endpoints: &[Endpoint],
+        lookout: &Arc<Lookout>,
+    ) -> Result<Vec<Self>, Error> {
+        let dialer = Dialer::new(identity, DialOptions::default())?;
+        let transport = |Address { party, endpoint, keys }| -> Result<Self, Error> {
+            let watch = lookout.watch(&endpoint);
+            let channels = keys.into_iter().map(|key| watch.channel(&dialer, &endpoint, key));
+            let channels = channels.collect::<Result<_, Error>>()?;
+            Ok(Self::new(party, Line::new(channels, watch)))
+        };
+        Address::all(roster, endpoints).into_iter().map(transport).collect()
+    }
+
+    fn new(party: String, failover: Line) -> Self {
+        Self { party, failover, statements: Arc::default() }
     }
 
     /// Creates the transport to a coordinator outside the roster, which must prove `key`.
@@ -85,7 +90,7 @@ impl CoordinatorTransport {
     ) -> Result<Self, Error> {
         let dialer = Dialer::new(identity, DialOptions::default())?;
         let channel = dialer.channel(endpoint.as_str(), key)?;
-        Ok(Self::new(BESIDE.into(), vec![channel]))
+        Ok(Self::new(BESIDE.into(), Line::new(vec![channel], Watch::default())))
     }
 
     /// Creates a transport to a node, which answers [`Self::read_log`] as a coordinator does.
@@ -304,7 +309,7 @@ impl Transport for CoordinatorTransport {
                 super::Ended::Import(error) => Fault::invalid(error.to_string()),
             })
         };
-        Box::pin(self.failover.call(deadline, call))
+        Box::pin(self.failover.call_with_patience(super::orders::patience(order), deadline, call))
     }
 
     fn canaries(

@@ -1,9 +1,6 @@
 //! The calls for orders by topic, to a coordinator or directly to one node.
 
-use super::{
-    orders::{OrdersApi, within},
-    reading::Reading,
-};
+use super::{orders::OrdersApi, reading::Reading};
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_CEREMONY_BYTES, bounded,
     v1::{self, history_client::HistoryClient},
@@ -41,7 +38,7 @@ impl OrdersApi {
             after: after.map(Position::to_vec).unwrap_or_default(),
             page_size,
         })?;
-        let page = within(deadline, self.history_client().read(request)).await?;
+        let page = self.within(deadline, self.history_client().read(request)).await?;
         let next = Position::from_slice(&page.next);
         // Taking such a cursor for the end would cut the list short.
         if !page.next.is_empty() && next <= after {
@@ -58,7 +55,7 @@ impl OrdersApi {
     ) -> Result<Vec<Arrived>, Fault> {
         let nodes = nodes.into_iter().map(|(node, after)| v1::ArrivalsFrom { node, after });
         let request = deadline.request(v1::ArrivalsRequest { nodes: nodes.collect() })?;
-        let pages = within(deadline, self.history_client().arrivals(request)).await?.pages;
+        let pages = self.within(deadline, self.history_client().arrivals(request)).await?.pages;
         let arrived = |v1::ArrivalsPage { node, orders, last, has_more }| Arrived {
             node,
             orders,

@@ -1,7 +1,12 @@
 //! The calls about orders, to a coordinator or directly to one node.
 
 use super::{node_index, reading::Reading};
-use crate::{disk::statements::Statements, error::ImportError};
+use crate::{
+    disk::statements::Statements,
+    error::ImportError,
+    network::lookout::Watch,
+    timing::{CEREMONY_SILENCE, SILENCE},
+};
 use quorate_quorum::{authority, recovery};
 use quorate_rpc::{
     Channel, Deadline, Fault, FaultKind, MAX_CEREMONY_BYTES, array32, bounded,
@@ -14,7 +19,7 @@ use quorate_types::{
     Format, Hash, KeyName, NodeIndex, SealedShare, SignedOrder, SignedRoster, VerifiedOrder,
     roster::MAX_NODES,
 };
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc, time::Duration};
 
 /// The received shares of an export, and the nodes that sent none.
 #[derive(Clone, Debug, Default)]
@@ -123,11 +128,17 @@ pub(crate) struct OrdersApi {
     pub(crate) party: String,
     pub(super) channel: Channel,
     pub(super) statements: Arc<Statements>,
+    pub(crate) watch: Watch,
 }
 
 impl OrdersApi {
     pub(crate) fn new(party: String, channel: Channel) -> Self {
-        Self { party, channel, statements: Arc::default() }
+        Self { party, channel, statements: Arc::default(), watch: Watch::default() }
+    }
+
+    /// Leaves later calls if the party is silent.
+    pub(crate) fn with_watch(self, watch: Watch) -> Self {
+        Self { watch, ..self }
     }
 
     /// Attaches the issuers' statements about the caller to later calls.
@@ -143,7 +154,7 @@ impl OrdersApi {
         let key = key.map(KeyName::to_string).unwrap_or_default();
         let reading = Reading::new(&self.statements, deadline).await;
         let request = reading.request(v1::HeadsRequest { key })?;
-        let heads = within(deadline, self.client().heads(request)).await?;
+        let heads = self.within(deadline, self.client().heads(request)).await?;
         // The orders stay raw bytes here. Their typed fields are filled after verification.
         Ok(Heads {
             policy: head_hash("policy_head", &heads.policy_head)?,
@@ -170,7 +181,7 @@ impl OrdersApi {
             added_clients,
             buckets: Vec::new(),
         })?;
-        let page = within(deadline, self.client().list(request)).await?;
+        let page = self.within(deadline, self.client().list(request)).await?;
         Ok((page.orders, page.next))
     }
 
@@ -181,7 +192,7 @@ impl OrdersApi {
         deadline: Deadline,
     ) -> Result<v1::ListSchedulesResponse, Fault> {
         let mut party = bounded!(SchedulesClient::new(self.channel.clone()), MAX_CEREMONY_BYTES);
-        within(deadline, party.list(deadline.request(request)?)).await
+        self.within(deadline, party.list(deadline.request(request)?)).await
     }
 
     /// Fetches one page of the schedules that run out.
@@ -191,7 +202,7 @@ impl OrdersApi {
         deadline: Deadline,
     ) -> Result<v1::ListEndsResponse, Fault> {
         let mut party = bounded!(ScheduleEndsClient::new(self.channel.clone()), MAX_CEREMONY_BYTES);
-        within(deadline, party.list(deadline.request(request)?)).await
+        self.within(deadline, party.list(deadline.request(request)?)).await
     }
 
     /// Delivers rosters. Returns the party's newest version, and the nodes that lack it.
@@ -204,13 +215,24 @@ impl OrdersApi {
         let mut put = v1::PutRosterResponse::default();
         for page in super::rosters::pages(rosters) {
             let request = deadline.request(page)?;
-            put = within(deadline, self.client().put_roster(request)).await?;
+            put = self.within(deadline, self.client().put_roster(request)).await?;
         }
         Ok((put.version, indices(put.missing)))
     }
 
     /// Submits an order and returns its last step. `owner` deals if the order imports a key.
     pub(crate) async fn submit(
+        &self,
+        order: &VerifiedOrder,
+        deadline: Deadline,
+        progress: &mut (dyn FnMut(&Progress) + Send),
+        owner: Option<&mut Owner<'_>>,
+    ) -> Result<Progress, Ended> {
+        let steps = pin!(self.follow_steps(order, deadline, progress, owner));
+        self.watch.run(patience(order), steps).await
+    }
+
+    async fn follow_steps(
         &self,
         order: &VerifiedOrder,
         deadline: Deadline,
@@ -251,7 +273,7 @@ impl OrdersApi {
         deadline: Deadline,
     ) -> Result<SealedShares, Fault> {
         let request = deadline.request(v1::ExportRequest { order: order.to_bytes() })?;
-        let answer = within(deadline, self.client().export(request)).await?;
+        let answer = self.within(deadline, self.client().export(request)).await?;
         Ok(SealedShares {
             // One malformed share must not cost the recipient the others.
             shares: answer
@@ -269,8 +291,11 @@ impl OrdersApi {
         request: v1::AskNodesRequest,
         deadline: Deadline,
     ) -> Result<v1::AskNodesResponse, Fault> {
-        within(deadline, authority::client(self.channel.clone()).ask(deadline.request(request)?))
-            .await
+        self.within(
+            deadline,
+            authority::client(self.channel.clone()).ask(deadline.request(request)?),
+        )
+        .await
     }
 
     pub(crate) async fn call_node(
@@ -278,7 +303,8 @@ impl OrdersApi {
         request: v1::RecoveryRequest,
         deadline: Deadline,
     ) -> Result<Vec<u8>, Fault> {
-        recovery::call(self.channel.clone(), request, deadline).await
+        let call = pin!(recovery::call(self.channel.clone(), request, deadline));
+        self.watch.run(SILENCE, call).await
     }
 
     pub(crate) async fn read_seal(
@@ -287,7 +313,7 @@ impl OrdersApi {
         deadline: Deadline,
     ) -> Result<Vec<u8>, Fault> {
         let mut client = authority::client(self.channel.clone());
-        Ok(within(deadline, client.read_seal(deadline.request(request)?)).await?.part)
+        Ok(self.within(deadline, client.read_seal(deadline.request(request)?)).await?.part)
     }
 
     pub(crate) async fn put_seal(
@@ -296,7 +322,17 @@ impl OrdersApi {
         deadline: Deadline,
     ) -> Result<(), Fault> {
         let mut client = authority::client(self.channel.clone());
-        within(deadline, client.put_seal(deadline.request(request)?)).await.map(drop)
+        self.within(deadline, client.put_seal(deadline.request(request)?)).await.map(drop)
+    }
+
+    /// Awaits a call until its deadline, or until the party is found silent.
+    pub(super) async fn within<T>(
+        &self,
+        deadline: Deadline,
+        call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    ) -> Result<T, Fault> {
+        let call = pin!(within(deadline, call));
+        self.watch.run(SILENCE, call).await
     }
 
     fn client(&self) -> OrdersClient<Channel> {
@@ -304,7 +340,13 @@ impl OrdersApi {
     }
 }
 
-pub(super) async fn within<T>(
+/// Returns for how long the party that carries out an order may be silent. Nodes apply an order once,
+/// so the next party may get it too.
+pub(super) fn patience(order: &VerifiedOrder) -> Duration {
+    if order.terms().is_some() { CEREMONY_SILENCE } else { SILENCE }
+}
+
+async fn within<T>(
     deadline: Deadline,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, Fault> {
