@@ -19,9 +19,13 @@ pub(crate) async fn checked_recipient(text: &str) -> Result<(Recipient, Option<S
         let home = home::find_home(&Identity::new(&recipient, None))?;
         // Without the connection to age, this optional check never prompts for a passphrase.
         let client = home::client(&home, None)?;
-        check_state(&client, &recipient.0).await?;
-        check_layer(&client, &recipient.0).await?;
-        rotation_hint(&client, &recipient.0).await
+        let key = &recipient.0;
+        let (state, layer, hint) = tokio::join!(
+            check_state(&client, key),
+            check_layer(&client, key),
+            rotation_hint(&client, key)
+        );
+        state.and(layer).and(hint)
     };
     match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
         Ok(Ok(hint)) => Ok((recipient, hint)),
@@ -63,7 +67,7 @@ fn trusted_recipient(text: &str, trusted: &str) -> Result<Recipient, Error> {
 
 /// Fails if the cluster reports that a key is disabled, being deleted, or not granted.
 pub(crate) async fn check_state(client: &Client, key: &EncryptionKey) -> Result<(), Error> {
-    match client.key_state(key.name().as_str()).await.map(|key| key.state) {
+    match client.state_for_use(key.name().as_str()).await {
         Ok(state) if state.deletion.is_some() || state.disabled.includes(key.version()) => {
             Err(Error::Disabled(key.name().clone()))
         }

@@ -100,6 +100,8 @@ pub use transfer::{
         Reading,
     },
 };
+#[doc(hidden)]
+pub use trust::facts::KeyFacts;
 pub use trust::{
     access::{GrantStatus, KeyAccess},
     key_state::{KeyState, NodeKeyState},

@@ -4,7 +4,9 @@
 pub(crate) mod access;
 mod ahead;
 mod belief;
+pub(crate) mod facts;
 pub(crate) mod key_state;
+mod look_up;
 pub(crate) mod mandated;
 mod recovered;
 pub(crate) mod state;
@@ -16,12 +18,16 @@ use crate::{
     key::{Key, RecordError},
     network::{
         failover::{Failures, first_success},
+        routes::Route,
         transport::{BoxFuture, Records, Transport},
     },
-    trust::belief::{Judged, Verdict, void},
+    trust::{
+        belief::{Judged, Verdict, void},
+        look_up::Heard,
+    },
 };
 use quorate_host::sync;
-use quorate_rpc::{Deadline, FaultKind};
+use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{
     CertificateError, Cluster, EpochName, Format, KeyName, KeyRecord, KeyVersion, OrderError,
     RosterError, SignedRoster,
@@ -55,7 +61,9 @@ impl Inner {
         transport: &dyn Transport,
         key: &Key,
     ) -> Result<Key, Error> {
-        self.fetch_key_from(transport, key.name(), Some(key.version()), true).await
+        let (name, version) = (key.name(), Some(key.version()));
+        let shown = transport.key(name.clone(), version, true, Deadline::after(self.timeout)).await;
+        self.verify_key(transport, name, version, shown).await
     }
 
     /// Fetches all versions of a key with their current epochs, in ascending order. Versions that were
@@ -102,29 +110,31 @@ impl Inner {
         version: Option<KeyVersion>,
         fresh: bool,
     ) -> BoxFuture<'a, Result<Key, Error>> {
-        Box::pin(async move {
-            self.ask_roster_once().await?;
-            self.ask_routes(|route| async move {
-                let key = self.fetch_key_from(route.transport(), name, version, fresh).await?;
-                self.routes.prefer(&route);
-                Ok(key)
-            })
-            .await
-        })
+        let all = move |route: Route| async move {
+            route.transport().key(name.clone(), version, fresh, Deadline::after(self.timeout)).await
+        };
+        let fetch = move |route: Route| async move {
+            let deadline = Deadline::after(self.timeout);
+            let quorum = route.transport().quorum_key(name.clone(), version, deadline);
+            Heard::ask(quorum.filter(|_| !fresh), || all(route.clone())).await
+        };
+        let verify = move |route: Route, heard: Heard<Result<Vec<Records>, Fault>>| async move {
+            let verify = |shown| self.verify_key(route.transport(), name, version, shown);
+            heard.verify(|| all(route.clone()), verify).await
+        };
+        Box::pin(self.look_up(fetch, verify))
     }
 
     /// Verifies the key by its order and its certificate ([`KeyRecord::verify`]) and pins the result.
-    async fn fetch_key_from(
+    async fn verify_key(
         &self,
         transport: &dyn Transport,
         name: &KeyName,
         version: Option<KeyVersion>,
-        fresh: bool,
+        shown: Result<Vec<Records>, Fault>,
     ) -> Result<Key, Error> {
         let party = transport.party();
-        let deadline = Deadline::after(self.timeout);
-        let records = transport.key(name.clone(), version, fresh, deadline).await;
-        let records = match records {
+        let records = match shown {
             Err(fault) if fault.kind == FaultKind::NotFound => {
                 self.review_missing_key(transport, name).await;
                 return Err(Error::UnknownKey { name: name.clone(), version });
@@ -309,20 +319,6 @@ impl Inner {
         key
     }
 
-    /// Fetches the roster chain, unless this client has done so before.
-    pub(crate) async fn ask_roster_once(&self) -> Result<(), Error> {
-        if self.trusted.roster_asked.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        match self.refresh_roster().await {
-            Ok(()) => self.trusted.roster_asked.store(true, Ordering::Relaxed),
-            // The caller's next request meets the same outage, and reports it.
-            Err(Error::Party { .. }) => {}
-            Err(error) => return Err(error),
-        }
-        Ok(())
-    }
-
     /// Fetches the roster chain from the first coordinator that sends one, or else from the nodes.
     pub(crate) async fn refresh_roster(&self) -> Result<(), Error> {
         let known = self.cluster();
@@ -334,9 +330,11 @@ impl Inner {
         );
         match fetched.await {
             // Finding other parties means that one of them has supplied the newer chain.
-            Err(error) if self.find_parties(&known, &error).await => Ok(()),
-            result => result.map_err(|error| self.explain_outage(error)),
+            Err(error) if self.find_parties(&known, &error).await => {}
+            result => result.map_err(|error| self.explain_outage(error))?,
         }
+        self.trusted.roster_asked.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Fetches one party's chain. Adopts a longer one, ignores a shorter one, refuses any other.

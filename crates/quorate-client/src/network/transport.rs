@@ -53,6 +53,10 @@ pub struct KeyStates {
     pub nodes: Vec<NodeSaid>,
 }
 
+/// The states of a key, and the orders about its grants. Not a stable interface.
+#[doc(hidden)]
+pub type KeyOrders = (KeyStates, Vec<Vec<u8>>);
+
 /// A node's unverified report about the state of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSaid {
@@ -149,6 +153,29 @@ pub trait Transport: Send + Sync {
         _deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Fetches like [`Transport::key`], from as few nodes as a use needs. `None` if the transport
+    /// makes no such difference. Not a stable interface.
+    #[doc(hidden)]
+    fn quorum_key(
+        &self,
+        _name: KeyName,
+        _version: Option<KeyVersion>,
+        _deadline: Deadline,
+    ) -> Option<BoxFuture<'_, Result<Vec<Records>, Fault>>> {
+        None
+    }
+
+    /// Does the same for [`Transport::key_state`] and [`Transport::access`], in one call. Not a stable
+    /// interface.
+    #[doc(hidden)]
+    fn quorum_orders(
+        &self,
+        _name: KeyName,
+        _deadline: Deadline,
+    ) -> Option<BoxFuture<'_, Result<KeyOrders, Fault>>> {
+        None
     }
 
     /// Fetches a part of a seal. `known` has what is needed to check it. Not a stable interface.

@@ -4,12 +4,18 @@ use crate::{
     client::{Client, Inner, key_name},
     disk::pins::StatePin,
     error::Error,
-    network::transport::Transport,
+    network::{
+        routes::Route,
+        transport::{BoxFuture, Transport},
+    },
     timing::GRANT_CHECK_TIMEOUT,
-    trust::belief::{Judged, Verdict},
+    trust::{
+        belief::{Judged, Verdict},
+        facts::or_none,
+    },
 };
 use quorate_crypto::PublicKey;
-use quorate_rpc::{Deadline, FaultKind};
+use quorate_rpc::{Deadline, Fault};
 use quorate_types::{
     Grantee, GroupName, Hash, KeyGrant, KeyName, Millis, Revised, SetAccess, SetGroup,
     SignedMembership, VerifiedOrder,
@@ -124,22 +130,31 @@ impl Client {
             .access(key.name(), Deadline::after(GRANT_CHECK_TIMEOUT.min(inner.timeout)))
             .await
         {
-            Ok(newest) => Ok(match newest.standing(self.identity(), &statements, now) {
-                // Only operators see a group's members. A client that is shown this order may use
-                // the key, so it must belong to one of the groups.
-                GrantStatus::None if newest.groups.is_empty() => newest.group_status(now),
-                status => status,
-            }),
+            Ok(newest) => Ok(self.standing_by(&newest)),
             // A workload without a statement cannot tell which grants are its own.
             Err(Error::Party { .. }) => inner.statements.failure().map_or(Ok(known), Err),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Returns how long this client may use a key whose grants it has just been shown. Not a stable
+    /// interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn standing_by(&self, shown: &KeyAccess) -> GrantStatus {
+        let now = (self.0.clock)();
+        match shown.standing(self.identity(), &self.0.statements.known(now), now) {
+            // Only operators see a group's members. A client that is shown this order may use the
+            // key, so it must belong to one of the groups.
+            GrantStatus::None if shown.groups.is_empty() => shown.group_status(now),
+            status => status,
         }
     }
 }
 
 impl Inner {
     /// Returns the pinned grants of a key, or else those of the order that created it.
-    fn known_access(&self, key: &crate::Key) -> Result<KeyAccess, Error> {
+    pub(super) fn known_access(&self, key: &crate::Key) -> Result<KeyAccess, Error> {
         let create = key.ordered();
         let order = key.verified().order();
         let seen = self.pinned_access(key.name())?;
@@ -151,30 +166,35 @@ impl Inner {
         })
     }
 
-    pub(crate) async fn access(
-        &self,
-        name: &KeyName,
+    pub(crate) fn access<'a>(
+        &'a self,
+        name: &'a KeyName,
         deadline: Deadline,
-    ) -> Result<KeyAccess, Error> {
-        self.ask_roster_once().await?;
-        self.ask_routes(
-            |route| async move { self.access_from(route.transport(), name, deadline).await },
-        )
-        .await
+    ) -> BoxFuture<'a, Result<KeyAccess, Error>> {
+        let fetch = move |route: Route| async move {
+            route.transport().access(name.clone(), deadline).await
+        };
+        let verify = move |route: Route, shown: Result<Vec<Vec<u8>>, Fault>| async move {
+            let shown = or_none(route.transport(), shown)?;
+            self.verify_access(route.transport(), name, &shown).await
+        };
+        Box::pin(async move {
+            match self.look_up(fetch, verify).await? {
+                Some(access) => Ok(access),
+                None => self.known_access(&self.fetch_key(name, None, false).await?),
+            }
+        })
     }
 
-    async fn access_from(
+    /// Verifies and pins a key's grants. `None` if operators never changed them, so that those of the
+    /// newest version apply.
+    pub(super) async fn verify_access(
         &self,
         transport: &dyn Transport,
         name: &KeyName,
-        deadline: Deadline,
-    ) -> Result<KeyAccess, Error> {
+        shown: &[Vec<u8>],
+    ) -> Result<Option<KeyAccess>, Error> {
         let party = transport.party();
-        let shown = match transport.access(name.clone(), deadline).await {
-            // A release without this call has no such orders either.
-            Err(fault) if fault.kind == FaultKind::Unimplemented => Vec::new(),
-            other => other.map_err(|fault| Error::party(&party, fault))?,
-        };
         // A pin gives way to a lower revision only if the seal proves it void.
         if let Some(pinned) = self.pinned_access(name)? {
             self.believes(transport, Judged::Order(&pinned)).await?;
@@ -184,7 +204,7 @@ impl Inner {
         }
         // Nodes may be at different revisions. Keep the highest for the key and for each group.
         let mut newest: BTreeMap<Revised, (u64, VerifiedOrder)> = BTreeMap::new();
-        for order in self.verify_orders(transport, &party, &shown).await? {
+        for order in self.verify_orders(transport, &party, shown).await? {
             let Some((subject, revision)) = order.order().action.revises() else { continue };
             if newest.get(&subject).is_none_or(|(known, _)| *known < revision) {
                 newest.insert(subject, (revision, order));
@@ -192,16 +212,12 @@ impl Inner {
         }
         // Orders about another key's grants may be valid too, so select by the requested name.
         let key_order = newest.remove(&Revised::Access(name.clone())).map(|(_, order)| order);
-        let Some(order) = self.pin_access(&party, name, key_order)? else {
-            // Operators never changed the grants, so those of the newest version apply.
-            let key = self.fetch_key(name, None, false).await?;
-            return self.known_access(&key);
-        };
+        let Some(order) = self.pin_access(&party, name, key_order)? else { return Ok(None) };
         let access = order.access().cloned().ok_or_else(|| {
             Error::coordinator(&party, format!("sent another order as the grants of key {name}"))
         })?;
         let groups = newest.values().filter_map(|(_, order)| order.group().cloned()).collect();
-        Ok(KeyAccess { access, order: Some(order.hash()), groups })
+        Ok(Some(KeyAccess { access, order: Some(order.hash()), groups }))
     }
 
     /// Pins the received order about a key's grants. Fails if a higher revision is pinned.

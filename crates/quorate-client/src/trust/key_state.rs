@@ -10,9 +10,13 @@ use crate::{
     error::Error,
     network::{
         failover::Failures,
+        routes::Route,
         transport::{BoxFuture, KeyStates, Transport},
     },
-    trust::belief::{Judged, Verdict, void},
+    trust::{
+        belief::{Judged, Verdict, void},
+        facts::or_none,
+    },
 };
 use quorate_rpc::{Deadline, Fault, FaultKind};
 use quorate_types::{
@@ -126,11 +130,23 @@ impl Client {
 }
 
 /// The newest verified order for each key of a response, with the nodes' reports.
-struct VerifiedStates {
+pub(super) struct VerifiedStates {
     orders: BTreeMap<KeyName, VerifiedOrder>,
     nodes: Vec<NodeKeyState>,
     receipts: Vec<VersionReceipt>,
     key_receipts: Vec<DestroyedReceipt>,
+}
+
+impl VerifiedStates {
+    pub(super) fn into_state(mut self, name: &KeyName) -> KeyState {
+        let order = self.orders.remove(name);
+        let state = order.as_ref().and_then(|o| o.key_state()).cloned();
+        KeyState {
+            state: state.unwrap_or_else(|| SetKeyState::initial(name.clone())),
+            order: order.map(|o| o.hash()),
+            nodes: self.nodes,
+        }
+    }
 }
 
 impl Inner {
@@ -151,14 +167,7 @@ impl Inner {
     }
 
     pub(crate) async fn key_state(&self, name: &KeyName) -> Result<KeyState, Error> {
-        let VerifiedStates { mut orders, nodes, .. } = self.fetch_states(name).await?;
-        let order = orders.remove(name);
-        let state = order.as_ref().and_then(|o| o.key_state()).cloned();
-        Ok(KeyState {
-            state: state.unwrap_or_else(|| SetKeyState::initial(name.clone())),
-            order: order.map(|o| o.hash()),
-            nodes,
-        })
+        Ok(self.fetch_states(name).await?.into_state(name))
     }
 
     /// Returns the key that has this alias, if there is one.
@@ -239,25 +248,23 @@ impl Inner {
         &'a self,
         name: &'a KeyName,
     ) -> BoxFuture<'a, Result<VerifiedStates, Error>> {
-        Box::pin(async move {
-            self.ask_roster_once().await?;
-            self.ask_routes(|route| async move { self.states_from(route.transport(), name).await })
-                .await
-        })
+        let fetch = move |route: Route| async move {
+            route.transport().key_state(name.clone(), Deadline::after(self.timeout)).await
+        };
+        let verify = move |route: Route, shown: Result<KeyStates, Fault>| async move {
+            let shown = or_none(route.transport(), shown)?;
+            self.verify_states(route.transport(), name, shown).await
+        };
+        Box::pin(self.look_up(fetch, verify))
     }
 
-    async fn states_from(
+    pub(super) async fn verify_states(
         &self,
         transport: &dyn Transport,
         name: &KeyName,
+        KeyStates { orders: shown, nodes }: KeyStates,
     ) -> Result<VerifiedStates, Error> {
         let party = transport.party();
-        let answer = transport.key_state(name.clone(), Deadline::after(self.timeout)).await;
-        let KeyStates { orders: shown, nodes } = match answer {
-            // A release without this call has no key states either.
-            Err(fault) if fault.kind == FaultKind::Unimplemented => KeyStates::default(),
-            other => other.map_err(|fault| Error::party(&party, fault))?,
-        };
         let mut orders: BTreeMap<KeyName, VerifiedOrder> = BTreeMap::new();
         for order in self.verify_orders(transport, &party, &shown).await? {
             let Some(state) = order.key_state() else {

@@ -16,6 +16,8 @@ pub(crate) struct Trusted {
     /// The parts of the newest seal that were needed so far.
     pub(super) seal: Mutex<Seal>,
     pub(super) roster_asked: AtomicBool,
+    /// The time at which that question last met an outage. The lock is held while it is asked.
+    pub(super) roster_missed_at: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     pub(super) keys: Mutex<HashMap<(KeyName, KeyVersion), Key>>,
     /// Like [`Trusted::lock`], for rosters. It may be taken under that one.
     pub(super) roster_turn: Mutex<()>,
@@ -28,6 +30,7 @@ impl Trusted {
             seal: Mutex::new(cluster.seal()),
             cluster: RwLock::new(Arc::new(cluster)),
             roster_asked: AtomicBool::new(false),
+            roster_missed_at: tokio::sync::Mutex::default(),
             keys: Mutex::default(),
             mandates: Mutex::default(),
             roster_turn: Mutex::default(),

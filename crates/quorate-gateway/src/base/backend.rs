@@ -257,6 +257,19 @@ impl Backend {
     async fn fetch_key(self, name: String) -> Result<Key, Failure> {
         // No lock is held during the lookup, so the entry may have changed when it returns.
         let key = self.client.key(&name).await?;
+        Ok(self.cache_key(name, key))
+    }
+
+    /// Caches a key and its state, which the caller has just fetched. Returns the newest version.
+    pub(crate) fn keep(&self, key: Key, state: SetKeyState) -> Key {
+        let key = self.cache_key(state.name.to_string(), key);
+        if let Some(cached) = self.cache().get_mut(state.name.as_str()) {
+            cached.remember(state);
+        }
+        key
+    }
+
+    fn cache_key(&self, name: String, key: Key) -> Key {
         let mut cache = self.cache();
         if let Some(cached) = cache.get_mut(&name) {
             // A slow lookup must not undo a rotation that a faster one has seen.
@@ -265,12 +278,12 @@ impl Backend {
             if !is_later || self.client.is_void(&cached.newest) {
                 cached.replace(key);
             }
-            return Ok(cached.newest.clone());
+            return cached.newest.clone();
         }
         if cache.len() < self.room.load(Ordering::Relaxed) {
             cache.insert(name, CachedKey::new(key.clone()));
         }
-        Ok(key)
+        key
     }
 
     /// Caches a key's pin, if its public key is of use without the nodes.
@@ -290,7 +303,7 @@ impl Backend {
 
     async fn fetch_state(self, name: String) -> Result<SetKeyState, Failure> {
         let before = self.cached_state(&name).and_then(Result::ok).map(|state| state.revision);
-        let state = self.client.key_state(&name).await.map(|key| key.state).map_err(Failure::from);
+        let state = self.client.state_for_use(&name).await.map_err(Failure::from);
         let is_unknown = |state: &Result<SetKeyState, Failure>| {
             state.as_ref().is_err_and(|failure| failure.kind == FailureKind::Unavailable)
         };

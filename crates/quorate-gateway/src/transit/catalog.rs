@@ -6,6 +6,7 @@
 //! so an interrupted one is invisible until the next finishes it.
 
 mod changes;
+mod guess;
 mod mount;
 mod names;
 
@@ -14,6 +15,7 @@ pub(super) use names::check_prefix;
 
 use super::policy::{self, Policy};
 use crate::base::{Backend, Failure, FailureKind};
+use guess::{Fetched, Found};
 use quorate_client::{Key, KeyName, Purpose, types::SetKeyState};
 use quorate_host::sync;
 use std::{
@@ -187,18 +189,17 @@ impl Catalog {
 
     async fn search(&self, path: &str, name: &str) -> Result<Option<Entry>, Failure> {
         let may_be_operators = path == self.home && KeyName::new(name).is_ok();
-        let mount = match self.mount(path, Source::Cluster).await {
+        let (mount, found) = match self.callers_key(path, name).await? {
+            Found::Mount(mount, found) => (mount, found),
             // A prefix of somebody else must not stop the operators' keys.
-            Err(failure) if may_be_operators && failure.kind == FailureKind::Denied => {
+            Found::Nothing(failure) if may_be_operators && failure.kind == FailureKind::Denied => {
                 return self.operators_key(name, Source::Cache).await?.map(Some).ok_or(failure);
             }
-            mount => mount?,
+            Found::Nothing(failure) => return Err(failure),
         };
-        if let Some((_, state)) = self.newest_generation(&mount, name).await?
-            && state.deletion.is_none()
-        {
+        if let Some(found) = found {
+            let (key, state) = *found;
             let own_name = state.name.to_string();
-            let key = self.backend.fresh_key(&own_name).await?;
             let (revision, mount_generation) = (state.revision, mount.generation);
             self.keep(&mount, name, Known::Managed { name: own_name, revision, mount_generation });
             return Ok(Some(Entry { key, policy: Policy::from_state(&state), is_managed: true }));
@@ -219,6 +220,7 @@ impl Catalog {
         &self,
         mount: &Mount,
         name: &str,
+        fetched: &Fetched,
     ) -> Result<Option<(u32, SetKeyState)>, Failure> {
         if !mount.is_enabled || !mount.is_marked {
             return Ok(None);
@@ -229,7 +231,10 @@ impl Catalog {
         while taken + 1 < free {
             let generation = (2 * taken - floor).clamp(taken + 1, u32::midpoint(taken, free));
             let Ok(own_name) = self.key_name(mount, name, generation) else { return Ok(None) };
-            let state = self.backend.fresh_state(&own_name).await?;
+            let state = match fetched.iter().find(|(fetched, _)| *fetched == own_name) {
+                Some((_, state)) => state.clone()?,
+                None => self.backend.fresh_state(&own_name).await?,
+            };
             if state.revision == 0 {
                 free = generation;
             } else {

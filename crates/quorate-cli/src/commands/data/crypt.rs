@@ -84,8 +84,8 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
         .ok_or_else(|| Failure::usage("name the key to encrypt to, with --key NAME"))?;
     let context = context(&args.context)?;
     let client = legal.attach(cx.client()?)?;
-    let key = client.key(name).await?;
-    let purpose = key.public().purpose;
+    let facts = client.key_facts(name).await?;
+    let purpose = facts.key.public().purpose;
     // The key's purpose selects the scheme. The flag only asserts it.
     if *symmetric && purpose != Purpose::Wrap {
         return Err(Failure::usage(format!(
@@ -93,8 +93,8 @@ pub(crate) async fn encrypt(cx: &Context, args: &Encrypt) -> Result<(), Failure>
              key with --purpose wrap"
         )));
     }
-    legal.warn_if_unlogged(&key);
-    check_before_sealing(&client, &key, &context).await?;
+    legal.warn_if_unlogged(&facts.key);
+    let key = check_before_sealing(&client, facts, &context).await?;
     let input = input(args.path())?;
     // With `--jsonl`, each line is a plaintext of its own.
     if args.jsonl {
@@ -210,8 +210,7 @@ pub(crate) async fn reencrypt(cx: &Context, args: &Reencrypt) -> Result<(), Fail
         Sealed::must_fit(args.out.as_deref(), args.armor)?;
     }
     let client = args.legal.attach(cx.client()?)?;
-    let key = client.key(&args.key).await?;
-    check_before_sealing(&client, &key, &to).await?;
+    let key = check_before_sealing(&client, client.key_facts(&args.key).await?, &to).await?;
     let input = input(args.path())?;
     let mut downgrades = Downgrades::new(&client, &key);
     // With `--jsonl`, each line is a ciphertext of its own.

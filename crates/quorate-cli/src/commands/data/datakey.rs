@@ -50,9 +50,9 @@ pub(crate) struct DataKey {
 pub(crate) async fn run(cx: &Context, args: &DataKey) -> Result<(), Failure> {
     let context = context(&args.context)?;
     let client = args.legal.attach(cx.client()?)?;
-    let key = client.key(&args.key).await?;
-    args.legal.warn_if_unlogged(&key);
-    check_before_sealing(&client, &key, &context).await?;
+    let facts = client.key_facts(&args.key).await?;
+    args.legal.warn_if_unlogged(&facts.key);
+    let key = check_before_sealing(&client, facts, &context).await?;
     let content = if args.wrapped_only { Content::Public } else { Content::Secret };
     let mut output = Destination::open(args.out.as_deref(), content)?;
     let mut left = args.count;

@@ -7,26 +7,23 @@ use crate::{
     time::now,
 };
 use quorate_client::{
-    Client, EncryptionContext, Error, Key, KeyState, Standing,
+    Client, EncryptionContext, Error, Key, KeyAccess, KeyFacts, Standing,
     admin::internal::{GRANT_EXPIRY_NOTICE, notice_horizon},
 };
 use quorate_recovery::is_hold_revision;
-use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess};
+use quorate_types::{KeyGrant, KeyName, KeyVersion, SetAccess, SetKeyState};
 use std::collections::BTreeSet;
 
-/// Checks that ciphertexts under this key can be decrypted later. Every command that seals calls
-/// this before it opens its output.
+/// Checks that ciphertexts under a key can be decrypted later, and returns the key. Every command
+/// that seals calls this before it opens its output.
 pub(super) async fn check_before_sealing(
     client: &Client,
-    key: &Key,
+    KeyFacts { key, state, access }: KeyFacts,
     context: &EncryptionContext,
-) -> Result<(), Failure> {
+) -> Result<Key, Failure> {
     let name = key.name();
-    // Fetching the grants pins them, so that `warn_of_access` sees a recent change.
-    let (state, access) =
-        tokio::join!(client.key_state(name.as_str()), client.access(name.as_str()));
     match state {
-        Ok(current) => refuse_pending_deletion(key, &current)?,
+        Ok(state) => refuse_pending_deletion(&key, &state)?,
         Err(error) if error.is_denied() => {
             eprintln!(
                 "warning: this client may encrypt with {name} and not decrypt, and cannot see whether \
@@ -34,17 +31,17 @@ pub(super) async fn check_before_sealing(
                  --client {}",
                 client.identity()
             );
-            return Ok(());
+            return Ok(key);
         }
         // Encryption under a pinned key must also work offline.
         Err(Error::Party { .. } | Error::NoQuorum { .. }) => {}
         Err(error) => eprintln!("warning: could not check whether {name} awaits deletion: {error}"),
     }
-    warn_of_access(client, key).await;
-    if let Ok(current) = access {
+    warn_of_access(client, &key, access.as_ref()).await;
+    if let Some(current) = access {
         warn_of_context(client, &current.access, context);
     }
-    Ok(())
+    Ok(key)
 }
 
 /// Warns, once for each version, of hybrid data that moves to a key without that layer.
@@ -78,9 +75,9 @@ impl<'a> Downgrades<'a> {
 }
 
 /// Refuses a key that awaits deletion, since its ciphertexts would be lost with it.
-fn refuse_pending_deletion(key: &Key, current: &KeyState) -> Result<(), Failure> {
+fn refuse_pending_deletion(key: &Key, state: &SetKeyState) -> Result<(), Failure> {
     let name = key.name();
-    if let Some(at) = current.state.deletion {
+    if let Some(at) = state.deletion {
         let message = format!(
             "{name} is destroyed {}: what you encrypt now is lost then; an operator can still take that back: \
              quorate key cancel-deletion {name}",
@@ -89,9 +86,9 @@ fn refuse_pending_deletion(key: &Key, current: &KeyState) -> Result<(), Failure>
         return Err(Failure::with_code(code::REFUSED, message));
     }
     // Disabling can be undone at any time, so it only deserves a warning.
-    if current.state.disabled.has(key.version()) {
+    if state.disabled.has(key.version()) {
         // Enabling a held key by hand would skip the review of its access.
-        let remedy = if is_hold_revision(current.state.revision) {
+        let remedy = if is_hold_revision(state.revision) {
             "operators confirm the recovery: quorate recovery confirm DIR".to_owned()
         } else {
             format!("quorate key enable {name}")
@@ -103,11 +100,15 @@ fn refuse_pending_deletion(key: &Key, current: &KeyState) -> Result<(), Failure>
 
 /// Warns if this client cannot decrypt, or soon will not. That is no error: the ciphertext may be
 /// meant for another client.
-async fn warn_of_access(client: &Client, key: &Key) {
+async fn warn_of_access(client: &Client, key: &Key, access: Option<&KeyAccess>) {
     let name = key.name();
     let help =
         format!("an operator can change that at any time: quorate key grant {name} --client");
-    match client.standing(key, GRANT_EXPIRY_NOTICE).await {
+    let standing = match access {
+        Some(access) => Ok(client.standing_by(access)),
+        None => client.standing(key, GRANT_EXPIRY_NOTICE).await,
+    };
+    match standing {
         // A failed lookup proves nothing about the grant, and encryption must work offline.
         Ok(Standing::Granted) | Err(_) => {}
         Ok(Standing::Until(at)) if at > notice_horizon(now()) => {}

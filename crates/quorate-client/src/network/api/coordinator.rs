@@ -10,7 +10,8 @@ use crate::{
     network::{
         lookout::{Address, Line, Lookout, Watch},
         transport::{
-            BoxFuture, Details, KeyStates, Question, Records, Replies, SignedBytes, Transport,
+            BoxFuture, Details, KeyOrders, KeyStates, Question, Records, Replies, SignedBytes,
+            Transport,
         },
     },
     timing::CALL_TIMEOUT,
@@ -109,7 +110,7 @@ impl CoordinatorTransport {
     /// # Errors
     /// [`Error::Party`].
     pub async fn status(&self, deadline: Deadline) -> Result<ClusterStatus, Error> {
-        let reading = &Reading::new(&self.statements, deadline).await;
+        let reading = &self.reading(deadline).await;
         let call = |channel| async move {
             let request = reading.request(v1::StatusRequest {})?;
             Ok(keys(channel).status(request).await?.into_inner())
@@ -172,7 +173,7 @@ impl CoordinatorTransport {
     /// # Errors
     /// [`Error::Party`].
     pub async fn listed_keys(&self, after: &str, deadline: Deadline) -> Result<ListedPage, Error> {
-        let reading = &Reading::new(&self.statements, deadline).await;
+        let reading = &self.reading(deadline).await;
         let call = |channel| async move {
             let request = v1::ListKeysRequest { page_size: PAGE, after: after.to_owned() };
             Ok(keys(channel).list_keys(reading.request(request)?).await?.into_inner())
@@ -181,21 +182,35 @@ impl CoordinatorTransport {
         response.map(ListedPage::from).map_err(|fault| Error::party(&self.party, fault))
     }
 
-    /// Fetches the orders about a key's state and grants.
-    async fn orders_about(
+    async fn reading(&self, deadline: Deadline) -> Reading {
+        Reading::new(&self.statements, deadline).await
+    }
+
+    async fn records(
         &self,
         name: &KeyName,
-        deadline: Deadline,
-    ) -> Result<v1::KeyStateResponse, Fault> {
-        let reading = &Reading::new(&self.statements, deadline).await;
-        let call = |channel| {
-            let name = name.to_string();
-            async move {
-                let request = reading.request(v1::KeyStateRequest { name })?;
-                Ok(keys(channel).key_state(request).await?.into_inner())
-            }
+        version: Option<KeyVersion>,
+        fresh: bool,
+        reading: &Reading,
+    ) -> Result<Vec<Records>, Fault> {
+        // On the wire, version 0 asks for the newest.
+        let version = version.map_or(0, KeyVersion::get);
+        let call = |channel| async move {
+            let request = v1::GetKeyRequest { name: name.to_string(), version, fresh };
+            Ok(vec![records(keys(channel).get_key(reading.request(request)?).await?.into_inner())])
         };
-        self.failover.call(deadline, call).await
+        self.failover.call(reading.deadline(), call).await
+    }
+
+    /// Fetches the orders about a key's state and grants.
+    async fn orders_about(&self, name: &KeyName, reading: &Reading) -> Result<KeyOrders, Fault> {
+        let call = |channel| async move {
+            let request = reading.request(v1::KeyStateRequest { name: name.to_string() })?;
+            Ok(keys(channel).key_state(request).await?.into_inner())
+        };
+        let mut answer = self.failover.call(reading.deadline(), call).await?;
+        let access = std::mem::take(&mut answer.access);
+        Ok((key_states(answer), access))
     }
 
     /// Makes a call of the `Log` service, and returns its unverified answer.
@@ -250,7 +265,7 @@ impl Transport for CoordinatorTransport {
 
     fn rosters(&self, deadline: Deadline) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
         Box::pin(async move {
-            let reading = &Reading::new(&self.statements, deadline).await;
+            let reading = &self.reading(deadline).await;
             self.failover.call(deadline, |channel| rosters::fetch(keys(channel), reading)).await
         })
     }
@@ -262,7 +277,7 @@ impl Transport for CoordinatorTransport {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<u8>, Fault>> {
         Box::pin(async move {
-            let reading = &Reading::new(&self.statements, deadline).await;
+            let reading = &self.reading(deadline).await;
             let call = |channel| {
                 let request = reading.request(request.clone());
                 async move { Ok(authority::client(channel).read_seal(request?).await?.into_inner()) }
@@ -318,7 +333,7 @@ impl Transport for CoordinatorTransport {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<v1::CanariesResponse, Fault>> {
         Box::pin(async move {
-            let reading = &Reading::new(&self.statements, deadline).await;
+            let reading = &self.reading(deadline).await;
             let request = &request;
             let call = |channel| async move {
                 let mut client = bounded!(CustodyClient::new(channel), MAX_CEREMONY_BYTES);
@@ -334,7 +349,7 @@ impl Transport for CoordinatorTransport {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<v1::AttestResponse, Fault>> {
         Box::pin(async move {
-            let reading = &Reading::new(&self.statements, deadline).await;
+            let reading = &self.reading(deadline).await;
             let request = &request;
             let call = |channel| async move {
                 let mut client = bounded!(CustodyClient::new(channel), MAX_CEREMONY_BYTES);
@@ -398,19 +413,30 @@ impl Transport for CoordinatorTransport {
         fresh: bool,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Records>, Fault>> {
-        Box::pin(async move {
-            let reading = &Reading::new(&self.statements, deadline).await;
-            let call = |channel| {
-                let name = name.to_string();
-                async move {
-                    // On the wire, version 0 asks for the newest.
-                    let version = version.map_or(0, KeyVersion::get);
-                    let request = reading.request(v1::GetKeyRequest { name, version, fresh })?;
-                    Ok(vec![records(keys(channel).get_key(request).await?.into_inner())])
-                }
-            };
-            self.failover.call(deadline, call).await
-        })
+        Box::pin(
+            async move { self.records(&name, version, fresh, &self.reading(deadline).await).await },
+        )
+    }
+
+    fn quorum_key(
+        &self,
+        name: KeyName,
+        version: Option<KeyVersion>,
+        deadline: Deadline,
+    ) -> Option<BoxFuture<'_, Result<Vec<Records>, Fault>>> {
+        Some(Box::pin(async move {
+            self.records(&name, version, false, &self.reading(deadline).await.for_use()).await
+        }))
+    }
+
+    fn quorum_orders(
+        &self,
+        name: KeyName,
+        deadline: Deadline,
+    ) -> Option<BoxFuture<'_, Result<KeyOrders, Fault>>> {
+        Some(Box::pin(async move {
+            self.orders_about(&name, &self.reading(deadline).await.for_use()).await
+        }))
     }
 
     fn key_state(
@@ -418,7 +444,9 @@ impl Transport for CoordinatorTransport {
         name: KeyName,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<KeyStates, Fault>> {
-        Box::pin(async move { Ok(key_states(self.orders_about(&name, deadline).await?)) })
+        Box::pin(
+            async move { Ok(self.orders_about(&name, &self.reading(deadline).await).await?.0) },
+        )
     }
 
     fn access(
@@ -426,7 +454,9 @@ impl Transport for CoordinatorTransport {
         name: KeyName,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Fault>> {
-        Box::pin(async move { Ok(self.orders_about(&name, deadline).await?.access) })
+        Box::pin(
+            async move { Ok(self.orders_about(&name, &self.reading(deadline).await).await?.1) },
+        )
     }
 
     fn evaluate(

@@ -2,7 +2,7 @@
 //! those alone.
 
 use crate::disk::statements::Statements;
-use quorate_rpc::{Deadline, Fault, state_memberships};
+use quorate_rpc::{Deadline, Fault, haste, state_memberships};
 use std::sync::Arc;
 use tonic::Request;
 
@@ -11,11 +11,25 @@ use tonic::Request;
 pub(crate) struct Reading {
     statements: Arc<[Vec<u8>]>,
     deadline: Deadline,
+    is_for_use: bool,
 }
 
 impl Reading {
     pub(crate) async fn new(statements: &Arc<Statements>, deadline: Deadline) -> Self {
-        Self { statements: statements.for_request(deadline).await.into(), deadline }
+        Self {
+            statements: statements.for_request(deadline).await.into(),
+            deadline,
+            is_for_use: false,
+        }
+    }
+
+    /// Lets a coordinator answer as soon as a majority of the nodes agree.
+    pub(crate) fn for_use(self) -> Self {
+        Self { is_for_use: true, ..self }
+    }
+
+    pub(crate) fn deadline(&self) -> Deadline {
+        self.deadline
     }
 
     pub(crate) fn statements(&self) -> &[Vec<u8>] {
@@ -26,6 +40,9 @@ impl Reading {
     pub(crate) fn request<T>(&self, message: T) -> Result<Request<T>, Fault> {
         let mut request = self.deadline.request(message)?;
         state_memberships(request.metadata_mut(), &self.statements);
+        if self.is_for_use {
+            haste::ask_for_quorum(request.metadata_mut());
+        }
         Ok(request)
     }
 }

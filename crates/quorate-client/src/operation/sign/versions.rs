@@ -124,8 +124,8 @@ impl Client {
     /// Returns a key's state, and whether it comes from the cluster instead of its pin.
     async fn last_state(&self, key: &Key) -> Result<(SetKeyState, bool), Error> {
         let name = key.name();
-        match tokio::time::timeout(self.0.timeout, self.0.key_state(name)).await {
-            Ok(Ok(fetched)) => return Ok((fetched.state, true)),
+        match tokio::time::timeout(self.0.timeout, self.state_for_use(name.as_str())).await {
+            Ok(Ok(state)) => return Ok((state, true)),
             Ok(Err(Error::Party { .. })) | Err(_) => {}
             Ok(Err(error)) => return Err(error),
         }

@@ -44,7 +44,7 @@ impl Catalog {
         }
         let _turn = self.turn(name).lock_owned().await;
         for _ in 0..MAX_ATTEMPTS {
-            let generation = match self.newest_generation(&mount, name).await? {
+            let generation = match self.newest_generation(&mount, name, &Vec::new()).await? {
                 Some((_, state)) if state.deletion.is_none() => break,
                 newest => newest.map_or(1, |(deleted, _)| deleted + 1),
             };

@@ -1,0 +1,74 @@
+//! Asks all questions about a name at once, for the usual case that it was created only once.
+//!
+//! Each name depends on the answer before it: mount, generation, key. A guess only decides what is
+//! asked early. The search reads the same answers as without it, and asks for what was not guessed.
+
+use super::{Catalog, Known, Mount, Source};
+use crate::base::Failure;
+use futures_util::future::{join, join_all, maybe_done};
+use quorate_client::{Key, types::SetKeyState};
+use quorate_host::sync;
+use std::{future::pending, pin::pin};
+
+/// States that a look-up has already fetched, by the keys' own names.
+pub(super) type Fetched = Vec<(String, Result<SetKeyState, Failure>)>;
+
+/// A mount, and the caller's key of a name in it, unless that is absent or deleted.
+pub(super) enum Found {
+    Mount(Mount, Option<Box<(Key, SetKeyState)>>),
+    /// The mount cannot be read.
+    Nothing(Failure),
+}
+
+impl Catalog {
+    /// Looks up a caller's key at the cluster, and has the backend keep it with its state.
+    pub(super) async fn callers_key(&self, path: &str, name: &str) -> Result<Found, Failure> {
+        let likely = Mount::new(path, true, self.likely_generation(path));
+        // The first generation is the newest if the second has no state.
+        let names: Vec<String> =
+            [1, 2].into_iter().filter_map(|at| self.key_name(&likely, name, at).ok()).collect();
+        let client = self.backend.client();
+        let mut early_key = pin!(maybe_done(async { client.key(names.first()?).await.ok() }));
+        let search = async {
+            let states = join_all(names.iter().map(|name| self.backend.fresh_state(name)));
+            let (mount, states) = join(self.mount(path, Source::Cluster), states).await;
+            let fetched: Fetched = names.iter().cloned().zip(states).collect();
+            match mount {
+                Ok(mount) => Ok((self.newest_generation(&mount, name, &fetched).await, mount)),
+                Err(failure) => Err(failure),
+            }
+        };
+        // Only a right guess is awaited, since the look-up of a missing key takes several rounds.
+        let searched = tokio::select! {
+            searched = search => searched,
+            never = async { early_key.as_mut().await; pending().await } => never,
+        };
+        let (newest, mount) = match searched {
+            Ok(searched) => searched,
+            Err(failure) => return Ok(Found::Nothing(failure)),
+        };
+        let Some((_, state)) = newest?.filter(|(_, state)| state.deletion.is_none()) else {
+            return Ok(Found::Mount(mount, None));
+        };
+        let own_name = state.name.to_string();
+        if names.first() == Some(&own_name) {
+            early_key.as_mut().await;
+        }
+        let key = match early_key.take_output().flatten().filter(|key| *key.name() == state.name) {
+            Some(key) => key,
+            None => self.backend.fresh_key(&own_name).await?,
+        };
+        let key = self.backend.keep(key, state.clone());
+        Ok(Found::Mount(mount, Some(Box::new((key, state)))))
+    }
+
+    /// Returns the generation that a mount had when one of its keys was last found.
+    fn likely_generation(&self, path: &str) -> u32 {
+        let known = sync::lock(&self.known);
+        let generations = known.get(path).into_iter().flatten().map(|(_, known)| match known {
+            Known::Managed { mount_generation, .. } => *mount_generation,
+            Known::Operators => 1,
+        });
+        generations.max().unwrap_or(1)
+    }
+}
