@@ -17,6 +17,7 @@ mod output;
 mod pack;
 mod plan;
 mod ports;
+mod rounds;
 pub mod stock;
 mod tail;
 
@@ -27,6 +28,7 @@ pub use network::{CENTRE, Cut, Network};
 pub use output::{json, ok, stderr};
 pub use plan::Plan;
 pub use ports::{reserve, reserve_configured, reserved_address};
+pub use rounds::Tap;
 pub use tail::LogTail;
 
 use clock::Clocks;

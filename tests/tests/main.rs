@@ -62,6 +62,7 @@ mod rollback;
 mod roster;
 mod roster_administration;
 mod rotation;
+mod rounds;
 mod rsa_formats;
 mod rsa_keys;
 mod rsa_signing;

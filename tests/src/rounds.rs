@@ -1,0 +1,221 @@
+//! Counts the rounds of calls that an operation makes to its coordinator, without a clock.
+//!
+//! A test states the rounds, and a [`Tap`] holds each call until all calls of its round have arrived.
+//! Calls that wait for one another never complete their round. So a test that passes has proved its
+//! number of rounds, on a machine of any speed.
+
+use crate::Cluster;
+use http::{Request, Response};
+use quorate_client::Home;
+use quorate_crypto::{PublicKey, envelope::Cost};
+use quorate_rpc::{BoxFuture, Channel, Class, DialOptions, Dialer, Peer, Server};
+use quorate_types::keyfile;
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    fs,
+    future::{pending, poll_fn},
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+use tokio::{net::TcpListener, runtime::Runtime, sync::watch};
+use tonic::{Status, body::Body, server::NamedService};
+use tower::Service;
+
+/// Stands between some homes and the cluster's coordinator, and sees the methods that they call.
+#[derive(Debug)]
+pub struct Tap {
+    script: watch::Sender<Script>,
+    _runtime: Runtime,
+}
+
+#[derive(Debug, Default)]
+struct Script {
+    /// The calls of each round that have not arrived. `None` while all calls pass.
+    rounds: Option<Vec<Vec<String>>>,
+    ignored: Vec<String>,
+    /// All calls in the order of their arrival, for the message of a failure.
+    seen: Vec<String>,
+    offences: Vec<String>,
+}
+
+impl Tap {
+    /// Makes these homes call through a new tap. It must not be used inside a tokio runtime.
+    ///
+    /// # Panics
+    /// If a home cannot be read or changed.
+    #[must_use]
+    pub fn before(cluster: &Cluster, homes: &[&str]) -> Self {
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.expect("a runtime");
+        let entered = runtime.enter();
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("a free port");
+        let address = listener.local_addr().expect("a bound port has an address");
+        let mut channels = HashMap::new();
+        for name in homes {
+            let home = Home::open(cluster.home(name)).expect("a home");
+            let identity = home.identity(None).expect("an identity without a passphrase");
+            let coordinator = &home.cluster().roster().coordinators[0];
+            let dialer = Dialer::new(&identity, DialOptions::default()).expect("TLS");
+            let channel = dialer.channel(coordinator.endpoint.as_str(), coordinator.tls_key);
+            channels.insert(identity.public(), channel.expect("the roster's address"));
+            let file = cluster.home(name).join("quorate.toml");
+            let settings = fs::read_to_string(&file).expect("a home has settings");
+            let settings = format!("{settings}\n[[coordinators]]\nendpoint = \"{address}\"\n");
+            fs::write(file, settings).expect("they can be written");
+        }
+        let key = fs::read_to_string(cluster.home("coordinator").join("tls.key")).expect("its key");
+        let key = keyfile::read(&key, None, &Cost::FLOOR).expect("a key without a passphrase");
+        let script = watch::Sender::default();
+        let relay = Relay { script: script.clone(), channels: Arc::new(channels) };
+        let class = Class::new("tap", 4096, Duration::ZERO, Duration::from_secs(120));
+        let server = Server::builder(&key).expect("TLS").add_service(&class, relay);
+        drop(server.serve(listener, pending()).expect("the port serves"));
+        drop(entered);
+        Self { script, _runtime: runtime }
+    }
+
+    /// Lets the calls of a method or a service pass uncounted, such as a gateway's periodic ones.
+    pub fn ignore(&self, name: &str) {
+        self.script.send_modify(|script| script.ignored.push(name.to_owned()));
+    }
+
+    /// Runs `action`, which must make exactly these calls. `|` ends a round, and `*N` repeats a
+    /// method: `GetKey KeyState*2 | Evaluate`.
+    ///
+    /// # Panics
+    /// If a call is missing, is not listed, or depends on another of its round.
+    #[track_caller]
+    pub fn expect<T>(&self, rounds: &str, action: impl FnOnce() -> T) -> T {
+        let parsed = rounds.split('|').map(parse_round).collect();
+        self.script.send_modify(|script| {
+            (script.rounds, script.seen, script.offences) = (Some(parsed), Vec::new(), Vec::new());
+        });
+        let result = action();
+        let (mut seen, mut offences) = (Vec::new(), Vec::new());
+        self.script.send_modify(|script| {
+            let missing = script.rounds.take().into_iter().flatten().flatten();
+            script.offences.extend(missing.map(|method| format!("{method} is missing")));
+            (seen, offences) = (script.seen.clone(), script.offences.clone());
+        });
+        assert!(offences.is_empty(), "expected {rounds}, got {}: {offences:?}", seen.join(" "));
+        result
+    }
+}
+
+fn parse_round(round: &str) -> Vec<String> {
+    let calls = round.split_whitespace().flat_map(|word| {
+        let (method, count) = word.split_once('*').unwrap_or((word, "1"));
+        vec![method.to_owned(); count.parse().expect("a number follows the star")]
+    });
+    calls.collect()
+}
+
+impl Script {
+    /// Records a call, and returns the round for which it must wait.
+    fn arrive(&mut self, service: &str, method: &str) -> Option<usize> {
+        if self.ignored.iter().any(|name| name == service || name == method) {
+            return None;
+        }
+        let rounds = self.rounds.as_mut()?;
+        self.seen.push(method.to_owned());
+        for (number, calls) in rounds.iter_mut().enumerate() {
+            if let Some(at) = calls.iter().position(|call| call == method) {
+                calls.remove(at);
+                return Some(number);
+            }
+        }
+        self.offences.push(format!("{method} is not listed"));
+        None
+    }
+
+    fn is_complete(&self, round: usize) -> bool {
+        self.rounds.iter().flatten().take(round + 1).all(Vec::is_empty)
+    }
+}
+
+/// A call that waits for its round. A caller that gives it up has not made the round's other calls.
+struct Held<'a> {
+    script: &'a watch::Sender<Script>,
+    round: usize,
+    method: &'a str,
+}
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        self.script.send_modify(|script| {
+            if !script.is_complete(self.round) {
+                script.offences.push(format!("{} was given up before its round", self.method));
+            }
+        });
+    }
+}
+
+/// Passes each call on, under the identity of its caller.
+#[derive(Clone)]
+struct Relay {
+    script: watch::Sender<Script>,
+    channels: Arc<HashMap<PublicKey, Channel>>,
+}
+
+impl NamedService for Relay {
+    /// The router takes this for a pattern that matches every service.
+    const NAME: &'static str = "{service}";
+}
+
+impl Service<Request<Body>> for Relay {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let relay = self.clone();
+        Box::pin(async move { Ok(relay.pass(request).await.unwrap_or_else(Status::into_http)) })
+    }
+}
+
+impl Relay {
+    async fn pass(self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let path = request.uri().path().to_owned();
+        let name = path.rsplit('.').next().unwrap_or_default();
+        let (service, method) = name.split_once('/').unwrap_or_default();
+        if service == "Pipeline" {
+            return Err(Status::unimplemented("a stream would hide its calls from the tap"));
+        }
+        let mut round = None;
+        self.script.send_modify(|script| round = script.arrive(service, method));
+        if let Some(round) = round {
+            let _held = Held { script: &self.script, round, method };
+            let _ = self.script.subscribe().wait_for(|script| script.is_complete(round)).await;
+        }
+        let caller = request.extensions().get::<Peer>().map(|peer| peer.key);
+        let channel = caller.and_then(|key| self.channels.get(&key).cloned());
+        let mut channel = channel.ok_or_else(|| Status::permission_denied("no home of the tap"))?;
+        let broken = |error: tonic::transport::Error| Status::unavailable(error.to_string());
+        poll_fn(|cx| channel.poll_ready(cx)).await.map_err(broken)?;
+        channel.call(request).await.map_err(broken)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn round_waits_for_all_of_its_calls() {
+        let rounds = Some(["A B*2", "A"].map(parse_round).to_vec());
+        let mut script = Script { rounds, ..Script::default() };
+        let arrived = ["A", "B", "A", "C"].map(|method| script.arrive("Service", method));
+        assert_eq!(arrived, [Some(0), Some(0), Some(1), None]);
+        assert!(!script.is_complete(0) && !script.is_complete(1));
+        assert_eq!(script.offences, ["C is not listed"]);
+        script.arrive("Service", "B");
+        assert!(script.is_complete(1));
+    }
+}

@@ -1,0 +1,126 @@
+//! The rounds of calls that common operations make. Each round costs a trip to a quorum of the nodes,
+//! so a change that adds one must say why here.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
+use quorate_tests::{Cluster, Tap, binary, ok, reserved_address, stderr};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    io::{Read, Write},
+    net::{SocketAddr, TcpStream},
+    os::unix::fs::PermissionsExt,
+    process::{Child, Command, Stdio},
+    time::Duration,
+};
+
+#[test]
+fn common_operations_keep_their_rounds() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    for words in [
+        "key create public --purpose decrypt",
+        "key create wraps --purpose wrap",
+        "key create signs --purpose sign",
+        "key create derives --purpose derive",
+        "key grant wraps --client client --days 5",
+        "mandate give app/ --client client --quota 10",
+    ] {
+        ok(&cluster.operator(&words.split(' ').collect::<Vec<_>>()));
+    }
+    let tap = Tap::before(&cluster, &["client"]);
+    commands(&cluster, &tap);
+    transit(&cluster, &tap);
+}
+
+fn commands(cluster: &Cluster, tap: &Tap) {
+    let run = |rounds: &str, words: &str, input: &[u8]| {
+        let words: Vec<_> = words.split(' ').collect();
+        let out = tap.expect(rounds, || cluster.client(&words, input));
+        assert!(out.status.success(), "{words:?}: {}", stderr(&out));
+        out
+    };
+    let sealed = run("GetRoster GetKey KeyState", "encrypt --key public", b"x").stdout;
+    let wrapped = run("GetRoster GetKey KeyState | Evaluate", "encrypt --key wraps", b"x");
+    assert!(stderr(&wrapped).contains("may use wraps until"), "the grants were read too");
+    run("GetRoster GetKey KeyState | Evaluate", "datakey --key wraps", b"");
+    run("Evaluate", "decrypt", &wrapped.stdout);
+    run("GetRoster GetKey | Evaluate", "derive --key derives", b"x");
+    // The first request draws the nonces.
+    run("GetRoster GetKey | Evaluate | Evaluate", "sign --key signs", b"x");
+    forget_pins(cluster);
+    run("GetRoster GetKey | Evaluate", "decrypt", &sealed);
+}
+
+fn transit(cluster: &Cluster, tap: &Tap) {
+    for periodic in ["Status", "News"] {
+        tap.ignore(periodic);
+    }
+    let plain = json!({ "plaintext": "eA==" });
+    let creator = Transit::start(cluster);
+    let sealed = ["a", "b", "c"].map(|key| creator.post(&format!("encrypt/{key}"), &plain));
+    let sealed = sealed.map(|data| json!({ "ciphertext": data["ciphertext"] }));
+    drop(creator);
+
+    let gateway = Transit::start(cluster);
+    // The first uses of a gateway also fetch the roster and the mount's marker.
+    for _ in 0..2 {
+        gateway.post("decrypt/a", &sealed[0]);
+    }
+    // The states are those of the mount and of two generations.
+    tap.expect("GetKey KeyState*3 | Evaluate", || gateway.post("decrypt/b", &sealed[1]));
+    tap.expect("Evaluate", || gateway.post("encrypt/b", &plain));
+    // Without pins, the nodes confirm the holder's orders about the mount and the key.
+    forget_pins(cluster);
+    tap.expect("GetKey KeyState*3 | Call*6 | Evaluate", || gateway.post("decrypt/c", &sealed[2]));
+}
+
+fn forget_pins(cluster: &Cluster) {
+    let pins = cluster.home("client").join("pins");
+    fs::remove_dir_all(&pins).unwrap();
+    fs::create_dir(pins).unwrap();
+}
+
+/// A Transit gateway that refreshes no key while the test runs.
+struct Transit(Child, SocketAddr);
+
+impl Transit {
+    const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+
+    fn start(cluster: &Cluster) -> Self {
+        let (token, address) = (cluster.home("token"), reserved_address());
+        fs::write(&token, Self::TOKEN).unwrap();
+        fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).unwrap();
+        let mut command = Command::new(binary("quorate-gateway"));
+        command.args(["transit", "--key-prefix", "app/", "--listen", &address.to_string()]);
+        command.args(["--refresh-ms", "60000", "--timeout-ms", "20000"]);
+        command.arg("--home").arg(cluster.home("client")).arg("--token-file").arg(token);
+        let mut gateway = Self(command.stdout(Stdio::null()).spawn().unwrap(), address);
+        while TcpStream::connect(address).is_err() {
+            assert!(gateway.0.try_wait().unwrap().is_none(), "the gateway has ended");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        gateway
+    }
+
+    fn post(&self, path: &str, body: &Value) -> Value {
+        let (mut stream, body) = (TcpStream::connect(self.1).unwrap(), body.to_string());
+        let (token, length) = (Self::TOKEN, body.len());
+        let head = format!("Host: localhost\r\nX-Vault-Token: {token}\r\nContent-Length: {length}");
+        let request = format!(
+            "POST /v1/transit/{path} HTTP/1.1\r\n{head}\r\nConnection: close\r\n\r\n{body}"
+        );
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut reply = String::new();
+        stream.read_to_string(&mut reply).unwrap();
+        assert!(reply.starts_with("HTTP/1.1 200"), "{path}: {reply}");
+        let (_, body) = reply.split_once("\r\n\r\n").unwrap();
+        serde_json::from_str::<Value>(body).unwrap()["data"].take()
+    }
+}
+
+impl Drop for Transit {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
