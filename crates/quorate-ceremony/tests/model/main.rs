@@ -5,6 +5,7 @@
 //!
 //! [`EpochHistory`]: quorate_ceremony::EpochHistory
 
+mod birth;
 mod checked;
 mod config;
 mod field;
