@@ -252,11 +252,13 @@ fn check_halts(core: &Core, request: &Request, state: &VersionState) -> Result<(
 /// Judges a holder's order before a first step would store it, or record a fork for it.
 fn check_mandate(core: &Core, request: &Request, state: &VersionState) -> Result<(), Fault> {
     match request {
-        // With an attempt or a record, a creation's step only repeats an answer.
+        // With an attempt or a record, a creation's step only repeats an answer. A completion stores
+        // no order: the birth certificate authorises it, whatever has become of the mandate.
         Request::Prepare(prepare)
             if quorate_types::mandate::is_mandated(&prepare.order.0.body)
                 && state.attempt.is_none()
-                && (state.record.is_none() || prepare.descent.is_some()) =>
+                && state.record.is_none()
+                && prepare.descent.is_none() =>
         {
             let order = quorate_types::VerifiedOrder::verify(&core.local.cluster(), &prepare.order);
             let order = order.map_err(|e| authority::admission::order_fault(&e))?;
@@ -374,6 +376,7 @@ fn persist(core: &Core, steps: &[Performed]) -> Result<(), Fault> {
             Change::Record(birth) => {
                 let order = records::parse_order(&birth.order).map_err(|e| e.fault(&core.local))?;
                 grantees::know(&core.access.clients, &order.action);
+                authority::mandated::note_birth(&core.authority, birth);
             }
             _ => {}
         }

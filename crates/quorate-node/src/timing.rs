@@ -163,3 +163,7 @@ pub(crate) const COOLING_SAVE: Duration = Duration::from_secs(30);
 
 /// The time for which the highest threshold of all keys is kept, since finding it reads them all.
 pub(crate) const HIGHEST_THRESHOLD_AGE: Duration = Duration::from_secs(10);
+
+/// The time for which a holder's creation keeps its place in the quota, after its order and again
+/// after its first step. It covers three steps that wait for a silent member.
+pub(crate) const QUOTA_RESERVATION_MILLIS: u64 = 30_000;

@@ -6,7 +6,7 @@
 mod quota;
 mod values;
 
-pub(crate) use quota::{Quotas, used};
+pub(crate) use quota::{Quotas, note_birth, used};
 pub(crate) use values::revision;
 
 use super::{Authority, moves};
@@ -16,6 +16,7 @@ use crate::{
     records::{self, ClientStatus, RecordError},
 };
 use quorate_board::mandate::{Ruling, Verdict};
+use quorate_ceremony::{Change, Request, Step, VersionState};
 use quorate_rpc::{Fault, FaultKind};
 use quorate_store::Store;
 use quorate_types::{
@@ -81,7 +82,7 @@ pub(super) fn admit(
 ) -> Result<(), Fault> {
     let Some(warrant) = order.warrant() else { return Ok(()) };
     if is_proven {
-        authority.quotas.note(&warrant.mandate().prefix, order.create_key());
+        quota::note_order(authority, &warrant.mandate().prefix, order.order());
         return Ok(());
     }
     judge(authority, order, &warrant, Count::Order).map_err(|e| e.into_fault(authority))
@@ -98,7 +99,7 @@ pub(crate) fn may_prepare(authority: &Authority, order: &VerifiedOrder) -> Resul
         super::admission::check(authority, order)?;
     }
     let is_member = create.committee.members().iter().any(|m| m.identity == local.me.identity);
-    let count = if is_member { Count::Share } else { Count::Nothing };
+    let count = if is_member { Count::Ceremony } else { Count::Nothing };
     if is_member && moves::is_drained(authority, &warrant).map_err(|e| e.fault(local))? {
         let prefix = &warrant.mandate().prefix;
         return Err(Fault::denied(format!(
@@ -107,8 +108,29 @@ pub(crate) fn may_prepare(authority: &Authority, order: &VerifiedOrder) -> Resul
     }
     // Peers' word proves an order, but begins nothing under a mandate that has ended or is full.
     check_holder(&authority.access, &warrant, &create.name)
-        .and_then(|terms| quota::check(authority, &warrant, &terms, create, count))
+        .and_then(|terms| quota::check(authority, warrant.posting_hash(), &terms, create, count))
         .map_err(|e| e.into_fault(authority))
+}
+
+/// Counts a holder's key for good, if a step would sign its first epoch active. Its reservation may
+/// have lapsed, and another key may have taken its place.
+pub(super) fn check_activation(
+    authority: &Authority,
+    request: &Request,
+    state: &VersionState,
+    step: &Step,
+) -> Result<(), Fault> {
+    let signs = |change: &Change| matches!(change, Change::Standing(new) if new.active.is_some());
+    let is_first = state.standing.active.is_none() && step.persist.list.iter().any(signs);
+    let (Request::Activate(activate), true) = (request, is_first) else { return Ok(()) };
+    let Some(warrant) = Warrant::from_order(&activate.order) else { return Ok(()) };
+    let order = records::parse_order(&activate.order).map_err(|e| e.fault(&authority.local))?;
+    let Some(create) = order.action.create_key() else { return Ok(()) };
+    // A certified epoch can be finished after the end of its mandate, whose quota still holds then.
+    let (posting, mandate) = mandates::of_prefix(&authority.access, &warrant.mandate().prefix)?
+        .unwrap_or_else(|| (warrant.posting_hash(), warrant.mandate().clone()));
+    quota::check(authority, posting, &mandate, create, Count::Key)
+        .map_err(|objection| objection.into_fault(authority))
 }
 
 /// Returns whether a holder of the mandate in force has signed an order about one of its keys. A
@@ -173,7 +195,7 @@ fn judge(
         return rule(Ruling::Behind, format!("the order skips epoch numbers of key {name}"));
     }
     // Last, so that no refused order uses up the quota.
-    quota::check(authority, warrant, mandate, create, count)
+    quota::check(authority, warrant.posting_hash(), mandate, create, count)
 }
 
 /// Checks by this node's clock that the mandate is in force, and that the signer may act under it.

@@ -20,6 +20,9 @@ pub(crate) fn guard(
     if let Err(fault) = super::widening::check_step(authority, request, &step) {
         return if fault.kind.is_decision() { Ok(refuse(step, fault.message)) } else { Err(fault) };
     }
+    if let Err(fault) = super::mandated::check_activation(authority, request, state, &step) {
+        return if fault.kind.is_decision() { Ok(refuse(step, fault.message)) } else { Err(fault) };
+    }
     let cluster = authority.local.cluster();
     // Under the first roster nobody has left.
     if cluster.roster().version == 1 {

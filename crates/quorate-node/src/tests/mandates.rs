@@ -250,7 +250,7 @@ fn wider_mandate_waits_and_narrower_acts_at_once() {
     let wider = Holder::new(&world, Mandate { revision: 3, ..shop(3) });
     assert_eq!(submit(&world, &first.create(&world, "shop/b")), Ruling::NoMandate);
     assert_eq!(submit(&world, &wider.create(&world, "shop/b")), Ruling::NoMandate);
-    assert_eq!(submit(&world, &narrower.create(&world, "shop/b")), Ruling::Held);
+    world.give_birth(&narrower.create(&world, "shop/b"));
     let grant = narrower.access(&world, |access| access.put(KeyGrant::new(group("readers"))));
     assert_eq!(submit(&world, &grant), Ruling::Held, "the mandate has waited for it");
     world.clock.pass(HOUR);

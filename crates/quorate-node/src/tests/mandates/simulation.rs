@@ -110,6 +110,30 @@ fn key_without_a_first_version_counts_too() {
     assert!(conduct(&world, &holder.version(&world, "shop/a", 3, head, 2049)).is_some());
 }
 
+#[test]
+fn failed_creation_uses_no_quota() {
+    let mut world = World::empty();
+    let holder = Holder::new(&world, shop(1));
+    let [failed, other] = ["shop/a", "shop/b"].map(|key| holder.create(&world, key));
+    let order = VerifiedOrder::verify(&world.cluster, &failed).unwrap();
+    let conductor = Conductor::new(Arc::new(world.cluster.clone()), order, Pace::default());
+    // Every member has its share when the conductor stops.
+    assert_eq!(world.conduct_rounds(3, conductor.unwrap(), |_| {}), None);
+    world.restart(0, LIMITS);
+    assert_eq!(submit(&world, &other), Ruling::Quota, "it may still be running");
+    world.clock.pass(crate::timing::QUOTA_RESERVATION_MILLIS);
+    world.restart(1, LIMITS);
+    assert_eq!(submit(&world, &other), Ruling::Held);
+    assert!(conduct(&world, &other).is_some());
+    // Its first three steps only repeat their answers, so the fourth must refuse.
+    world.restart(2, LIMITS);
+    assert!(conduct(&world, &failed).is_none());
+    for node in &world.nodes {
+        let epochs = crate::records::epochs(&*node.store, &name("shop/a"), KeyVersion::FIRST);
+        assert_eq!(epochs.unwrap().active, None);
+    }
+}
+
 impl World {
     fn bring_to_third(&self, order: &SignedOrder) {
         self.vouch_for(2, &[0, 1], order);
