@@ -4,14 +4,14 @@ use crate::{Fault, prepare_list::PrepareList};
 use quorate_crypto::{PublicKey, ShareIndex, dealing::Weights, group::Group};
 use quorate_types::{
     AttemptId, CeremonyContext, Committee, EpochName, EpochPublic, Fingerprint, Hash, KeyVersion,
-    NodeIndex, Parent, Repeat, Terms, VerifiedEpoch, VerifiedOrder, schedule,
+    NodeIndex, Parent, Repeat, Terms, VerifiedEpoch, VerifiedOrder, absence, schedule,
 };
 use std::collections::BTreeSet;
 
 /// Returns whether an epoch may be the child of another. Each is given with the hash of its order.
 ///
-/// The child needs the higher number. It also needs another order, because only a schedule applies
-/// more than once.
+/// The child needs the higher number. It also needs another order, unless its own applies
+/// more than once: as a schedule, or to complete a birth.
 #[must_use]
 pub fn may_follow(child: (Hash, u64), parent: (Hash, EpochName), schedule: bool) -> bool {
     (schedule || parent.0 != child.0) && parent.1.number < child.1
@@ -81,9 +81,10 @@ impl Plan {
                     && terms.committee.continues(&public.committee);
                 let child = (order.hash(), number);
                 let origin = (public.order, public.epoch);
-                // A schedule of versions refreshes a version only until another order has moved it.
-                let is_own = order.rotation().is_none() || public.order == order.hash();
-                if !is_same_key || !is_own || !may_follow(child, origin, terms.repeat.is_some()) {
+                // The order that created a version refreshes it only until another has moved it.
+                let is_own = order.reshare().is_some() || public.order == order.hash();
+                let repeats = terms.repeat.is_some() || !absence::awaited(parent).is_empty();
+                if !is_same_key || !is_own || !may_follow(child, origin, repeats) {
                     return Err(Fault::Parent);
                 }
             }
@@ -145,14 +146,23 @@ impl Plan {
         self.terms().committee
     }
 
-    /// The fewest dealers that a bundle needs: all members in a genesis, the owner in an import,
-    /// and `t` of the parent's committee in a reshare.
+    /// The fewest members that a prepare list needs: `q` in a reshare and in a birth whose order
+    /// allows absences, and otherwise all.
+    pub(crate) fn least_receivers(&self) -> usize {
+        match &self.parent {
+            None => absence::least_members(self.order.order(), &self.terms()),
+            Some(_) => self.terms().q.into(),
+        }
+    }
+
+    /// The fewest dealers that a bundle needs: all members that a genesis needs, the owner in an
+    /// import, and `t` of the parent's committee in a reshare.
     #[must_use]
     pub fn least_dealers(&self) -> usize {
         match &self.parent {
             None if self.owner().is_some() => 1,
-            // All members deal, so a single honest one makes the key unpredictable.
-            None => self.committee().size(),
+            // These are at least `t`, and a single honest one makes the key unpredictable.
+            None => self.least_receivers(),
             // Fewer than `t` shares do not interpolate to the key.
             Some(parent) => parent.public().committee.threshold().as_usize(),
         }
@@ -172,9 +182,14 @@ impl Plan {
         self.terms().repeat.filter(|_| again)
     }
 
-    /// Returns whether a schedule of versions refreshes a version that it has created.
-    pub(crate) fn is_refresh_by_rotation(&self) -> bool {
-        self.parent.is_some() && self.order.rotation().is_some()
+    /// Returns whether the order refreshes a version that it has created.
+    pub(crate) fn is_own_refresh(&self) -> bool {
+        self.parent.is_some() && self.order.reshare().is_none()
+    }
+
+    /// Returns whether the attempt is for members that the version was born without.
+    pub(crate) fn is_completion(&self) -> bool {
+        self.is_own_refresh() && self.parent().is_some_and(|p| !absence::awaited(p).is_empty())
     }
 
     /// The weights with which a bundle's dealings are combined.
@@ -280,7 +295,7 @@ fn terms<'a>(
     parent: Option<&'a VerifiedEpoch>,
 ) -> Option<Terms<'a>> {
     match parent {
-        Some(parent) if order.rotation().is_some() => schedule::move_terms(order, parent.public()),
+        Some(parent) if order.reshare().is_none() => schedule::move_terms(order, parent.public()),
         _ => order.terms_of(version),
     }
 }

@@ -17,7 +17,7 @@ pub use outcome::{Blame, Culprit, FailReason, Failure, Outcome, Pace, Progress, 
 use crate::{Advice, Descent, Plan, PrepareRequest, ReceiveRequest, StepKind};
 use quorate_types::{
     Cluster, EpochName, Format, KeyRecord, KeyVersion, Millis, NodeIndex, SignedOrder,
-    VerifiedOrder,
+    VerifiedOrder, absence,
 };
 use round::Round;
 use stage::Stage;
@@ -55,6 +55,10 @@ pub struct Conductor {
     dealer_patience: u64,
     /// Members that did not answer the survey. They are still asked, but not waited for.
     absent: BTreeSet<NodeIndex>,
+    /// Parties that the driver does not expect to answer. They are treated alike.
+    silent: BTreeSet<NodeIndex>,
+    /// Whether every member must receive, as in a completion.
+    needs_all: bool,
     /// The number of times that each member has reported that a number is used.
     reported_used: BTreeMap<NodeIndex, u32>,
     /// The number of surveys after the first.
@@ -151,6 +155,8 @@ impl Conductor {
             slow: BTreeSet::new(),
             dealer_patience: pace.patience,
             absent: BTreeSet::new(),
+            silent: BTreeSet::new(),
+            needs_all: false,
             surveys: 0,
             again_after: None,
             bundle: None,
@@ -163,6 +169,13 @@ impl Conductor {
         // Time alone can end a round, when the wait for slow members is over.
         self.advance(now);
         if self.outcome().is_some() { Vec::new() } else { self.round.due(now, &self.pace) }
+    }
+
+    /// Names the parties that have left earlier requests unanswered for longer than
+    /// [`Pace::patience`]. No step waits for them unless it needs them. Not a stable interface.
+    #[doc(hidden)]
+    pub fn expect_silence(&mut self, parties: BTreeSet<NodeIndex>) {
+        self.silent = parties;
     }
 
     /// Processes the result of a request. Ignores answers that are no longer awaited.
@@ -191,7 +204,7 @@ impl Conductor {
             number: self.round.number,
             done: self.round.answered(),
             of: self.round.size(),
-            needed: self.stage.needed(),
+            needed: self.needed(),
             waiting_for: self.round.open().collect(),
             culprits: self.culprits.clone(),
         }
@@ -214,6 +227,16 @@ impl Conductor {
         let bytes = request.to_bytes();
         self.round = Round::new(self.rounds, step, number, bytes, members.into_iter());
         self.stage = stage;
+    }
+
+    /// Returns whether an attempt can do without some members.
+    fn can_spare_members(&self) -> bool {
+        self.descent.is_some() || absence::is_allowed(self.order.order())
+    }
+
+    /// Returns whether another attempt can have other dealers. An import has only its owner.
+    fn can_change_dealers(&self) -> bool {
+        self.descent.is_some() || (self.can_spare_members() && self.order.import().is_none())
     }
 
     fn next_number(&mut self) {

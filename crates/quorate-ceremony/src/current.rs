@@ -23,7 +23,7 @@ pub(crate) fn plan(
     let order = VerifiedOrder::verify(me.cluster, signed)?;
     let Subject { version, number, .. } = *subject;
     // One order can both create a version and refresh it. The attempt shows which it does.
-    let is_refresh = schedule::refresh_of_new_versions(order.order()).is_some()
+    let is_refresh = schedule::refreshes_own_versions(order.order())
         && state.standing.live(number).map_or(state.record.is_some(), |l| l.parent.is_some());
     let plan = if !is_refresh && order.terms_of(version).is_some_and(|terms| terms.is_birth()) {
         Plan::birth(order, version, number)?
@@ -58,7 +58,7 @@ pub(crate) fn party(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
 
 /// Checks that no later order has superseded the plan's, and that the newest roster permits it.
 pub(crate) fn newest(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> {
-    if plan.is_refresh_by_rotation() {
+    if plan.is_own_refresh() {
         return unmoved(me, state, plan).and_then(|()| roster(me, plan));
     }
     let head = head_hash(me, state, plan);
@@ -72,7 +72,7 @@ pub(crate) fn newest(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(
 /// Checks that the newest roster permits a first step, which may bring a new order.
 pub(crate) fn may_begin(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> {
     // The version's birth certificate proves this order, whatever its chain has become.
-    if plan.is_refresh_by_rotation() {
+    if plan.is_own_refresh() {
         return newest(me, state, plan);
     }
     // Former operators can sign a backdated schedule, so only one that the node holds may continue.
@@ -86,7 +86,7 @@ fn head_hash(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Option<Hash> {
     state.head_beside(plan.order()).0.map(|h| order_hash(me.cluster.fingerprint(), &h.0.body))
 }
 
-/// Checks that no reshare has taken a version over from the schedule that created it.
+/// Checks that no reshare has taken a version over from the order that created it.
 fn unmoved(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> {
     let Some(signed) = &state.head else { return Ok(()) };
     match Order::from_bytes(&signed.0.body)?.action {
@@ -98,7 +98,7 @@ fn unmoved(me: &Me<'_>, state: &VersionState, plan: &Plan) -> Result<(), Fault> 
     }
 }
 
-/// Checks that the order names the node's newest roster, or is a schedule that outlasts its own.
+/// Checks that the order names the node's newest roster, or outlasts its own.
 fn roster(me: &Me<'_>, plan: &Plan) -> Result<(), Fault> {
     names_newest_roster(me, plan).or_else(|old| outlasts(me, plan).then_some(()).ok_or(old))
 }
@@ -123,7 +123,8 @@ fn outlasts(me: &Me<'_>, plan: &Plan) -> bool {
         Some(parent) => {
             // A refresh gives nobody a share who has none. Only today's operators may move a key.
             let is_refresh = parent.public().committee == *plan.committee();
-            plan.terms().repeat.is_some() && (is_refresh || order.is_signed_under(roster))
+            let is_standing = plan.terms().repeat.is_some() || plan.is_completion();
+            is_standing && (is_refresh || order.is_signed_under(roster))
         }
     }
 }

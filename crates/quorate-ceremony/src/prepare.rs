@@ -17,7 +17,8 @@ use quorate_crypto::{
     sharing::Polynomial,
 };
 use quorate_types::{
-    CeremonyStep, Event, Format, Millis, Subject, VerifiedEpoch, VerifiedKey, VerifiedOrder,
+    CeremonyStep, Event, Format, KeyRecord, Millis, OrderError, Subject, VerifiedEpoch,
+    VerifiedKey, VerifiedOrder, absence,
 };
 use rand_core::CryptoRng;
 use zeroize::Zeroizing;
@@ -71,7 +72,9 @@ pub(crate) fn prepare(
     let Adopted { mut history, mut persist } = adopted;
     // A schedule is signed once and applied often. Only the nodes' clocks keep a conductor from
     // using up its runs at once.
-    check_reshare_due(&plan, history.in_force_since, findings.repair, now)?;
+    if !completes(state, &plan)? {
+        check_reshare_due(&plan, history.in_force_since, findings.repair, now)?;
+    }
     check_rotation_due(&plan, now)?;
 
     // Make the order the head of its chain. A superseded or forked order is refused here.
@@ -157,6 +160,19 @@ fn earlier_genesis(state: &VersionState) -> Option<PrepareReply> {
     }
 }
 
+/// Returns whether the attempt completes a birth, which is due at any time.
+fn completes(state: &VersionState, plan: &Plan) -> Result<bool, Fault> {
+    // A conductor can drop a receipt from the request's record, so the stored one decides.
+    let is_whole =
+        |birth: &KeyRecord| absence::without_receipt(&birth.certificate).next().is_none();
+    let completes = plan.is_completion() && !state.record.as_ref().is_some_and(is_whole);
+    if plan.is_own_refresh() && plan.repeats().is_none() && !completes {
+        let rule = "every member has signed for its share, so there is nothing to complete";
+        return Err(OrderError::Rule(rule.into()).into());
+    }
+    Ok(completes)
+}
+
 /// Checks by this node's clock that a scheduled reshare is due.
 fn check_reshare_due(
     plan: &Plan,
@@ -194,8 +210,8 @@ fn new_orders(
     birth: Option<&VerifiedKey>,
     now: Millis,
 ) -> Result<Vec<VerifiedOrder>, Fault> {
-    // A newer schedule of versions does not end the refreshes of those that exist.
-    if plan.is_refresh_by_rotation() {
+    // Newer orders that create versions do not end the refreshes of those that exist.
+    if plan.is_own_refresh() {
         return Ok(Vec::new());
     }
     let (head, beside) = state.verified_heads(me.cluster, plan.order(), birth)?;

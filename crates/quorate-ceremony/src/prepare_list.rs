@@ -13,14 +13,14 @@ use thiserror::Error;
 pub enum ListFault {
     /// Answers are missing, out of order, or from nodes that take no part.
     #[error(
-        "a list has one prepare answer of each member and no other; in a reshare, of q members \
-         at least and of every dealer"
+        "a list has one prepare answer of each member and no other; in a reshare or with absences \
+         allowed, of q members at least and of every dealer"
     )]
     Members,
     /// The dealers are too few, out of order, or not entitled to deal.
     #[error(
-        "dealers are all members in a genesis, the owner in an import; in a reshare t who hold \
-         the parent epoch"
+        "dealers are all listed members in a genesis, the owner in an import; in a reshare t who \
+         hold the parent epoch"
     )]
     Dealers,
     /// An answer lacks its node's signature for this attempt.
@@ -78,12 +78,7 @@ impl PrepareList {
                 return Err(ListFault::Members);
             }
         }
-        let needed = match plan.parent() {
-            None => plan.committee().size(),
-            // A reshare must work while members are down, and `q` receipts certify it.
-            Some(_) => usize::from(plan.terms().q),
-        };
-        if receivers.len() < needed {
+        if receivers.len() < plan.least_receivers() {
             return Err(ListFault::Members);
         }
         // In an import the owner deals, but has no prepare answer and receives nothing.
@@ -105,6 +100,10 @@ impl PrepareList {
         }
         // Too few dealers would not reproduce an old key, or could all collude on a new one.
         if dealers.len() < plan.least_dealers() {
+            return Err(ListFault::Dealers);
+        }
+        // So no member takes a share of a new key that it has not helped to choose.
+        if plan.terms().is_genesis() && dealers.len() != answers.len() {
             return Err(ListFault::Dealers);
         }
         let receivers = Receivers::new(receivers).map_err(|_| ListFault::Members)?;

@@ -5,7 +5,7 @@ use quorate_ceremony::{
     Change, Changes, EpochHistory, SecretKind, Subject, VersionState, receiving_seed, split_share,
 };
 use quorate_crypto::{SecretScalar, layer::LayerSecret};
-use quorate_types::{Format, KeyName, KeyVersion, order::order_hash};
+use quorate_types::{Format, KeyName, KeyRecord, KeyVersion, order::order_hash};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -21,6 +21,12 @@ impl Disk {
         let order_of = |hash: &str| Format::from_bytes(&self.0[&format!("order {hash}")]).unwrap();
         let head = |what: &str| self.0.get(&format!("{what} {}", s.key));
         let order_at = |what: &str| head(what).map(|h| order_of(std::str::from_utf8(h).unwrap()));
+        let record: Option<KeyRecord> = self.format(&of("record"));
+        // A member that has missed a birth knows its order from the record alone.
+        let order = attempt.as_ref().map(|a| a.prepared().order).map(|hash| match &record {
+            Some(birth) if birth.certificate.public.order == hash => birth.order.clone(),
+            _ => order_of(&hash.to_string()),
+        });
         let mut state = VersionState {
             head: order_at("head"),
             rotation: order_at("rotation"),
@@ -28,9 +34,9 @@ impl Disk {
             share_in_force: standing.in_force.and_then(|e| self.share(s, e.number)),
             bundle: self.0.get(&numbered("bundle", &s.key, s.version, s.number)).cloned(),
             standing,
-            record: self.format(&of("record")),
+            record,
             newest: self.format(&of("newest")),
-            order: attempt.as_ref().map(|a| order_of(&a.prepared().order.to_string())),
+            order,
             attempt,
             ..VersionState::default()
         };

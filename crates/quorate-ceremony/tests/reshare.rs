@@ -1,5 +1,6 @@
 //! Reshares for a refresh, other members, another threshold or a repair, and attacks on them.
 
+mod absence;
 mod adversary;
 mod attacks;
 mod checks;

@@ -1,5 +1,7 @@
 //! How the shares of an epoch are made, proved and renewed.
 
+#[doc(hidden)]
+pub mod absence;
 pub mod certificate;
 pub mod context;
 pub mod dealing;

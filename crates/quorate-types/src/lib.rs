@@ -132,6 +132,8 @@ pub use cluster::{attested, operator_card, roster, roster_chain, roster_fork};
 pub use committees::{coalition, committee, exposure, layer, owner, place, placement, seating};
 pub use encoding::{armor, codec, text};
 #[doc(hidden)]
+pub use epochs::absence;
+#[doc(hidden)]
 pub use epochs::schedule;
 pub use epochs::{certificate, context, dealing};
 pub use identity::{client_card, keyfile, paper, pass, signed};

@@ -228,7 +228,7 @@ class Key:
                 raise CertificateError("the newer epoch is of another key")
             if not n.committee.continues(b.committee):
                 raise CertificateError("the newer epoch does not keep the seats of the hybrid key")
-            # A schedule of versions states no public key, and refreshes only what it has created.
+            # An order that creates versions refreshes only those, since it states no public key.
             if later.terms.refreshes and n.parent is not None and n.order != b.order:
                 raise CertificateError("the newer epoch is of a schedule that has not created this version")
             if n.epoch == b.epoch:

@@ -25,6 +25,7 @@ from .errors import (
 )
 from .key_state import KeyState
 from .mandates import HolderOrder
+from .orders import ALLOWS_ABSENCE
 from .revising import Effect, revise
 from .roster import ZEROS
 from .wire import OPERATIONS, SUITE_OF, SUITES
@@ -181,7 +182,10 @@ def _order(
     head, number = (after.head, after.first_number) if after else (ZEROS, 1)
     now = errand.office.now()
     action = errand.warrant.mandate.creation(errand.name, version, kind, number, now)
-    if (order := errand.sign(action, head, now, secrets.token_bytes(32))) is None:
+    committee, q = errand.warrant.mandate.seat(errand.name)
+    # The marker means nothing for a hybrid version.
+    marker = ALLOWS_ABSENCE if q < len(committee.members) else b""
+    if (order := errand.sign(action, head, now, secrets.token_bytes(32 - len(marker)) + marker)) is None:
         return None, False
     try:
         return _conduct(errand, order), False

@@ -240,7 +240,7 @@ def verify_creation(cluster: Cluster, signed: Signed) -> VerifiedOrder:
     if not isinstance(order.action, Terms):
         raise OrderError("expected an order that makes an epoch, got one about a key's state or grants")
     order.verify(cluster)
-    return VerifiedOrder(order.hash, order.action)
+    return VerifiedOrder(order.hash, order.front.with_completion(order.action))
 
 
 def _read_action(r: Reader) -> Terms | KeyState | Access:

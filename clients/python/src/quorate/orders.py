@@ -15,6 +15,8 @@ from .wire import MAX_COMMITTEE, PURPOSES, SUITE_OF, SUITES, Reader, Signed, asc
 DAY = 24 * 60 * 60 * 1000
 MAX_ORDER_LIFE = 30 * DAY
 MAX_GRANT_LIFE = 3660 * DAY
+#: The last bytes of a nonce whose order lets members be absent from a birth.
+ALLOWS_ABSENCE = b"QABS\x00\x01"
 MAX_SCHEDULE = 10 * 366 * DAY
 NUMBERS_PER_ORDER = 1024
 MAX_VERSIONS = 1024
@@ -121,6 +123,11 @@ class Terms:
         """Whether the order creates or imports a key."""
         return self.public_key is None or self.dealer is not None
 
+    @property
+    def has_room_for_absence(self) -> bool:
+        """Whether fewer than all members could create the version."""
+        return self.is_birth and self.committee.seating is None and self.q < len(self.committee.members)
+
     def allows_number(self, number: int) -> bool:
         return self.first_number <= number < self.first_number + self.attempts
 
@@ -212,6 +219,11 @@ class Front:
             and self.issued_at < until <= self.issued_at + MAX_SCHEDULE
         )
 
+    def with_completion(self, terms: Terms) -> Terms:
+        """Returns the terms, with one refresh if the nonce lets members be absent from a birth."""
+        allows = self.nonce.endswith(ALLOWS_ABSENCE) and terms.has_room_for_absence
+        return replace(terms, refreshes=terms.refreshes or allows)
+
     def check(self, cluster: Cluster, signed: Signed) -> Roster:
         """Checks the order's lifetime and its `m` operators' signatures. Returns its roster."""
         roster = self.roster(cluster)
@@ -279,7 +291,7 @@ def verify_order(cluster: Cluster, signed: Signed) -> VerifiedOrder:
         raise OrderError(f"the order breaks a rule: {rule}")
     terms.check(roster)
     _check_dealer(terms, roster)
-    return VerifiedOrder(H32("order/hash.", front.fingerprint, signed.body), terms)
+    return VerifiedOrder(H32("order/hash.", front.fingerprint, signed.body), front.with_completion(terms))
 
 
 def read_create(r: Reader) -> tuple[Terms, int]:

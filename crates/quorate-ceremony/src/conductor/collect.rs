@@ -11,7 +11,7 @@ use crate::{
 use quorate_crypto::complaint::Verdict;
 use quorate_types::{EpochPublic, Format, KeyRecord, NodeIndex, VerifiedOrder};
 
-/// The most numbers that a reshare gives up on one member's report. The report is unproven, and a
+/// The most numbers that a conductor gives up on one member's report. The report is unproven, and a
 /// liar could otherwise use up the order that removes it.
 const NUMBERS_ON_TRUST: u32 = 8;
 
@@ -73,7 +73,7 @@ impl Conductor {
         self.out(node, reason);
     }
 
-    /// Continues without a member if possible. A genesis needs all members to prepare and deal.
+    /// Continues without a member if possible.
     fn out(&mut self, node: NodeIndex, reason: FailReason) {
         self.round.out(node);
         match &mut self.stage {
@@ -91,8 +91,8 @@ impl Conductor {
     pub(super) fn number_used(&mut self, node: NodeIndex) {
         let reports = self.reported_used.entry(node).or_default();
         *reports += 1;
-        // A genesis needs every member, so it has no choice but to believe each.
-        let is_doubted = *reports > NUMBERS_ON_TRUST && self.descent.is_some();
+        // A birth that needs every member has no choice but to believe each.
+        let is_doubted = *reports > NUMBERS_ON_TRUST && self.can_spare_members();
         match &mut self.stage {
             // `advance` takes the next number if the others cannot do without this member.
             Stage::ExpectPrepared { .. } if is_doubted => {

@@ -120,7 +120,7 @@ impl Conductor {
         descent: Descent,
         pace: Pace,
     ) -> Result<Self, Fault> {
-        if order.reshare().is_none() && schedule::refresh_of_new_versions(order.order()).is_none() {
+        if order.reshare().is_none() && !schedule::refreshes_own_versions(order.order()) {
             return Err(Fault::WrongAction);
         }
         let (birth, parent) = verify(&cluster, &descent)?;
@@ -155,6 +155,22 @@ impl Conductor {
         let mut conductor = Self::reshare(cluster, order, Vec::new(), descent, pace)?;
         conductor.again_after = Some(number);
         Ok(conductor)
+    }
+
+    /// Conducts the completion of a version that was born without some members. Its order
+    /// authorises only one, so it fails unless every member receives. Not a stable interface.
+    ///
+    /// # Errors
+    /// As [`Conductor::reshare`].
+    #[doc(hidden)]
+    pub fn completion(
+        cluster: Arc<Cluster>,
+        birth: &VerifiedKey,
+        pace: Pace,
+    ) -> Result<Self, Fault> {
+        let descent = Descent { birth: birth.record().clone(), newest: None };
+        let conductor = Self::again(cluster, birth.order().clone(), descent, pace)?;
+        Ok(Self { needs_all: true, ..conductor })
     }
 
     /// Surveys the nodes again, after the epochs have changed.
@@ -251,31 +267,31 @@ impl Conductor {
         }
     }
 
-    /// Handles a dealer that lied or refused. A reshare tries again without it; a genesis fails.
+    /// Handles a dealer that lied or refused. The next attempt is without it, if the order allows that.
     pub(super) fn without_dealer(&mut self, dealer: NodeIndex, reason: FailReason) {
-        if self.descent.is_none() {
+        if !self.can_change_dealers() {
             return self.fail(reason);
         }
         // The context binds the dealers, so another set needs a new attempt and number.
         self.excluded.insert(dealer);
         self.exclusion = Some(reason);
-        self.attempt();
+        self.next_number();
     }
 
-    /// Restarts a reshare without the dealers that are late. Returns whether it did.
+    /// Begins another attempt without the dealers that are late. Returns whether it did.
     pub(super) fn exclude_slow_dealers(&mut self, now: Millis) -> bool {
         // Once the wait has grown to the step's time limit, that limit decides.
         let has_grown_out =
             self.dealer_patience > self.pace.patience && self.dealer_patience >= self.pace.give_up;
         if !matches!(self.stage, Stage::ExpectDealings { .. })
-            || self.descent.is_none()
+            || !self.can_change_dealers()
             || self.round.age(now) < self.dealer_patience
             || has_grown_out
         {
             return false;
         }
         self.slow.extend(self.round.open());
-        self.attempt();
+        self.next_number();
         true
     }
 
@@ -453,11 +469,11 @@ fn survey(order: &VerifiedOrder, parent: &VerifiedEpoch) -> (Vec<u8>, BTreeSet<N
 }
 
 fn matches_order(birth: &VerifiedKey, order: &VerifiedOrder) -> bool {
-    match order.terms() {
-        Some(terms) => {
-            same_key(birth.public(), order) && terms.public_key == Some(birth.public().public_key())
+    match order.reshare() {
+        Some(to) => {
+            same_key(birth.public(), order) && to.public_key == *birth.public().public_key()
         }
-        // A schedule of versions refreshes only what it has created.
+        // Any other order refreshes only what it has created.
         None => birth.order().hash() == order.hash(),
     }
 }

@@ -105,13 +105,9 @@ impl Stage {
     }
 
     /// The number of members that must perform the step.
-    pub(super) fn needed(&self) -> usize {
+    fn needed(&self) -> usize {
         match self {
-            Self::ExpectPrepared { plan, .. } => match plan.parent() {
-                // A new key needs all members, while a reshare must work with some of them down.
-                None => plan.committee().size(),
-                Some(_) => usize::from(plan.terms().q),
-            },
+            Self::ExpectPrepared { plan, .. } => plan.least_receivers(),
             // The context binds the set of dealers, so no dealer can be left out any more.
             Self::ExpectDealings { list, .. } => list.dealers().len(),
             // A member with a spoilt box cannot receive later, so its dealer could then stall the
@@ -133,19 +129,23 @@ impl Stage {
     }
 
     /// Returns whether the `answered` members suffice to continue.
-    fn is_ready(&self, answered: usize, excluded: &BTreeSet<NodeIndex>) -> bool {
+    fn is_ready(&self, answered: usize, needed: usize, excluded: &BTreeSet<NodeIndex>) -> bool {
         match self {
             // Receivers and dealers come from different committees, so count them separately.
             Self::ExpectPrepared { plan, answers, .. } if plan.parent().is_some() => {
                 let receivers = answers.keys().filter(|n| plan.committee().member(**n).is_some());
-                receivers.count() >= self.needed()
+                receivers.count() >= needed
                     && willing(answers, excluded).count() >= plan.least_dealers()
+            }
+            // An epoch that a member has signed active is finished first, or the version could split.
+            Self::ExpectPrepared { answers, certified, .. } => {
+                certified.is_empty() && admitted(answers, excluded) >= needed
             }
             Self::ExpectStored { reports, .. } => {
                 // Storing the record is not enough while `t` old shares could still use the key.
-                answered >= self.needed() && reports.erased_enough()
+                answered >= needed && reports.erased_enough()
             }
-            _ => answered >= self.needed(),
+            _ => answered >= needed,
         }
     }
 }
@@ -161,6 +161,11 @@ fn willing<'a>(
         .map(|a| a.node)
 }
 
+/// Returns the number of answers that may stand in the list of a birth.
+fn admitted(answers: &By<PrepareAnswer>, excluded: &BTreeSet<NodeIndex>) -> usize {
+    answers.keys().filter(|member| !excluded.contains(member)).count()
+}
+
 pub(super) fn q(order: &VerifiedOrder, certificate: &Certificate) -> usize {
     let terms = order.terms_of(certificate.public.version);
     // No number of signatures is enough for a version that the order does not cover.
@@ -168,6 +173,18 @@ pub(super) fn q(order: &VerifiedOrder, certificate: &Certificate) -> usize {
 }
 
 impl Conductor {
+    /// The number of members that must perform the current step.
+    pub(super) fn needed(&self) -> usize {
+        match &self.stage {
+            Stage::ExpectPrepared { plan, .. } | Stage::ExpectReceipts { plan, .. }
+                if self.needs_all =>
+            {
+                plan.committee().size()
+            }
+            stage => stage.needed(),
+        }
+    }
+
     /// Moves to the next stage if enough answers have arrived, or if no more can arrive.
     pub(super) fn advance(&mut self, now: Millis) {
         if self.outcome().is_some() {
@@ -183,14 +200,15 @@ impl Conductor {
             return;
         }
         let answered = self.round.answered();
-        let needed = self.stage.needed();
+        let needed = self.needed();
         let open = self.round.open().count();
         // Wait a while for more than a quorum, so that slow members get shares too. Members that
-        // missed the survey are probably down, so they do not delay each step.
+        // were silent before are probably down, so they do not delay each step.
         let patient = self.round.age(now) < self.pace.patience;
-        let waited = !patient || self.round.open().all(|n| self.absent.contains(&n));
-        if waited && self.stage.is_ready(answered, &self.excluded) {
-            if !self.stage.is_ready(answered, &self.left_out()) {
+        let is_away = |node| self.absent.contains(&node) || self.silent.contains(&node);
+        let waited = !patient || self.round.open().all(is_away);
+        if waited && self.stage.is_ready(answered, needed, &self.excluded) {
+            if !self.stage.is_ready(answered, needed, &self.left_out()) {
                 self.readmit_slow_dealers();
             }
             return self.next_stage();
@@ -199,19 +217,24 @@ impl Conductor {
         if waited && self.round.number_disputed {
             return self.next_number();
         }
-        // A reshare can choose other dealers, which is quicker than waiting for the time limit.
+        // Choosing other dealers is quicker than waiting for the time limit.
         if self.exclude_slow_dealers(now) {
             return;
         }
         // The step is not complete. An empty arm keeps waiting, up to the time limit below.
         match &mut self.stage {
             // Wait for all answers before failing: a member may report an epoch to finish.
-            Stage::ExpectPrepared { plan, certified, refusal, .. } if plan.parent().is_none() => {
+            Stage::ExpectPrepared { plan, answers, certified, refusal, .. }
+                if plan.parent().is_none() =>
+            {
                 if waited && !certified.is_empty() {
                     let certified = std::mem::take(certified);
                     return self.finish(certified);
                 }
-                if waited && let Some(reason) = refusal.take() {
+                if waited
+                    && admitted(answers, &self.excluded) + open < needed
+                    && let Some(reason) = refusal.take().or_else(|| self.exclusion.take())
+                {
                     return self.fail(reason);
                 }
             }
@@ -331,14 +354,16 @@ impl Conductor {
         // In a reshare, more than `t` dealers would only add work for every receiver. But nothing
         // proves a wrong copy of a seat's secrets, so there every holder sends one.
         let is_hybrid = plan.terms().scheme().is_hybrid();
-        let most = if is_hybrid { usize::MAX } else { plan.least_dealers() };
+        let is_genesis = plan.terms().is_genesis();
+        let most = if is_hybrid || is_genesis { usize::MAX } else { plan.least_dealers() };
         let dealers: Vec<_> = match plan.owner() {
             Some(_) => vec![NodeIndex::OWNER],
             None => willing(&answers, &self.left_out()).take(most).collect(),
         };
-        // Nodes refuse a list with the answer of a node that neither deals nor receives.
+        // Nodes refuse a list with the answer of a node that neither deals nor receives. In a genesis
+        // only dealers receive.
         let takes_part = |a: &PrepareAnswer| {
-            plan.committee().member(a.node).is_some() || dealers.contains(&a.node)
+            (!is_genesis && plan.committee().member(a.node).is_some()) || dealers.contains(&a.node)
         };
         let answers: Vec<_> = answers.into_values().filter(takes_part).collect();
         match PrepareList::verify(&plan, answers.clone(), dealers.clone()) {

@@ -51,6 +51,31 @@ pub(crate) fn imported(world: &mut World) -> Key {
     Key { newest: birth.clone(), birth, order, earlier: Vec::new() }
 }
 
+#[test]
+fn absent_member_gets_its_pieces_later() {
+    let (world, owner) = (&mut World::new(), owner());
+    let draft = owner.draft(world, |import| add_layer(&mut import.create.committee));
+    let order = super::absence::allowing(world, draft);
+    let layout = order.terms().unwrap().committee.layout().unwrap();
+    let mut conductor = world.conductor(&order);
+    let birth = born(world.run(&mut conductor, |world, ticket, request| {
+        if ticket.node == index(2) {
+            return Some(Err(Failure::Unreachable));
+        }
+        is_owner(ticket).then(|| {
+            let dealer = Dealer::of(&owner, world, &order, request);
+            let annex = RSA.deal_with_coins(layout, b"coins").annex([0, 2, 3, 4].into_iter());
+            let params = dealer.params(3, dealer.list.receivers());
+            let dealing = deal_owned_annexed(&params, &owner.secret, Some(&annex)).unwrap();
+            Ok(dealer.sign(world, dealing.to_bytes()).to_bytes())
+        })
+    }));
+    let mut key = Key { newest: birth.clone(), birth, order, earlier: Vec::new() };
+    signs(world, &key, &[1, 3, 5]);
+    super::absence::complete(world, &mut key);
+    signs(world, &key, &[2, 4, 5]);
+}
+
 /// Checks that these nodes' pieces of the newest epoch give a valid signature.
 fn signs(world: &mut World, key: &Key, nodes: &[u16]) {
     let public = &key.newest.certificate.public;

@@ -61,6 +61,12 @@ fn describe_order(
         Action::SetAccess(set) => access::order(set, now()),
         Action::SetGroup(group) => access::group_order(group),
     };
+    if quorate_types::absence::is_allowed(order) {
+        lines.push(
+            "  ABSENT NODES  get their shares later, by one refresh without a further order".into(),
+        );
+        lines.push("                earlier releases cannot use the version after that".into());
+    }
     let is_new_version = !matches!(order.action, Action::Reshare(_));
     if let Some(Before::InForce { committee, .. }) = before.filter(|_| is_new_version)
         && committee.seating().is_some()

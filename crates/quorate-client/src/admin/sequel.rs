@@ -163,6 +163,7 @@ impl Admin<'_> {
         let Some((rotate, refresh)) = again else { return Ok(None) };
         let mut order = basis.order(Action::RotateKey(rotate), heads.rotation);
         refresh.iter().for_each(|repeat| state_refresh(&mut order, repeat));
+        quorate_types::absence::allow(&mut order);
         check_rules(&order, roster).map_err(AdminError::invalid)?;
         Ok(Some(order))
     }

@@ -213,6 +213,7 @@ impl Operator {
 }
 
 /// Creates an unsigned order. The random `nonce` gives two otherwise equal orders different hashes.
+/// A creation whose `q` is below its number of members allows absences, and says so in the nonce.
 #[must_use]
 pub fn draft(
     cluster: &Cluster,
@@ -222,7 +223,7 @@ pub fn draft(
     life: Duration,
     nonce: [u8; 32],
 ) -> Order {
-    Order {
+    let mut order = Order {
         fingerprint: *cluster.fingerprint(),
         roster_version: cluster.roster().version,
         roster_hash: cluster.roster_hash(),
@@ -231,7 +232,9 @@ pub fn draft(
         nonce,
         predecessor,
         action,
-    }
+    };
+    quorate_types::absence::allow(&mut order);
+    order
 }
 
 fn node_refs(roster: &Roster, indices: &[NodeIndex]) -> Vec<NodeRef> {

@@ -147,16 +147,17 @@ impl OwnedKey {
             terms.committee.threshold(),
             &receivers,
         )?;
-        // All members receive, and the context as coins makes the pieces repeatable too.
+        // The context as coins makes the pieces repeatable too.
         let annex = self.rsa.as_ref().zip(terms.committee.layout()).map(|(key, layout)| {
-            key.deal_with_coins(layout, ctx.as_bytes()).annex(0..layout.seats())
+            let seats = receivers.iter().filter_map(|(index, _)| terms.committee.seat(index));
+            key.deal_with_coins(layout, ctx.as_bytes()).annex(seats)
         });
         let dealing = deal_owned_annexed(&params, &self.secret, annex.as_ref())?;
         Ok(SignedDealing::sign(fingerprint, &ctx, NodeIndex::OWNER, &dealing, owner))
     }
 }
 
-/// Returns the ceremony keys of the whole committee, each signed by its node for this attempt.
+/// Returns the ceremony keys of as many members as the order needs, each signed by its node for this attempt.
 fn receivers(order: &VerifiedOrder, request: &DealRequest) -> Result<Receivers, ImportError> {
     let terms = order.terms().ok_or(ImportError::Action)?;
     let attempt = AttemptId {
@@ -166,16 +167,16 @@ fn receivers(order: &VerifiedOrder, request: &DealRequest) -> Result<Receivers, 
         order: order.hash(),
         number: request.subject.number,
     };
-    let members = terms.committee.members();
-    // `zip` below stops at the shorter list, and would hide missing members.
-    if members.len() != request.answers.len() {
+    // In strict order, no member counts twice.
+    if request.answers.len() < quorate_types::absence::least_members(order.order(), &terms)
+        || !request.answers.is_sorted_by(|a, b| a.node < b.node)
+    {
         return Err(ImportError::Receivers);
     }
-    let keys = members.iter().zip(&request.answers).map(|(member, answer)| {
+    let keys = request.answers.iter().map(|answer| {
+        let member = terms.committee.member(answer.node).ok_or(ImportError::Receivers)?;
         // Only the owner deals in an import, so no node may announce a dealing.
-        let signed = answer.node == member.index
-            && answer.commitment.is_none()
-            && answer.verifies(&attempt, &member.identity);
+        let signed = answer.commitment.is_none() && answer.verifies(&attempt, &member.identity);
         let key = EncodedPoint::decode(&answer.ceremony_key).ok().filter(|_| signed);
         key.map(|key| (member.index, key)).ok_or(ImportError::Receivers)
     });

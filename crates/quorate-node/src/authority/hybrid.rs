@@ -26,8 +26,9 @@ pub(crate) fn check_step(
     // With an attempt or a record, a creation's step only repeats an answer.
     let is_new = state.attempt.is_none() && state.record.is_none();
     let (Request::Prepare(prepare), true) = (request, is_new) else { return Ok(()) };
-    // The step itself refuses an order that is invalid.
-    let Ok(order) = Order::from_bytes(&prepare.order.0.body) else { return Ok(()) };
+    // The step itself refuses an order that is invalid. With a descent, the version exists.
+    let order = Order::from_bytes(&prepare.order.0.body).ok().filter(|_| prepare.descent.is_none());
+    let Some(order) = order else { return Ok(()) };
     let create = order.action.create_key_of(subject.version);
     let Some(create) = create.filter(|c| c.purpose.can_be_hybrid() && !c.scheme().is_hybrid())
     else {

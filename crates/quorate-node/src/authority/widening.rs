@@ -100,7 +100,14 @@ pub(crate) fn check_step(
             _ => {}
         }
     }
-    if matches!(request, Request::Retire(_)) {
+    // The first step of a move has its own order checked. A refresh by the order that has created
+    // the version stores no order, so its records answer for themselves.
+    let stands_alone = match request {
+        Request::Prepare(prepare) => !records::parse_order(&prepare.order)
+            .is_ok_and(|o| matches!(o.action, Action::Reshare(_))),
+        _ => matches!(request, Request::Retire(_)),
+    };
+    if stands_alone {
         let cluster = local.cluster();
         for record in epochs {
             let epoch = record.verify_epoch(&cluster).map_err(|e| Fault::invalid(e.to_string()))?;

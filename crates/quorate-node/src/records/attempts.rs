@@ -102,12 +102,18 @@ pub(crate) fn load_public(store: &dyn Store, subject: &Subject) -> Read<VersionS
         Some(hash) => order(store, &hash)?,
         None => None,
     };
+    let record = record(store, name, version)?;
+    // A member that was away at a birth may know its order only from the record.
+    let order = order.or_else(|| {
+        let (birth, attempt) = record.as_ref().zip(attempt.as_ref())?;
+        (birth.certificate.public.order == attempt.prepared().order).then(|| birth.order.clone())
+    });
     Ok(VersionState {
         head,
         rotation: head_order(store, &ChainId::Rotation(name.clone()))?,
         frozen: get(store, Tree::Records, &named(tag::FROZEN, name), "freeze")?,
         standing: epochs,
-        record: record(store, name, version)?,
+        record,
         newest: newest(store, name, version)?,
         order,
         attempt,
@@ -257,8 +263,12 @@ pub(crate) fn ordered_in_attempt(
     number: u64,
 ) -> Read<Option<Committee>> {
     let Some(attempt) = attempt_at(store, place, number)? else { return Ok(None) };
-    let order = order(store, &attempt.prepared().order)?.as_ref().map(parse_order).transpose()?;
-    Ok(order.and_then(|order| Some(Terms::stated(&order.action)?.committee.clone())))
+    let hash = attempt.prepared().order;
+    let Some(order) = order(store, &hash)? else {
+        let current = super::current_epoch(store, place)?;
+        return Ok(current.filter(|epoch| epoch.order == hash).map(|epoch| epoch.committee));
+    };
+    Ok(Terms::stated(&parse_order(&order)?.action).map(|terms| terms.committee.clone()))
 }
 
 /// Reads an attempt of the version that `place`, a [`version_key`] with any tag, names.

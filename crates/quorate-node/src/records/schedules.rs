@@ -6,10 +6,13 @@
 use super::{Read, head_order, order, parse_order};
 use quorate_ceremony::{Request, Subject, VersionState};
 use quorate_store::Store;
-use quorate_types::{Action, ChainId, KeyName, KeyVersion, Order, SignedOrder, Terms, schedule};
+use quorate_types::{
+    Action, ChainId, KeyName, KeyVersion, Order, SignedOrder, Terms, absence, schedule,
+};
 use std::collections::BTreeMap;
 
-/// Returns the order that takes the place of the chain's head in a step under a refresh schedule.
+/// Returns the order that takes the place of the chain's head in a step under a refresh schedule,
+/// or in a completion.
 pub(super) fn head_for_step(
     store: &dyn Store,
     subject: &Subject,
@@ -25,18 +28,16 @@ pub(super) fn head_for_step(
         return Ok(None);
     };
     let standing = parse_order(signed)?;
-    if schedule::refresh(&standing, subject.version).is_none() {
+    if schedule::refresh(&standing, subject.version).is_none() && !absence::is_allowed(&standing) {
         return Ok(None);
     }
     let only = |version| version == subject.version;
     let newest = search(store, state.head.clone(), only)?.remove(&subject.version);
     let stands_in = |(found, order): &(SignedOrder, Order)| match standing.action {
-        // Until the version exists, the step compares the schedule with the chain's real head.
-        Action::RotateKey(_) => {
-            state.record.is_some() && matches!(order.action, Action::Reshare(_))
-        }
-        // Any other order is new or superseded, and must be compared with the real head too.
-        _ => found.0.body == signed.0.body,
+        // Any other move is new or superseded, and must be compared with the real head.
+        Action::Reshare(_) => found.0.body == signed.0.body,
+        // So must an order that creates the version, until the version exists.
+        _ => state.record.is_some() && matches!(order.action, Action::Reshare(_)),
     };
     Ok(newest.filter(stands_in).map(|(found, _)| found))
 }

@@ -496,7 +496,7 @@ impl VerifiedEpoch {
     /// [`CertificateError::NotAsOrdered`] for a later epoch, whose order did not create the key.
     pub fn into_birth(self) -> Result<VerifiedKey, CertificateError> {
         let create = self.order.create_key_of(self.public().version).map(Cow::into_owned);
-        // A schedule of versions may also have made later epochs.
+        // The order that has created a version may also have made later epochs.
         let create = create.filter(|_| self.public().parent.is_none());
         let create = create.ok_or(CertificateError::NotAsOrdered { what: "action" })?;
         Ok(VerifiedKey { epoch: self, create })
@@ -546,10 +546,9 @@ impl VerifiedKey {
     pub fn includes(&self, epoch: &VerifiedEpoch) -> bool {
         let first = self.public();
         let later = epoch.public();
-        // A schedule of versions states no public key, and refreshes only what it has created.
+        // An order that creates versions refreshes only those, since it states no public key.
         // Otherwise its committee could take over a version that other nodes hold.
-        if later.parent.is_some() && epoch.order.rotation().is_some() && later.order != first.order
-        {
+        if later.parent.is_some() && epoch.order.reshare().is_none() && later.order != first.order {
             return false;
         }
         // Committee and threshold are left out, because a reshare may change them.

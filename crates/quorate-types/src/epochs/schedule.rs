@@ -7,7 +7,7 @@
 use crate::{
     cluster::roster::Roster,
     committees::committee::Committee,
-    epochs::certificate::EpochPublic,
+    epochs::{absence, certificate::EpochPublic},
     ids::{KeyVersion, Millis, NodeIndex},
     orders::{
         order::{Action, NUMBERS_PER_ORDER, Order, VerifiedOrder},
@@ -48,6 +48,13 @@ pub fn state_refresh(order: &mut Order, repeat: &Repeat) {
     order.nonce[..stated.len()].copy_from_slice(&stated);
 }
 
+/// Returns whether an order may refresh the versions that it creates: on a schedule, or to complete
+/// them.
+#[must_use]
+pub fn refreshes_own_versions(order: &Order) -> bool {
+    refresh_of_new_versions(order).is_some() || absence::is_allowed(order)
+}
+
 /// Returns the terms under which an order moves the shares of the key version that `epoch` is of.
 #[must_use]
 pub fn move_terms<'a>(order: &'a VerifiedOrder, epoch: &'a EpochPublic) -> Option<Terms<'a>> {
@@ -55,8 +62,9 @@ pub fn move_terms<'a>(order: &'a VerifiedOrder, epoch: &'a EpochPublic) -> Optio
     if !terms.is_birth() {
         return Some(terms);
     }
-    let repeat = Some(refresh_of_new_versions(order.order())?);
-    Some(Terms { public_key: Some(epoch.public_key()), repeat, ..terms })
+    let (public_key, repeat) = (Some(epoch.public_key()), refresh_of_new_versions(order.order()));
+    let refresh = Terms { public_key, dealer: None, repeat, ..terms };
+    refreshes_own_versions(order.order()).then_some(refresh)
 }
 
 /// Returns the committee to which an order deals.

@@ -259,8 +259,12 @@ impl Status {
             let text = "is another node than the one that held the share: `quorate cluster apply`";
             return Some(text.into());
         }
+        let is_awaited = quorate_types::absence::awaited(self.key.epoch()).contains(&node);
         let answer = match reply {
             Reply::Answer(answer) => answer,
+            Reply::Nothing(reason) if member && is_awaited => {
+                return Some(format!("{AWAITS}; {reason}"));
+            }
             Reply::Nothing(reason) if member => return Some(reason.clone()),
             // The key does not depend on a silent node outside its committee.
             Reply::Nothing(_) => return None,
@@ -287,6 +291,8 @@ impl Status {
             notes.push(format!("{}: `quorate cluster status`", obstacle.as_str()));
         } else if self.reach.pin_advice().is_some() {
             return member.then(|| format!("is at epoch {behind}, not the pinned one"));
+        } else if member && is_awaited && !answer.serves() {
+            notes.push(format!("{AWAITS}; if that lasts: `quorate share repair {node}`"));
         } else if member && epoch != Some(self.epoch()) {
             notes.push(format!("is at epoch {behind}: `quorate share repair {node}`"));
         } else if member && !answer.serves() {
@@ -434,6 +440,7 @@ fn parse_reply(answer: Result<Vec<u8>, String>) -> Reply {
     }
 }
 
+const AWAITS: &str = "missed the creation, and gets its share once all members answer";
 const LEFT: &str = "has left the roster: `quorate cluster apply`";
 
 /// The SPARE column: how many more nodes may fail, or how many are missing.

@@ -2,7 +2,7 @@
 
 use super::{MandateError, MandateStage, MandateStatus, Mandated};
 use crate::{
-    error::Error,
+    error::{Error, kind::ErrorKind},
     network::api::Progress,
     operator::submit::draft,
     timing::{CEREMONY_TIMEOUT, MANDATE_PAUSE},
@@ -200,7 +200,9 @@ impl Errand<'_> {
         for attempt in 0..ATTEMPTS {
             let reports = self.inspect(Some(order), &|_| false).await?;
             let mut verdicts = agreed(&reports, needed, |report| report.verdict.clone());
-            verdicts.retain(|(verdict, _)| verdict.ruling != Ruling::Open);
+            // After an outage, no rival's order is on its way that could explain more.
+            let is_settled = !verdicts.is_empty() && failure.kind() == ErrorKind::Unavailable;
+            verdicts.retain(|(verdict, _)| verdict.ruling != Ruling::Open || is_settled);
             let Some((verdict, _)) = verdicts.into_iter().min_by_key(|(v, _)| v.ruling) else {
                 if reports.by.len() < needed {
                     let denial = reports.fault.filter(|f| f.kind == FaultKind::PermissionDenied);
