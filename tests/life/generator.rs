@@ -273,6 +273,9 @@ fn committees(model: &Model) -> Vec<Committee> {
         let skipped = if from_end { running.count().saturating_sub(size) } else { 0 };
         Committee { threshold, nodes: running.iter().skip(skipped).take(size).collect::<Nodes>() }
     });
+    // A new key can do without one member.
+    let all = Committee { threshold: 3, nodes: model.nodes.iter().take(5).collect() };
+    committees.extend((all.nodes.minus(running).count() == 1).then_some(all));
     committees.retain(|committee| committee.threshold < committee.nodes.count());
     committees
 }

@@ -96,6 +96,22 @@ fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
     passes("renewed", &steps);
 }
 
+#[test]
+fn key_born_without_a_node_is_completed_and_restored() {
+    let steps = [
+        "Inbox(StartBackups)",
+        "Stop(2)",
+        "Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))",
+        // The coordinator has to find the gap again, and the order outlasts its roster.
+        "Inbox(Seal)",
+        "RestartCoordinator",
+        "Start(2)",
+        "Fetch",
+        "Restore(AtOnce)",
+    ];
+    passes_alone("absent", &steps);
+}
+
 /// Repeats steps that once failed, after those that give a key a schedule.
 fn passes(name: &str, steps: &[&str]) {
     let first = ["Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))", "Inbox(ScheduleRotation(A))"];

@@ -5,7 +5,9 @@ mod decide;
 mod events;
 mod possible;
 
-use crate::step::{Committee, Decision, Grantee, Name, Nodes, Party, Scheme, Scope, Target, User};
+use crate::step::{
+    Committee, Decision, Grantee, Name, Node, Nodes, Party, Scheme, Scope, Target, User,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Hours since the cluster was founded.
@@ -88,6 +90,8 @@ pub(crate) struct Version {
     pub(crate) alternatives: Vec<Committee>,
     /// The members that are known to have a share of the newest epoch.
     pub(crate) holders: Nodes,
+    /// The member that it was born without, for as long as the model knows whether that has a share.
+    pub(crate) absentee: Option<Node>,
     /// The members that were replaced since that epoch.
     replaced: Nodes,
     pub(crate) deletion: Option<Hours>,

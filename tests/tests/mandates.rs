@@ -9,7 +9,9 @@ use crate::{
     holders::wait_for,
     recovery::{RESTORE_ALONE, Reader, appoint_custodians, file, quorate, wipe_servers},
 };
-use quorate_client::{Client, EncryptionContext, MandateError, Purpose, types::Disabled};
+use quorate_client::{
+    Client, EncryptionContext, ErrorKind, MandateError, Purpose, types::Disabled,
+};
 use quorate_tests::{Cluster, json, ok, stderr};
 use std::process::Output;
 
@@ -38,13 +40,33 @@ fn holder_makes_and_manages_keys_alone() {
     assert_eq!(holder(&cluster, "key create shop/b --exportable").status.code(), Some(2));
 
     // A node that was away gets the holder's orders like any others.
+    operator(
+        &cluster,
+        &format!("mandate give away/ --client client --quota 1 --allow-absent 1 {flags}"),
+    );
     cluster.kill(4);
-    assert!(!holder(&cluster, "key create shop/late").status.success());
+    ok(&holder(&cluster, "key create away/a"));
+    let early = cluster.encrypt("away/a", b"early");
+    ok(&holder(&cluster, "key rotate away/a"));
+    let gaps = |cluster: &Cluster| {
+        operator(cluster, "share status away/a").matches("missed the creation").count()
+    };
+    assert_eq!(gaps(&cluster), 2);
+    // A completion needs no mandate in force.
+    operator(&cluster, "mandate end away/");
+    let late = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = Client::open(cluster.home("client")).unwrap();
+        Box::pin(client.mandated().create("shop/late", Purpose::Decrypt)).await.unwrap_err()
+    });
+    assert!(matches!(&late, MandateError::Call(e) if e.kind() == ErrorKind::Unavailable), "{late}");
+    assert!(!operator(&cluster, "order list").contains("shop/late"), "it has taken the name");
     ok(&holder(&cluster, "key describe shop/a --description bucket --tag team=shop"));
     ok(&holder(&cluster, "key disable shop/a"));
     cluster.start_node(4);
     cluster.wait_until_serving();
     assert_refused(&cluster.decrypt(&sealed), "disabled");
+    wait_for("node 4 has its shares", || gaps(&cluster) == 0);
+    assert_eq!(ok(&cluster.decrypt(&early)), "early");
     ok(&holder(&cluster, "key enable shop/a"));
     ok(&holder(&cluster, "key create shop/late"));
     ok(&holder(&cluster, "key rotate shop/a"));

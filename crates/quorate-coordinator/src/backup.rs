@@ -17,6 +17,7 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use births::EarlyProbes;
 pub(crate) use tasks::spawn_tasks;
 
 use crate::{key::KeyDirectory, metrics::Metrics, nodes::Nodes, order::NodeOrders};

@@ -5,12 +5,18 @@ pub(crate) mod conduct;
 mod imports;
 pub(crate) mod progress;
 mod refusals;
+mod silence;
 
 use crate::{
     backup::Backups, catch_up::CatchUp, key::KeyDirectory, nodes::Nodes, order::NodeOrders,
 };
 use imports::Imports;
-use std::{sync::Arc, time::Duration};
+use quorate_types::NodeIndex;
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 /// The ceremonies of submitted orders and of schedules.
 #[derive(Debug)]
@@ -22,6 +28,8 @@ pub(crate) struct Ceremonies {
     catch_up: Arc<CatchUp>,
     /// The time for which a step waits for a silent node.
     step_patience: Duration,
+    /// Nodes that have let a ceremony wait in vain.
+    silent: Mutex<BTreeSet<NodeIndex>>,
     /// The dealings that imports wait for.
     pub(crate) imports: Imports,
 }
@@ -42,6 +50,7 @@ impl Ceremonies {
             backups,
             catch_up,
             step_patience,
+            silent: Mutex::default(),
             imports: Imports::default(),
         }
     }

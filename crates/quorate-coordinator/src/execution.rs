@@ -56,6 +56,7 @@ impl Executor {
         report: &Reporter,
     ) -> Result<OrderProgress, Fault> {
         self.check_public_key(order, deadline).await?;
+        self.ceremonies.check_attendance(order, deadline).await?;
         // Before any node sees the order, so that a concurrent one cannot fork the chain.
         self.reservations.take(order)?;
         let gate = self.pass_gate(order, deadline).await;

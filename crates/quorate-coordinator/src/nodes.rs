@@ -4,6 +4,7 @@
 pub(crate) mod authority;
 mod clocks;
 mod distances;
+pub(crate) mod gaps;
 mod health;
 mod pair_requests;
 pub mod postman;
@@ -12,6 +13,7 @@ pub(crate) mod summaries;
 
 use crate::home::saved_roster::SavedRoster;
 use distances::Distances;
+use gaps::Gaps;
 use pair_requests::PairRequests;
 use postman::Postman;
 use quorate_crypto::{IdentityKey, PublicKey};
@@ -50,6 +52,8 @@ pub(crate) struct Nodes {
     pub(crate) postman: Postman,
     /// Nodes that have been away since their last catch-up.
     away: Mutex<BTreeSet<NodeIndex>>,
+    /// Versions of which a member lacks its share.
+    pub(crate) gaps: Gaps,
     /// Identities that have signed two histories.
     pub(crate) splits: Mutex<BTreeMap<NodeIndex, (PublicKey, Split)>>,
     /// Nodes whose rosters have forked from those known here.
@@ -89,6 +93,7 @@ impl Nodes {
                 current.channel(node).or_else(|| departed.channel(node))
             }),
             away: Mutex::default(),
+            gaps: Gaps::default(),
             splits: Mutex::default(),
             forked: Mutex::default(),
             moved: Notify::new(),

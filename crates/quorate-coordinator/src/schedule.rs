@@ -1,6 +1,7 @@
 //! Runs schedules: the standing orders that reshare or rotate a key at intervals. The nodes decide
 //! by their own clocks whether a ceremony is due. If they refuse, the coordinator tries later.
 
+mod completions;
 mod early;
 mod ends;
 mod list;
@@ -166,6 +167,7 @@ fn first_number(order: &VerifiedOrder) -> u64 {
 pub(crate) async fn run(scheduler: Arc<Scheduler>, stop: CancellationToken) {
     // A separate task, so that a node that hangs during a long reading delays no ceremony.
     tokio::spawn(stop.clone().run_until_cancelled_owned(reload::run(Arc::clone(&scheduler))));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(completions::run(Arc::clone(&scheduler))));
     loop {
         let mut moves = JoinSet::new();
         for (slot, order, next) in scheduler.schedules.due(now()) {

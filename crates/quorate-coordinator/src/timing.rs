@@ -134,11 +134,19 @@ pub(crate) const MAX_SCHEDULE_RETRY_MILLIS: u64 = 60 * 60 * 1000;
 pub(crate) const SCHEDULE_SLACK_MILLIS: u64 = 10 * 60 * 1000;
 /// The difference from which a node's clock is reported: the window that nodes allow requests.
 pub(crate) const CLOCK_SLACK_MILLIS: u64 = 30_000;
+/// The pause between two rounds of completions. Without a gap, it reads memory only.
+pub(crate) const COMPLETION_TICK: Duration = Duration::from_millis(500);
+/// The first pause after a failed completion. Its member may only have been in quarantine.
+pub(crate) const FIRST_COMPLETION_RETRY: Duration = Duration::from_secs(2);
+/// The longest such pause. A retry uses no epoch number unless a dealer fails.
+pub(crate) const MAX_COMPLETION_RETRY: Duration = Duration::from_secs(10 * 60);
 
 // Backups
 
 /// The time for a node's register, or for 64 of its papers. A status may be waiting.
 pub(crate) const REGISTER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The greatest age of registers that were read for a birth while its members signed it active.
+pub(crate) const MAX_PROBE_AGE: Duration = Duration::from_secs(2);
 /// The pause before a new key's member is asked for its register again, in case it restarts.
 pub(crate) const REGISTER_RETRY: Duration = Duration::from_millis(200);
 /// The interval between two readings of the registers and of new orders. It bounds the delay of those

@@ -23,9 +23,10 @@ impl Life {
         let of_key =
             |name: Option<Name>| name.map_or(String::new(), |name| format!("--key {name}"));
         let identity = |party: Party| &self.identities[&party.to_string()];
+        let absent = if self.model.does_without_member(decision) { "--allow-absent 1" } else { "" };
         Ok(match decision {
             Create(name, scheme, committee) => {
-                format!("key create {name} {}", terms(scheme, committee))
+                format!("key create {name} {absent} {}", terms(scheme, committee))
             }
             Import(name, scheme, committee) => {
                 // Small enough for every group, in both byte orders.
@@ -36,9 +37,12 @@ impl Life {
                     .mode(0o600)
                     .open(self.world.path("secret"))?
                     .write_all(scalar.as_bytes())?;
-                format!("key import {name} --from secret --scalar {}", terms(scheme, committee))
+                format!(
+                    "key import {name} --from secret --scalar {absent} {}",
+                    terms(scheme, committee)
+                )
             }
-            Rotate(name) => format!("key rotate {name} {CONSENT}"),
+            Rotate(name) => format!("key rotate {name} {absent} {CONSENT}"),
             ScheduleRotation(name) => {
                 format!("key schedule-rotation {name} --every 30d --times 1 {CONSENT}")
             }

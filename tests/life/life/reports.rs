@@ -105,6 +105,27 @@ impl Life {
                 );
             }
         }
+        self.check_gaps()
+    }
+
+    /// The status names a member that a version was born without, until that has its share.
+    fn check_gaps(&self) -> Result {
+        for (name, number, version) in self.model.living() {
+            let is_kept = self.model.keys[&name].deletion.is_none();
+            let Some(node) = version.absentee.filter(|_| is_kept) else { continue };
+            let line = format!("quorate --home {} share status {name}", self.operator());
+            let shown = self.world.run(&line).stdout;
+            // Each version has a paragraph of its own.
+            let own = shown.split_once(&format!("{name} version {number} is in epoch "));
+            let own = own.and_then(|(_, rest)| rest.split(" is in epoch ").next());
+            ensure!(
+                own.is_some_and(
+                    |own| own.contains("missed the creation") != version.holders.has(node)
+                ),
+                Status,
+                "{name} version {number} was born without node {node}: {shown}"
+            );
+        }
         Ok(())
     }
 

@@ -244,7 +244,8 @@ impl Model {
 
     pub(crate) fn add_version(&mut self, name: Name, committee: Committee) {
         self.births += 1;
-        let (birth, holders, replaced) = (self.births, committee.nodes, Nodes::default());
+        let (birth, holders, replaced) =
+            (self.births, committee.nodes.minus(self.away), Nodes::default());
         let key = self.key_mut(name);
         let number = key.versions.last().map_or(1, |newest| newest.number + 1);
         key.versions.push(Version {
@@ -252,6 +253,7 @@ impl Model {
             number,
             committee,
             holders,
+            absentee: committee.nodes.minus(holders).iter().next(),
             replaced,
             deletion: None,
             former: Vec::new(),
@@ -273,7 +275,7 @@ impl Model {
                 }
                 version.former.push(std::mem::replace(&mut version.committee, committee));
                 version.holders = committee.nodes.minus(self.away);
-                version.replaced = Nodes::default();
+                (version.replaced, version.absentee) = (Nodes::default(), None);
             }
         }
     }
@@ -311,7 +313,7 @@ impl Model {
             }
             for version in key.versions.iter_mut().filter(|v| v.committee.nodes.has(node)) {
                 version.holders = version.holders.without(node);
-                version.replaced = version.replaced.with(node);
+                (version.replaced, version.absentee) = (version.replaced.with(node), None);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! What time and recoveries do.
 
 use super::{Hours, MONTH, Model, WAIT, Waiting};
-use crate::step::{Name, Scope, Step, Target};
+use crate::step::{Name, Node, Scope, Step, Target};
 
 impl Model {
     /// Takes a step without a cluster. Where a cluster has a choice, this takes one of its outcomes.
@@ -13,7 +13,10 @@ impl Model {
             Step::Withdrawn(_) | Step::RestartCoordinator => {}
             Step::Veto(decision) => self.waiting.retain(|waiting| waiting.decision != decision),
             Step::Stop(node) => self.away = self.away.with(node),
-            Step::Start(node) => self.away = self.away.without(node),
+            Step::Start(node) => {
+                self.away = self.away.without(node);
+                self.complete(node);
+            }
             Step::Wait => self.pass(WAIT).into_iter().for_each(|due| self.apply(due)),
             Step::Month => {
                 self.foresee(Step::Wait);
@@ -38,6 +41,23 @@ impl Model {
         // Coordinators submit the orders before an operator submits a roster.
         self.waiting.sort_by_key(|waiting| waiting.decision.is_roster());
         std::mem::take(&mut self.waiting)
+    }
+
+    /// Gives a node that has returned its shares of the versions that were born without it. What holds
+    /// that up now may end at any time, so then the model stops knowing.
+    fn complete(&mut self, node: Node) {
+        let before = self.clone();
+        for key in self.keys.values_mut() {
+            let can_move = key.export.is_none() && key.deletion.is_none();
+            for version in key.versions.iter_mut().filter(|v| v.absentee == Some(node)) {
+                let nodes = version.committee.nodes;
+                if can_move && nodes.is_within(before.running()) && !before.halts(nodes) {
+                    version.holders = nodes;
+                } else {
+                    version.absentee = None;
+                }
+            }
+        }
     }
 
     fn expire(&mut self) {

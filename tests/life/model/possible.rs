@@ -73,11 +73,27 @@ impl Model {
         // A drain has orders only for the keys that exist.
         let outgrows_drain = matches!(decision, Create(..) | Import(..) | Move(..))
             && self.waiting.iter().any(|waiting| matches!(waiting.decision, Drain(..)));
-        self.fits(decision)
+        (self.fits(decision) || self.does_without_member(decision))
             && self.keeps_owner_rule(decision)
             && !self.awaits(decision)
             && !outgrows_drain
             && (may_contest || self.rivals(decision).is_empty())
+    }
+
+    /// Returns whether a decision creates a version at once, if its order allows one absence.
+    pub(crate) fn does_without_member(&self, decision: Decision) -> bool {
+        let (scheme, Committee { threshold, nodes }) = match decision {
+            Create(_, scheme, committee) | Import(_, scheme, committee) => (scheme, committee),
+            Rotate(name) if self.keys.contains_key(&name) => {
+                (self.keys[&name].scheme, self.keys[&name].newest().committee)
+            }
+            _ => return false,
+        };
+        nodes.minus(self.running()).count() == 1
+            && nodes.count() >= threshold + 2
+            && !scheme.is_hybrid()
+            && !self.must_wait(decision)
+            && Self { away: Nodes::default(), ..self.clone() }.fits(decision)
     }
 
     /// New versions are judged by `can_create`.
@@ -251,6 +267,7 @@ impl Model {
             || self.is_frozen(Name::Shop, Party::Ann)
             || self.cooling.contains(&Some(Name::Shop))
             || !self.rivals(decision).is_empty()
+            || self.does_without_member(decision)
         {
             return false;
         }

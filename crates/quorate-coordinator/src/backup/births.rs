@@ -12,24 +12,35 @@ use crate::{key::records::Known, nodes::Nodes, timing};
 use quorate_host::sync::lock;
 use quorate_recovery::{Call, MAX_ITEMS, Register, Reply};
 use quorate_rpc::{Deadline, Fault, FaultKind};
-use quorate_types::{NodeIndex, VerifiedKey};
+use quorate_types::{Certificate, Committee, NodeIndex, VerifiedKey};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex},
 };
 use tokio::{
     sync::oneshot,
-    task::JoinSet,
-    time::{sleep, timeout_at},
+    task::{JoinHandle, JoinSet},
+    time::{Instant, sleep, timeout_at},
 };
 
 /// The births that wait for their backup. There is one for each running ceremony at most.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    waiting: Mutex<VecDeque<(Arc<Known>, oneshot::Sender<Verdict>)>>,
+    waiting: Mutex<VecDeque<Waiting>>,
     /// Held for one batch. The births that arrive meanwhile form the next.
     turn: tokio::sync::Mutex<()>,
 }
+
+#[derive(Debug)]
+struct Waiting {
+    birth: Arc<Known>,
+    /// The registers, if they have just been read for this birth.
+    probes: Option<Probes>,
+    verdict: oneshot::Sender<Verdict>,
+}
+
+/// The reading of a birth's registers that began before its members signed it active.
+pub(crate) struct EarlyProbes(Instant, JoinHandle<Probes>);
 
 /// Whether a version may be published, and otherwise the cause.
 type Verdict = Result<(), String>;
@@ -38,6 +49,16 @@ type Verdict = Result<(), String>;
 type Probes = BTreeMap<NodeIndex, Option<Register>>;
 
 impl Backups {
+    /// Begins to read the registers of the members that have signed a receipt.
+    pub(crate) fn probe_early(&self, certificate: &Certificate) -> EarlyProbes {
+        let signers = certificate.receipts.iter().map(|receipt| receipt.node).collect();
+        let committees = vec![certificate.public.committee.clone()];
+        EarlyProbes(
+            Instant::now(),
+            tokio::spawn(probe(Arc::clone(&self.nodes), signers, committees)),
+        )
+    }
+
     /// Returns once a new version is backed up, or no order covers it.
     ///
     /// # Errors
@@ -45,11 +66,17 @@ impl Backups {
     pub(crate) async fn admit_birth(
         self: &Arc<Self>,
         birth: VerifiedKey,
+        early: Option<EarlyProbes>,
         deadline: Deadline,
     ) -> Result<(), Fault> {
         let known = Arc::new(Known { birth, newest: None, exports: BTreeMap::new() });
         let (sender, verdict) = oneshot::channel();
-        lock(&self.births.waiting).push_back((Arc::clone(&known), sender));
+        let probes = match early.filter(|early| early.0.elapsed() < timing::MAX_PROBE_AGE) {
+            Some(early) => timeout_at(deadline.instant(), early.1).await.ok().and_then(Result::ok),
+            None => None,
+        };
+        let waiting = Waiting { birth: Arc::clone(&known), probes, verdict: sender };
+        lock(&self.births.waiting).push_back(waiting);
         // A task of its own, since the batch must outlast the ceremony that happens to begin it.
         tokio::spawn(Arc::clone(self).serve_births());
         let cause = match timeout_at(deadline.instant(), verdict).await {
@@ -72,15 +99,22 @@ impl Backups {
 
     async fn serve_births(self: Arc<Self>) {
         let _turn = self.births.turn.lock().await;
-        let (births, senders): (Vec<_>, Vec<_>) = {
+        let mut batch: Vec<Waiting> = {
             let mut waiting = lock(&self.births.waiting);
             let count = waiting.len().min(MAX_ITEMS);
-            waiting.drain(..count).unzip()
+            waiting.drain(..count).collect()
         };
-        if births.is_empty() {
-            return;
-        }
-        let probes = self.probe(&births).await;
+        let early = match &mut batch[..] {
+            [] => return,
+            [only] => only.probes.take().filter(|probes| check_probes(&only.birth, probes).is_ok()),
+            _ => None,
+        };
+        let (births, senders): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|waiting| (waiting.birth, waiting.verdict)).unzip();
+        let probes = match early {
+            Some(probes) => probes,
+            None => self.probe(&births).await,
+        };
         let verdicts = match self.view_after(&probes).await {
             Ok(Some(view)) => self.back_up_births(&view, &births, &probes).await,
             Ok(None) => births.iter().map(|birth| check_probes(birth, &probes)).collect(),
@@ -90,20 +124,12 @@ impl Backups {
         senders.into_iter().zip(verdicts).for_each(|(sender, verdict)| drop(sender.send(verdict)));
     }
 
-    /// Reads the registers of the nodes that have just signed these births. An order may have reached
-    /// them through another coordinator a moment ago.
+    /// Reads the registers of the nodes that have just signed these births.
     async fn probe(&self, births: &[Arc<Known>]) -> Probes {
         let actives = births.iter().flat_map(|known| &known.birth.record().actives);
-        let signers: BTreeSet<NodeIndex> = actives.map(|signature| signature.node).collect();
-        let mut calls = JoinSet::new();
-        for node in signers {
-            calls.spawn(read_register(Arc::clone(&self.nodes), node));
-        }
-        let is_enough = |answers: &[Option<(NodeIndex, Option<Register>)>]| {
-            let probes: Probes = answers.iter().flatten().cloned().collect();
-            births.iter().all(|birth| check_probes(birth, &probes).is_ok())
-        };
-        collect(calls, is_enough).await.into_iter().flatten().collect()
+        let signers = actives.map(|signature| signature.node).collect();
+        let committees = births.iter().map(|birth| birth.public().committee.clone()).collect();
+        probe(Arc::clone(&self.nodes), signers, committees).await
     }
 
     /// Returns a view that includes what the probes show; `None` if there are no papers at all.
@@ -176,11 +202,32 @@ impl Backups {
     }
 }
 
-/// Demands the registers of `t` members, of which one is honest.
-fn check_probes(birth: &Known, probes: &Probes) -> Verdict {
-    let committee = &birth.public().committee;
+/// Reads the signers' registers. An order may have reached them through another coordinator a moment
+/// ago.
+async fn probe(
+    nodes: Arc<Nodes>,
+    signers: BTreeSet<NodeIndex>,
+    committees: Vec<Committee>,
+) -> Probes {
+    let mut calls = JoinSet::new();
+    for node in signers {
+        calls.spawn(read_register(Arc::clone(&nodes), node));
+    }
+    let is_enough = |answers: &[Option<(NodeIndex, Option<Register>)>]| {
+        let probes: Probes = answers.iter().flatten().cloned().collect();
+        committees.iter().all(|committee| is_heard(committee, &probes))
+    };
+    collect(calls, is_enough).await.into_iter().flatten().collect()
+}
+
+/// Returns whether `t` members have shown their registers, of which one is honest.
+fn is_heard(committee: &Committee, probes: &Probes) -> bool {
     let answers = committee.indices().filter(|member| probes.contains_key(member)).count();
-    if answers < committee.threshold().as_usize() {
+    answers >= committee.threshold().as_usize()
+}
+
+fn check_probes(birth: &Known, probes: &Probes) -> Verdict {
+    if !is_heard(&birth.public().committee, probes) {
         return Err("too few of its nodes say whether backups are ordered".into());
     }
     Ok(())

@@ -84,7 +84,7 @@ impl Scene {
 
     async fn create(&self) -> Result<(), Fault> {
         let birth = Dealers::birth(&self.state.cluster());
-        self.backups.admit_birth(birth, Deadline::after(timing::CEREMONY_TIMEOUT)).await
+        self.backups.admit_birth(birth, None, Deadline::after(timing::CEREMONY_TIMEOUT)).await
     }
 }
 
@@ -258,7 +258,7 @@ async fn earlier_nodes_stop_no_birth() {
     let (birth, deadline) = (Dealers::birth(&state.cluster()), timing::CEREMONY_TIMEOUT);
     let probes = state.backups.papers.current().await;
     assert_eq!((probes.registers.by.len(), probes.answers()), (0, 3));
-    state.backups.admit_birth(birth, Deadline::after(deadline)).await.unwrap();
+    state.backups.admit_birth(birth, None, Deadline::after(deadline)).await.unwrap();
 }
 
 #[tokio::test]

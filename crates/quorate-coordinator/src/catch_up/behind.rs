@@ -12,7 +12,7 @@ use quorate_rpc::{
     Deadline, MAX_REQUEST_BYTES, bounded,
     v1::{KeySummary, ListKeysRequest, ListKeysResponse, node_client::NodeClient},
 };
-use quorate_types::{Format, KeyName, NodeIndex};
+use quorate_types::{Format, KeyName, KeyVersion, NodeIndex};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -128,6 +128,12 @@ impl CatchUp {
     ) -> Option<u32> {
         let mut delivered = 0;
         for Epoch { id, newest, is_member, .. } in epochs(key, node) {
+            if is_member
+                && !known.get(&id).is_some_and(|held| held.is_served)
+                && let (Ok(name), Some(version)) = (KeyName::new(&*id.0), KeyVersion::new(id.1))
+            {
+                self.nodes.gaps.note((name, version));
+            }
             // An outsider has nothing to erase. Otherwise every node would collect every key's records.
             let is_outsider = |held: &Epoch| !is_member && held.newest == 0 && !held.is_unsettled;
             if known.get(&id).is_some_and(|held| held.newest >= newest || is_outsider(held)) {
@@ -222,6 +228,8 @@ struct Epoch {
     newest: u64,
     /// Whether the node is in the epoch's committee.
     is_member: bool,
+    /// Whether the node reports that it serves the epoch.
+    is_served: bool,
     /// Whether a share of another epoch of the key is reported.
     is_unsettled: bool,
 }
@@ -230,13 +238,13 @@ fn epochs(key: KeySummary, node: NodeIndex) -> impl Iterator<Item = Epoch> {
     let node = u32::from(node.get());
     let is_unsettled = !key.unsettled.is_empty();
     // A summary has its newest version inline and the others in a list. Unify them.
-    let newest = (key.version, key.epoch, key.committee.contains(&node));
-    let older =
-        key.older.into_iter().map(move |v| (v.version, v.epoch, v.committee.contains(&node)));
-    older.chain([newest]).map(move |(version, newest, is_member)| Epoch {
+    let newest = (key.version, key.epoch, key.committee, key.serving);
+    let older = key.older.into_iter().map(|v| (v.version, v.epoch, v.committee, v.serving));
+    older.chain([newest]).map(move |(version, newest, committee, serving)| Epoch {
         id: (key.name.clone(), version),
         newest,
-        is_member,
+        is_member: committee.contains(&node),
+        is_served: serving.contains(&node),
         is_unsettled,
     })
 }

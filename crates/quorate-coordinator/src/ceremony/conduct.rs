@@ -26,7 +26,7 @@ use quorate_rpc::{
 };
 use quorate_types::{
     Format, Hash, ImportKey, KeyName, KeyRecord, KeyVersion, Millis, NodeIndex, SignedOrder,
-    VerifiedOrder,
+    VerifiedKey, VerifiedOrder, absence,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -100,11 +100,30 @@ impl Ceremonies {
         deadline: Deadline,
     ) -> Result<(), ScheduleFailure> {
         let descent = self.descent(key, version, deadline).await.map_err(ScheduleFailure::new)?;
-        let mut conductor =
-            Conductor::again(self.nodes.cluster(), order.clone(), descent, self.pace(deadline))
-                .map_err(ScheduleFailure::new)?;
+        let conductor =
+            Conductor::again(self.nodes.cluster(), order.clone(), descent, self.pace(deadline));
+        self.move_unattended(conductor.map_err(ScheduleFailure::new)?, order, deadline).await
+    }
+
+    /// Conducts the refresh that gives shares to the members that have missed a birth.
+    pub(crate) async fn conduct_completion(
+        &self,
+        birth: &VerifiedKey,
+        deadline: Deadline,
+    ) -> Result<(), ScheduleFailure> {
+        let conductor = Conductor::completion(self.nodes.cluster(), birth, self.pace(deadline));
+        self.move_unattended(conductor.map_err(ScheduleFailure::new)?, birth.order(), deadline)
+            .await
+    }
+
+    async fn move_unattended(
+        &self,
+        mut conductor: Conductor,
+        order: &VerifiedOrder,
+        deadline: Deadline,
+    ) -> Result<(), ScheduleFailure> {
         let mut refusals = Refusals::default();
-        // No operator waits for a scheduled reshare, so progress goes nowhere.
+        // No operator waits, so progress goes nowhere.
         let nobody = &Reporter::nobody();
         let outcome = self.drive(&mut conductor, order, deadline, nobody, &mut refusals).await;
         match outcome.map_err(ScheduleFailure::new)? {
@@ -196,10 +215,13 @@ impl Ceremonies {
         let mut reported: Option<Progress> = None;
         let mut reported_at = Instant::now();
         let mut gate = BirthGate::new(self, order);
+        let mut silence = self.silence(self.pace(deadline).patience);
         loop {
+            conductor.expect_silence(silence.parties());
             // The conductor gets monotonic time, so a jump of the wall clock ends no step early.
             for send in conductor.poll(gate.now()) {
                 gate.pass(&send, deadline).await?;
+                silence.note_request(send.ticket.node);
                 // The owner of an imported key has no port, and is reached through the progress
                 // stream.
                 match order.import().filter(|_| send.ticket.node == NodeIndex::OWNER) {
@@ -211,6 +233,7 @@ impl Ceremonies {
                 }
             }
             if let Some(outcome) = conductor.outcome() {
+                self.remember(&silence);
                 // The nodes' stores have changed, so their peers should see their progress.
                 self.nodes.moved.notify_one();
                 for Culprit { node, blame, .. } in culprits_of(outcome) {
@@ -239,6 +262,8 @@ impl Ceremonies {
                 Ok(Some(Ok((ticket, answer)))) => {
                     refusals.note(ticket.node, &answer);
                     self.note_gap(ticket.node, &answer);
+                    silence.note_answer(ticket.node, &answer);
+                    conductor.expect_silence(silence.parties());
                     deliver(conductor, &ticket, answer, gate.now());
                 }
                 // A call that panicked counts as lost: the conductor asks again.
@@ -347,13 +372,14 @@ impl Ceremonies {
     ) -> Result<OrderProgress, Fault> {
         match outcome {
             Outcome::Born { record, as_ordered: true, absent, culprits } => {
-                self.keep(record);
+                let awaited = self.keep(record);
+                let roster = self.nodes.cluster();
                 Ok(OrderProgress {
                     step: "done".into(),
                     done: count(record.actives.len()),
                     of: count(record.certificate.public.committee.size()),
                     waiting_for: indices(absent.iter().copied()),
-                    message: refusals.quote_absent(absent),
+                    message: refusals.describe_birth(absent, &awaited, roster.roster()),
                     record: record.to_bytes(),
                     number: record.certificate.public.epoch.number,
                     ..blamed(culprits)
@@ -381,6 +407,18 @@ impl Ceremonies {
                     ..blamed(culprits)
                 })
             }
+            // A holder's programs must tell an outage from a refusal, and cannot change the order.
+            Outcome::Failed {
+                reason: reason @ (FailReason::Silent { .. } | FailReason::Undecided { .. }),
+                ..
+            } if order.is_mandated() => {
+                let cluster = self.nodes.cluster();
+                Err(Fault::unavailable(refusals.explain_to_operator(
+                    reason,
+                    order,
+                    cluster.roster(),
+                )))
+            }
             // A failed ceremony is a progress message too, so that it can name its culprits.
             Outcome::Failed { reason, culprits, .. } => Ok(OrderProgress {
                 step: "failed".into(),
@@ -397,13 +435,18 @@ impl Ceremonies {
         }
     }
 
-    fn keep(&self, record: &KeyRecord) {
+    /// Caches a birth, and returns the members that await its completion.
+    fn keep(&self, record: &KeyRecord) -> Vec<NodeIndex> {
         self.request_pairs(record);
         // The conductor has verified the record already, but the cache takes only verified types.
-        if let Ok(birth) = record.verify(&self.nodes.cluster()) {
-            tracing::info!(key = %birth.create().name, "a key was created");
-            self.directory.records.keep(Known { birth, newest: None, exports: BTreeMap::new() });
+        let Ok(birth) = record.verify(&self.nodes.cluster()) else { return Vec::new() };
+        let (public, awaited) = (&record.certificate.public, absence::awaited(birth.epoch()));
+        tracing::info!(key = %public.key, "a key was created");
+        self.directory.records.keep(Known { birth, newest: None, exports: BTreeMap::new() });
+        if !awaited.is_empty() {
+            self.nodes.gaps.note_birth((public.key.clone(), public.version));
         }
+        awaited
     }
 
     fn keep_newest(&self, record: &KeyRecord) {

@@ -3,7 +3,7 @@
 
 use crate::nodes::postman::StepAnswer;
 use quorate_ceremony::FailReason;
-use quorate_types::{Committee, KeyVersion, NodeIndex, Roster, VerifiedOrder};
+use quorate_types::{Committee, NodeIndex, Roster, VerifiedOrder};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
@@ -46,6 +46,24 @@ impl Refusals {
         quotes.collect::<Vec<_>>().join("; ")
     }
 
+    /// Names the members that a version was born without, and quotes their reasons.
+    pub(crate) fn describe_birth(
+        &self,
+        absent: &[NodeIndex],
+        awaited: &[NodeIndex],
+        roster: &Roster,
+    ) -> String {
+        let quotes = self.quote_absent(if awaited.is_empty() { absent } else { awaited });
+        if awaited.is_empty() {
+            return quotes;
+        }
+        let gap = format!(
+            "created without {}; a coordinator completes the shares once all members answer",
+            names(awaited, roster)
+        );
+        if quotes.is_empty() { gap } else { format!("{gap}; {quotes}") }
+    }
+
     pub(crate) fn explain(&self, reason: &FailReason) -> String {
         self.with_quotes(reason.to_string())
     }
@@ -63,22 +81,17 @@ impl Refusals {
             }
             _ => return self.explain(reason),
         };
-        let name = |node: &NodeIndex| {
-            roster
-                .node(*node)
-                .map_or_else(|| format!("node {node}"), |entry| entry.name.to_string())
-        };
-        let names = nodes.iter().map(name).collect::<Vec<_>>().join(", ");
+        let names = names(nodes, roster);
         let subject = if nodes.len() == 1 { "it is" } else { "they are" };
         let mut text =
             format!("no answer to the {step} step from {names}; try again when {subject} back");
-        // All members take part in a key's first version.
-        let terms = order.terms();
-        let terms = terms.filter(|t| order.reshare().is_some() || t.version > KeyVersion::FIRST);
+        // All members take part in the birth of a hybrid version.
+        let terms = order.terms().filter(|t| !(t.is_birth() && t.scheme().is_hybrid()));
         // Signers derive the moves of a renewal, and choose no `q`.
         let terms = terms.filter(|_| !quorate_types::sequel::is_part(order.order()));
         if let Some(absent) = terms.and_then(|t| absent_to_allow(t.committee, t.q, nodes)) {
-            text += &format!(", or order it with --allow-absent {absent}");
+            let remedy = if order.is_mandated() { "have the mandate given" } else { "order it" };
+            text += &format!(", or {remedy} with --allow-absent {absent}");
         }
         self.with_quotes(text)
     }
@@ -88,6 +101,13 @@ impl Refusals {
             self.silent.iter().map(|(node, message)| format!("; node {node} says: {message}"));
         quotes.fold(text, |text, message| text + &message)
     }
+}
+
+fn names(nodes: &[NodeIndex], roster: &Roster) -> String {
+    let name = |node: &NodeIndex| {
+        roster.node(*node).map_or_else(|| format!("node {node}"), |entry| entry.name.to_string())
+    };
+    nodes.iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the number of silent members, if `q` is too high for them and a lower one is valid.

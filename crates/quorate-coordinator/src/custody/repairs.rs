@@ -15,6 +15,10 @@ use std::collections::BTreeSet;
 
 /// Acts on the audit that had the challenge `nonce`.
 pub(super) async fn run(custody: &CustodyWatch, audit: &ShareAudit, nonce: [u8; 32]) {
+    // A version that was born without a member needs no schedule.
+    for lost in audit.shortfalls.iter().filter(|lost| member_to_repair(lost).is_some()) {
+        custody.nodes.gaps.note((lost.share.key.clone(), lost.share.version));
+    }
     let is_scheduled = |lost: &&Shortfall| custody.schedules.refreshes(&lost.share);
     let scheduled: Vec<_> = audit.shortfalls.iter().filter(is_scheduled).collect();
     // A refresh would only add records to files that no start can open.
