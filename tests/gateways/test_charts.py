@@ -200,6 +200,29 @@ def test_upgrade_keeps_identity_and_applies_settings(site: Site) -> None:
         site.await_log(name, '"level":"INFO"')
 
 
+def test_pod_is_renewed_and_starts_again(site: Site, gateway: Gateway) -> None:
+    ciphertext, node = gateway.encrypt(), site.server("node-2")
+    page = (ROOT / "docs/renewal.md").read_text()
+    renew = re.findall(r"`kubectl exec \S+ -- (.*?)`", page)[0].split()
+    # The code is on stderr.
+    printed = node.exec("sh", "-c", '"$@" 2>&1', "sh", *renew).decode()
+    code = ("--code", re.findall(r"code: (\S+)", printed)[0], "--accept-no-spare", "--yes")
+    (site.path / "next.card").write_bytes(node.exec(*renew))
+    site.quorate("alice", "cluster", "renew", "node-2", "--node-file=next.card", *code)
+    assert site.quorate("bob", "cluster", "renew", "node-2", *code)["stage"] == "closed"
+    assert b"erased" in node.exec(*renew[:-1], "erase-former")
+
+    # The ConfigMap still has the founding bundle, which lacks the new identity.
+    assert site.pods["node-2"].stop() == [0]
+    site.plane.delete("pods/node-2-0")
+    site.pods["node-2"] = site.plane.run_pod("node-2")
+    site.await_nodes()
+    site.pods["node-1"].stop()
+    assert gateway.decrypt(ciphertext) == HELLO
+    site.pods["node-1"].start()
+    site.await_nodes()
+
+
 def test_pod_with_an_empty_volume_replaces_its_node(site: Site, gateway: Gateway) -> None:
     ciphertext = gateway.encrypt()
     site.pods["node-3"].stop()

@@ -7,8 +7,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
+use crate::deployment::console_steps;
 use quorate_client::{Client, EncryptionContext};
-use quorate_tests::{base_image, binary, ok, repository, reserved_address};
+use quorate_tests::{base_image, binary, ok, repository, reserved_address, stderr};
 use std::{
     fs,
     io::Write,
@@ -207,6 +208,8 @@ fn a_file_needs_three(compose: &Compose) {
     assert!(sealed.status.success(), "{}", String::from_utf8_lossy(&sealed.stderr));
     let sealed = sealed.stdout;
     assert_eq!(compose.decrypt(&sealed).stdout, SECRET);
+    // What follows needs the share of the new identity, and starts its container again.
+    renewal_runs_as_documented(compose);
 
     compose.must(&["stop", "node-1", "node-2"]);
     assert_eq!(compose.decrypt(&sealed).stdout, SECRET, "three are left");
@@ -222,6 +225,25 @@ fn a_file_needs_three(compose: &Compose) {
     compose.must(&["start", "node-1", "node-2", "node-3"]);
     compose.wait_until_healthy(&NODES);
     assert_eq!(compose.decrypt(&sealed).stdout, SECRET, "what was stopped is back");
+}
+
+/// Types the Compose commands of docs/renewal.md into a shell.
+fn renewal_runs_as_documented(compose: &Compose) {
+    let page = fs::read_to_string(repository().join("docs/renewal.md")).unwrap();
+    let (project, file) = (&compose.project, repository().join("docker-compose.yml"));
+    let ours = format!("{} -p {project} -f {}", compose.command.join(" "), file.display());
+    let (desk, mut printed) = (tempfile::tempdir().unwrap(), String::new());
+    for step in console_steps(&page).iter().filter(|step| step.machine == "host") {
+        let code = printed.lines().find_map(|line| line.strip_prefix("code: ")).unwrap_or_default();
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &step.command.replace("docker compose", &ours)]).current_dir(desk.path());
+        shell.envs(compose.settings.iter().map(|(k, v)| (*k, v.as_str()))).env("CODE", code);
+        let done = feed(shell, b"");
+        printed += &(ok(&done) + &stderr(&done));
+    }
+    for words in ["no renewal is open", "the former identity and its shares are erased"] {
+        assert!(printed.contains(words), "{printed}");
+    }
 }
 
 /// With the home that `client-home` packs, and through the published ports alone.
