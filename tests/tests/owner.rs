@@ -97,6 +97,22 @@ fn keys_need_their_owner() {
     assert_eq!(ok(&cluster.decrypt(&sealed)), "payroll");
 }
 
+/// With `--direct` a client reads the orders from node 1, and only node 2 has this one.
+#[test]
+fn unfinished_move_cannot_be_hidden() {
+    let mut cluster = Cluster::of(4).threshold(3).start();
+    cluster.key("k");
+    let file = cluster.home("move.order");
+    let (file, owners) =
+        (file.display(), |cluster: &Cluster| run(cluster, "client", "--direct who-owns k"));
+    ok(&run(&cluster, ALICE, &format!("share reshare k --threshold 2 --order-out {file}")));
+    ok(&run(&cluster, ALICE, "cluster owner --own 1,2"));
+    cluster.stop_coordinator();
+    has(&ok(&owners(&cluster)), "since its creation");
+    ok(&run(&cluster, ALICE, &format!("--node node-2 order submit {file}")));
+    has(&ok(&owners(&cluster)), "providers could have kept it");
+}
+
 /// `early` is a proposal from before the rule.
 fn refuses_other_shapes(cluster: &Cluster, early: &str) {
     let nearest =
