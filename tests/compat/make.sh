@@ -66,6 +66,22 @@ openssl genpkey -algorithm ed25519 -out made/old.pem
 openssl pkey -in made/old.pem -pubout -out made/old.pub.pem
 printf '05%062d' 0 >made/old.scalar
 create() { operator key create "$@" --grant-days 3660; }
+
+# A node with a former log, and an export's cursor that stands before a use in that log.
+has_renewals() { "$bin/quorate" cluster renew --help >/dev/null 2>&1; }
+if has_renewals; then
+  create renewed --threshold 3
+  client encrypt --key renewed --context app=crm <made/plain.txt >made/renewed.qrt
+  operator audit export --key renewed --no-orders --cursor made/export.cursor
+  stop node-1
+  client decrypt --context app=crm <made/renewed.qrt | cmp - made/plain.txt
+  run node node-1
+  serving 4
+  "$bin/quorate-node" renew --home c/node-3 >next.card 2>next.code
+  operator cluster renew node-3 --node-file next.card --code "$(sed -n 's/^code: //p' next.code)" --accept-no-spare --yes
+  "$bin/quorate-node" erase-former --home c/node-3 >>log
+fi
+
 create files
 create vault --purpose wrap
 create ids --purpose derive
@@ -188,12 +204,16 @@ destroyed() { q operator-1 --output json key list | grep '"destroyed"' >>log; }
 for _ in $(seq 100); do destroyed && break || sleep 0.1; done
 destroyed
 
+# The owner's rule, which the command pins in the home. Only the key `renewed` is under it.
+if has_renewals; then operator cluster owner --own 1,2; operator cluster owner; fi
+
 # One node is away from here on, and is behind when its store is opened again.
 stop node-4
 operator key disable closed
 if [ "$2" = 0.1.0 ]; then operator client revoke gone; else operator client revoke gone --yes; fi
 operator share refresh files --allow-absent 1
 encrypt files files-v2-moved
+if has_renewals; then operator freeze dealings node-4 --reason snapshot; fi
 
 for home in coordinator node-1 node-2 node-3; do stop $home; done
 date +%s >made/at

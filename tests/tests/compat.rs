@@ -1,7 +1,11 @@
 //! What users stored with an earlier release stays readable. `tests/compat/make.sh` packed a cluster of that release
 //! with all that its operators and clients made; the programs of today open it.
 
-use crate::recovery::{RESCUE_ALONE, Reader};
+use crate::{
+    console::Console,
+    holders::{assert_has, copy},
+    recovery::{RESCUE_ALONE, Reader},
+};
 use quorate_crypto::frost;
 use quorate_tests::{Cluster, binary, stderr};
 use serde_json::Value;
@@ -22,6 +26,8 @@ const WITH_SEALS: &str = "380958e";
 const WITH_LAYERS: &str = "2749939";
 /// The first release whose nodes keep vetoes, and the postings that have left the board.
 const WITH_FEED: &str = "0.1.2";
+/// The first release with renewals, halts of dealings, and the owner's rule.
+const WITH_RENEWALS: &str = "97c53de";
 const DAY: Duration = Duration::from_secs(86_400);
 /// Of each thing that was encrypted or derived.
 const CONTEXT: [&str; 2] = ["--context", "app=crm"];
@@ -301,6 +307,46 @@ fn stored_vetoes_and_ended_freezes_hold() {
         assert!(feed.lines().any(|line| line.contains(what) && line.ends_with(fate)), "{feed}");
     }
     opens(&cluster, "files-v2-moved");
+}
+
+#[test]
+fn stored_renewals_halts_and_owners_hold() {
+    let mut cluster = Cluster::of(4).open_pack(WITH_RENEWALS, 2 * DAY);
+    copy(&cluster, "operator-1", "untouched");
+    // The one use so far has needed the former log of node 3.
+    let cursor = path(&cluster, "export.cursor");
+    let export = |cursor: &str| {
+        let args = ["audit", "export", "--key", "renewed", "--no-orders", "--cursor", cursor];
+        let out = cluster.operator(&args);
+        (stderr(&out), json_lines(&ok(out)))
+    };
+    let (warnings, uses) = export(&cursor);
+    let [used] = &uses[..] else { panic!("not one use: {uses:?}") };
+    assert_eq!((used["coverage"].as_str(), &warnings[..]), (Some("quorum"), ""), "{used}");
+    assert_eq!(export(&cursor), (String::new(), Vec::new()), "a former log comes once");
+    assert_eq!(export(&path(&cluster, "new.cursor")).1, uses);
+    opens(&cluster, "renewed");
+
+    let halted = cluster.operator(&["share", "refresh", "renewed"]);
+    assert_has(&stderr(&halted), "dealing to node 4 is frozen");
+    let owners = text(cluster.client(&["who-owns", "renewed"], b""));
+    assert_has(&owners, "Nobody can use renewed without a node of yours, since its creation");
+
+    cluster.kill(4);
+    let console = Console::start(&cluster, "operator-1");
+    let state = console.wait(|feeds| {
+        feeds["nodes"]["data"][3]["state"] == "unreachable"
+            && feeds["freezes"]["data"]["rows"][0]["suspect"] == "node-4"
+            && feeds["owner"]["data"]["confirmed"] == true
+    });
+    assert_has(&state["findings"].to_string(), "leave it stopped");
+    let (_, key) = console.get("/api/key?name=renewed");
+    assert_eq!(key["owner"]["headline"].as_str(), owners.lines().next(), "{key}");
+
+    cluster.stop_coordinator();
+    (1..=3).for_each(|node| cluster.kill(node));
+    let pinned = cluster.quorate("untouched", &["--output", "json", "cluster", "owner"], b"");
+    assert_eq!(quorate_tests::json(&pinned)["owner"]["own"], serde_json::json!([1, 2]));
 }
 
 #[test]

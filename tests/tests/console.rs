@@ -106,14 +106,14 @@ fn client_sees_only_its_keys(console: &Console) {
     assert_eq!(console.get("/api/history").0, 403);
 }
 
-struct Console {
+pub(crate) struct Console {
     process: Child,
     address: String,
     token: String,
 }
 
 impl Console {
-    fn start(cluster: &Cluster, home: &str) -> Self {
+    pub(crate) fn start(cluster: &Cluster, home: &str) -> Self {
         let mut process = cluster.start_quorate(home, &["--output", "json", "console"]);
         let mut output = Deserializer::from_reader(process.stdout.take().unwrap()).into_iter();
         let ready: Value = output.next().unwrap().unwrap();
@@ -132,14 +132,14 @@ impl Console {
         (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
     }
 
-    fn get(&self, path: &str) -> (u16, Value) {
+    pub(crate) fn get(&self, path: &str) -> (u16, Value) {
         let token = format!("Authorization: Bearer {}", self.token);
         let (status, response) = self.send(&format!("GET {path}"), &["Host: localhost", &token]);
         (status, serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap())
     }
 
     /// Returns the first state whose feeds meet the condition.
-    fn wait(&self, holds: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn wait(&self, holds: impl Fn(&Value) -> bool) -> Value {
         let begun = Instant::now();
         loop {
             let (_, state) = self.get("/api/state");
