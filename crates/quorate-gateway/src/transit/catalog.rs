@@ -199,10 +199,7 @@ impl Catalog {
         };
         if let Some(found) = found {
             let (key, state) = *found;
-            let own_name = state.name.to_string();
-            let (revision, mount_generation) = (state.revision, mount.generation);
-            self.keep(&mount, name, Known::Managed { name: own_name, revision, mount_generation });
-            return Ok(Some(Entry { key, policy: Policy::from_state(&state), is_managed: true }));
+            return Ok(Some(self.keep_managed(&mount, name, key, &state)));
         }
         if !may_be_operators {
             return Ok(None);
@@ -300,6 +297,13 @@ impl Catalog {
         let policy =
             if has_settings { self.policy(&key, source).await? } else { Policy::default() };
         Ok(Some(Entry { key, policy, is_managed: false }))
+    }
+
+    fn keep_managed(&self, mount: &Mount, name: &str, key: Key, state: &SetKeyState) -> Entry {
+        let (own_name, revision) = (state.name.to_string(), state.revision);
+        let mount_generation = mount.generation;
+        self.keep(mount, name, Known::Managed { name: own_name, revision, mount_generation });
+        Entry { key, policy: Policy::from_state(state), is_managed: true }
     }
 
     fn keep(&self, mount: &Mount, name: &str, found: Known) {

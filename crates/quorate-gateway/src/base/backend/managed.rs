@@ -51,9 +51,7 @@ impl Backend {
         edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
     ) -> Option<SetKeyState> {
         let state = self.client.mandated().first_state(key.name(), edit).await?;
-        if let Some(cached) = self.cache().get_mut(key.name().as_str()) {
-            cached.remember(state.clone());
-        }
+        self.keep(key.clone(), state.clone());
         Some(state)
     }
 

@@ -51,9 +51,9 @@ impl Catalog {
             let own_name = self.key_name(&mount, name, generation)?;
             let key = match self.backend.create_key(&own_name, purpose, suite).await? {
                 Created::New(key) => {
-                    if self.finish_new(&key, policy).await {
+                    if let Some(state) = self.finish_new(&key, policy).await {
                         tracing::info!(key = own_name, "created a key");
-                        break;
+                        return Ok(self.keep_managed(&mount, name, key, &state));
                     }
                     key
                 }
@@ -75,12 +75,11 @@ impl Catalog {
         self.find(&mount.path, name, Source::Cluster).await?.ok_or_else(contended)
     }
 
-    /// Gives a key that was just created its settings. Returns whether the nodes have proven them.
-    async fn finish_new(&self, key: &Key, policy: &Policy) -> bool {
+    /// Gives a key that was just created its settings. Returns its state, if the nodes have proven it.
+    async fn finish_new(&self, key: &Key, policy: &Policy) -> Option<SetKeyState> {
         let mut first = SetKeyState::initial(key.name().clone());
-        let is_written = policy.write(&mut first).is_ok();
-        is_written
-            && self.backend.finish_key(key, &|state, _| *state = first.clone()).await.is_some()
+        policy.write(&mut first).ok()?;
+        self.backend.finish_key(key, &|state, _| *state = first.clone()).await
     }
 
     pub(in crate::transit) async fn rotate(&self, key: &Key) -> Result<Key, Failure> {
