@@ -4,6 +4,7 @@ pub(crate) mod dealers;
 pub(crate) mod estate;
 pub(crate) mod fixtures;
 mod lists;
+mod lookups;
 pub(crate) mod mock;
 mod scale;
 

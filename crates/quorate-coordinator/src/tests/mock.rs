@@ -170,7 +170,9 @@ macro_rules! service {
                 }
                 let answers: &[fn(&Self, $request) -> $response] = &[$($answer)?];
                 let answer = answers.first().map(|answer| answer(self, call.into_inner()));
-                Ok(Response::new(answer.unwrap_or_default()))
+                let mut response = Response::new(answer.unwrap_or_default());
+                quorate_rpc::haste::state_ordered(response.metadata_mut(), 1);
+                Ok(response)
             })*
             $($($rest)*)?
         }

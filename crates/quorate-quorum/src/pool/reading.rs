@@ -119,3 +119,6 @@ impl Round {
         });
     }
 }
+
+#[cfg(test)]
+mod tests;
