@@ -163,6 +163,21 @@ tests:
         eval_time: 1550m
         exp_samples:
           - { labels: '{alertname="QuorateIdentityOld"}', value: 1 }
+  - name: a gateway polls, and some of its keys are stale
+    interval: 1m
+    input_series:
+      - { series: 'quorate_gateway_ready{job="doors",instance="g"}', values: 1x70 }
+      - { series: 'quorate_gateway_stale_keys{job="doors",instance="g"}', values: 0x5 2x10 0x53 }
+      - { series: 'quorate_gateway_polled_keys{job="doors",instance="g"}', values: 3x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="QuorateGatewayStale"}', value: 1 }
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="QuorateGatewayPolls"}', value: 1 }
   - name: a gateway loses its quorum
     interval: 1m
     input_series:

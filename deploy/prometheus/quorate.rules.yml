@@ -264,8 +264,22 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A gateway reaches no quorum
-          description: "{{ $labels.instance }} cannot use its keys. `quorate cluster status` says why."
+          summary: A gateway reaches no quorum, or its keys are stale
+          description: "{{ $labels.instance }} cannot use its keys, or cannot confirm them. Its log and `quorate cluster status` say why."
+      - alert: QuorateGatewayStale
+        expr: quorate_gateway_stale_keys > 0 unless quorate_gateway_ready == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A gateway may be missing changes of some keys
+          description: "Too few nodes confirm {{ $value }} keys to {{ $labels.instance }}. If their nodes serve, a coordinator withholds news."
+      - alert: QuorateGatewayPolls
+        expr: quorate_gateway_polled_keys > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A gateway gets no signed news
+          description: "{{ $labels.instance }} would not notice a withheld change. Upgrade the coordinators and nodes."
       - alert: QuorateGatewayReloadFails
         expr: quorate_gateway_reload_failing == 1
         for: 10m
