@@ -8,6 +8,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import h2.config
 import h2.connection
@@ -21,6 +22,7 @@ from OpenSSL import SSL
 
 from quorate import PartyError
 from quorate.hashing import Identity
+from quorate.lookout import LeftError, Lookout
 from quorate.transport import Coordinator, PeerError, TlsStream, certificate_of, key_in
 from quorate.v1 import client_pb2
 
@@ -288,3 +290,21 @@ def test_a_call_that_may_be_done_goes_elsewhere(servers: list[Server]) -> None:
     with pytest.raises(PartyError) as caught:
         ask(server)
     assert caught.value.elsewhere and server.requests == 1
+
+
+@pytest.mark.parametrize("shakes_hands", [False, True])
+def test_a_silent_coordinator_is_left_and_remembered(
+    servers: list[Server], tmp_path: Path, shakes_hands: bool
+) -> None:
+    servers += [Server(), Server(good)]
+    lookout, request = Lookout(tmp_path / "detour"), client_pb2.StatusRequest()
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        silent = servers[0].address if shakes_hands else f"127.0.0.1:{mute.getsockname()[1]}"
+        links = [Coordinator("c", at, {SERVER.public: "c"}, CLIENT) for at in (silent, servers[1].address)]
+        lookout.contacts = [link.watch(lookout) for link in links]
+        with pytest.raises(LeftError):
+            links[0].call("Status", request, client_pb2.StatusResponse, 25)
+        assert Lookout(tmp_path / "detour").remembered() == servers[1].address
+        with lookout.patient(), pytest.raises(PartyError, match=r"timed out|in time"):
+            links[0].call("Status", request, client_pb2.StatusResponse, 0.2)
+    assert servers[1].requests == 0, "no call is sent twice"

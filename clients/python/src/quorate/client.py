@@ -47,6 +47,7 @@ from .frost import MAX_NONCES
 from .holder import Mandated
 from .home import Home, Pin
 from .key_state import KeyState
+from .lookout import LeftError, Lookout
 from .nonces import NoncePool
 from .presignatures import MAX_PRESIGNATURES, Stocks
 from .request import MAX_HEAD, Head, encode_context, encode_header
@@ -96,6 +97,7 @@ class Client:
         self._absences = Absences()
         self._memberships = home.memberships()
         self._given = links is not None
+        self._lookout = Lookout(home.detour)
         self._links: list[Link] = list(links) if links is not None else self._coordinators()
         self._keys: dict[tuple[str, int], Key] = {}
         board = Board(home.identity, lambda: self._cluster, self._statements)
@@ -154,12 +156,18 @@ class Client:
         roster, identity = self._cluster.roster, self._home.identity
         keys = {c.tls_key: c.name for c in roster.coordinators}
 
-        def coordinator(party: str, address: str, allowed: dict[bytes, str]) -> Link:
+        def coordinator(party: str, address: str, allowed: dict[bytes, str]) -> Coordinator:
             return Coordinator(party, address, allowed, identity, self._statements)
 
         if self._home.coordinators:
-            return [coordinator(f"coordinator {a}", a, keys) for a in self._home.coordinators]
-        return [coordinator(c.name, c.endpoint, {c.tls_key: c.name}) for c in roster.coordinators]
+            links = [coordinator(f"coordinator {a}", a, keys) for a in self._home.coordinators]
+        else:
+            links = [coordinator(c.name, c.endpoint, {c.tls_key: c.name}) for c in roster.coordinators]
+        if len(links) > 1:
+            self._lookout.contacts = [link.watch(self._lookout) for link in links]
+            remembered = self._lookout.remembered()
+            links.sort(key=lambda link: link.address != remembered)
+        return list(links)
 
     def _statements(self) -> list[bytes]:
         return self._memberships.for_request(int(self._clock() * 1000))
@@ -187,13 +195,21 @@ class Client:
     def _first(self, work: Callable[[Link], T]) -> T:
         """Runs a call through one coordinator, and tries the next if that one fails or cheats."""
         failures: list[QuorateError] = []
-        for link in list(self._links):
+        turns = [(link, False) for link in self._links]
+        while turns:
+            link, is_last_chance = turns.pop(0)
+            if is_last_chance and _is_answer(heaviest(failures)):
+                break
             try:
-                done = work(link)
+                with self._lookout.patient() if is_last_chance else contextlib.nullcontext():
+                    done = work(link)
             except QuorateError as error:
                 if not error.elsewhere:
                     raise
                 failures.append(error)
+                # A useless coordinator that answers quickly must not shut out a good one that had stalled.
+                if isinstance(error, LeftError) and not is_last_chance:
+                    turns.append((link, True))
                 continue
             if link in self._links:  # next time it is asked first
                 self._links = [link, *(other for other in self._links if other is not link)]
@@ -1024,6 +1040,11 @@ class Client:
     def _asker(self) -> Asker:
         home, answers = self._home, self._answers
         return Asker(self._cluster, home.identity, answers, self._timeout, self._clock, self._memberships)
+
+
+def _is_answer(error: QuorateError) -> bool:
+    """Returns whether working clusters give this error every day, so that it awaits no silent party."""
+    return isinstance(error, UnknownKeyError) or (isinstance(error, PartyError) and not error.silent)
 
 
 def _has_other_parties(before: Cluster, now: Cluster) -> bool:

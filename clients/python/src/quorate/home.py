@@ -105,6 +105,8 @@ class Home:
         own = [Path(root) / self.fingerprint.hex()[:16]] if root else []
         #: The folders that are read, in order. Writes go to the first.
         self._folders = [*own, self.path]
+        #: The file that names the coordinator which has lately answered in place of a silent one.
+        self.detour = self._folders[0] / "detour"
         #: Pins that could not be written, by their files' names.
         self._memory: dict[str, str] = {}
         self.cluster = self._roster(self.path / ROSTER)

@@ -17,6 +17,7 @@ import threading
 import time
 from base64 import b64encode
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import unquote
@@ -37,6 +38,7 @@ from OpenSSL import SSL, crypto
 from .errors import CodecError, PartyError
 from .goodbye import FrameError, Goodbye
 from .hashing import Identity, check_public_key
+from .lookout import ORDER_SILENCE, PING_DELAY, SILENCE, TICK, Contact, LeftError, Lookout
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message
@@ -57,6 +59,8 @@ SERVICES = {"ReadSeal": "Authority", "ExchangeToken": "Issuer", "Call": "Board",
 SLOW_METHODS = ("Call", "Submit")
 #: The most idle connections that are kept for them.
 MAX_SPARES = 8
+#: The seconds for a connection that only shows that a coordinator answers.
+PROBE_TIMEOUT = 3.0
 STATUS = {
     3: "invalid argument",
     4: "timed out",
@@ -87,6 +91,21 @@ class LateError(PeerError):
 
     def __init__(self) -> None:
         super().__init__("timed out")
+
+
+class SilentError(PeerError):
+    """The peer is silent, while another coordinator answers."""
+
+
+class _Watch:
+    """Decides when one call is left."""
+
+    def __init__(self, contact: Contact, patience: float):
+        self.contact, self._patience, self._began = contact, patience, time.monotonic()
+
+    def check(self) -> None:
+        if self.contact.is_left(self._began, self._patience):
+            raise SilentError
 
 
 def certificate_of(identity: Identity) -> x509.Certificate:
@@ -256,14 +275,34 @@ class _Connection:
     def close(self) -> None:
         self._stream.close()
 
-    def call(self, path: str, message: bytes, more: Headers, deadline: float) -> tuple[int, str, bytes]:
+    def _receive(self, deadline: float, watch: _Watch | None) -> bytes:
+        if watch is None:
+            return self._stream.receive(deadline)
+        ping_at: float | None = time.monotonic() + PING_DELAY
+        while True:
+            with contextlib.suppress(LateError):
+                data = self._stream.receive(min(deadline, time.monotonic() + TICK))
+                watch.contact.note_bytes()
+                return data
+            _left(deadline)
+            watch.check()
+            if ping_at is not None and time.monotonic() >= ping_at:
+                ping_at = None
+                self._h2.ping(bytes(8))
+                self._tell(deadline)
+
+    def call(
+        self, path: str, message: bytes, more: Headers, deadline: float, watch: _Watch | None = None
+    ) -> tuple[int, str, bytes]:
         """gRPC status, its text, and the bytes of the one answer, or of a stream's last."""
         try:
-            return self._call(path, message, more, deadline)
+            return self._call(path, message, more, deadline, watch)
         except (h2.exceptions.H2Error, FrameError):
             raise PeerError("the peer breaks the rules of HTTP/2") from None
 
-    def _call(self, path: str, message: bytes, more: Headers, deadline: float) -> tuple[int, str, bytes]:
+    def _call(
+        self, path: str, message: bytes, more: Headers, deadline: float, watch: _Watch | None
+    ) -> tuple[int, str, bytes]:
         stream = self._h2.get_next_available_stream_id()
         headers = [
             (":method", "POST"),
@@ -284,7 +323,7 @@ class _Connection:
                 self._h2.send_data(stream, out[:room], end_stream=len(out) <= room)
                 out = out[room:]
             self._tell(deadline)
-            data = self._goodbye.read(self._stream.receive(deadline))
+            data = self._goodbye.read(self._receive(deadline, watch))
             for event in self._h2.receive_data(data):
                 if getattr(event, "stream_id", stream) != stream:
                     continue
@@ -352,12 +391,22 @@ class Coordinator:
         #: Whether another key answered at the last call.
         self.met_stranger = False
         self._connection: _Connection | None = None
+        self._contact: Contact | None = None
         self._lock = threading.Lock()
         self._spares: list[Coordinator] = []
         self._spares_lock = threading.Lock()
 
     def __repr__(self) -> str:
         return f"Coordinator({self.party})"
+
+    def watch(self, lookout: Lookout) -> Contact:
+        """Leaves later calls if this coordinator is silent while another of the lookout answers."""
+
+        def probe() -> None:
+            self._dial(time.monotonic() + PROBE_TIMEOUT).add_done_callback(_discard)
+
+        self._contact = Contact(lookout, self.address, probe)
+        return self._contact
 
     def close(self) -> None:
         with self._lock:
@@ -383,6 +432,7 @@ class Coordinator:
             spare = Coordinator(
                 self.party, self.address, self._allowed or {}, self._identity, self._statements
             )
+            spare._contact = self._contact
         try:
             return spare._call(method, request, answer, timeout)
         finally:
@@ -402,8 +452,12 @@ class Coordinator:
         more = [("quorate-statement-bin", b64encode(statement).decode()) for statement in stated]
         with self._lock:
             self.met_stranger = False
+            patience = ORDER_SILENCE if method == "Submit" else SILENCE
+            watch = None if self._contact is None else _Watch(self._contact, patience)
             try:
-                status, text, body = self._try(path, data, more, deadline)
+                status, text, body = self._try(path, data, more, deadline, watch)
+            except SilentError:
+                raise LeftError(self.party) from None
             except PeerError as error:
                 late, self.met_stranger = isinstance(error, LateError), isinstance(error, StrangerError)
                 raise PartyError(self.party, str(error), late=late, silent=True) from None
@@ -423,18 +477,52 @@ class Coordinator:
         except DecodeError:
             raise PartyError(self.party, f"its answer is no {answer.DESCRIPTOR.name}") from None
 
-    def _try(self, path: str, data: bytes, more: Headers, deadline: float) -> tuple[int, str, bytes]:
+    def _connect(self, deadline: float, watch: _Watch | None) -> _Connection:
+        if watch is None:
+            return _Connection(self.address, self._allowed, self._identity, deadline)
+        dialled = self._dial(deadline)
+        while True:
+            with contextlib.suppress(TimeoutError):
+                return dialled.result(TICK)
+            try:
+                watch.check()
+            except SilentError:
+                dialled.add_done_callback(_discard)
+                raise
+
+    def _dial(self, deadline: float) -> Future[_Connection]:
+        """Connects on a thread, since neither a name's look-up nor TCP's handshake can be interrupted."""
+        dialled: Future[_Connection] = Future()
+
+        def dial() -> None:
+            try:
+                connection = _Connection(self.address, self._allowed, self._identity, deadline)
+            except Exception as error:
+                return dialled.set_exception(error)
+            if self._contact is not None:
+                self._contact.note_bytes()
+            return dialled.set_result(connection)
+
+        threading.Thread(target=dial, daemon=True).start()
+        return dialled
+
+    def _try(
+        self, path: str, data: bytes, more: Headers, deadline: float, watch: _Watch | None
+    ) -> tuple[int, str, bytes]:
+        if watch is not None:
+            watch.check()  # nothing is sent to a coordinator that is known to be silent
         for is_last in (False, True):
             waited = self._connection is not None
             try:
                 if self._connection is None:
-                    self._connection = _Connection(self.address, self._allowed, self._identity, deadline)
-                answer = self._connection.call(path, data, more, deadline)
+                    self._connection = self._connect(deadline, watch)
+                answer = self._connection.call(path, data, more, deadline, watch)
             except PeerError as error:
                 self._drop()
                 # Retry on a new connection if this one may have been idle too long, or if the peer did not
                 # accept the call. Requests are idempotent.
-                if is_last or not (waited or isinstance(error, UntakenError)):
+                may_repeat = waited or isinstance(error, UntakenError)
+                if is_last or not may_repeat or isinstance(error, SilentError):
                     raise
                 _left(deadline)
                 continue
@@ -445,6 +533,11 @@ class Coordinator:
                 self._drop()
             return answer
         raise AssertionError("the last try returns or raises")
+
+
+def _discard(dialled: Future[_Connection]) -> None:
+    if dialled.exception() is None:
+        dialled.result().close()
 
 
 class DangerRosterSource:
