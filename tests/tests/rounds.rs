@@ -27,7 +27,7 @@ fn common_operations_keep_their_rounds() {
     ] {
         ok(&cluster.operator(&words.split(' ').collect::<Vec<_>>()));
     }
-    let tap = Tap::before(&cluster, &["client"]);
+    let tap = Tap::before(&cluster, &["client", "operator-1"]);
     commands(&cluster, &tap);
     transit(&cluster, &tap);
 }
@@ -69,9 +69,21 @@ fn transit(cluster: &Cluster, tap: &Tap) {
     // The states are those of the mount and of two generations.
     tap.expect("GetKey KeyState*3 | Evaluate", || gateway.post("decrypt/b", &sealed[1]));
     tap.expect("Evaluate", || gateway.post("encrypt/b", &plain));
+    changes(cluster, tap, &gateway);
     // Without pins, the nodes confirm the holder's orders about the mount and the key.
     forget_pins(cluster);
     tap.expect("GetKey KeyState*3 | Call*6 | Evaluate", || gateway.post("decrypt/c", &sealed[2]));
+}
+
+fn changes(cluster: &Cluster, tap: &Tap, gateway: &Transit) {
+    let table = fs::read_to_string("tests/rounds.txt").unwrap();
+    for line in table.lines().filter(|line| !line.starts_with('#')) {
+        let (words, rounds) = line.split_once(" =>").unwrap();
+        tap.expect(rounds, || match words.strip_prefix("POST ") {
+            Some(path) => drop(gateway.post(path, &json!({}))),
+            None => drop(ok(&cluster.operator(&words.split(' ').collect::<Vec<_>>()))),
+        });
+    }
 }
 
 fn forget_pins(cluster: &Cluster) {
