@@ -146,6 +146,25 @@ fn own_nodes_create_no_key_out_of_the_rule() {
 }
 
 #[test]
+fn own_refusals_do_not_pass_for_absences() {
+    let world = six_nodes();
+    name_own_nodes(&world);
+    for (name, threshold) in [("low", 3), ("kept", 4)] {
+        let committee = committee(&ALL, threshold);
+        let mut order = Order::from_bytes(&creation(&world, name, committee).0.body).unwrap();
+        let Action::CreateKey(create) = &mut order.action else { panic!("no creation") };
+        create.q = create.committee.least_q();
+        absence::allow(&mut order);
+        assert!(absence::is_allowed(&order));
+        let order = VerifiedOrder::verify(&world.cluster, &world.signed(order, &OPERATORS));
+        let conductor =
+            Conductor::new(Arc::new(world.cluster.clone()), order.unwrap(), Pace::default());
+        let outcome = world.conduct_rounds(40, conductor.unwrap(), |_| {});
+        assert_eq!(matches!(outcome, Some(Outcome::Born { .. })), threshold == 4, "{name}");
+    }
+}
+
+#[test]
 fn each_use_stands_in_an_own_log() {
     let world = with_key(4);
     name_own_nodes(&world);
