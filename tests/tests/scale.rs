@@ -4,6 +4,7 @@
 mod board;
 mod commands;
 mod mandates;
+mod news;
 mod refresh;
 mod renewal;
 mod restore;
