@@ -425,4 +425,4 @@ fn rank(key: &Key) -> (KeyVersion, EpochName) {
 }
 
 /// The limit for verified keys in memory. A full cache is emptied, and refilled from the pins.
-const MAX_KEYS: usize = 1024;
+const MAX_KEYS: usize = 16_384;

@@ -7,7 +7,7 @@ use crate::{
 };
 use futures_util::future::try_join;
 use std::sync::atomic::Ordering;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 impl Inner {
     /// Fetches and verifies an answer through each route in turn. Nothing is verified before the
@@ -57,14 +57,18 @@ impl Inner {
                 return Ok(());
             }
             let began = Instant::now();
-            let mut missed_at = self.trusted.roster_missed_at.lock().await;
-            if is_asked() || missed_at.is_some_and(|at| at > began) {
+            // The caller whose turn it is may have stopped polling.
+            let turn = timeout(self.timeout, self.trusted.roster_missed_at.lock()).await.ok();
+            if is_asked() || turn.as_ref().is_some_and(|missed_at| **missed_at > Some(began)) {
                 return Ok(());
             }
-            match self.refresh_roster().await {
+            match (self.refresh_roster().await, turn) {
                 // The caller's own request meets the same outage, and reports it.
-                Err(Error::Party { .. }) => *missed_at = Some(Instant::now()),
-                result => result?,
+                (Err(Error::Party { .. }), Some(mut missed_at)) => {
+                    *missed_at = Some(Instant::now())
+                }
+                (Err(Error::Party { .. }), None) => {}
+                (result, _) => result?,
             }
             Ok(())
         })

@@ -8,7 +8,7 @@ use crate::base::Failure;
 use futures_util::future::{join, join_all, maybe_done};
 use quorate_client::{Key, types::SetKeyState};
 use quorate_host::sync;
-use std::{future::pending, pin::pin};
+use std::future::pending;
 
 /// States that a look-up has already fetched, by the keys' own names.
 pub(super) type Fetched = Vec<(String, Result<SetKeyState, Failure>)>;
@@ -28,7 +28,7 @@ impl Catalog {
         let names: Vec<String> =
             [1, 2].into_iter().filter_map(|at| self.key_name(&likely, name, at).ok()).collect();
         let client = self.backend.client();
-        let mut early_key = pin!(maybe_done(async { client.key(names.first()?).await.ok() }));
+        let mut early_key = Box::pin(maybe_done(async { client.key(names.first()?).await.ok() }));
         let search = async {
             let states = join_all(names.iter().map(|name| self.backend.fresh_state(name)));
             let (mount, states) = join(self.mount(path, Source::Cluster), states).await;
@@ -54,7 +54,10 @@ impl Catalog {
         if names.first() == Some(&own_name) {
             early_key.as_mut().await;
         }
-        let key = match early_key.take_output().flatten().filter(|key| *key.name() == state.name) {
+        let early = early_key.as_mut().take_output().flatten();
+        // A look-up that nobody polls could keep a lock of the client from the next one.
+        drop(early_key);
+        let key = match early.filter(|key| *key.name() == state.name) {
             Some(key) => key,
             None => self.backend.fresh_key(&own_name).await?,
         };
