@@ -16,16 +16,39 @@ use quorate_types::{
 };
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, Weak},
 };
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep},
+};
 
 /// How often a statement is fetched and shown. An order that is just being delivered makes it fail once.
 const ATTEMPTS: usize = 3;
 
-/// The end of the last delivery of each kind to each node. A wave of ceremonies shares one delivery.
+/// What concurrent steps share.
 #[derive(Debug, Default)]
-pub(super) struct Briefed(Mutex<BTreeMap<(NodeIndex, Delivery), Arc<LastDelivery>>>);
+pub(super) struct Briefed {
+    /// The end of the last delivery of each kind to each node. A wave of ceremonies shares one.
+    deliveries: Mutex<BTreeMap<(NodeIndex, Delivery), Arc<LastDelivery>>>,
+    /// The statements that are being shown, by their queries. The receivers of a dealing share one.
+    statements: Mutex<BTreeMap<Vec<u8>, Weak<Statement>>>,
+}
+
+/// A dealer's answers to a query for its policy, once they are fetched.
+type Statement = OnceCell<Vec<Vec<u8>>>;
+
+impl Briefed {
+    fn statement(&self, query: &[u8]) -> Arc<Statement> {
+        let mut statements = lock(&self.statements);
+        statements.get(query).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let new = Arc::default();
+            statements.retain(|_, statement| statement.strong_count() > 0);
+            statements.insert(query.to_vec(), Arc::downgrade(&new));
+            new
+        })
+    }
+}
 
 type LastDelivery = tokio::sync::Mutex<Option<Instant>>;
 
@@ -53,19 +76,22 @@ impl CatchUp {
         deadline: Deadline,
     ) -> Vec<(NodeIndex, Fault)> {
         let Ok(request) = ReceiveRequest::from_bytes(request) else { return Vec::new() };
-        let mut unmatched = Vec::new();
-        for dealing in &request.bundle {
-            let dealer = dealing.dealer;
-            if [receiver, NodeIndex::OWNER].contains(&dealer) {
-                continue;
-            }
-            let about = About::Policy(request.subject.key.clone());
-            let query = Query { nonce: dealing_nonce(dealing), about }.to_bytes();
-            let mut shown = self.show(dealer, receiver, &query, deadline).await;
+        let dealings = request.bundle.iter();
+        let wanted =
+            dealings.filter(|d| ![receiver, NodeIndex::OWNER].contains(&d.dealer)).map(|dealing| {
+                let about = About::Policy(request.subject.key.clone());
+                let query = Query { nonce: dealing_nonce(dealing), about }.to_bytes();
+                (dealing.dealer, self.briefed.statement(&query), query)
+            });
+        // All are held to the end, for the receivers that come a little later.
+        let (wanted, mut unmatched) = (wanted.collect::<Vec<_>>(), Vec::new());
+        for (dealer, shared, query) in &wanted {
+            let dealer = *dealer;
+            let mut shown = self.show(dealer, receiver, query, shared, deadline).await;
             for _ in 1..ATTEMPTS {
                 if shown.is_err() {
                     sleep(timing::POLICY_RETRY).await;
-                    shown = self.show(dealer, receiver, &query, deadline).await;
+                    shown = self.show(dealer, receiver, query, &Statement::new(), deadline).await;
                 }
             }
             unmatched.extend(shown.err().map(|fault| (dealer, fault)));
@@ -79,10 +105,12 @@ impl CatchUp {
         dealer: NodeIndex,
         receiver: NodeIndex,
         query: &[u8],
+        statement: &Statement,
         deadline: Deadline,
     ) -> Result<(), Fault> {
         let (pool, soon) = (&self.nodes.pool, deadline.within(timing::HEADS_TIMEOUT));
-        let answers = pool.ask_authority(&[dealer], query, soon).await.answers;
+        let fetch = async move { pool.ask_authority(&[dealer], query, soon).await.answers };
+        let answers = statement.get_or_init(|| fetch).await.clone();
         let Some(Ok(policy)) = answers.first().map(|bytes| Attested::<Policy>::from_bytes(bytes))
         else {
             return Err(Fault::unavailable(format!("dealer {dealer} does not state its policy")));
@@ -103,7 +131,7 @@ impl CatchUp {
     }
 
     async fn deliver(&self, node: NodeIndex, delivery: Delivery, deadline: Deadline) {
-        let last = Arc::clone(lock(&self.briefed.0).entry((node, delivery)).or_default());
+        let last = Arc::clone(lock(&self.briefed.deliveries).entry((node, delivery)).or_default());
         let mut last = last.lock().await;
         if last.is_some_and(|at| at.elapsed() < timing::BRIEFING_PAUSE) {
             return;
