@@ -14,6 +14,8 @@ fn renews_a_node_with_many_keys() {
     let refresh = cost(&cluster, "refresh", || {
         assert_eq!(ask(&cluster, &["share", "refresh", "--all"])["moved"], keys);
     });
+    // Both begin in a home that knows none of the keys.
+    fs::remove_dir_all(cluster.home("operator-1/pins")).unwrap();
     let renewal = cost(&cluster, "renewal", || {
         let (card, code) = prepare(&cluster, 1);
         let line = format!("cluster renew {card} {code} --yes");

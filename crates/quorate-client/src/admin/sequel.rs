@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{key::Key, network::api::Heads};
 use quorate_types::{
-    Action, Cluster, Fingerprint, Format, Hash, KeyName, Millis, Order, Roster, Signed,
+    Action, Cluster, Fingerprint, Format, Hash, KeyName, KeyVersion, Millis, Order, Roster, Signed,
     VerifiedOrder,
     order::{MAX_ORDER_LIFE, check_rules},
     roster::roster_hash,
@@ -89,7 +89,10 @@ impl Admin<'_> {
     ) -> Result<KeySequel, AdminError> {
         // The heads come first, so that the versions are no older than they.
         let heads = self.operator.heads(Some(name)).await?;
-        let versions = self.operator.versions_in_force(name).await?;
+        let versions = match self.only_version(name, &heads) {
+            Some(key) => vec![key],
+            None => self.operator.versions_in_force(name).await?,
+        };
         let (mut chain, mut sequel) = (Chain::from_heads(name, &heads)?, KeySequel::default());
         let unsigned = |order: Order| {
             let signed = Signed::unsigned(order.to_bytes());
@@ -120,6 +123,18 @@ impl Admin<'_> {
             Err(error) => sequel.stuck.push(format!("the schedule of versions of {name}: {error}")),
         }
         Ok(sequel)
+    }
+
+    /// Returns the pin of a key that has one version, if the newest order has made the pinned epoch.
+    /// Any later epoch then has the same terms, so a second reading of the keys needs only their heads.
+    fn only_version(&self, name: &KeyName, heads: &Heads) -> Option<Key> {
+        let newest = heads.key_order.as_ref()?.terms()?.newest;
+        // A schedule creates versions without an order in the key's chain.
+        if newest != KeyVersion::FIRST || heads.rotation != Hash::default() {
+            return None;
+        }
+        let pinned = self.operator.client().0.pinned_key(name, newest).ok()??;
+        (pinned.epoch().order().hash() == heads.key).then_some(pinned)
     }
 
     async fn follow(
