@@ -102,7 +102,10 @@ pub(crate) const BENCH_SLICE: Duration = Duration::from_millis(500);
 /// The pause after an overload. Clients remember one for 3 seconds.
 pub(crate) const BENCH_RECOVERY: Duration = Duration::from_secs(4);
 
-/// The wait for a renewed node to serve, and for slow members to erase old shares. Both take seconds,
+/// The wait for a renewed node that has switched to leave its quarantine, which grows with the keys.
+pub(crate) const RENEWAL_CATCH_UP: Duration = Duration::from_secs(600);
+
+/// The wait for a renewed node to switch, and for slow members to erase old shares. Both take seconds,
 /// and the command can be repeated.
 pub(crate) const RENEWAL_WAIT: Duration = Duration::from_secs(30);
 

@@ -14,15 +14,17 @@ use crate::{
         strict, unexpected,
     },
     time::now,
-    timing::{RENEWAL_POLL_INTERVAL, RENEWAL_WAIT},
+    timing::{RENEWAL_CATCH_UP, RENEWAL_POLL_INTERVAL, RENEWAL_WAIT},
 };
 use quorate_client::{
     Operator,
+    admin::hint,
     board::Papers,
     custody::{Identities, OpenRenewal},
     ordering::Receipt,
     renewal::{Counts, Sequel},
 };
+use quorate_quorum::holders::Obstacle;
 use quorate_types::NodeEntry;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -135,19 +137,30 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
     let moving = identities.open.iter().filter(|open| open.unmoved().is_some());
     let successors: Vec<_> =
         moving.filter_map(|open| cluster.roster().node(open.old.node.index)).collect();
-    let end = Instant::now() + RENEWAL_WAIT;
+    let begun = Instant::now();
     loop {
         let status = operator.status().await?;
-        let is_absent = |entry: &&&NodeEntry| {
-            let index = u32::from(entry.index.get());
-            !status.nodes.iter().any(|node| node.node == index && node.is_serving())
+        let mut absent = successors.iter().filter_map(|entry| {
+            let node = status.nodes.iter().find(|node| node.node == u32::from(entry.index.get()));
+            let is_absent = !node.is_some_and(|node| node.is_serving());
+            is_absent.then(|| (&entry.name, node.and_then(hint::obstacle)))
+        });
+        let Some((name, obstacle)) = absent.next() else { return Ok(()) };
+        let (limit, advice) = match obstacle {
+            // It has switched, and first gets the orders of all keys.
+            Some(Obstacle::Waiting) => {
+                (RENEWAL_CATCH_UP, "It is still in quarantine: see quorate cluster status")
+            }
+            _ => (
+                RENEWAL_WAIT,
+                "If it runs and has not switched, its administrator gives it this home's roster.json: \
+                 quorate-node renew --roster FILE",
+            ),
         };
-        let Some(NodeEntry { name, .. }) = successors.iter().find(is_absent) else { return Ok(()) };
-        if Instant::now() >= end {
+        if begun.elapsed() >= limit {
             let text = format!(
-                "{name} does not serve under its new identity, so no key has moved. If it runs and has \
-                 not switched, its administrator gives it this home's roster.json: quorate-node renew \
-                 --roster FILE. To continue, run: quorate cluster renew"
+                "{name} does not serve under its new identity, so no key has moved. {advice}. To \
+                 continue, run: quorate cluster renew"
             );
             return Err(Failure::with_code(code::NO_QUORUM, text));
         }
