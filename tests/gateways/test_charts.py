@@ -206,9 +206,9 @@ def test_pod_is_renewed_and_starts_again(site: Site, gateway: Gateway) -> None:
     renew = re.findall(r"`kubectl exec \S+ -- (.*?)`", page)[0].split()
     # The code is on stderr.
     printed = node.exec("sh", "-c", '"$@" 2>&1', "sh", *renew).decode()
-    code = ("--code", re.findall(r"code: (\S+)", printed)[0], "--accept-no-spare", "--yes")
+    code = ("--code", re.findall(r"code: (\S+)", printed)[0], "--yes")
     (site.path / "next.card").write_bytes(node.exec(*renew))
-    site.quorate("alice", "cluster", "renew", "node-2", "--node-file=next.card", *code)
+    site.quorate("alice", "cluster", "renew", "node-2", "--node-file=next.card", "--accept-no-spare", *code)
     assert site.quorate("bob", "cluster", "renew", "node-2", *code)["stage"] == "closed"
     assert b"erased" in node.exec(*renew[:-1], "erase-former")
 

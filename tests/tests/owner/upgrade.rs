@@ -3,7 +3,8 @@
 use super::has;
 use quorate_board::{Notice, call::Call, owner::Rule};
 use quorate_client::{
-    Client, Deadline, Fault, KeyName, KeyVersion, NodeIndex, NodesTransport, Operator, Via,
+    Client, Deadline, Fault, KeyName, KeyVersion, NodeIndex, NodesTransport, Operator,
+    operator::Via,
     ordering::{Ordering, OrderingError, State},
     transport::{BoxFuture, Question, Records, Replies, Transport},
 };
