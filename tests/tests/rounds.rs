@@ -52,7 +52,7 @@ fn commands(cluster: &Cluster, tap: &Tap) {
 }
 
 fn transit(cluster: &Cluster, tap: &Tap) {
-    for periodic in ["Status", "News"] {
+    for periodic in ["Status", "Changes"] {
         tap.ignore(periodic);
     }
     let plain = json!({ "plaintext": "eA==" });

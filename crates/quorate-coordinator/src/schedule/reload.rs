@@ -16,12 +16,19 @@ const MAX_PAGES: usize = 4096;
 /// The keys that a node examines for a full page.
 const PAGE_KEYS: usize = 2048;
 
+/// A complete reading, which is not repeated while nothing changes.
+struct Reading {
+    summaries: Summaries,
+    basis: (Hash, bool),
+    begun: Millis,
+    pages: usize,
+}
+
 /// Reads the schedules at intervals, until the future is dropped.
 pub(super) async fn run(scheduler: Arc<Scheduler>) {
-    // The summaries before the last reading, its basis, and its full pages.
-    let mut last: Option<(Summaries, (Hash, bool), usize)> = None;
+    let mut last: Option<Reading> = None;
     loop {
-        let basis = scheduler.basis();
+        let (basis, begun) = (scheduler.basis(), now());
         let soon = || Deadline::after(timing::DIGEST_TIMEOUT);
         let summaries = scheduler.nodes.summaries(soon()).await;
         // The count of orders decides how other tasks read them, and must not grow stale.
@@ -29,22 +36,26 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
             Some(summaries) => scheduler.orders.inventory.note(summaries),
             None => scheduler.orders.measure_orders(&scheduler.nodes.all(), soon()).await,
         }
-        last.take_if(|(earlier, known, _)| {
-            *known != basis || !Summaries::are_unchanged(summaries.as_ref(), Some(earlier))
+        // A clock that was ahead has taken schedules for expired.
+        last = last.filter(|last| {
+            last.basis == basis
+                && last.begun <= begun
+                && Summaries::are_unchanged(summaries.as_ref(), Some(&last.summaries))
         });
         let read = match &last {
-            Some((.., pages)) => Ok(*pages),
+            Some(last) => Ok(Some(last.pages)),
             None => scheduler.read_schedules().await,
         };
         let pause = match read {
             Ok(pages) => {
-                last = last.or(summaries.map(|summaries| (summaries, basis, pages)));
+                let reading = |(summaries, pages)| Reading { summaries, basis, begun, pages };
+                last = last.or(summaries.zip(pages).map(reading));
                 // Ends come nearer without any change at a node.
                 if let Err(fault) = scheduler.count_ends(MAX_PAGES).await {
                     tracing::debug!(%fault, "the ends of schedules could not be read");
                 }
                 // Each key was examined twice.
-                millis(rest::after(2 * pages * PAGE_KEYS, timing::SCHEDULE_RELOAD))
+                millis(rest::after(2 * pages.unwrap_or(0) * PAGE_KEYS, timing::SCHEDULE_RELOAD))
             }
             Err(fault) => {
                 tracing::debug!(%fault, "the schedules could not be read");
@@ -67,12 +78,12 @@ impl Scheduler {
         (self.nodes.cluster().roster_hash(), 2 * away < nodes)
     }
 
-    /// Returns the number of full pages; 0 unless most nodes have answered for each.
-    async fn read_schedules(&self) -> Result<usize, Fault> {
+    /// Returns the number of full pages, if most nodes have answered for each.
+    async fn read_schedules(&self) -> Result<Option<usize>, Fault> {
         let begun = monotonic();
         let pages = match self.read_listed(begun).await {
             Err(fault) if fault.kind == FaultKind::Unimplemented => {
-                self.read_heads(begun).await.map(|()| 0)
+                self.read_heads(begun).await.map(|()| None)
             }
             result => result,
         }?;
@@ -81,7 +92,7 @@ impl Scheduler {
         Ok(pages)
     }
 
-    async fn read_listed(&self, begun: Millis) -> Result<usize, Fault> {
+    async fn read_listed(&self, begun: Millis) -> Result<Option<usize>, Fault> {
         let mut after = String::new();
         let mut is_agreed = true;
         for full in 0..MAX_PAGES {
@@ -94,7 +105,7 @@ impl Scheduler {
             }
             is_agreed &= 2 * page.answers > self.nodes.all().len();
             if page.next.is_empty() {
-                return Ok(if is_agreed { full } else { 0 });
+                return Ok(is_agreed.then_some(full));
             }
             after = page.next;
         }
