@@ -229,8 +229,9 @@ impl Conductor {
             self.adopt(epoch);
         }
         let Some(parent) = self.parent() else { return self.fail(FailReason::Overtaken) };
-        // Later steps still ask the nodes that were silent here, but do not wait for them.
-        let members = self.round.open().collect();
+        // Later steps still ask the nodes that were silent here, but do not wait for them. One that
+        // was expected to be silent has had no time, and the driver reports its return.
+        let members = self.round.open().filter(|node| !self.silent.contains(node)).collect();
         self.absent = members;
         let has_moved = self.again_after.is_none_or(|number| parent.name().number > number);
         if parent.public().order == self.order.hash() && has_moved {

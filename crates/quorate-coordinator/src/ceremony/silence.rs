@@ -50,10 +50,17 @@ impl Silence {
 impl Ceremonies {
     /// Begins to watch a ceremony whose steps wait for `patience` milliseconds.
     pub(super) fn silence(&self, patience: u64) -> Silence {
+        let pool = &self.nodes.pool;
+        // A node that has just taken the order is back, even if its catch-up has not ended.
+        self.silence_among(patience, |node| {
+            pool.is_silent(node) || pool.health(node).is_some_and(|health| !health.reachable())
+        })
+    }
+
+    fn silence_among(&self, patience: u64, is_gone: impl Fn(NodeIndex) -> bool) -> Silence {
         let away = self.nodes.away().clone();
         let mut silent = lock(&self.silent);
-        // A visit has found the others back.
-        silent.retain(|node| away.contains(node));
+        silent.retain(|node| away.contains(node) && is_gone(*node));
         let patience = Duration::from_millis(patience);
         Silence { known: silent.clone(), asked: BTreeMap::new(), patience }
     }
@@ -118,11 +125,12 @@ mod tests {
         first
             .note_answer(node(2), &StepAnswer::Fault { code: QUARANTINED, message: String::new() });
         ceremonies.remember(&first);
-        let expected = || Vec::from_iter(ceremonies.silence(60_000).parties());
+        let expected = || Vec::from_iter(ceremonies.silence_among(60_000, |_| true).parties());
         assert_eq!(expected(), [node(2), node(3)]);
         state.nodes.away().remove(&node(3));
         assert_eq!(expected(), [node(2)]);
         state.nodes.away().insert(node(3));
         assert_eq!(expected(), [node(2)], "a new outage gets its wait");
+        assert!(ceremonies.silence(60_000).parties().is_empty(), "no call to node 2 has failed");
     }
 }
