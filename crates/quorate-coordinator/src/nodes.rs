@@ -43,7 +43,7 @@ pub(crate) struct Nodes {
     /// Channels to the nodes of the newest roster.
     pub(crate) pool: Arc<Pool>,
     /// The round trip to each of them.
-    pub(crate) distances: Distances,
+    distances: Distances,
     /// Channels to nodes that have left the roster.
     pub(crate) former: Arc<Pool>,
     /// Separate connections, because waiting answers can fill those of requests.

@@ -19,7 +19,7 @@ impl Distances for DistancesService {
     ) -> Result<Response<GetDistancesResponse>, Status> {
         let nodes = &self.0.nodes;
         let nodes = nodes.all().into_iter().filter_map(|node| {
-            let micros = u32::try_from(nodes.distances.get(node)?.as_micros()).unwrap_or(u32::MAX);
+            let micros = u32::try_from(nodes.distance(node)?.as_micros()).unwrap_or(u32::MAX);
             Some(NodeDistance { node: node.get().into(), micros })
         });
         Ok(Response::new(GetDistancesResponse { nodes: nodes.collect() }))

@@ -194,6 +194,7 @@ impl Visit {
             None => {
                 // The node may miss orders now, so its next answer begins with a catch-up.
                 self.catch_up.nodes.away().insert(self.node);
+                self.catch_up.nodes.forget_distance(self.node);
                 // The spent budget survives an absence, or a node could reset it by dropping a
                 // call.
                 let Findings { shown, owed, used, .. } = last;
@@ -208,9 +209,12 @@ impl Visit {
     async fn look(&self, last: &Findings) -> Option<Findings> {
         let catch_up = &self.catch_up;
         // A call without sightings only fetches the progress statement.
+        let asked_at = Instant::now();
         let answer = self.bring(Vec::new()).await?;
+        let took = asked_at.elapsed();
         let progress = self.verified(&answer)?;
         let boot = progress.checkpoint.boot;
+        catch_up.nodes.note_round_trip(self.node, took, last.boot != Some(boot));
         // A quick restart between two visits shows only in the boot id.
         let back =
             catch_up.nodes.away().contains(&self.node) || last.boot.is_some_and(|b| b != boot);
@@ -388,11 +392,8 @@ impl Visit {
         // distort.
         let channel = self.catch_up.nodes.pool.channel(self.node)?;
         let deadline = Deadline::after(timing::PROGRESS_TIMEOUT);
-        let begun = Instant::now();
         let answer = timeout_at(deadline.instant(), bring(channel, sightings, deadline)).await;
-        let answer = answer.ok().and_then(Result::ok);
-        self.catch_up.nodes.distances.note(self.node, answer.as_ref().map(|_| begun.elapsed()));
-        answer
+        answer.ok()?.ok()
     }
 }
 
