@@ -564,6 +564,28 @@ def test_a_schedule_refreshes_only_its_own_versions(fake: FakeCluster) -> None:
             Key(cluster, birth, newest)
 
 
+def test_a_creation_that_allows_absences_is_completed(fake: FakeCluster) -> None:
+    marked, other = bytes(26) + b"QABS\x00\x01", b"\x01" * 26 + b"QABS\x00\x01"
+    n = len(fake.committee.members)
+
+    def epoch(number: int, nonce: bytes, q: int = n - 1) -> KeyRecord:
+        def child(public: EpochPublic) -> EpochPublic:
+            return replace(public, parent=Epoch(1, bytes(32)) if number > 1 else None)
+
+        return fake.record("k", "decrypt", secret=7, number=number, public=child, q=q, nonce=nonce)
+
+    cluster = fake.cluster()
+    assert Key(cluster, epoch(1, marked), epoch(2, marked)).epoch.number == 2
+    for birth, newest, why in [
+        (epoch(1, other), epoch(2, marked), "has not created"),
+        (epoch(2, marked), None, "expected a birth certificate"),
+        (epoch(1, bytes(32)), epoch(2, bytes(32)), "parent epoch"),
+        (epoch(1, marked, n), epoch(2, marked, n), "parent epoch"),
+    ]:
+        with pytest.raises(CertificateError, match=why):
+            Key(cluster, birth, newest)
+
+
 def test_an_imported_key_is_known_as_imported_and_its_shares_move(fake: FakeCluster) -> None:
     secret, owner = secrets.randbelow(L - 1) + 1, Identity(secrets.token_bytes(32))
     public = (secret * B).encode()
