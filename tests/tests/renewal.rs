@@ -82,17 +82,29 @@ fn until(has_happened: impl Fn() -> bool) {
     }
 }
 
-/// Decrypts a file again and again while `work` runs, and fails if one request does.
-fn under_traffic(cluster: &mut Cluster, sealed: &[u8], work: impl FnOnce(&mut Cluster)) {
+/// Decrypts a file again and again while `work` runs, and signs it with these keys. Fails if one
+/// request does.
+fn under_traffic(
+    cluster: &mut Cluster,
+    sealed: &[u8],
+    signing: &[&str],
+    work: impl FnOnce(&mut Cluster),
+) {
     let file = cluster.home("sealed");
     fs::write(&file, sealed).unwrap();
-    let mut client = cluster.command("client", binary("quorate").to_str().unwrap());
-    client.arg("--home").arg(cluster.home("client")).arg("decrypt").arg(file);
+    let command = |args: &[&str]| {
+        let mut client = cluster.command("client", binary("quorate").to_str().unwrap());
+        client.arg("--home").arg(cluster.home("client")).args(args).arg(&file);
+        client
+    };
+    let mut client = command(&["decrypt"]);
+    let mut signers: Vec<_> = signing.iter().map(|key| command(&["sign", "--key", key])).collect();
     // A panic of `work` drops the sender too.
     let (working, ended) = mpsc::channel::<()>();
     let traffic = thread::spawn(move || {
         loop {
             assert_eq!(ok(&client.output().unwrap()), "payroll");
+            signers.iter_mut().for_each(|signer| drop(ok(&signer.output().unwrap())));
             if ended.recv_timeout(Duration::from_millis(200)) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
@@ -122,10 +134,7 @@ fn renewal_keeps_keys_serving_and_survives_interruptions() {
     let halt = ok(&run(&cluster, CAROL, "freeze dealings node-3 --reason snapshot"));
     has(&halt, "freeze dealing to node-3 (identity ");
     signs_once(&cluster, &card, &code);
-    until(|| {
-        let waiting = report(&cluster, CAROL, "order waiting");
-        waiting["orders"][0]["nodes"].as_array().unwrap().iter().all(|node| node["stage"] == "due")
-    });
+    until(|| has_cooled_off(&cluster));
     let mut log = cluster.tail("coordinator");
     cluster.pass(2 * HOUR);
     assert!(log.wait_for(&["dealing to node 3 is frozen"], LIMIT).is_some());
@@ -133,10 +142,16 @@ fn renewal_keeps_keys_serving_and_survives_interruptions() {
 
     let identity = cluster.home("node-3").join("identity.key");
     let old = fs::read(&identity).unwrap();
-    under_traffic(&mut cluster, &sealed, interrupted_moves);
+    under_traffic(&mut cluster, &sealed, &[], interrupted_moves);
     assert_ne!(fs::read(&identity).unwrap(), old);
     assert!(!cluster.home("node-3").join("former").exists());
     carries_on(&mut cluster, &sealed);
+}
+
+fn has_cooled_off(cluster: &Cluster) -> bool {
+    let waiting = report(cluster, CAROL, "order waiting");
+    let mut orders = waiting["orders"].as_array().unwrap().iter().filter(|o| o["stage"] == "due");
+    orders.any(|o| o["nodes"].as_array().unwrap().iter().all(|node| node["stage"] == "due"))
 }
 
 /// Leaves a use that needed node 3's log. Meanwhile neither a halt nor a renewal is safe.
@@ -282,21 +297,27 @@ fn renewal_neither_hides_nor_exhausts_canaries() {
 #[ignore = "takes six renewals"]
 fn round_renews_every_node_in_turn() {
     let mut cluster = Cluster::of(5).threshold(3).operators(3).start();
+    ok(&order(&cluster, &appoint_custodians(&cluster)));
     ok(&order(&cluster, "key create k --client client"));
     ok(&order(&cluster, "key create post --hybrid --client client"));
     ok(&order(&cluster, "key create release --purpose sign --client client"));
+    ok(&order(&cluster, "key create token --suite ecdsa-p256 --client client"));
+    ok(&order(&cluster, "mandate give shop/ --client client --quota 9"));
+    ok(&order(&cluster, "cooling-off set 3s"));
     let [sealed, hybrid] = ["k", "post"].map(|key| cluster.encrypt(key, b"payroll"));
-    under_traffic(&mut cluster, &sealed, |cluster| {
+    under_traffic(&mut cluster, &sealed, &["release", "token"], |cluster| {
         for node in [1, 2, 3, 4, 5, 1] {
             assert_eq!(report(cluster, CAROL, "cluster renew")["next"], node);
             let (card, code) = prepare(cluster, node);
             ok(&run(cluster, ALICE, &format!("cluster renew {card} {code} --yes")));
-            let closed = report(cluster, BOB, &format!("cluster renew {code} --yes"));
-            assert_eq!(closed["stage"], "closed");
+            ends(&run(cluster, BOB, &format!("cluster renew {code} --yes")), WAITING, "order veto");
+            until(|| has_cooled_off(cluster));
+            assert_eq!(report(cluster, CAROL, "cluster renew")["stage"], "closed");
             ok(&administer(cluster, node, "erase-former"));
         }
     });
     assert_eq!(ok(&cluster.decrypt(&hybrid)), "payroll");
-    ok(&cluster.client(&["sign", "--key", "release"], b"message"));
+    ok(&run(&cluster, "client", "key create shop/a"));
+    assert_eq!(report(&cluster, ALICE, "cluster status")["backups"]["state"], "on");
     assert_eq!(report(&cluster, ALICE, "audit query --key k")["flagged"], 0);
 }
