@@ -35,11 +35,12 @@ pub(crate) fn retire(
 
     // Make the epoch current. The same commit erases the shares that it supersedes.
     let mut adopted = Adopted::new(state);
-    // The answer states that the old shares are gone, so there is none while they must stay.
-    if let Some(fault) = erasure_fault(me, state, &epoch) {
-        return Err(fault);
-    }
     adopted.take(me, state, &birth, &epoch, now)?;
+    // The answer states that the old shares are gone, so there is none while they must stay. A
+    // prepare step may have adopted the epoch already, and kept them.
+    if !epoch.terms().is_birth() && shares_below(&adopted.history, &epoch).next().is_some() {
+        return Err(erases_nothing());
+    }
     let mut events = Vec::new();
     follow_order(me, state, &birth, &epoch, &mut adopted.persist, &mut events)?;
     let Adopted { mut history, mut persist, .. } = adopted;
@@ -165,9 +166,13 @@ fn erasure_fault(me: &Me<'_>, state: &VersionState, epoch: &VerifiedEpoch) -> Op
     {
         return None;
     }
+    Some(erases_nothing())
+}
+
+fn erases_nothing() -> Fault {
     let rule = "it rests on operators or nodes that have left the roster, so no share is erased for \
                 it; `quorate share repair` makes a new epoch";
-    Some(CertificateError::Order(OrderError::Rule(rule.into())).into())
+    CertificateError::Order(OrderError::Rule(rule.into())).into()
 }
 
 fn shares_below<'a>(
