@@ -1,5 +1,11 @@
 //! Single checks of a reshare's steps, each with a request that only it refuses.
 
+mod chains;
+mod erasure;
+mod forgeries;
+mod scene;
+mod steps;
+
 use super::{key::*, lure::*};
 use crate::rig::*;
 use quorate_ceremony::{bundle::JudgeFault, *};

@@ -6,6 +6,7 @@ mod access;
 mod authority;
 mod bundle;
 mod certificate;
+mod checks;
 mod claims;
 mod coalition;
 mod custody;
