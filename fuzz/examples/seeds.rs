@@ -1,7 +1,7 @@
 //! Writes what a fuzzer cannot guess into the corpora: every format that the tests have pinned, for
 //! each decoder (the others' formats are hostile bytes to it), and recorded runs for the member.
 
-use quorate_fuzz::ceremony;
+use quorate_fuzz::{ceremony, rsa};
 use std::{fs, io, path::Path};
 
 fn main() -> io::Result<()> {
@@ -30,6 +30,8 @@ fn main() -> io::Result<()> {
             write(&corpus, ceremony::runs())?;
         } else if target == "ecdsa_letters" {
             write(&corpus, quorate_crypto::ecdsa::fuzz::seeds())?;
+        } else if target == "rsa_dealing" {
+            write(&corpus, rsa::seeds())?;
         } else {
             write(&corpus, formats.iter().cloned())?;
         }

@@ -5,12 +5,13 @@
 //! RUSTC_BOOTSTRAP=1 cargo fuzz run TARGET -- -max_total_time=60
 //! ```
 //!
-//! [`ceremony`] goes further: it drives a member of a ceremony.
+//! [`ceremony`] goes further: it drives a member of a ceremony. [`rsa`] changes valid dealings.
 //!
 //! Not reached from here: what lies behind a passphrase (each try costs an Argon2), and the file of
 //! the audit log behind its checksums (the store's own tests flip every byte of it).
 
 pub mod ceremony;
+pub mod rsa;
 
 // The members are those that the ceremony's own tests drive.
 #[allow(dead_code, clippy::unwrap_used)]
@@ -209,37 +210,6 @@ pub fn dealing(data: &[u8]) {
                 assert_eq!(commitments.constant().curve_point(), Some(first));
             }
         }
-    }
-}
-
-/// A dealing of RSA pieces, with a parent's sharing and a seat's plaintext. Four bytes choose the
-/// layout, the seat and the dealers. The rest is repeated to the lengths that the fuzzer cannot guess.
-/// Nobody has dealt this key, so the fuzzer must find no dealing of it.
-pub fn rsa_dealing(data: &[u8]) {
-    use quorate_crypto::rsa::{self, Layout, Pieces, Seats, Sharing};
-    let Some((&[t, n, seat, dealers], rest)) = data.split_first_chunk::<4>() else { return };
-    let Ok(layout) = Layout::new(usize::from(t % 8), usize::from(n % 8)) else { return };
-    let seat = usize::from(seat % 8);
-    let key = rsa::PublicKey::new(&[0xc5; 256], &[1, 0, 1]).expect("an odd number of 2048 bits");
-    let length = rsa::Dealing::encoded_len(&key, layout);
-    assert!(rest.len() == length || rsa::Dealing::from_bytes(&key, layout, rest).is_err());
-    if let Some(pieces) = Pieces::from_stored(data) {
-        assert_eq!(pieces.to_stored()[..], *data);
-    }
-    let mut stream = rest.iter().copied().cycle();
-    let mut take = |length: usize| stream.by_ref().take(length).collect::<Vec<u8>>();
-    let bytes = take(length);
-    let Ok(dealing) = rsa::Dealing::from_bytes(&key, layout, &bytes) else { return };
-    assert_eq!(dealing.to_bytes(), bytes);
-    assert!(dealing.verify_owner().is_err());
-    if let Ok(pieces) = dealing.open(seat, &take(Pieces::plaintext_len(&key, layout))) {
-        assert!(Pieces::combine([&pieces; rsa::MAX_SEATS]).is_ok());
-    }
-    let Ok(parent) = Sharing::from_bytes(&key, layout, &take(length)) else { return };
-    assert!(Sharing::combine(Some(&parent), [&dealing]).is_err());
-    if let Some(dealers) = Seats::from_byte(dealers) {
-        let is_dealer = dealers.contains(seat) && layout.suffice(dealers);
-        assert!(dealing.verify(&parent, dealers, seat).is_err() || is_dealer);
     }
 }
 
