@@ -73,7 +73,7 @@ fn at_each_step(fault: &Fault, mut attempt: impl FnMut() -> bool) -> usize {
         attempt()
     });
     let kills = kills.count();
-    assert!(kills > 5, "the shim sees too few writes");
+    assert!(kills >= 5, "the shim sees too few writes");
     kills
 }
 

@@ -34,6 +34,7 @@ fn status_demands_re_encryption_before_renewals_stop() {
     ok(&run(&cluster, ALICE, "key schedule-deletion vault --version 1 --days 7 --yes"));
     cluster.pass(Duration::from_secs(8 * 86_400));
     until(|| finding(&cluster).is_null());
+    ok(&administer(&cluster, 3, "renew --fresh"));
     ok(&renew(&cluster, 3));
     assert_eq!(ok(&cluster.decrypt(&resealed.stdout)), "payroll");
     ok(&administer(&cluster, 3, "erase-former"));
