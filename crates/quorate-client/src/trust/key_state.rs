@@ -389,7 +389,7 @@ impl Inner {
     }
 
     /// Pins an order about a key's state. Fails if a higher revision is pinned.
-    fn pin_state(
+    pub(crate) fn pin_state(
         &self,
         party: &str,
         name: &KeyName,

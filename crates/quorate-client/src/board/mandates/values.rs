@@ -144,11 +144,14 @@ impl Mandated {
             let holders = reports.holders().collect();
             let lacks =
                 |claim: &Claim| claim.shortfall(errand.committee(), cluster.roster(), &holders);
-            claims(stated).iter().find_map(lacks).is_none()
+            claims(stated).iter().chain(&[Claim::Gives]).find_map(lacks).is_none()
         };
         let reports = errand.inspect(Some(&order), &is_proven).await.ok()?;
+        // As after a look-up, the pin prevents a rollback, and spares the next one this question.
+        let pinned =
+            is_proven(&reports).then(|| self.client.0.pin_state("the cluster", name, order));
         self.client.0.demands.forget(name);
-        order.key_state().cloned().filter(|_| is_proven(&reports))
+        pinned?.ok()?.key_state().cloned()
     }
 
     /// Changes a key's grants, like [`Self::revise_state`]. Not a stable interface.
