@@ -311,7 +311,8 @@ fn stored_vetoes_and_ended_freezes_hold() {
 
 #[test]
 fn stored_renewals_halts_and_owners_hold() {
-    let mut cluster = Cluster::of(4).open_pack(WITH_RENEWALS, 2 * DAY);
+    // The halt lasts for a day.
+    let mut cluster = Cluster::of(4).open_pack(WITH_RENEWALS, DAY / 2);
     copy(&cluster, "operator-1", "untouched");
     // The one use so far has needed the former log of node 3.
     let cursor = path(&cluster, "export.cursor");

@@ -35,7 +35,8 @@ fn recovery_keeps_own_nodes_with_their_owner() {
 
     let mut reader = Reader::new(&mut cluster, &RESCUE);
     reader.stop_before("recovery plan offers");
-    let (offers, short) = (file(reader.cluster, "offers"), file(reader.cluster, "short"));
+    let offers = [2, 3, 4].map(|node| file(reader.cluster, &format!("offers/node-{node}.qvol")));
+    let (offers, short) = (offers.join(" "), file(reader.cluster, "short"));
     // This home knows the rule only from the offers.
     let plan = format!("recovery plan {offers} --without 1 --acknowledge-fragile --out {short}");
     refuses(

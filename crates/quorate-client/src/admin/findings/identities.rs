@@ -86,7 +86,7 @@ fn unconfirmed_renewals(renewals: &[&OpenRenewal]) -> Option<Finding> {
         severity: Severity::Notice,
         about: "renewals",
         text: format!("the renewal of {} is not proven closed: {lacking}", short_list(&names)),
-        mend: "start these nodes, or upgrade them".into(),
+        mend: "start these nodes unless dealing to them is halted, or upgrade them".into(),
     })
 }
 
