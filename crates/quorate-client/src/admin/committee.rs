@@ -1,7 +1,7 @@
 //! The choice of a committee: its nodes, its threshold, and the risks that it may have.
 
 use super::{Admin, AdminError, Notice};
-use crate::{board::OwnerRule, network::api::KeySummary, operator::KeyFilter};
+use crate::{network::api::KeySummary, operator::KeyFilter};
 use quorate_crypto::MAX_COMMITTEE;
 use quorate_types::{
     Committee, Member, NodeIndex, PartyName, Roster,
@@ -79,18 +79,19 @@ impl Admin<'_> {
         threshold: Option<u16>,
         tolerance: Tolerance,
     ) -> Result<Committee, AdminError> {
-        let rule = Box::pin(self.operator.client().owner_rule_among(&|_| true)).await;
-        self.choose_committee_under(rule, nodes, threshold, tolerance).await
+        self.choose_committee_beside(nodes, std::future::ready(Ok(threshold)), tolerance).await
     }
 
-    /// Does [`Self::choose_committee`] with a rule that has been read.
-    pub(super) async fn choose_committee_under(
+    /// Does [`Self::choose_committee`] while the threshold is still being read.
+    pub(super) async fn choose_committee_beside(
         &self,
-        rule: Option<OwnerRule>,
         nodes: &Nodes,
-        threshold: Option<u16>,
+        threshold: impl Future<Output = Result<Option<u16>, AdminError>>,
         tolerance: Tolerance,
     ) -> Result<Committee, AdminError> {
+        let rule = Box::pin(self.operator.client().owner_rule_among(&|_| true));
+        let (rule, threshold) = tokio::join!(rule, threshold);
+        let threshold = threshold?;
         let cluster = self.operator.cluster();
         let roster = cluster.roster();
         let indices = match nodes {

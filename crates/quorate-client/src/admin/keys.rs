@@ -8,7 +8,6 @@ use super::{
     hybrid::{make_hybrid, refuse_import},
 };
 use crate::{
-    board::OwnerRule,
     error::Error,
     network::api::{Heads, KeySummary},
     transfer::import::OwnedKey,
@@ -100,9 +99,8 @@ impl NewKey {
 
 /// The state of the cluster on which the order for a new key builds.
 struct Setting {
-    threshold: Option<u16>,
+    committee: Result<Committee, AdminError>,
     is_hybrid_required: bool,
-    owner_rule: Option<OwnerRule>,
     clients: Result<Vec<(PartyName, PublicKey)>, AdminError>,
 }
 
@@ -112,7 +110,7 @@ impl Admin<'_> {
     /// # Errors
     /// [`AdminError::KeyExists`]; the errors about committees and clients.
     pub async fn create_key(&self, key: &NewKey) -> Result<Order, AdminError> {
-        let (setting, heads) = self.read_setting(key).await?;
+        let (setting, heads) = self.read_setting(key).await;
         let heads = heads?;
         self.refuse_existing(key, &heads).await?;
         let create = self.creation(key, setting, &heads).await?;
@@ -150,7 +148,7 @@ impl Admin<'_> {
     /// As [`Admin::import_key`].
     #[doc(hidden)]
     pub async fn imported_version(&self, key: &NewKey) -> Result<(CreateKey, Hash), AdminError> {
-        let (setting, heads) = self.read_setting(key).await?;
+        let (setting, heads) = self.read_setting(key).await;
         let heads = match heads {
             // The owner may be unknown to the cluster, and a new key's order has no predecessor anyway.
             Err(error) if error.is_denied() => Heads::default(),
@@ -162,19 +160,16 @@ impl Admin<'_> {
     }
 
     /// Reads in one round what a new key depends on, and the heads of its chains.
-    async fn read_setting(
-        &self,
-        key: &NewKey,
-    ) -> Result<(Setting, Result<Heads, Error>), AdminError> {
+    async fn read_setting(&self, key: &NewKey) -> (Setting, Result<Heads, Error>) {
         let may_need_rule = !key.hybrid && key.purpose.can_be_hybrid();
-        let (threshold, heads, is_hybrid_required, owner_rule, clients) = tokio::join!(
-            Box::pin(self.threshold(key.threshold)),
+        let threshold = Box::pin(self.threshold(key.threshold));
+        let (committee, heads, is_hybrid_required, clients) = tokio::join!(
+            Box::pin(self.choose_committee_beside(&key.nodes, threshold, key.tolerance)),
             Box::pin(self.operator.heads(Some(&key.name))),
             Box::pin(async { may_need_rule && self.is_hybrid_required().await }),
-            Box::pin(self.operator.client().owner_rule_among(&|_| true)),
             Box::pin(self.active_clients()),
         );
-        Ok((Setting { threshold: threshold?, is_hybrid_required, owner_rule, clients }, heads))
+        (Setting { committee, is_hybrid_required, clients }, heads)
     }
 
     async fn creation(
@@ -186,13 +181,12 @@ impl Admin<'_> {
         let was_hybrid = key.version > KeyVersion::FIRST
             && heads.key_order.is_some()
             && self.operator.key_in_force(&key.name).await.is_ok_and(|k| k.scheme().is_hybrid());
-        let Setting { threshold, is_hybrid_required, owner_rule, clients } = setting;
+        let Setting { committee, is_hybrid_required, clients } = setting;
         let was_hybrid = key.hybrid || was_hybrid;
         let hybrid =
             self.settle_hybrid_under(is_hybrid_required, &key.name, key.purpose, None, was_hybrid)?;
         let key = &NewKey { hybrid, ..key.clone() };
-        let committee =
-            self.choose_committee_under(owner_rule, &key.nodes, threshold, key.tolerance).await?;
+        let committee = committee?;
         let acknowledge_fragile =
             key.tolerance.acknowledge_fragile || self.excuses_site(&key.name, &committee).await?;
         let grants = grants(&clients?, &key.clients, end_of_grants(key.grant_days, self.now()))?;
