@@ -56,6 +56,9 @@ pub(crate) const SLOW_CALL: Duration = Duration::from_millis(500);
 /// scheduler's noise.
 pub(crate) const DELAY_MARGIN: Duration = Duration::from_millis(50);
 
+/// The delay at which the clients of a flood keep their bottleneck: busy, and soon answering.
+pub(crate) const FLOOD_DELAY: Duration = Duration::from_millis(250);
+
 /// The time for which a new queue takes every call. Ten times the capacity leaves four seconds of
 /// work in it.
 pub(crate) const BURST_SPAN: Duration = Duration::from_millis(400);

@@ -72,6 +72,8 @@ struct State {
     duration: Duration,
     /// The number of turns that have ended.
     samples: u64,
+    /// The number of those that the cluster has not refused for overload.
+    finished: u64,
     served_at: Option<Instant>,
     window: Window,
     backlog: Backlog,
@@ -104,6 +106,7 @@ impl Queue {
             calls: 0,
             duration: Duration::ZERO,
             samples: 0,
+            finished: 0,
             served_at: None,
             // Nodes take no streams from clients, so further calls would wait for the connection.
             window: Window::new(if is_direct { NEAR_TURNS } else { MAX_CALLS }),
@@ -135,14 +138,14 @@ impl Queue {
             // Boxed, so that a waiting call takes little memory.
             let error = match self.watch(Box::pin(attempt())).await {
                 Ok(output) => {
-                    self.lock().window.note_served(begun.elapsed(), others, is_small);
+                    self.lock().note_served(begun.elapsed(), others, is_small);
                     place.note_success();
                     return Ok(output);
                 }
                 Err(error) => error,
             };
             let Some(pause) = error.pause() else {
-                self.lock().backlog.note_finished();
+                self.lock().note_finished();
                 return Err(error);
             };
             place.note_overload(pause);
@@ -192,7 +195,7 @@ impl Queue {
 
     async fn wait(&self, joined: Instant, patience: Duration) -> Option<SemaphorePermit<'_>> {
         let wait = Wait::begin(self);
-        let (mut samples, mut looked_at) = (self.lock().samples, Instant::now());
+        let (mut finished, mut looked_at) = (self.lock().finished, Instant::now());
         // The future outlives each timeout, so the call keeps its place in the line.
         let mut turn = pin!(self.turns.acquire());
         let (permit, limit) = loop {
@@ -207,7 +210,7 @@ impl Queue {
             }
             let mut state = self.lock();
             self.adjust_turns(&mut state);
-            let ended = state.samples - std::mem::replace(&mut samples, state.samples);
+            let ended = state.finished - std::mem::replace(&mut finished, state.finished);
             let span = std::mem::replace(&mut looked_at, Instant::now()).elapsed();
             let left = (joined + 2 * patience).saturating_duration_since(looked_at);
             // In an overload, a call gives up once it would be too late even at twice the recent pace.
@@ -271,7 +274,7 @@ impl Place<'_> {
     fn note_success(&self) {
         let mut state = self.queue.lock();
         state.served_at = Some(Instant::now());
-        state.backlog.note_finished();
+        state.note_finished();
         let Some(allowance) = state.allowance.filter(|_| state.allowed().is_some()) else { return };
         let limit = state.window.limit();
         state.allowance = allowance.after_success(limit, state.waiting() > 0);
@@ -347,13 +350,26 @@ impl State {
         if let Some(left) = self.allowance.and_then(|allowance| allowance.refuses(self.calls)) {
             return Err(refusal("the coordinator has asked for a pause", left));
         }
-        // While calls meet no queue, the pace shows only how far the window has opened.
-        if self.window.is_delayed()
-            && let Some(pause) = self.backlog.refuses(self.calls)
-        {
+        if let Some(pause) = self.backlog.refuses(self.calls, self.window.is_delayed()) {
             return Err(refusal("more calls wait than are served in time", pause));
         }
         Ok(())
+    }
+
+    fn note_served(&mut self, took: Duration, others: usize, is_small: bool) {
+        self.window.note_served(took, others, is_small);
+        if self.is_flooded() {
+            self.window.balance(took);
+        }
+    }
+
+    fn note_finished(&mut self) {
+        self.finished += 1;
+        self.backlog.note_finished();
+    }
+
+    fn is_flooded(&self) -> bool {
+        self.backlog.is_flood() && self.window.is_delayed()
     }
 
     fn note_calls(&mut self) {
@@ -366,9 +382,8 @@ impl State {
     }
 
     fn widen(&mut self) {
-        // In an overload, more turns would only move the queue to where it is not measured.
-        let is_overloaded = self.backlog.has_refused() && self.window.is_delayed();
-        if self.allowed().is_none() && !is_overloaded {
+        // In a flood, more turns would only move the queue to where it is not measured.
+        if self.allowed().is_none() && !self.is_flooded() {
             self.window.widen(self.calls);
         }
     }

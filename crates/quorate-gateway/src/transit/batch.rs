@@ -5,7 +5,7 @@ use super::{
     reply::{self, Reply},
 };
 use crate::base::{Failure, FailureKind, note_refusal};
-use futures_util::{TryStreamExt, stream::FuturesUnordered};
+use futures_util::{FutureExt, TryStreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -128,7 +128,11 @@ where
             let (positions, inputs) = members.into_iter().unzip();
             running.push(with_positions(positions, work(parameters, inputs)));
         }
-        let Some(ended) = running.try_next().await? else { break };
+        let Some(mut ended) = running.try_next().await? else { break };
+        // A refusal that has arrived must be seen before further groups begin.
+        while let Some(Some(more)) = running.try_next().now_or_never().transpose()? {
+            ended.extend(more);
+        }
         if let Some(failure) = first_throttled(ended.iter().map(|(_, result)| result)) {
             // Nodes would have to log a refusal for each of the remaining groups.
             let rest = std::mem::take(&mut groups).into_values().flatten();

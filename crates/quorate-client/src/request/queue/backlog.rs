@@ -26,6 +26,8 @@ struct Period {
     finished: u32,
     /// The most calls at once.
     peak: usize,
+    /// Whether calls have kept coming after the burst, faster than they finish.
+    is_flood: bool,
     has_refused: bool,
 }
 
@@ -42,7 +44,13 @@ impl Backlog {
             self.period = None;
             return;
         }
-        let begin = || Period { begun: Instant::now(), finished: 0, peak: 0, has_refused: false };
+        let begin = || Period {
+            begun: Instant::now(),
+            finished: 0,
+            peak: 0,
+            is_flood: false,
+            has_refused: false,
+        };
         let period = self.period.get_or_insert_with(begin);
         period.peak = period.peak.max(calls);
     }
@@ -58,8 +66,9 @@ impl Backlog {
     }
 
     /// Returns the time to retry, if a call behind `calls` others would wait for too long.
-    pub(super) fn refuses(&mut self, calls: usize) -> Option<Duration> {
-        let period = self.period.as_mut()?;
+    pub(super) fn refuses(&mut self, calls: usize, is_delayed: bool) -> Option<Duration> {
+        // While calls meet no queue, the pace shows only how far the window has opened.
+        let period = self.period.as_mut().filter(|period| is_delayed || period.has_refused)?;
         let age = period.begun.elapsed();
         // A loop that starts thousands of calls needs time for that, and slows their service down.
         let is_dense = age < BURST_SPAN + BURST_GAP.mul_f64(calls as f64);
@@ -69,6 +78,7 @@ impl Backlog {
         if is_burst || is_replacement {
             return None;
         }
+        period.is_flood = true;
         let mut room = self.finished.0;
         if age < self.longest_wait {
             room = room.max(f64::from(period.finished) * self.longest_wait.div_duration_f64(age));
@@ -78,8 +88,8 @@ impl Backlog {
         is_late.then(|| self.longest_wait / 5)
     }
 
-    /// Returns whether calls were refused since the window last had room.
-    pub(super) fn has_refused(&self) -> bool {
-        self.period.as_ref().is_some_and(|period| period.has_refused)
+    /// Returns whether the queue has outgrown a burst since the window last had room.
+    pub(super) fn is_flood(&self) -> bool {
+        self.period.as_ref().is_some_and(|period| period.is_flood)
     }
 }

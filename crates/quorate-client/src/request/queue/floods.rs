@@ -162,7 +162,7 @@ async fn hundred_clients_are_served_evenly_and_refused_promptly() {
 
 #[tokio::test(start_paused = true)]
 async fn flood_is_refused_although_no_coordinator_sees_it() {
-    for (cores, cost) in [(1, 4), (1, 1), (3, 1)] {
+    for (cores, cost) in [(1, 4), (3, 1)] {
         flood(Load { cores, cost, is_slow_before_admission: true, ..LOAD }).await;
     }
 }

@@ -4,7 +4,7 @@
 //! thus fill the coordinator's queue gradually, and learn of an overload before they have deepened it.
 //! Rounds are long at a distance, so there the window has a head start while calls meet no queue.
 
-use crate::timing::{DELAY_MARGIN, SLOW_CALL, WINDOW_MEMORY};
+use crate::timing::{DELAY_MARGIN, FLOOD_DELAY, SLOW_CALL, WINDOW_MEMORY};
 use quorate_rpc::{MAX_STREAMS, distance::Distance};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ const MAX_HEAD_START: usize = 128;
 
 pub(super) struct Window {
     /// The turns that calls have earned.
-    earned: usize,
+    earned: f64,
     /// The most turns at any distance.
     most: usize,
     distance: Distance,
@@ -30,16 +30,16 @@ pub(super) struct Window {
 impl Window {
     pub(super) fn new(most: usize) -> Self {
         let (distance, used_at) = (Distance::default(), Instant::now());
-        Self { earned: FIRST_TURNS, most, distance, is_delayed: false, used_at }
+        Self { earned: FIRST_TURNS as f64, most, distance, is_delayed: false, used_at }
     }
 
     pub(super) fn turns(&self) -> usize {
         let head_start = if self.is_delayed { 0 } else { self.distance.window(0) / 2 };
-        (self.earned + head_start.min(MAX_HEAD_START)).min(self.limit())
+        (self.earned() + head_start.min(MAX_HEAD_START)).min(self.limit())
     }
 
     pub(super) fn earned(&self) -> usize {
-        self.earned.min(self.limit())
+        (self.earned as usize).min(self.limit())
     }
 
     /// Returns the width at which the window stops growing.
@@ -53,12 +53,13 @@ impl Window {
 
     /// Sets the earned turns, but no fewer than a new client has.
     pub(super) fn set(&mut self, turns: usize) {
-        (self.earned, self.used_at) = (turns.max(FIRST_TURNS), Instant::now());
+        (self.earned, self.used_at) = (turns.max(FIRST_TURNS) as f64, Instant::now());
     }
 
     /// Adds a turn if one of the client's `calls` lacks one. Unused turns would be untested.
     pub(super) fn widen(&mut self, calls: usize) {
-        self.set(self.earned + usize::from(self.earned < calls.min(self.limit())));
+        self.earned += f64::from(self.earned() < calls.min(self.limit()));
+        self.used_at = Instant::now();
     }
 
     /// Records a served call that began beside `others`. Only a small one shows the distance.
@@ -66,9 +67,21 @@ impl Window {
         if is_small {
             self.distance.note(Instant::now(), took, others);
         }
+        self.is_delayed = self.delay(took) > DELAY_MARGIN;
+    }
+
+    /// Follows a delayed call of a flood: halves the window in a round of long delays, and otherwise
+    /// adds a turn in a round. Clients that share a bottleneck thus arrive at even windows.
+    pub(super) fn balance(&mut self, took: Duration) {
+        let step = if self.delay(took) > FLOOD_DELAY { -0.5 } else { self.earned.recip() };
+        self.earned = (self.earned + step).min(self.limit() as f64).max(FIRST_TURNS as f64);
+        self.used_at = Instant::now();
+    }
+
+    /// Returns the part of a call's duration that the distance does not explain.
+    fn delay(&self, took: Duration) -> Duration {
         // A client that starts in an overload has seen only queues, and must not take them for distance.
-        let distance = self.distance.get().unwrap_or_default().min(SLOW_CALL);
-        self.is_delayed = took > distance * 3 / 2 + DELAY_MARGIN;
+        took.saturating_sub(self.distance.get().unwrap_or_default().min(SLOW_CALL) * 3 / 2)
     }
 
     pub(super) fn restart_if_stale(&mut self) {
