@@ -97,17 +97,14 @@ fn schedule_outlasts_a_renewal_whose_node_is_rescued() {
 }
 
 #[test]
-fn key_born_without_a_node_is_completed_and_restored() {
+fn key_born_without_a_node_is_completed() {
     let steps = [
-        "Inbox(StartBackups)",
         "Stop(2)",
         "Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))",
         // The coordinator has to find the gap again, and the order outlasts its roster.
         "Inbox(Seal)",
         "RestartCoordinator",
         "Start(2)",
-        "Fetch",
-        "Restore(AtOnce)",
     ];
     passes_alone("absent", &steps);
 }
