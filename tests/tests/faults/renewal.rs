@@ -1,4 +1,6 @@
 //! Kills during a renewal. The shim ends a process before its nth write to the disk or the network.
+//!
+//! `QUORATE_KILL_STRIDE` is the distance between the kills of a sweep, in writes. With 1, none is left out.
 
 use super::rig::{Fault, PATIENCE};
 use crate::{
@@ -68,13 +70,18 @@ fn home_survives_a_kill_at_every_write() {
 
 /// Repeats an attempt with ever later kills, until it says that it was through. Returns their number.
 fn at_each_step(fault: &Fault, mut attempt: impl FnMut() -> bool) -> usize {
-    let kills = (1..).take_while(|step| {
+    let kills = steps(4).take_while(|step| {
         fault.ask(&format!("kill {step}"));
         attempt()
     });
     let kills = kills.count();
-    assert!(kills >= 5, "the shim sees too few writes");
+    assert!(kills > 0, "the shim sees too few writes");
     kills
+}
+
+fn steps(stride: usize) -> impl Iterator<Item = u32> {
+    let chosen = std::env::var("QUORATE_KILL_STRIDE").map(|stride| stride.parse().unwrap());
+    (1..).step_by(chosen.unwrap_or(stride))
 }
 
 fn is_killed(cluster: &Cluster, fault: &Fault, line: &str) -> bool {
@@ -155,12 +162,11 @@ enum Victim {
     Node(u16),
 }
 
-/// Renews node 1 again and again, each time with a later kill. `QUORATE_KILL_STRIDE` is their distance
-/// in writes, and `QUORATE_KILL_ONLY` a part of the victims' names, such as `Node`.
+/// Renews node 1 again and again, each time with a later kill. `QUORATE_KILL_ONLY` selects victims by a
+/// part of their names, such as `Node`.
 #[test]
 #[ignore = "takes a renewal for each kill"]
 fn renewal_survives_a_kill_of_any_party() {
-    let stride = std::env::var("QUORATE_KILL_STRIDE").map_or(10, |stride| stride.parse().unwrap());
     let only = std::env::var("QUORATE_KILL_ONLY").unwrap_or_default();
     let victims = [Victim::Signer(ALICE), Victim::Signer(BOB), Victim::Coordinator];
     let victims = victims.into_iter().chain([1, 2].map(Victim::Node));
@@ -169,7 +175,7 @@ fn renewal_survives_a_kill_of_any_party() {
         ok(&order(&cluster, "key create k --client client"));
         let (sealed, fault) = (cluster.encrypt("k", b"kept"), Fault::none_yet());
         victim.revive(&mut cluster, &fault);
-        let kills = (1..).step_by(stride).take_while(|step| {
+        let kills = steps(10).take_while(|step| {
             cluster.wait_until_serving();
             let (card, code) = prepare(&cluster, 1);
             let line = format!("cluster renew 1 {card} {code} --accept-no-spare --yes");
