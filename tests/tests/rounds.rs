@@ -73,6 +73,11 @@ fn transit(cluster: &Cluster, tap: &Tap) {
     // Without pins, the nodes confirm the holder's orders about the mount and the key.
     forget_pins(cluster);
     tap.expect("GetKey KeyState*3 | Call*6 | Evaluate", || gateway.post("decrypt/c", &sealed[2]));
+    // The search for a free name drops its guesses, so the number of its look-ups varies.
+    for look_up in ["GetKey", "KeyState"] {
+        tap.ignore(look_up);
+    }
+    tap.expect("Submit | Submit | Call*3", || gateway.post("keys/d", &json!({})));
 }
 
 fn changes(cluster: &Cluster, tap: &Tap, gateway: &Transit) {
