@@ -75,7 +75,16 @@ impl Ordering<'_> {
         }
         let holds = |node| posted.holders.contains_key(&node);
         let rule = self.operator.client().owner_rule_among(&holds).await;
-        rule.is_some_and(|rule| rule.awaited(cluster.roster(), obeys).is_some())
+        let roster = cluster.roster();
+        match (rule, notice) {
+            (Some(rule), _) => rule.awaited(roster, obeys).is_some(),
+            // The first rule has no pin to stand in for a reading that fails, but names its own nodes.
+            (None, Notice::OwnerRule(first)) => first.nodes(&cluster).is_some_and(|own| {
+                let obeying = own.own(roster).into_iter().filter(|node| obeys(*node));
+                obeying.count() < own.blocking(roster)
+            }),
+            (None, _) => false,
+        }
     }
 
     async fn state_of_rule(&self, posted: &Posted) -> State {
