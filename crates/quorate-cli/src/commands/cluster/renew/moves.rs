@@ -138,6 +138,8 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
     let successors: Vec<_> =
         moving.filter_map(|open| cluster.roster().node(open.old.node.index)).collect();
     let begun = Instant::now();
+    // A node that is busy catching up may miss one status, which must not end a long wait.
+    let mut last_seen = begun;
     loop {
         let status = operator.status().await?;
         let mut absent = successors.iter().filter_map(|entry| {
@@ -146,18 +148,19 @@ async fn await_successors(operator: &Operator, identities: &Identities) -> Resul
             is_absent.then(|| (&entry.name, node.and_then(hint::obstacle)))
         });
         let Some((name, obstacle)) = absent.next() else { return Ok(()) };
-        let (limit, advice) = match obstacle {
+        let (end, advice) = match obstacle {
             // It has switched, and first gets the orders of all keys.
             Some(Obstacle::Waiting) => {
-                (RENEWAL_CATCH_UP, "It is still in quarantine: see quorate cluster status")
+                last_seen = Instant::now();
+                (begun + RENEWAL_CATCH_UP, "It is still in quarantine: see quorate cluster status")
             }
             _ => (
-                RENEWAL_WAIT,
+                last_seen + RENEWAL_WAIT,
                 "If it runs and has not switched, its administrator gives it this home's roster.json: \
                  quorate-node renew --roster FILE",
             ),
         };
-        if begun.elapsed() >= limit {
+        if Instant::now() >= end {
             let text = format!(
                 "{name} does not serve under its new identity, so no key has moved. {advice}. To \
                  continue, run: quorate cluster renew"
