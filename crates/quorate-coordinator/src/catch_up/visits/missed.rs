@@ -57,13 +57,15 @@ impl Visit {
         None
     }
 
-    /// Performs the regular comparison, if any node has changed since the last one. With few keys
+    /// Performs the regular comparison, if any node differs or has changed since. With few keys
     /// that is a whole catch-up. With many it leaves out their epochs, which take minutes to compare,
     /// and which only an absent node misses.
     pub(super) async fn compare_orders(&self, next: &mut Findings) {
         let (catch_up, node) = (&self.catch_up, self.node);
         let summaries = catch_up.nodes.summaries(Deadline::after(timing::LOOKUP_TIMEOUT)).await;
-        if Summaries::are_unchanged(summaries.as_ref(), lock(&catch_up.compared).get(&node)) {
+        // A node may have refused an order for a reason that passes without a commit, such as its clock.
+        let equal = summaries.as_ref().filter(|summaries| summaries.has_all_orders(node));
+        if Summaries::are_unchanged(equal, lock(&catch_up.compared).get(&node)) {
             return;
         }
         if !catch_up.orders.inventory.is_large() {
