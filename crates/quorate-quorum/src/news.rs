@@ -45,6 +45,10 @@ impl Pool {
     ) -> Result<Vec<u8>, Fault> {
         let unknown = || Fault::unavailable(format!("the roster here has no node {node}"));
         let channel = self.channel(node).ok_or_else(unknown)?;
+        // A call to a silent node outlives its caller, so anybody could pile questions up.
+        if self.is_silent(node) {
+            return Err(Fault::unavailable("no answer in time"));
+        }
         let request = NewsRequest { node: 0, question };
         answer(self.unless_silent(node, deadline, ask(channel, request, deadline)).await?)
     }
