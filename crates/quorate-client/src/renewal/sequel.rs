@@ -41,6 +41,8 @@ pub struct Sequel {
     pub stuck: Vec<String>,
     /// The versions among these that never can, such as a hybrid one whose seating is used up.
     pub immovable: Vec<String>,
+    /// Whether some key is among them only because of an outage.
+    pub is_interrupted: bool,
 }
 
 /// The numbers of some papers, by kind.
@@ -122,11 +124,14 @@ impl Sequel {
         let names = admin.existing_keys().await?.into_iter().map(|name| (name.clone(), name));
         let step = |name| derive(operator.for_task(), name, Arc::clone(&basis));
         let batch = run_batch(names.collect(), AT_ONCE, |_: &KeySequel| true, step, progress).await;
+        let is_outage =
+            |error: &AdminError| matches!(error, AdminError::Call(e) if e.is_retryable());
         let mut sequel = Self {
             basis: Basis::clone(&basis),
             lanes: Vec::new(),
             stuck: Vec::new(),
             immovable: Vec::new(),
+            is_interrupted: batch.failed.iter().any(|(_, error)| is_outage(error)),
         };
         // A name that no order has created is only the coordinator's word.
         let unread = batch.failed.iter().filter(|(_, e)| !matches!(e, AdminError::NoKey(_)));

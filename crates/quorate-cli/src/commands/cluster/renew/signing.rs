@@ -3,7 +3,7 @@
 //! A signer signs the sequel first. So a roster that has its signatures never lacks those of its moves.
 
 use super::{
-    ClusterRenew, SHOWN, canaries, describe, read_identities, read_sequel, sign_papers, told,
+    ClusterRenew, SHOWN, canaries, describe, read_identities, read_sequel, sign_papers, stuck, told,
 };
 use crate::{
     commands::{
@@ -113,6 +113,14 @@ async fn sign_sequel(
     let mut sequel = read_sequel(operator, roster).await?;
     if roster_lines.is_some() {
         refuse_immovable(&sequel.immovable)?;
+        // The roster would get this signature, and the moves of the unread keys would not.
+        if sequel.is_interrupted {
+            let text = format!(
+                "nothing is signed, since not every key could be read; run this command again:\n{}",
+                stuck(&sequel).join("\n")
+            );
+            return Err(Failure::with_code(code::NO_QUORUM, text));
+        }
     }
     let awaiting = sequel.awaiting(&operator.identity().public());
     if roster_lines.is_none() && awaiting.is_empty() {
