@@ -1,5 +1,6 @@
 //! Threshold RSA through its public interface, with OpenSSL and Wycheproof as references.
 
+mod checks;
 mod committee;
 mod keys;
 mod liars;

@@ -119,6 +119,8 @@ fn a_slot_yields_its_share_only_in_its_own_ciphertext_and_context() {
     assert_eq!(*expected(&slots[1]).unwrap(), shares[1]);
     // A slot that the sender has filled wrongly accuses no node.
     assert!(expected(&slots[0]).is_none());
+    let (sealed, no_seat) = ((&ciphertext, &key), (3, &slots[0]));
+    assert!(hybrid::expected_share(&binding, b"hr", sealed, &sharing, no_seat).is_none());
     // A thief gets a valid proof for the slots only with a point `U` of its own.
     assert_ne!(share(b"hr", &own, 1), shares[1]);
     assert_ne!(share(b"crm", &verified, 1), shares[1]);

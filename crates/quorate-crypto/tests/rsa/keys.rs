@@ -18,7 +18,7 @@ pub(crate) fn fields(der: &[u8]) -> Vec<Vec<u8>> {
     fields
 }
 
-fn encode(fields: &[Vec<u8>]) -> Vec<u8> {
+pub(crate) fn encode(fields: &[Vec<u8>]) -> Vec<u8> {
     let element = |tag: u8, content: &[u8]| match (content.len() as u16).to_be_bytes() {
         [0, low @ 0..=0x7f] => [&[tag, low], content].concat(),
         [0, low] => [&[tag, 0x81, low], content].concat(),

@@ -80,6 +80,21 @@ fn wrong_signers_and_batches_are_refused() {
 }
 
 #[test]
+fn no_attempt_has_more_signers_than_a_committee() {
+    let (own, secret) = (ShareIndex::new(1).unwrap(), share(Curve::P256, 2, 1));
+    let identity = identity(own);
+    for (t, expected) in [(64, None), (65, Some(AttemptError::Signers))] {
+        let members = (1..=t).map(|x| (ShareIndex::new(x).unwrap(), identity.public()));
+        let t = Threshold::new(t, 65).unwrap();
+        // This signer makes no offers, which would take a second.
+        let signer =
+            Signer::new(&identity, &CLUSTER, b"", &secret.public(), t, own, &secret).earlier();
+        let begun = signer.begin(b"", &members.collect::<Vec<_>>(), SIGN, &mut rand::rng());
+        assert_eq!(begun.err(), expected);
+    }
+}
+
+#[test]
 fn presignature_split_between_messages_signs_neither() {
     let quorum = Quorum::warm(Curve::P256);
     let messages = [b"one", b"two"];
