@@ -9,7 +9,7 @@
 
 use super::{
     Attempt, AttemptError, Curve, CurvePoint, Letter, Partial, ROUNDS, Signer, Step, Task,
-    attempt::Stage, combine, digest,
+    attempt::Stage, combine, digest, v2::rounds::MULTIPLY_LEN,
 };
 use crate::{
     IdentityKey, ShareIndex, Threshold,
@@ -26,7 +26,10 @@ const PRESIGN: u8 = 16;
 
 /// Returns an input for each round, editor, curve and task, from which a fuzzer starts.
 pub fn seeds() -> impl Iterator<Item = Vec<u8>> {
-    (0..2 * PRESIGN).map(|choices| vec![choices, 0, 0, 0, 200, 1])
+    // Random edits rarely hit a point: this is the sign of the last `Γ` in a letter of 67 kB.
+    let [.., high, middle, low] = (MULTIPLY_LEN - 65).to_be_bytes();
+    let point = vec![BY_SENDER | 2, 0, high, middle, low, 1];
+    (0..2 * PRESIGN).map(|choices| vec![choices, 0, 0, 0, 200, 1]).chain([point])
 }
 
 /// Runs one attempt with an edited letter.
