@@ -1,0 +1,154 @@
+"""Finds the checks that can be removed unnoticed. See "Mutants" in CONTRIBUTING.md."""
+
+# ruff: noqa: S603, S607
+
+import argparse
+import json
+import os
+import re
+import resource
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+import plant
+
+ROOT = Path(__file__).resolve().parents[2]
+WORK = ROOT / "target" / "mutants"
+COPY = WORK / "source"
+# The test programs of each crate. `--lib` would build those of all crates, so unit tests become a target.
+PROGRAMS = {
+    "crypto": ["crypto_units", "crypto"],
+    "ceremony": ["ceremonies"],
+    "types": ["types_units", "types", "orders"],
+}
+# Schemes without mutants, and the first ECDSA engine, which takes seconds to pair.
+SKIPPED = re.compile(r"^(frost|voprf|vectors|sign|stream|envelope|answer|dealing|wycheproof)|::v1::")
+# Tests that need more CPU time are left out.
+SLOW_SECONDS = 4
+
+
+@dataclass
+class Test:
+    name: str
+    command: list[str]
+    crate: str
+
+    def run(self, variables: dict[str, str], limit: int) -> tuple[bool, float]:
+        """Returns whether the test passes, and its seconds of CPU."""
+        before = sum(os.times()[2:4])
+        result = subprocess.run(
+            self.command,
+            cwd=COPY / "mutated" / f"quorate-{self.crate}",
+            env=os.environ | variables | {"RUST_BACKTRACE": "0", "PROPTEST_MAX_SHRINK_ITERS": "0"},
+            capture_output=True,
+            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_CPU, (limit, limit)),
+        )
+        return result.returncode == 0, sum(os.times()[2:4]) - before
+
+
+def copy_source(mutants: list[plant.Mutant]) -> None:
+    """Writes only what has changed, so that a new test compiles no library."""
+    listed = subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True)
+    files = {name: (ROOT / name).read_bytes() for name in listed.splitlines() if (ROOT / name).is_file()}
+    for name in {mutant.file for mutant in mutants}:
+        switch = "crate::mutant::on" if "quorate-crypto" in name else "quorate_crypto::mutant::on"
+        numbered = [(number, mutant) for number, mutant in enumerate(mutants) if mutant.file == name]
+        files[name] = plant.planted(files[name], numbered, switch).encode()
+    files["crates/quorate-crypto/src/mutant.rs"] = files["tests/mutants/switch.rs"]
+    files["crates/quorate-crypto/src/lib.rs"] += b"pub mod mutant;\n"
+    for crate in ("crypto", "types"):
+        target = f'\n[[test]]\nname = "{crate}_units"\npath = "src/lib.rs"\n'
+        files[f"crates/quorate-{crate}/Cargo.toml"] += target.encode()
+    # As for the planted bugs: under another path, no artifact replaces a real one.
+    files["Cargo.toml"] = files["Cargo.toml"].replace(b'"crates/', b'"mutated/')
+    # Only the model, which is left out, needs the optimisation.
+    files["Cargo.toml"] = files["Cargo.toml"].replace(b"quorate-ceremony = { opt-level = 2 }", b"")
+    for name, content in files.items():
+        path = COPY / re.sub("^crates/", "mutated/", name)
+        if not path.exists() or path.read_bytes() != content:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
+
+
+def build(crates: list[str]) -> list[Test]:
+    programs = {program: crate for crate in crates for program in PROGRAMS[crate]}
+    command = ["cargo", "test", "--workspace", "--locked", "--no-run", f"--target-dir={ROOT / 'target'}"]
+    command += ["--message-format=json", *(f"--test={program}" for program in programs)]
+    result = subprocess.run(command, cwd=COPY, stdout=subprocess.PIPE, text=True)
+    tests = []
+    for message in map(json.loads, result.stdout.splitlines()):
+        if message.get("message", {}).get("level") == "error":
+            print(message["message"]["rendered"], file=sys.stderr)
+        if (path := message.get("executable")) and (program := message["target"]["name"]) in programs:
+            names = re.findall(r"(.*): test", subprocess.check_output([path, "--list"], text=True))
+            names = [name for name in names if programs[program] != "crypto" or not SKIPPED.search(name)]
+            tests += [Test(f"{program} {name}", [path, "--exact", name], programs[program]) for name in names]
+    result.check_returncode()
+    return tests
+
+
+def reach(test: Test) -> tuple[float, list[int]]:
+    """Runs a test without mutants. Returns its seconds, and the mutants that it could notice."""
+    record = WORK / "reached"
+    record.write_text("")
+    passes, seconds = test.run({"QUORATE_REACHED": str(record)}, SLOW_SECONDS)
+    if not passes:
+        print(f"left out, {'slow' if seconds > SLOW_SECONDS - 0.5 else 'FAILS'}: {test.name}", flush=True)
+    return seconds, [int(line) for line in record.read_text().split()] if passes else []
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("crates", nargs="*", default=list(PROGRAMS), help="crypto, ceremony or types")
+    parser.add_argument(
+        "--iterate", action="store_true", help="keep the last results, and run only new tests"
+    )
+    parser.add_argument("--seconds", type=float, default=10, help="the most CPU time for one mutant")
+    options = parser.parse_args()
+
+    mutants = plant.mutants(ROOT)
+    names = [mutant.name for mutant in mutants]
+    saved = WORK / "results.json"
+    state = {"mutants": names, "reach": {}, "caught": {}, "tried": {}}
+    if options.iterate:
+        state = json.loads(saved.read_text())
+        if state["mutants"] != names:
+            sys.exit("the verifying code has changed: run without --iterate")
+    else:
+        shutil.rmtree(WORK, ignore_errors=True)
+    copy_source(mutants)
+    tests = build(options.crates)
+    state["reach"] |= {test.name: reach(test) for test in tests if test.name not in state["reach"]}
+    saved.write_text(json.dumps(state))
+    tests.sort(key=lambda test: state["reach"][test.name][0])
+
+    explained = set((ROOT / "tests/mutants/survivors.txt").read_text().splitlines())
+    chosen = [(n, m) for n, m in enumerate(mutants) if m.name.split("/")[0] in options.crates]
+    missed = 0
+    for number, mutant in chosen:
+        tried, spent = state["tried"].setdefault(str(number), []), 0.0
+        for test in tests:
+            if str(number) in state["caught"] or spent > options.seconds or mutant.name in explained:
+                break
+            if number in state["reach"][test.name][1] and test.name not in tried:
+                passes, seconds = test.run({"QUORATE_MUTANT": str(number)}, 2 * SLOW_SECONDS)
+                tried.append(test.name)
+                spent += seconds
+                if not passes:
+                    state["caught"][str(number)] = test.name
+        if str(number) not in state["caught"] and mutant.name not in explained:
+            missed += 1
+            print(f"{mutant.name}  (line {mutant.node.start_point.row + 1}, {len(tried)} tests)", flush=True)
+    saved.write_text(json.dumps(state))
+    caught = sum(str(number) in state["caught"] for number, _ in chosen)
+    print(
+        f"{len(chosen)} mutants: {caught} caught, {len(chosen) - caught - missed} explained, {missed} missed"
+    )
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
