@@ -56,7 +56,11 @@ pub(crate) fn administer(cluster: &Cluster, node: u16, line: &str) -> Output {
 
 /// Makes a node's next identity. Returns the option with its card, and the one with its code.
 pub(crate) fn prepare(cluster: &Cluster, node: u16) -> (String, String) {
-    let (made, card) = (administer(cluster, node, "renew"), cluster.home(&format!("{node}.card")));
+    prepare_by(cluster, node, "renew")
+}
+
+fn prepare_by(cluster: &Cluster, node: u16, line: &str) -> (String, String) {
+    let (made, card) = (administer(cluster, node, line), cluster.home(&format!("{node}.card")));
     fs::write(&card, ok(&made)).unwrap();
     let code = stderr(&made).lines().find_map(|l| Some(l.strip_prefix("code: ")?.to_owned()));
     (format!("--node-file {}", card.display()), format!("--code {}", code.unwrap()))

@@ -1,6 +1,6 @@
 //! A hybrid version whose seating renewals use up.
 
-use super::{ALICE, REFUSED, administer, ends, has, prepare, report, run, until};
+use super::{ALICE, REFUSED, administer, ends, has, prepare, prepare_by, report, run, until};
 use crate::operators::forge;
 use quorate_client::Home;
 use quorate_crypto::IdentityKey;
@@ -34,14 +34,16 @@ fn status_demands_re_encryption_before_renewals_stop() {
     ok(&run(&cluster, ALICE, "key schedule-deletion vault --version 1 --days 7 --yes"));
     cluster.pass(Duration::from_secs(8 * 86_400));
     until(|| finding(&cluster).is_null());
-    ok(&administer(&cluster, 3, "renew --fresh"));
-    ok(&renew(&cluster, 3));
+    ok(&approve(&cluster, 3, prepare_by(&cluster, 3, "renew --fresh")));
     assert_eq!(ok(&cluster.decrypt(&resealed.stdout)), "payroll");
     ok(&administer(&cluster, 3, "erase-former"));
 }
 
 fn renew(cluster: &Cluster, node: u16) -> Output {
-    let (card, code) = prepare(cluster, node);
+    approve(cluster, node, prepare(cluster, node))
+}
+
+fn approve(cluster: &Cluster, node: u16, (card, code): (String, String)) -> Output {
     run(cluster, ALICE, &format!("cluster renew {node} {card} {code} --accept-no-spare --yes"))
 }
 
