@@ -12,9 +12,9 @@
 //! aggregate:  z = Σ z_i;  the signature is R ‖ z                              (client, §5.3)
 //! ```
 //!
-//! The crate `frost-ed25519` does the arithmetic, with shares from Quorate's own dealings. Its key
-//! generation, refresh and repair are not used (`SECURITY.md`). It depends on an older dalek and an
-//! older `rand_core`, so all values pass to it as bytes, in `border.rs`.
+//! The crate `frost-core` derives nonces, binding factors, challenges and signature shares, over the
+//! group and the hashes of `suite.rs`. Shares come from Quorate's own dealings: its key generation,
+//! refresh and repair are not used (`SECURITY.md`).
 //!
 //! # Security
 //! Two messages signed with one nonce pair give two equations in `d + ρ·e` and `s_i`, and three
@@ -28,6 +28,7 @@ mod aggregate;
 mod border;
 mod round1;
 mod round2;
+mod suite;
 mod verify;
 
 #[cfg(test)]

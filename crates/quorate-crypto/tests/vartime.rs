@@ -21,6 +21,8 @@ const ALLOWED: &[(&str, &str, usize, &str)] = &[
         2,
         "verifier: received proof and point, over either group",
     ),
+    ("frost/round2.rs", "vartime_multiscalar_mul", 1, "signers' commitments, hashed factors"),
+    ("frost/suite.rs", "vartime_double_scalar_mul_basepoint", 1, "order of a received point"),
     ("group/arithmetic.rs", "vartime_schnorr", 4, "its definitions"),
     ("group/arithmetic.rs", "vartime_sum", 5, "its definitions, and a verifier's sum"),
     ("group/arithmetic.rs", "vartime_multiscalar_mul", 2, "the definitions of vartime_sum"),
@@ -80,11 +82,11 @@ fn only_one_file_names_vsss_rs() {
     }
 }
 
-/// `frost-ed25519` lets a nonce be used twice. The module `frost` prevents that.
+/// `frost-core` lets a nonce be used twice. The module `frost` prevents that.
 #[test]
-fn only_the_frost_module_names_frost_ed25519() {
+fn only_the_frost_module_names_frost_core() {
     for (file, code) in sources() {
-        assert!(!code.contains("frost_ed25519") || file.starts_with("frost/"), "{file}");
+        assert!(!code.contains("frost_core") || file.starts_with("frost/"), "{file}");
     }
 }
 

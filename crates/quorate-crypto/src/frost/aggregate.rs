@@ -3,8 +3,9 @@
 
 use super::{
     SHARE_LEN, SIGNATURE_LEN,
-    border::{self, Barred},
+    border::{self, Barred, Identifier},
     round2::SigningSet,
+    suite::Suite,
 };
 use crate::{
     index::{ShareIndex, Threshold},
@@ -12,11 +13,10 @@ use crate::{
 };
 use curve25519_dalek::Scalar;
 use ed25519_dalek::{Signature, VerifyingKey};
-use frost_core::{
-    Group as _, compute_binding_factor_list, compute_group_commitment, verify_signature_share,
-};
-use frost_ed25519::{Ed25519Group, Identifier, keys::PublicKeyPackage, round2::SignatureShare};
+use frost_core::{Group, round2::SignatureShare, verify_signature_share};
 use std::{collections::BTreeMap, fmt};
+
+type PublicKeyPackage = frost_core::keys::PublicKeyPackage<Suite>;
 
 /// The reason for which shares give no signature.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +39,7 @@ pub enum AggregateError {
 }
 
 /// The public values against which signature shares are verified: `t`, `Y` and the `Y_i` of an
-/// epoch's holders, in the form that the crate `frost-ed25519` needs. A client makes them once for
+/// epoch's holders, in the form that the crate `frost-core` needs. A client makes them once for
 /// an epoch, since each point costs a check that it is of prime order.
 ///
 /// Holders whose `Y_i` is the identity are left out. A dealer that sees the others' dealings first
@@ -94,7 +94,7 @@ impl PublicShares {
                 got: shares.len(),
             });
         }
-        // `frost-ed25519` names signers by its own identifiers. This map leads back to the nodes.
+        // `frost-core` names signers by its own identifiers. This map leads back to the nodes.
         let names: BTreeMap<Identifier, ShareIndex> = by_signer
             .keys()
             .map(|i| Ok((border::identifier(*i)?, *i)))
@@ -143,7 +143,7 @@ impl PublicShares {
 
     /// Returns `R ‖ Σ z_i` if it is a valid signature.
     ///
-    /// `frost_ed25519::aggregate` would verify it too, but in constant time, which public values do
+    /// `frost_core::aggregate` would verify it too, but in constant time, which public values do
     /// not need and which costs more than all other steps.
     fn sum<'a>(
         &self,
@@ -155,12 +155,8 @@ impl PublicShares {
             // A share that is not reduced mod ℓ is invalid (RFC 9591, §5.3).
             z += Option::<Scalar>::from(Scalar::from_canonical_bytes(*share))?;
         }
-        let package = set.package();
-        let key = self.package.verifying_key();
-        // R = Σ D_i + ρ_i·E_i; z = Σ z_i
-        let factors = compute_binding_factor_list(package, key, &[]).ok()?;
-        let point = compute_group_commitment(package, &factors).ok()?.to_element();
-        let r = Ed25519Group::serialize(&point).ok()?;
+        let (_, point) = set.bind(self.package.verifying_key())?;
+        let r = <Suite as Group>::serialize(&point).ok()?;
         let signature = Signature::from_components(r, z.to_bytes());
         // Verifiers differ in what they tolerate, but all accept a strictly valid signature.
         self.key.verify_strict(set.message(), &signature).ok()?;

@@ -14,10 +14,10 @@ use curve25519_dalek::{
     constants::{ED25519_BASEPOINT_POINT, EIGHT_TORSION},
     scalar::Scalar,
 };
-use frost_ed25519::{SigningPackage, round1, round2};
+use frost_core::{SigningPackage, round1, round2};
 use std::collections::BTreeMap;
 
-/// `frost-ed25519` takes nonces by reference, so one pair can sign three messages. The shares `z_k
+/// `frost-core` takes nonces by reference, so one pair can sign three messages. The shares `z_k
 /// = d + ρ_k·e + c_k·λ·s` are then three linear equations in `d`, `e` and `s`. An eavesdropper
 /// computes all other values from the messages and the commitments.
 #[test]
@@ -259,7 +259,7 @@ fn malleable_signatures_are_refused() {
 fn rho_and_challenge(
     key: &[u8; 32],
     message: &[u8],
-    signers: &[(u16, &round1::SigningCommitments)],
+    signers: &[(u16, &border::SigningCommitments)],
 ) -> (Scalar, Scalar) {
     use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
     use sha2::{Digest, Sha512};

@@ -1,6 +1,6 @@
-//! Conversions to the types of `frost-ed25519`, all by bytes: indices, shares, points and
-//! randomness.
+//! Conversions to the types of `frost-core`: indices, shares, points and randomness.
 
+use super::suite::Suite;
 use crate::{
     group::Element,
     hash::{Label, hash},
@@ -8,12 +8,16 @@ use crate::{
     index::ShareIndex,
     secret::{SecretBytes, SecretScalar},
 };
-use frost_ed25519::{
-    Identifier, VerifyingKey,
-    keys::{SigningShare, VerifyingShare},
-    rand_core as rand_core_06,
-};
 use rand_core::CryptoRng;
+
+pub(super) type Identifier = frost_core::Identifier<Suite>;
+pub(super) type KeyPackage = frost_core::keys::KeyPackage<Suite>;
+pub(super) type SigningCommitments = frost_core::round1::SigningCommitments<Suite>;
+pub(super) type SigningNonces = frost_core::round1::SigningNonces<Suite>;
+pub(super) type SigningPackage = frost_core::SigningPackage<Suite>;
+pub(super) type VerifyingKey = frost_core::VerifyingKey<Suite>;
+type SigningShare = frost_core::keys::SigningShare<Suite>;
+type VerifyingShare = frost_core::keys::VerifyingShare<Suite>;
 
 /// A conversion has failed. That would be a bug in this crate, since all values here are valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +32,7 @@ pub(super) fn signing_share(share: &SecretScalar) -> Result<SigningShare, Barred
     SigningShare::deserialize(&share.to_bytes()[..]).map_err(|_| Barred)
 }
 
-/// Converts a verifying share. `frost-ed25519` decodes it as strictly as this crate: it refuses the
-/// identity and points with torsion, which include all points with a second encoding.
+/// Converts a verifying share. The suite refuses the identity.
 pub(super) fn verifying_share(point: &Element) -> Result<VerifyingShare, Barred> {
     // The bytes of a ristretto255 point could decode as an unrelated point of edwards25519.
     let Element::Edwards(_) = point else { return Err(Barred) };

@@ -1,10 +1,10 @@
 //! Round one: a node draws a nonce pair and commits to it, before it knows the message.
 
 use super::{
-    border::{Rng06, hedged},
+    border::{Rng06, SigningCommitments, SigningNonces, hedged},
     round2::KeyShare,
 };
-use frost_ed25519::round1::{NonceCommitment, SigningCommitments, SigningNonces};
+use frost_core::round1::NonceCommitment;
 use rand_core::CryptoRng;
 use std::fmt;
 

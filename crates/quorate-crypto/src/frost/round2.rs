@@ -2,15 +2,20 @@
 
 use super::{
     SHARE_LEN,
-    border::{self, Barred},
+    border::{self, Barred, KeyPackage, SigningPackage, VerifyingKey},
     round1::{NonceCommitments, NoncePair},
+    suite::{Point, Suite},
 };
 use crate::{
     index::{ShareIndex, Threshold},
     secret::SecretScalar,
     sharing::Commitments,
 };
-use frost_ed25519::{SigningPackage, keys::KeyPackage, round2};
+use curve25519_dalek::{EdwardsPoint, Scalar, traits::VartimeMultiscalarMul};
+use frost_core::{
+    BindingFactorList, challenge, compute_binding_factor_list, derive_interpolating_value,
+    round2::compute_signature_share,
+};
 use std::{collections::BTreeMap, fmt};
 
 /// The reason for which a share cannot sign.
@@ -22,7 +27,7 @@ pub enum KeyShareError {
     /// The caller's fault: the share is not this node's in this epoch.
     #[error("the share does not lie on the committed polynomial at index {0}")]
     Share(ShareIndex),
-    /// A bug in this crate: the share is valid, and `frost-ed25519` refuses it.
+    /// A bug in this crate: the share is valid, and `frost-core` refuses it.
     #[error("alarm: a verified share is refused by the signature scheme (a bug)")]
     Barred,
 }
@@ -92,7 +97,7 @@ impl KeyShare {
     }
 }
 
-/// Converts a share and its public values to the form that `frost-ed25519` needs.
+/// Converts a share and its public values to the form that `frost-core` needs.
 fn key_package(
     index: ShareIndex,
     share: &SecretScalar,
@@ -155,6 +160,24 @@ impl SigningSet {
     pub(super) const fn package(&self) -> &SigningPackage {
         &self.package
     }
+
+    /// Returns the binding factors `ρ_i` and `R = Σ D_i + ρ_i·E_i` (§4.4, §4.5).
+    ///
+    /// `frost-core` has this sum too, but its generic algorithm takes twice as long.
+    pub(super) fn bind(&self, key: &VerifyingKey) -> Option<(BindingFactorList<Suite>, Point)> {
+        // This fails for a commitment that is the identity.
+        let factors = compute_binding_factor_list(&self.package, key, &[]).ok()?;
+        let signers = self.package.signing_commitments();
+        let weights = signers.keys().map(|signer| {
+            let bytes = factors.get(signer)?.serialize().try_into().ok()?;
+            Scalar::from_canonical_bytes(bytes).into_option()
+        });
+        let weights: Vec<Scalar> = weights.collect::<Option<_>>()?;
+        let hiding: EdwardsPoint = signers.values().map(|pair| pair.hiding().value().value).sum();
+        let binding = signers.values().map(|pair| pair.binding().value().value);
+        let point = hiding + EdwardsPoint::vartime_multiscalar_mul(weights, binding);
+        Some((factors, point.into()))
+    }
 }
 
 impl fmt::Debug for SigningSet {
@@ -188,7 +211,16 @@ pub fn sign(
         let expected = key.threshold.get();
         return Err(SignError::TooFew { expected, got: set.signers.len() });
     }
-    let share = round2::sign(&set.package, nonces.expose(), &key.package)
-        .map_err(|_| SignError::Degenerate)?;
-    share.serialize().try_into().map_err(|_| SignError::Degenerate)
+    share(&nonces, set, &key.package).ok_or(SignError::Degenerate)
+}
+
+/// Takes the steps of `frost_core::round2::sign` that follow its checks.
+fn share(nonces: &NoncePair, set: &SigningSet, key: &KeyPackage) -> Option<[u8; SHARE_LEN]> {
+    let (factors, point) = set.bind(key.verifying_key())?;
+    let factor = factors.get(key.identifier())?.clone();
+    let lambda = derive_interpolating_value(key.identifier(), &set.package).ok()?;
+    // This fails if `R` is the identity.
+    let challenge = challenge(&point, key.verifying_key(), set.message()).ok()?;
+    let share = compute_signature_share(nonces.expose(), factor, lambda, key, challenge);
+    share.serialize().try_into().ok()
 }

@@ -177,6 +177,6 @@ fn secrets_print_nothing_and_are_wiped() {
     assert_eq!(format!("{:?}", shared.key(1)), "KeyShare(1, [redacted])");
     assert!(std::mem::needs_drop::<NoncePair>() && std::mem::needs_drop::<KeyShare>());
     fn wiped_on_drop<T: zeroize::ZeroizeOnDrop>() {}
-    wiped_on_drop::<frost_ed25519::round1::SigningNonces>();
-    wiped_on_drop::<frost_ed25519::keys::KeyPackage>();
+    wiped_on_drop::<border::SigningNonces>();
+    wiped_on_drop::<border::KeyPackage>();
 }

@@ -12,8 +12,7 @@ use crate::{
     sharing::{Polynomial, reconstruct},
 };
 use curve25519_dalek::scalar::Scalar;
-use frost_core::round1::Nonce;
-use frost_ed25519::round1::SigningNonces;
+use frost_core::round1::{Nonce, SigningNonces};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs};
 
