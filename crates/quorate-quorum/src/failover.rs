@@ -84,23 +84,19 @@ impl Failover {
         Fut: Future<Output = Result<T, Fault>>,
     {
         let count = self.channels.len();
-        let first = self.preferred.load(Ordering::Relaxed);
+        let (mut at, mut is_same) = (self.preferred.load(Ordering::Relaxed), false);
         let mut last = Fault::unavailable("no coordinator is known: the roster names none");
         for attempt in 0..count.max(2) {
-            // With no channels the divisor would be zero. The next line then ends the loop.
-            let at = (first + attempt) % count.max(1);
             let Some(channel) = self.channels.get(at) else { break };
             if attempt > 0 {
                 // A caller that adds to the overload must learn of it now, so that it sends less.
                 let is_busy = last.kind == FaultKind::ResourceExhausted;
-                let is_surplus =
-                    attempt >= count && is_busy && (!waits_for_busy || channel.has_calls());
+                let is_surplus = is_same && is_busy && (!waits_for_busy || channel.has_calls());
                 if is_surplus || !self.affords(&last) {
                     break;
                 }
-                // From attempt `count` on, the server is one that has failed in this call already.
                 if waits_for_busy || !is_busy {
-                    sleep(pause(&last, attempt >= count)).await;
+                    sleep(pause(&last, is_same)).await;
                 }
             }
             let left = deadline.remaining();
@@ -117,12 +113,15 @@ impl Failover {
                 Err(fault) if fault.retry() == Retry::Never => return Err(fault),
                 Err(fault) => last = fault,
             }
+            // An outage of an address is no reason to expect another key there.
+            let stays = self.is_one_address && last.kind != FaultKind::WrongPeer;
+            let next = if stays { at } else { (at + 1) % count };
             // Prefer the next server, unless a concurrent call has already changed the preference.
-            let next = (at + 1) % count;
             let _ = self.preferred.compare_exchange(at, next, Ordering::Relaxed, Ordering::Relaxed);
-            if deadline.remaining().is_zero() {
+            if deadline.remaining().is_zero() || (is_same && next == at) {
                 break;
             }
+            (is_same, at) = (next == at, next);
         }
         Err(last)
     }
@@ -281,6 +280,15 @@ mod tests {
             let script = vec![wrong(), wrong(), wrong(), Ok(1)];
             assert_eq!(run(&failover, script).await, (4, Ok(1)));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn outage_of_one_address_keeps_its_key() {
+        let failover = Failover { is_one_address: true, ..failover(3) };
+        let down = || Err(Fault::unavailable("down"));
+        assert_eq!(run(&failover, vec![down(), down()]).await, (2, down()));
+        assert_eq!(run(&failover, vec![down(), Ok(1)]).await, (2, Ok(1)));
+        assert_eq!(failover.preferred.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]
