@@ -2,6 +2,7 @@
 //! hedge, and never blame a peer.
 
 use crate::timing;
+use quorate_rpc::distance::Distance;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -10,6 +11,9 @@ use tokio::time::Instant;
 pub struct Health {
     mean: Option<Duration>,
     deviation: Duration,
+    distance: Distance,
+    /// The last two latencies.
+    latest: [Duration; 2],
     failed_at: Option<Instant>,
     failures: u32,
     outrun_at: Option<Instant>,
@@ -45,9 +49,10 @@ impl Health {
         self.tried_at = None;
         // A late answer shows that the peer is reachable, but not that it is fast again.
         if took < self.hedge_after() {
-            self.outrun_at = None;
-            self.outruns = 0;
+            self.kept_up();
         }
+        self.distance.note(Instant::now(), took, 0);
+        self.latest = [self.latest[1], took];
         let Some(mean) = self.mean else {
             // The first sample initialises the estimator as in RFC 6298, section 2.2.
             self.mean = Some(took);
@@ -58,6 +63,11 @@ impl Health {
         let error = took.abs_diff(mean);
         self.mean = Some(if took > mean { mean + error / 8 } else { mean - error / 8 });
         self.deviation = self.deviation * 3 / 4 + error / 4;
+    }
+
+    /// Records that the peer was fast enough: it was on time, or its replacement was slower still.
+    pub(crate) fn kept_up(&mut self) {
+        (self.outrun_at, self.outruns) = (None, 0);
     }
 
     /// Records a call without an answer.
@@ -93,17 +103,33 @@ impl Health {
     /// Records the start of a call.
     pub(crate) fn asked(&mut self) {
         // The first call after a penalty is a probe. Meanwhile, other calls ask this peer last.
-        if (self.failed_at.is_some() || self.outrun_at.is_some()) && !self.rank().0 {
+        if (self.failed_at.is_some() || self.outrun_at.is_some()) && !self.is_penalised() {
             self.tried_at = Some(Instant::now());
         }
     }
 
-    /// Returns the sort key of the peer: smaller keys are asked first.
-    pub(crate) fn rank(&self) -> (bool, Duration) {
+    /// Returns the sort key of the peer: smaller keys are asked first. `common` is the part of the
+    /// [delay](Self::delay) that any peer would have, as for a batch or a wait for cosigners.
+    pub(crate) fn rank(&self, common: Duration) -> (bool, u32, Duration) {
+        let distance = self.distance.get().unwrap_or(timing::ASSUMED_LATENCY);
+        let time = distance + self.delay().saturating_sub(common);
+        // Times count in steps of √2, and within a step the mean spreads the load.
+        let ring = time.max(timing::INNER_RING).as_millis().pow(2).ilog2();
+        // A penalty only moves a peer to the end. It is still asked if the quorum needs it.
+        (self.is_penalised(), ring, self.mean.unwrap_or(timing::ASSUMED_LATENCY))
+    }
+
+    /// Returns the part of the usual latency that the distance does not explain.
+    pub(crate) fn delay(&self) -> Duration {
+        // A single long call stays in the mean for many others.
+        let usual = self.latest.into_iter().fold(self.mean.unwrap_or_default(), Duration::min);
+        usual.saturating_sub(self.distance.get().unwrap_or_default())
+    }
+
+    fn is_penalised(&self) -> bool {
         let failed = self.failed_at.is_some_and(|at| at.elapsed() < timing::PENALTY);
         let tried = self.tried_at.is_some_and(|at| at.elapsed() < timing::MAX_HEDGE_DELAY);
-        // A penalty only moves a peer to the end. It is still asked if the quorum needs it.
-        (failed || tried || self.is_outrun(), self.mean.unwrap_or(timing::ASSUMED_LATENCY))
+        failed || tried || self.is_outrun()
     }
 
     fn is_outrun(&self) -> bool {
@@ -138,11 +164,11 @@ mod tests {
         slow.answered(Duration::from_millis(80));
         failed.answered(Duration::from_millis(1));
         failed.failed();
-        assert!(fast.rank() < Health::default().rank());
-        assert!(Health::default().rank() < slow.rank());
-        assert!(slow.rank() < failed.rank());
+        assert!(fast.rank(Duration::ZERO) < Health::default().rank(Duration::ZERO));
+        assert!(Health::default().rank(Duration::ZERO) < slow.rank(Duration::ZERO));
+        assert!(slow.rank(Duration::ZERO) < failed.rank(Duration::ZERO));
         tokio::time::advance(timing::PENALTY).await;
-        assert!(failed.rank() < fast.rank());
+        assert!(failed.rank(Duration::ZERO) < fast.rank(Duration::ZERO));
         assert!(!failed.reachable());
     }
 
@@ -154,14 +180,14 @@ mod tests {
         for seconds in [5, 10, 20, 40, 60, 60] {
             health.outrun(Duration::from_millis(500));
             tokio::time::advance(Duration::from_millis(seconds * 1000 - 1)).await;
-            assert!(health.rank() > good.rank(), "{seconds}");
+            assert!(health.rank(Duration::ZERO) > good.rank(Duration::ZERO), "{seconds}");
             tokio::time::advance(Duration::from_millis(1)).await;
-            assert_eq!(health.rank(), good.rank(), "{seconds}");
+            assert_eq!(health.rank(Duration::ZERO), good.rank(Duration::ZERO), "{seconds}");
         }
         health.answered(Duration::from_millis(2));
         assert_eq!(health.outruns, 0);
         health.outrun(Duration::from_millis(1)); // it was not overdue
-        assert_eq!(health.rank(), good.rank());
+        assert_eq!(health.rank(Duration::ZERO), good.rank(Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
@@ -173,7 +199,7 @@ mod tests {
         }
         assert_eq!(health.outruns, 1);
         tokio::time::advance(timing::PENALTY).await;
-        assert!(!health.rank().0);
+        assert!(!health.is_penalised());
     }
 
     #[test]

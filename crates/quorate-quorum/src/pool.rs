@@ -215,7 +215,7 @@ impl Pool {
         T: Send + 'static,
     {
         let call = erase(call);
-        let mut waiting = self.ranked(candidates);
+        let mut waiting = self.ranked(candidates, want);
         let mut round = Round::new(deadline);
         let mut hedge = Instant::now() + (2 * delay).min(timing::MAX_HEDGE_DELAY);
         // Begin with only as many calls as answers are wanted.
@@ -279,6 +279,7 @@ impl Pool {
             }
             if let Some(link) = waiting.pop_front() {
                 delay = delay.max(link.health().hedge_after());
+                round.hedges.push(link.peer.index);
                 round.start(link, call);
             }
         }
@@ -286,9 +287,13 @@ impl Pool {
     }
 
     /// Peers without a penalty come first, and among them the fastest. Silent ones come last.
-    fn ranked(&self, candidates: &[NodeIndex]) -> VecDeque<Arc<Link>> {
+    fn ranked(&self, candidates: &[NodeIndex], want: usize) -> VecDeque<Arc<Link>> {
         let mut links: Vec<Arc<Link>> = candidates.iter().filter_map(|i| self.link(*i)).collect();
-        links.sort_by_cached_key(|link| (link.presence.is_silent(), link.health().rank()));
+        // What a whole quorum is delayed by is due to the calls. A single peer shows no such thing.
+        let mut delays: Vec<Duration> = links.iter().map(|link| link.health().delay()).collect();
+        delays.sort_unstable();
+        let common = delays.iter().rev().nth(want.max(2) - 1).copied().unwrap_or_default();
+        links.sort_by_cached_key(|link| (link.presence.is_silent(), link.health().rank(common)));
         links.into()
     }
 
@@ -340,6 +345,8 @@ struct Round {
     deadline: Deadline,
     calls: JoinSet<(Arc<Link>, Duration, Result<Answer, Fault>)>,
     asked: BTreeMap<NodeIndex, (Arc<Link>, Instant)>,
+    /// The nodes that were asked because others were overdue.
+    hedges: Vec<NodeIndex>,
     answers: Vec<(NodeIndex, Answer)>,
     failures: Vec<(NodeIndex, Fault)>,
 }
@@ -351,6 +358,7 @@ impl Round {
             deadline,
             calls: JoinSet::new(),
             asked: BTreeMap::new(),
+            hedges: Vec::new(),
             answers: Vec::new(),
             failures: Vec::new(),
         }
@@ -407,6 +415,10 @@ impl Round {
         match result {
             Ok(answer) => {
                 self.note(&link, |h| h.answered(latency));
+                // A steady peer is overdue after a millisecond of jitter, and still the best choice.
+                if self.hedges.iter().any(|extra| self.asked.contains_key(extra)) {
+                    link.note(Health::kept_up);
+                }
                 self.answers.push((index, answer));
                 Finished::Answered
             }

@@ -10,6 +10,8 @@ pub(crate) const OUTSIDE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The latency assumed before the first measurement: that of a node on the next continent.
 pub(crate) const ASSUMED_LATENCY: Duration = Duration::from_millis(50);
+/// The distance up to which peers count as equally near, since the scheduler adds as much.
+pub(crate) const INNER_RING: Duration = Duration::from_millis(25);
 /// The time for which a failed or slow peer is asked last, about as long as a restart takes.
 pub(crate) const PENALTY: Duration = Duration::from_secs(5);
 /// The longest penalty of a peer that keeps stalling, so that its recovery is noticed soon.

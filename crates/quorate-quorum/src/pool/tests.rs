@@ -53,6 +53,37 @@ async fn healthy_nodes_get_no_extra_calls() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn jitter_and_long_calls_leave_the_nearest_nodes_first() {
+    const USUAL: &[u64] = &[300, 20, 180, 100, 60];
+    let (jitter, long) = (&[300, 20, 180, 105, 60], &[700, 420, 580, 500, 460]);
+    for (odd, times) in [(jitter, 1), (long, 30), (&[1900, 200, 1900, 1000, 200], 1)] {
+        let (pool, _) = pool(5);
+        for _ in 0..40 {
+            ask(&pool, 5, USUAL).await;
+        }
+        for _ in 0..times {
+            ask(&pool, 3, odd).await;
+        }
+        let begun = Instant::now();
+        ask(&pool, 3, USUAL).await;
+        assert_eq!(begun.elapsed(), millis(100), "after {odd:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn near_node_that_stays_slow_gives_way() {
+    let (pool, _) = pool(5);
+    ask(&pool, 5, &[300, 20, 180, 100, 60]).await;
+    let mut took = Duration::MAX;
+    for _ in 0..30 {
+        let begun = Instant::now();
+        ask(&pool, 3, &[300, 270, 180, 100, 60]).await;
+        took = begun.elapsed();
+    }
+    assert_eq!(took, millis(180));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failure_is_replaced_at_once() {
     let (pool, _) = pool(5);
     let begun = Instant::now();
