@@ -8,6 +8,7 @@ use crate::{
     readers::{Caller, Readers},
 };
 use admission::{Admission, Demand, Lane};
+use quorate_board::approvals::CLAIM_USE;
 use quorate_host::sync::lock;
 use quorate_quorum::carrier::signers_with_rounds;
 use quorate_rpc::{
@@ -19,11 +20,12 @@ use quorate_rpc::{
         node_answer,
     },
 };
-use quorate_types::{Format, HeadWithClaims, NodeIndex, RefusalReason, SignedRefusal};
+use quorate_types::{Format, HeadWithClaims, NodeIndex, Operation, RefusalReason, SignedRefusal};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex},
 };
+use tokio::sync::watch;
 
 /// The path of a client's request.
 #[derive(Debug)]
@@ -41,6 +43,8 @@ struct Errand {
     avoid: BTreeSet<u32>,
     /// The number of answers that the client wants; 0 for the threshold.
     want: usize,
+    /// Whether it names its signers, and the client can try others.
+    has_other_signers: bool,
     deadline: Deadline,
 }
 
@@ -63,7 +67,7 @@ impl Relay {
         deadline: Deadline,
     ) -> Result<EvaluateResponse, Fault> {
         let EvaluateRequest { head, signature, items, avoid, want, statements, divisor } = request;
-        let HeadWithClaims { head: parsed, .. } =
+        let HeadWithClaims { head: parsed, claims } =
             HeadWithClaims::from_bytes(&head).map_err(|e| Fault::invalid(e.to_string()))?;
         if items.len() != usize::from(parsed.item_count) {
             return Err(Fault::invalid("the number of items is not the one in the signed head"));
@@ -71,12 +75,20 @@ impl Relay {
         let demand = Demand::new(peer, &parsed, &items);
         // The head travels on as the client's own bytes, since the signature covers exactly those.
         let message = Arc::new(NodeEvaluateRequest { head, signature, items, statements, divisor });
+        // An approval is spent on one request, so its signers are worth the whole wait.
+        let may_repeat = !claims.pairs().contains_key(CLAIM_USE);
         // ECDSA rounds name their own signers, so no committee has to be looked up.
         if let Some(signers) = signers_with_rounds(&message) {
-            return Ok(self.carry_rounds(&signers, &message, deadline).await);
+            let key = self.directory.records.cached(&parsed.key, parsed.version.get());
+            let members = key.filter(|_| may_repeat).map(|key| self.members(&key));
+            let members = members.unwrap_or_default();
+            return Ok(self.carry_rounds(&signers, &members, &message, deadline).await);
         }
         let avoid = avoid.into_iter().collect();
-        let errand = Errand { message, demand, avoid, want: want as usize, deadline };
+        let has_other_signers =
+            may_repeat && matches!(parsed.operation, Operation::Sign | Operation::SignDigest);
+        let errand =
+            Errand { message, demand, avoid, want: want as usize, has_other_signers, deadline };
         let key = match self.directory.record(&parsed.key, parsed.version.get(), deadline).await {
             Ok(key) => key,
             Err(fault) => {
@@ -105,10 +117,11 @@ impl Relay {
     async fn carry_rounds(
         &self,
         signers: &[NodeIndex],
+        members: &[NodeIndex],
         message: &NodeEvaluateRequest,
         deadline: Deadline,
     ) -> EvaluateResponse {
-        let outcome = self.nodes.pool.carry_rounds(signers, message, deadline).await;
+        let outcome = self.nodes.pool.carry_rounds_among(signers, members, message, deadline).await;
         // Any caller can name signers, so only those of the roster get a visit.
         let unavailable = outcome.failures.iter().filter(|(node, fault)| {
             fault.kind == FaultKind::Unavailable && self.nodes.pool.channel(*node).is_some()
@@ -124,12 +137,14 @@ impl Relay {
 
     /// Asks the committee of the current epoch.
     async fn evaluate_at(&self, key: &Known, errand: &Errand) -> Result<EvaluateResponse, Fault> {
-        let committee = &key.public().committee;
+        let threshold = key.public().committee.threshold().as_usize();
+        self.ask_in_turn(self.members(key), threshold, errand).await
+    }
+
+    fn members(&self, key: &Known) -> Vec<NodeIndex> {
         // A node that has replaced a member in the roster has no share yet.
-        let cluster = self.nodes.cluster();
-        let members = committee.members().iter().filter(|m| cluster.names(m.index, &m.identity));
-        let members = members.map(|m| m.index).collect();
-        self.ask_in_turn(members, committee.threshold().as_usize(), errand).await
+        let (cluster, members) = (self.nodes.cluster(), key.public().committee.members().iter());
+        members.filter(|m| cluster.names(m.index, &m.identity)).map(|m| m.index).collect()
     }
 
     /// Asks as if every node had a share. A caller without proven read access thus gets the nodes'
@@ -154,18 +169,21 @@ impl Relay {
         let want = if *want == 0 { threshold } else { members.len().min(*want) };
         let is_absent = |node| self.nodes.pool.health(node).is_some_and(|h| !h.reachable());
         let lane = Lane::of(&candidates, want, is_absent);
+        let signers = if errand.has_other_signers { members.clone() } else { Vec::new() };
         let turn = self.admission.admit(members, threshold, lane, *demand, *deadline).await?;
-        let response = self.ask(&candidates, want, errand, turn).await;
+        let response = self.ask(&candidates, want, &signers, errand, turn).await;
         if has_partials(&response) {
             self.admission.note_granted(*demand);
         }
         Ok(response)
     }
 
+    /// Asks `want` of the `candidates`. A client that loses a signer can choose among `signers`.
     async fn ask(
         &self,
         candidates: &[NodeIndex],
         want: usize,
+        signers: &[NodeIndex],
         errand: &Errand,
         turn: Turn,
     ) -> EvaluateResponse {
@@ -173,21 +191,36 @@ impl Relay {
         let spare_nodes = candidates.len().saturating_sub(want);
         let turn = Arc::new(Mutex::new(Some(turn)));
         let refusals = Arc::new(Mutex::new(Vec::new()));
+        let is_denied = watch::Sender::new(false);
         let outcome = self
             .nodes
             .pool
             .ask_patiently(candidates, want, deadline, delay, |node, _| {
                 let pipeline = self.nodes.pool.pipeline(node);
+                // Nobody can stand in for a silent signer, and no answer can lift a denial. Only then is
+                // the call to a silent node given up.
+                let is_spare = self.nodes.pool.can_spare(node, want, signers);
+                let (loss, is_denied) = (self.nodes.pool.loss(node), is_denied.clone());
+                let mut denial = is_denied.subscribe();
+                let loss = async move {
+                    let _ = denial.wait_for(|is_denied| *is_denied || is_spare).await;
+                    loss.await
+                };
                 let message = Arc::clone(&errand.message);
                 let (refusals, turn) = (Arc::clone(&refusals), Arc::clone(&turn));
                 async move {
                     let pipeline = pipeline
                         .ok_or_else(|| Fault::unavailable("the node has left the roster"))?;
-                    let answer = pipeline.ask_node(&message, deadline).await?;
+                    let answer = tokio::select! {
+                        biased;
+                        answer = pipeline.ask_node(&message, deadline) => answer?,
+                        fault = loss => return Err(fault),
+                    };
                     let settled = settle(node, answer, &refusals);
-                    // A denied request still waits for a node that hangs, and must hold up no other.
+                    // A denied request still waits for a slow node, and must hold up no other.
                     if lock(&refusals).len() > spare_nodes {
                         *lock(&turn) = None;
+                        is_denied.send_replace(true);
                     }
                     settled
                 }

@@ -6,6 +6,7 @@ pub(crate) mod fixtures;
 mod lists;
 mod lookups;
 pub(crate) mod mock;
+mod relay;
 mod scale;
 
 use crate::{

@@ -22,27 +22,29 @@ impl Witnesses for WitnessesService {
         &self,
         request: Request<OfferRequest>,
     ) -> Result<Response<OfferResponse>, Status> {
-        let request = self.admit(request)?;
-        let response =
-            self.0.carrier.cosigning(node(request.get_ref().node)?)?.offer(request).await;
-        Ok(Response::new(response.map_err(Fault::from)?.into_inner()))
+        let (request, deadline) = self.admit(request)?;
+        let node = node(request.get_ref().node)?;
+        let mut client = self.0.carrier.cosigning(node)?;
+        let call = async move { Ok(client.offer(request).await?.into_inner()) };
+        Ok(Response::new(self.0.pool.unless_silent(node, deadline, call).await?))
     }
 
     async fn testify(
         &self,
         request: Request<TestifyRequest>,
     ) -> Result<Response<TestifyResponse>, Status> {
-        let request = self.admit(request)?;
-        let response =
-            self.0.carrier.cosigning(node(request.get_ref().node)?)?.testify(request).await;
-        Ok(Response::new(response.map_err(Fault::from)?.into_inner()))
+        let (request, deadline) = self.admit(request)?;
+        let node = node(request.get_ref().node)?;
+        let mut client = self.0.carrier.cosigning(node)?;
+        let call = async move { Ok(client.testify(request).await?.into_inner()) };
+        Ok(Response::new(self.0.pool.unless_silent(node, deadline, call).await?))
     }
 
     async fn sweep(
         &self,
         request: Request<SweepRequest>,
     ) -> Result<Response<SweepResponse>, Status> {
-        let evidence = self.admit(request)?.into_inner().evidence;
+        let evidence = self.admit(request)?.0.into_inner().evidence;
         // The operator's evidence is verified and kept first, so that this sweep spreads it.
         self.0.carrier.keep_evidence(
             evidence.iter().take(MAX_NODES).filter_map(|e| Evidence::from_bytes(e).ok()),
@@ -56,15 +58,15 @@ impl Witnesses for WitnessesService {
 }
 
 impl WitnessesService {
-    /// Checks the caller, whom the node cannot see, and returns the request for the next hop.
-    fn admit<T>(&self, request: Request<T>) -> Result<Request<T>, Fault> {
+    /// Checks the caller, whom the node cannot see, and returns the next hop's request and deadline.
+    fn admit<T>(&self, request: Request<T>) -> Result<(Request<T>, Deadline), Fault> {
         let peer = Peer::from_request(&request);
         if !peer.is_some_and(|peer| self.0.cluster().roster().is_operator(&peer.key)) {
             return Err(Fault::denied("witnesses are shown to operators"));
         }
         let deadline = Deadline::from_metadata(request.metadata(), timing::SWEEP_STEP_TIMEOUT);
         // The new request carries the deadline, and none of the caller's other metadata.
-        deadline.request(request.into_inner())
+        Ok((deadline.request(request.into_inner())?, deadline))
     }
 }
 

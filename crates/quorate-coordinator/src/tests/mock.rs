@@ -20,11 +20,13 @@ pub(crate) enum Behaviour {
     Honest,
     /// Accepts calls and never answers.
     Hangs,
+    /// Accepts connections, and answers not even a ping.
+    Silent,
     /// Shows version 2 of the key in place of version 1, and sends oversized reports.
     Lies,
     /// Answers requests for keys with this function.
     Lists(fn(&ListKeysRequest) -> ListKeysResponse),
-    /// Reports that a client may read no key.
+    /// Reports that a client may read no key, and refuses its requests.
     Denies,
     /// Holds no order, and fails whenever it is brought one.
     DropsOrders,
@@ -49,7 +51,7 @@ pub(super) fn start_dealers(dealers: &'static Dealers) -> Arc<State> {
     start_all([Behaviour::Deals(dealers); 3], &[])
 }
 
-fn start_all(behaviours: [Behaviour; 3], names: &[String]) -> Arc<State> {
+pub(super) fn start_all(behaviours: [Behaviour; 3], names: &[String]) -> Arc<State> {
     let listeners = [(); 3].map(|()| quorate_rpc::listen(([127, 0, 0, 1], 0).into()).unwrap());
     let cluster = cluster(listeners.each_ref().map(|port| port.local_addr().unwrap().port()));
     for ((index, listener), behaviour) in (1..).zip(listeners).zip(behaviours) {
@@ -70,6 +72,10 @@ pub(super) fn start_among(estate: &'static Estate, index: u8, listener: TcpListe
 }
 
 fn serve(mock: Mock, listener: TcpListener) {
+    if matches!(mock.behaviour, Behaviour::Silent) {
+        tokio::spawn(async move { (pending::<()>().await, listener) });
+        return;
+    }
     let class = Class::ceremony();
     let server = match mock.behaviour {
         Behaviour::Among(_) => Server::builder(&Estate::identity(mock.index.into()))
@@ -207,7 +213,10 @@ service! {
         CheckpointResponse { checkpoint, told, quarantined: true, ..Default::default() }
     };
     evaluate(NodeEvaluateRequest) -> NodeAnswer = |mock, _| {
-        let outcome = mock.estate().map(|_| node_answer::Outcome::Sealed(Vec::new()));
+        let outcome = match mock.behaviour {
+            Behaviour::Denies => Some(node_answer::Outcome::Refusal(Vec::new())),
+            _ => mock.estate().map(|_| node_answer::Outcome::Sealed(Vec::new())),
+        };
         NodeAnswer { node: mock.index.into(), outcome, ..Default::default() }
     };
     key_state(KeyStateRequest) -> KeyStateResponse;

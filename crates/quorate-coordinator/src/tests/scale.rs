@@ -83,7 +83,7 @@ fn members(committee: &Committee) -> Vec<u32> {
     committee.indices().map(|member| member.get().into()).collect()
 }
 
-fn use_of(name: KeyName) -> EvaluateRequest {
+pub(super) fn use_of(name: KeyName) -> EvaluateRequest {
     let head = RequestHead {
         id: RequestId([1; 16]),
         issued_at: Millis(1),

@@ -2,6 +2,7 @@
 
 use super::{SignerLink, carry};
 use crate::pool::{Outcome, Pool};
+use quorate_host::sync::lock;
 use quorate_rpc::{
     Channel, Deadline, Fault, MAX_CEREMONY_BYTES, bounded,
     v1::{
@@ -10,6 +11,7 @@ use quorate_rpc::{
     },
 };
 use quorate_types::NodeIndex;
+use std::{pin::Pin, sync::Mutex};
 
 impl Pool {
     /// Takes a request through all rounds at these signers. Refusals count as answers.
@@ -19,20 +21,45 @@ impl Pool {
         request: &NodeEvaluateRequest,
         deadline: Deadline,
     ) -> Outcome<NodeAnswer> {
+        self.carry_rounds_among(signers, &[], request, deadline).await
+    }
+
+    /// Does [`Self::carry_rounds`] for a client that can choose other signers among `members`. It does
+    /// not wait for a silent signer if enough of those answer. Not a stable interface.
+    #[doc(hidden)]
+    pub async fn carry_rounds_among(
+        &self,
+        signers: &[NodeIndex],
+        members: &[NodeIndex],
+        request: &NodeEvaluateRequest,
+        deadline: Deadline,
+    ) -> Outcome<NodeAnswer> {
         // Rounds take far longer than other calls, so they must not enter the estimates of speed.
-        let links =
-            signers.iter().map(|node| (*node, Remote(self.rounds_channel(*node)))).collect();
-        carry(links, request, deadline).await
+        let link = |node: &NodeIndex| {
+            let loss = self.can_spare(*node, signers.len(), members).then(|| self.loss(*node));
+            let loss = Mutex::new(loss.map(|loss| Box::pin(loss) as Loss));
+            (*node, Remote { channel: self.rounds_channel(*node), loss })
+        };
+        carry(signers.iter().map(link).collect(), request, deadline).await
     }
 }
 
-/// The channel to a signer, if the roster still names it.
-struct Remote(Option<Channel>);
+type Loss = Pin<Box<dyn Future<Output = Fault> + Send>>;
+
+/// The way to a signer.
+struct Remote {
+    /// `None` if the roster no longer names the node.
+    channel: Option<Channel>,
+    /// Ends the first call. A signer that falls silent later has its time limit.
+    loss: Mutex<Option<Loss>>,
+}
 
 impl Remote {
     fn client(&self) -> Result<RoundsClient<Channel>, Fault> {
-        let channel =
-            self.0.clone().ok_or_else(|| Fault::unavailable("the node has left the roster"))?;
+        let channel = self
+            .channel
+            .clone()
+            .ok_or_else(|| Fault::unavailable("the node has left the roster"))?;
         Ok(bounded!(RoundsClient::new(channel), MAX_CEREMONY_BYTES))
     }
 }
@@ -43,7 +70,12 @@ impl SignerLink for Remote {
         request: NodeEvaluateRequest,
         deadline: Deadline,
     ) -> Result<RoundsResponse, Fault> {
-        Ok(self.client()?.begin(deadline.request(request)?).await?.into_inner())
+        let (mut client, loss) = (self.client()?, lock(&self.loss).take());
+        tokio::select! {
+            biased;
+            begun = client.begin(deadline.request(request)?) => Ok(begun?.into_inner()),
+            Some(fault) = async { Some(loss?.await) } => Err(fault),
+        }
     }
 
     async fn advance(

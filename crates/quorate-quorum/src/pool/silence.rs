@@ -69,11 +69,30 @@ impl Pool {
     /// Not a stable interface.
     #[doc(hidden)]
     pub async fn silence(&self, node: NodeIndex) {
-        let Some(link) = self.link(node) else { return std::future::pending().await };
-        tokio::select! {
-            () = link.presence.silent() => {}
-            never = watch_over(&link) => match never {},
+        self.loss(node).await;
+    }
+
+    /// Does [`Self::silence`] without borrowing the pool, and returns the fault of the call that it
+    /// ends. Not a stable interface.
+    #[doc(hidden)]
+    pub fn loss(&self, node: NodeIndex) -> impl Future<Output = Fault> + Send + use<> {
+        let link = self.link(node);
+        async move {
+            let Some(link) = link else { return std::future::pending().await };
+            tokio::select! {
+                () = link.presence.silent() => super::late(),
+                never = watch_over(&link) => match never {},
+            }
         }
+    }
+
+    /// Returns whether `needed` of the `members` answer besides this one. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_spare(&self, node: NodeIndex, needed: usize, members: &[NodeIndex]) -> bool {
+        let others = members.iter().filter(|other| **other != node).filter_map(|i| self.link(*i));
+        let present = others.filter(|link| link.health().reachable() && !link.presence.is_silent());
+        present.count() >= needed
     }
 
     /// Makes one node's part of a read whose other parts are separate calls. It fails early if the node
