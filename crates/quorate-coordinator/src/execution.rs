@@ -19,7 +19,7 @@ use crate::{
 };
 use quorate_quorum::{cooling::must_wait, reads::Read};
 use quorate_rpc::{Deadline, Fault, FaultKind, v1::OrderProgress};
-use quorate_types::{Format, NodeIndex, VerifiedOrder, schedule};
+use quorate_types::{Format, Hash, NodeIndex, VerifiedOrder, schedule};
 use reservations::Reservations;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -61,15 +61,22 @@ impl Executor {
         self.reservations.take(order)?;
         let gate = self.pass_gate(order, deadline).await;
         let gate = gate.inspect_err(|_| self.reservations.release(order))?;
-        // The order goes to every node of the roster, not only to the key's committee.
-        let mut delivery = self.deliver(order, &self.nodes.all(), gate, deadline).await;
-        self.retry_lagging_nodes(order, &mut delivery, deadline).await;
-        // A node that missed only this call would otherwise stay behind until its next absence.
-        let missed = delivery.failed.iter().filter(|(_, fault)| !fault.kind.is_decision());
-        self.nodes.away().extend(missed.map(|(node, _)| *node));
-        let at = delivery.applied.len();
-        tracing::debug!(order = %order.hash().short(), at, "an order was delivered");
-        report.step(delivery.progress("deliver"));
+        let delivery = self.spread(order, gate, deadline, report);
+        // A name's first order builds on no other, and members judge it at the first step too. So once
+        // the gate has taken it, the ceremony need not wait for the others.
+        let is_first = order.create_key().is_some() && order.order().predecessor == Hash::default();
+        let delivery = if gate.is_some() && is_first && self.nodes.away().is_empty() {
+            self.backups.note_order();
+            let ceremony = self.run_ceremony(order, false, deadline, report);
+            let (delivery, result) = tokio::join!(delivery, ceremony);
+            // A member that lacked a roster or a seal has refused the step, and gets another chance.
+            if !delivery.has_repaired || result.as_ref().is_ok_and(|last| last.step == "done") {
+                return result;
+            }
+            delivery
+        } else {
+            delivery.await
+        };
         if delivery.applied.is_empty() {
             // A corrected order must be able to name the same predecessor.
             self.reservations.release(order);
@@ -95,13 +102,33 @@ impl Executor {
             });
         }
         if order.terms().is_some() {
-            return self.run_ceremony(order, &delivery, deadline, report).await;
+            let gaps = delivery.failed.values().any(|f| f.kind == FaultKind::FailedPrecondition);
+            return self.run_ceremony(order, gaps, deadline, report).await;
         }
         // Orders with a revision belong to no chain, so the reservation has not protected them.
         if order.order().action.revises().is_some() {
             delivery.check_no_conflict()?;
         }
         Ok(OrderProgress { message: delivery.describe_failures(), ..delivery.progress("done") })
+    }
+
+    /// Delivers an order to every node of the roster, not only to the key's committee.
+    async fn spread(
+        &self,
+        order: &VerifiedOrder,
+        gate: Option<NodeIndex>,
+        deadline: Deadline,
+        report: &Reporter,
+    ) -> Delivery {
+        let mut delivery = self.deliver(order, &self.nodes.all(), gate, deadline).await;
+        self.retry_lagging_nodes(order, &mut delivery, deadline).await;
+        // A node that missed only this call would otherwise stay behind until its next absence.
+        let missed = delivery.failed.iter().filter(|(_, fault)| !fault.kind.is_decision());
+        self.nodes.away().extend(missed.map(|(node, _)| *node));
+        let at = delivery.applied.len();
+        tracing::debug!(order = %order.hash().short(), at, "an order was delivered");
+        report.step(delivery.progress("deliver"));
+        delivery
     }
 
     /// Delivers a holder's order to one member of its name's committee first. All coordinators choose
@@ -149,6 +176,7 @@ impl Executor {
             delivery.failed.remove(node);
         }
         let retried = self.deliver(order, &lagging, None, deadline).await;
+        delivery.has_repaired = !retried.applied.is_empty();
         delivery.applied.extend(retried.applied);
         delivery.failed.extend(retried.failed);
     }
@@ -156,13 +184,11 @@ impl Executor {
     async fn run_ceremony(
         &self,
         order: &VerifiedOrder,
-        delivery: &Delivery,
+        gaps: bool,
         deadline: Deadline,
         report: &Reporter,
     ) -> Result<OrderProgress, Fault> {
         // Nodes that still lag get the earlier orders with the ceremony's messages.
-        let gaps =
-            delivery.failed.values().any(|fault| fault.kind == FaultKind::FailedPrecondition);
         let earlier = if gaps { self.orders.earlier(order, deadline).await } else { Vec::new() };
         let result = self.ceremonies.conduct(order, earlier, deadline, report).await;
         // A ceremony that nodes have refused is no error: its last message has the step "failed".
@@ -219,7 +245,7 @@ impl Executor {
         for node in nodes.iter().filter(|n| !applied.contains(n)) {
             failed.entry(*node).or_insert_with(|| Fault::unavailable("the call was ended"));
         }
-        Delivery { applied, failed }
+        Delivery { applied, failed, has_repaired: false }
     }
 }
 
@@ -228,6 +254,8 @@ struct Delivery {
     /// The nodes that have applied the order, now or earlier.
     applied: Vec<NodeIndex>,
     failed: BTreeMap<NodeIndex, Fault>,
+    /// Whether a node has applied the order only after it was brought what it lacked.
+    has_repaired: bool,
 }
 
 impl Delivery {

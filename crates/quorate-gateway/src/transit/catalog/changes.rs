@@ -3,7 +3,7 @@
 //! A key has one purpose. So `hmac` with a key that encrypts or signs uses its *companion*, a
 //! `derive` key with the same versions and the same state.
 
-use super::{Catalog, Entry, Mount, Source, names, optional};
+use super::{Catalog, Entry, Source, guess::Site, names, optional};
 use crate::{
     base::{Backend, Created, Failure, FailureKind},
     timing::TRANSIT_ROTATION_RETRY,
@@ -29,7 +29,7 @@ impl Catalog {
     /// Creates a key unless the name has one, and returns the name's key. That can be a rival's.
     pub(in crate::transit) async fn create(
         &self,
-        mut mount: Mount,
+        Site { mut mount, mut fetched }: Site,
         name: &str,
         (purpose, suite): (Purpose, Suite),
         policy: &Policy,
@@ -42,9 +42,17 @@ impl Catalog {
         if !mount.is_marked {
             mount = self.revise_mount(&mount.path, &|_| Ok(())).await?;
         }
-        let _turn = self.turn(name).lock_owned().await;
+        let _turn = if let Ok(turn) = self.turn(name).try_lock_owned() {
+            turn
+        } else {
+            // The request before this one may create the same key.
+            fetched.clear();
+            self.turn(name).lock_owned().await
+        };
         for _ in 0..MAX_ATTEMPTS {
-            let generation = match self.newest_generation(&mount, name, &Vec::new()).await? {
+            // If a rival has come since these were read, the nodes refuse the name.
+            let fetched = std::mem::take(&mut fetched);
+            let generation = match self.newest_generation(&mount, name, &fetched).await? {
                 Some((_, state)) if state.deletion.is_none() => break,
                 newest => newest.map_or(1, |(deleted, _)| deleted + 1),
             };

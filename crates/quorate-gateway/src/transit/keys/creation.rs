@@ -9,7 +9,7 @@ use crate::{
     base::{Failure, FailureKind, Scheme, rsa_creation_refusal},
     transit::{
         KeyRequest,
-        catalog::{Entry, NO_MANDATE, Source},
+        catalog::{Entry, NO_MANDATE},
         engine::log_change,
         fields::Fields,
         policy::Policy,
@@ -46,16 +46,24 @@ pub(in crate::transit) async fn create(request: &KeyRequest<'_>) -> Result<Reply
         Some(_) => return Err(unsupported("key_size is valid only for hmac, and must be 32")),
     }
     // Many applications create their key at each start, and expect success if it exists.
-    let entry = match request.find_in_full().await? {
+    let mut vacancy = None;
+    if request.catalog.manages_keys() && request.manager.is_ok() {
+        vacancy = Box::pin(request.catalog.vacancy(request.mount, request.name)).await;
+    }
+    let found = if vacancy.is_some() { None } else { request.find_in_full().await? };
+    let entry = match found {
         Some(entry) => entry,
         None if request.catalog.manages_keys() => {
             request.manager.clone()?;
             let kind = wanted.creatable(request.name)?;
-            let mount = request.catalog.mount(request.mount, Source::Cluster).await?;
-            if !mount.is_enabled {
+            let site = match vacancy {
+                Some(site) => site,
+                None => request.catalog.site(request.mount, request.name).await?,
+            };
+            if !site.mount.is_enabled {
                 return Ok(Reply::no_handler());
             }
-            request.catalog.create(mount, request.name, kind, &wanted.policy).await?
+            request.catalog.create(site, request.name, kind, &wanted.policy).await?
         }
         None => return order_creation(request, &wanted).await,
     };
@@ -78,8 +86,8 @@ pub(in crate::transit) async fn upsert(
     if !request.catalog.manages_keys() || request.manager.is_err() {
         return Ok(None);
     }
-    let mount = request.catalog.mount(request.mount, Source::Cluster).await?;
-    if mount.disable_upsert || !mount.is_enabled {
+    let site = request.catalog.site(request.mount, request.name).await?;
+    if site.mount.disable_upsert || !site.mount.is_enabled {
         return Ok(None);
     }
     let wanted = Wanted::new(request.fields, has_context)?;
@@ -89,7 +97,7 @@ pub(in crate::transit) async fn upsert(
     let path = format!("v1/{}/encrypt/{}", request.mount, request.name);
     log_change("create_key", &path, request.claims);
     let kind = wanted.creatable(request.name)?;
-    request.catalog.create(mount, request.name, kind, &wanted.policy).await.map(Some)
+    request.catalog.create(site, request.name, kind, &wanted.policy).await.map(Some)
 }
 
 pub(in crate::transit) async fn rotate(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
