@@ -48,9 +48,15 @@ impl Scheduler {
         }
         let members: Vec<_> = known.public().committee.indices().collect();
         let is_one_away = members.iter().any(|member| self.nodes.away().contains(member));
-        gaps.await_members(&id, members);
+        gaps.await_members(&id, members.clone());
         if is_one_away {
             return;
+        }
+        // A member in quarantine is not away, and would leave the others waiting in an attempt.
+        let health = self.nodes.health(deadline.within(timing::LOOKUP_TIMEOUT)).await;
+        let mut quarantined = health.iter().filter(|node| !node.quarantine.is_empty());
+        if quarantined.any(|node| members.iter().any(|m| u32::from(m.get()) == node.node)) {
+            return gaps.put_off(&id, pause);
         }
         let result = self.ceremonies.conduct_completion(&known.birth, deadline).await;
         self.count_scheduled(&result);
