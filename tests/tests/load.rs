@@ -59,7 +59,7 @@ fn overload_benchmark_accounts_for_every_request() {
     let table = json(&cluster.client(&overload.split(' ').collect::<Vec<_>>(), b""));
     let rows = table["rows"].as_array().unwrap();
     assert_eq!(rows.iter().map(|row| &row["clients"]).collect::<Vec<_>>(), [1, 100]);
-    for row in rows {
+    for row in rows.iter().chain([&table["connecting"]]) {
         let offered = 10.0 * row["knee_per_second"].as_f64().unwrap() * 0.2;
         let count = |value: &serde_json::Value| value.as_f64().unwrap();
         let failed: f64 = row["measured"]["failed"].as_object().unwrap().values().map(count).sum();

@@ -63,7 +63,10 @@ pub(crate) const FLOOD_DELAY: Duration = Duration::from_millis(250);
 /// work in it.
 pub(crate) const BURST_SPAN: Duration = Duration::from_millis(400);
 
-/// The time that each call adds to that span: several times what a loop needs to start one.
+/// The time in which the calls of a batch arrive, and only a few of each of a flood's many clients.
+pub(crate) const BURST_ONSET: Duration = Duration::from_millis(100);
+
+/// The time that each call adds to [`BURST_SPAN`]: several times what a loop needs to start one.
 pub(crate) const BURST_GAP: Duration = Duration::from_micros(200);
 
 /// The wait for a coordinator's list of distances, which it has in memory.

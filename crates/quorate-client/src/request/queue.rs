@@ -74,6 +74,8 @@ struct State {
     samples: u64,
     /// The number of those that the cluster has not refused for overload.
     finished: u64,
+    /// Whether a call has ever been served while none waited.
+    has_seen_calm: bool,
     served_at: Option<Instant>,
     window: Window,
     backlog: Backlog,
@@ -107,6 +109,7 @@ impl Queue {
             duration: Duration::ZERO,
             samples: 0,
             finished: 0,
+            has_seen_calm: false,
             served_at: None,
             // Nodes take no streams from clients, so further calls would wait for the connection.
             window: Window::new(if is_direct { NEAR_TURNS } else { MAX_CALLS }),
@@ -164,7 +167,10 @@ impl Queue {
                 return output;
             }
             let mut state = self.lock();
-            state.widen();
+            if !state.is_flooded() {
+                let calls = state.calls;
+                state.window.lend(calls);
+            }
             self.adjust_turns(&mut state);
         }
     }
@@ -350,7 +356,10 @@ impl State {
         if let Some(left) = self.allowance.and_then(|allowance| allowance.refuses(self.calls)) {
             return Err(refusal("the coordinator has asked for a pause", left));
         }
-        if let Some(pause) = self.backlog.refuses(self.calls, self.window.is_delayed()) {
+        // A client that begins in a flood has no answer yet, or takes its first queue for distance.
+        let is_blind = !self.has_seen_calm && self.calls >= NEAR_TURNS;
+        if let Some(pause) = self.backlog.refuses(self.calls, is_blind || self.window.is_delayed())
+        {
             return Err(refusal("more calls wait than are served in time", pause));
         }
         Ok(())
@@ -358,6 +367,7 @@ impl State {
 
     fn note_served(&mut self, took: Duration, others: usize, is_small: bool) {
         self.window.note_served(took, others, is_small);
+        self.has_seen_calm |= self.backlog.is_empty();
         if self.is_flooded() {
             self.window.balance(took);
         }
@@ -390,7 +400,9 @@ impl State {
 
     /// Returns the number of turns that exceed the allowance, or else the window.
     fn surplus_turns(&self) -> usize {
-        MAX_CALLS.saturating_sub(self.allowed().unwrap_or(self.window.turns()))
+        MAX_CALLS.saturating_sub(
+            self.allowed().unwrap_or(self.window.turns(self.backlog.is_sudden_burst())),
+        )
     }
 
     /// Returns the time at which a call stops waiting, unless another one is served before.

@@ -1,5 +1,5 @@
 //! `quorate bench overload`: offers ten times the load that the cluster serves, from one client, from
-//! a hundred, and from a hundred of which some send batches.
+//! a hundred, from a hundred that must connect first, and from a hundred of which some send batches.
 
 use super::{
     Bench, batch_size,
@@ -98,6 +98,13 @@ pub(super) async fn run(cx: &Context, args: &Bench) -> Result<Report, Failure> {
     tokio::time::sleep(timing::BENCH_RECOVERY).await;
     progress.show(&format!("overload from {CROWD} clients"));
     let crowd = flood(&senders, find_knee().await?.rate(), span).await?;
+    tokio::time::sleep(timing::BENCH_RECOVERY).await;
+    progress.show(&format!("overload from {CROWD} clients that connect during it"));
+    let connecting = {
+        let fresh = cx.clients(CROWD)?;
+        let fresh: Vec<_> = fresh.iter().map(|client| Sender { client, ..senders[0] }).collect();
+        flood(&fresh, find_knee().await?.rate(), span).await?
+    };
     let mut with_batches = None;
     let batch;
     if operation.kind == Kind::Decrypt(1) {
@@ -112,12 +119,14 @@ pub(super) async fn run(cx: &Context, args: &Bench) -> Result<Report, Failure> {
         with_batches = Some(flood(&senders, knee, span).await?);
     }
     progress.clear();
-    Ok(Overloads { singles: [alone, crowd], with_batches }.report())
+    Ok(Overloads { singles: [alone, crowd], connecting, with_batches }.report())
 }
 
 struct Overloads {
     /// The floods from one client and from many.
     singles: [Flood; 2],
+    /// The flood from clients that have no connection when it begins.
+    connecting: Flood,
     /// `None` for a key that decrypts no batches.
     with_batches: Option<Flood>,
 }
@@ -126,8 +135,9 @@ impl Render for Overloads {
     fn text(&self) -> String {
         let mut cells = vec![HEADINGS.map(String::from).to_vec()];
         cells.extend(self.singles.iter().map(|flood| flood.cells("")));
+        cells.push(self.connecting.cells("+"));
         cells.extend(self.with_batches.iter().map(|flood| flood.cells("*")));
-        let floods = self.singles.iter().chain(&self.with_batches);
+        let floods = self.singles.iter().chain([&self.connecting]).chain(&self.with_batches);
         let knees: Vec<_> = floods.map(|flood| format!("{:.0}/s", flood.knee)).collect();
         let batches = self.with_batches.as_ref().map(|_| {
             format!(
@@ -138,7 +148,8 @@ impl Render for Overloads {
         format!(
             "{}\n\nBefore each row, {KNEE_AT_ONCE} callers reached the knee: {}.\n\
              Then {FACTOR} times as much was offered. SERVED/S is the goodput.\n\
-             Times are milliseconds. LEAST/MEAN compares the least served client with the mean.{}",
+             Times are milliseconds. LEAST/MEAN compares the least served client with the mean.\n\
+             + The clients connect during the flood.{}",
             table(&cells).trim_end(),
             knees.join(", "),
             batches.unwrap_or_default(),
@@ -150,6 +161,7 @@ impl Render for Overloads {
             "workload": "overload",
             "knee_per_second": self.singles[0].knee,
             "rows": self.singles.iter().map(Flood::json).collect::<Value>(),
+            "connecting": self.connecting.json(),
             "with_batches": self.with_batches.as_ref().map(Flood::json),
         })
     }

@@ -4,12 +4,14 @@
 //! before them. By then ten times the capacity has left ten seconds of work for each second. So the
 //! client takes a burst, and then only as many calls as it finishes in the longest wait.
 
-use crate::timing::{BURST_GAP, BURST_SPAN};
+use crate::timing::{BURST_GAP, BURST_ONSET, BURST_SPAN};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The finished calls after which the pace is known, however fast new calls arrive.
 const ENOUGH_SAMPLES: u32 = 256;
+/// The calls within [`BURST_ONSET`] that make a burst sudden.
+const SUDDEN: usize = 32;
 
 pub(super) struct Backlog {
     longest_wait: Duration,
@@ -26,6 +28,7 @@ struct Period {
     finished: u32,
     /// The most calls at once.
     peak: usize,
+    is_sudden: bool,
     /// Whether calls have kept coming after the burst, faster than they finish.
     is_flood: bool,
     has_refused: bool,
@@ -48,11 +51,13 @@ impl Backlog {
             begun: Instant::now(),
             finished: 0,
             peak: 0,
+            is_sudden: false,
             is_flood: false,
             has_refused: false,
         };
         let period = self.period.get_or_insert_with(begin);
         period.peak = period.peak.max(calls);
+        period.is_sudden |= calls >= SUDDEN && period.begun.elapsed() < BURST_ONSET;
     }
 
     /// Records a call that the cluster has served or denied.
@@ -86,6 +91,16 @@ impl Backlog {
         let is_late = calls as f64 >= room;
         period.has_refused |= is_late;
         is_late.then(|| self.longest_wait / 5)
+    }
+
+    /// Returns whether the window has room for every call.
+    pub(super) fn is_empty(&self) -> bool {
+        self.period.is_none()
+    }
+
+    /// Returns whether the waiting calls came all at once, as those of a batch do.
+    pub(super) fn is_sudden_burst(&self) -> bool {
+        self.period.as_ref().is_some_and(|period| period.is_sudden && !period.is_flood)
     }
 
     /// Returns whether the queue has outgrown a burst since the window last had room.

@@ -48,6 +48,8 @@ struct Load {
     has_batches: bool,
     /// The time until the clients are connected.
     connecting: Duration,
+    /// The duration of a call before the flood, which a handshake makes look like a distance.
+    first_call: Option<Duration>,
     /// Whether requests wait for the cores before they reach the coordinator, which then refuses none.
     is_slow_before_admission: bool,
 }
@@ -57,6 +59,7 @@ const LOAD: Load = Load {
     cost: 2,
     has_batches: false,
     connecting: Duration::ZERO,
+    first_call: None,
     is_slow_before_admission: false,
 };
 
@@ -110,6 +113,7 @@ async fn flood(load: Load) {
     });
     let send = |client: u16| {
         let (cluster, queue) = (Arc::clone(&cluster), Arc::new(queue(DEFAULT_LENGTH)));
+        load.first_call.inspect(|took| queue.lock().note_served(*took, 0, true));
         let weight = if has_batches && client.is_multiple_of(10) { BATCH_WEIGHT } else { 1 };
         let interval = millis(10) * cost * weight / cores;
         async move {
@@ -147,8 +151,7 @@ async fn flood(load: Load) {
     assert!(f64::from(total) > 0.95 * capacity, "{facts}");
     assert!(2 * least * u32::from(CLIENTS) >= total, "{facts}");
     assert!(100 * late < refusals.len(), "{facts}");
-    // Before its first answer, a client takes ten seconds of work in each second.
-    assert!(longest < Duration::from_secs(9) + 10 * connecting, "{facts}");
+    assert!(longest < Duration::from_secs(9) + 4 * connecting, "{facts}");
     // The model's refusals cost nothing, so their number stands for their cost.
     assert!(20 * sent < refusals.len(), "{facts}");
 }
@@ -163,7 +166,9 @@ async fn hundred_clients_are_served_evenly_and_refused_promptly() {
 #[tokio::test(start_paused = true)]
 async fn flood_is_refused_although_no_coordinator_sees_it() {
     for (cores, cost) in [(1, 4), (3, 1)] {
-        flood(Load { cores, cost, is_slow_before_admission: true, ..LOAD }).await;
+        for first_call in [None, Some(millis(40))] {
+            flood(Load { cores, cost, first_call, is_slow_before_admission: true, ..LOAD }).await;
+        }
     }
 }
 
@@ -172,6 +177,7 @@ async fn flood_before_the_first_connection_is_refused_promptly() {
     for (cores, is_slow_before_admission) in [(3, false), (1, true)] {
         flood(Load { cores, connecting: millis(800), is_slow_before_admission, ..LOAD }).await;
     }
+    flood(Load { connecting: millis(2000), is_slow_before_admission: true, ..LOAD }).await;
 }
 
 /// Runs `count` calls at once that take `trip` each, and returns the number of rounds.

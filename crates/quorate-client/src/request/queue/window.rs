@@ -2,7 +2,7 @@
 //!
 //! Like TCP's slow start, it begins small and doubles in each round. Many clients that start together
 //! thus fill the coordinator's queue gradually, and learn of an overload before they have deepened it.
-//! Rounds are long at a distance, so there the window has a head start while calls meet no queue.
+//! Rounds are long at a distance, so there a burst has a head start while its calls meet no queue.
 
 use crate::timing::{DELAY_MARGIN, FLOOD_DELAY, SLOW_CALL, WINDOW_MEMORY};
 use quorate_rpc::{MAX_STREAMS, distance::Distance};
@@ -19,6 +19,8 @@ const MAX_HEAD_START: usize = 128;
 pub(super) struct Window {
     /// The turns that calls have earned.
     earned: f64,
+    /// The turns that stand in for calls which seem to hang.
+    lent: usize,
     /// The most turns at any distance.
     most: usize,
     distance: Distance,
@@ -30,12 +32,13 @@ pub(super) struct Window {
 impl Window {
     pub(super) fn new(most: usize) -> Self {
         let (distance, used_at) = (Distance::default(), Instant::now());
-        Self { earned: FIRST_TURNS as f64, most, distance, is_delayed: false, used_at }
+        Self { earned: FIRST_TURNS as f64, lent: 0, most, distance, is_delayed: false, used_at }
     }
 
-    pub(super) fn turns(&self) -> usize {
-        let head_start = if self.is_delayed { 0 } else { self.distance.window(0) / 2 };
-        (self.earned() + head_start.min(MAX_HEAD_START)).min(self.limit())
+    pub(super) fn turns(&self, is_burst: bool) -> usize {
+        // A handshake or a queue can pass for distance, so a flood's many clients must get none.
+        let head_start = if is_burst && !self.is_delayed { self.distance.window(0) / 2 } else { 0 };
+        (self.earned() + self.lent + head_start.min(MAX_HEAD_START)).min(self.limit())
     }
 
     pub(super) fn earned(&self) -> usize {
@@ -62,12 +65,21 @@ impl Window {
         self.used_at = Instant::now();
     }
 
+    /// Lends a turn for a call that is overdue, if that can let all `calls` run.
+    pub(super) fn lend(&mut self, calls: usize) {
+        self.lent += usize::from(self.earned() + self.lent < calls && calls <= self.limit());
+    }
+
     /// Records a served call that began beside `others`. Only a small one shows the distance.
     pub(super) fn note_served(&mut self, took: Duration, others: usize, is_small: bool) {
         if is_small {
             self.distance.note(Instant::now(), took, others);
         }
         self.is_delayed = self.delay(took) > DELAY_MARGIN;
+        // Overdue calls stood in a queue, then, which further turns only lengthen.
+        if took >= SLOW_CALL {
+            self.lent = 0;
+        }
     }
 
     /// Follows a delayed call of a flood: halves the window in a round of long delays, and otherwise
@@ -87,7 +99,7 @@ impl Window {
     pub(super) fn restart_if_stale(&mut self) {
         if self.used_at.elapsed() >= WINDOW_MEMORY {
             self.set(FIRST_TURNS);
-            self.is_delayed = false;
+            (self.lent, self.is_delayed) = (0, false);
         }
     }
 }
