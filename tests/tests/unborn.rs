@@ -1,6 +1,6 @@
 //! Keys that were ordered and never created, and keys that exist already.
 
-use quorate_tests::Cluster;
+use quorate_tests::{Cluster, json};
 use std::process::Output;
 
 fn text(out: &Output) -> (String, String) {
@@ -38,6 +38,26 @@ fn failed_creation_blocks_no_command_about_all_keys() {
     text(&cluster.operator(&["key", "schedule-deletion", "typo", "--yes"]));
     let (_, told) = text(&cluster.operator(&["cluster", "plan"]));
     assert!(!told.contains("never created"), "{told}");
+}
+
+#[test]
+fn creation_that_lacks_a_node_is_replaced_by_one_that_can_spare_it() {
+    let mut cluster = Cluster::of(4).threshold(2).operators(3).start();
+    assert!(cluster.stop(4).success());
+    let run = |home, line: &str| cluster.quorate(home, &line.split(' ').collect::<Vec<_>>(), b"");
+    let create = |more: &str| {
+        let line = format!("--output json key create late --acknowledge-fragile {more}");
+        let id = json(&run("operator-1", &line))["order"].as_str().unwrap().to_owned();
+        run("operator-2", &format!("order approve {id} --yes"))
+    };
+    let failed = create("--yes");
+    let told = String::from_utf8_lossy(&failed.stderr);
+    assert!(!failed.status.success() && told.contains("or add --allow-absent 1"), "{told}");
+    let (_, told) = text(&create("--allow-absent 1 --yes"));
+    assert!(!told.contains("or the command fails"), "{told}");
+    let pending = json(&run("operator-3", "--output json order pending"));
+    let stages: Vec<_> = pending.as_array().unwrap().iter().map(|entry| &entry["stage"]).collect();
+    assert_eq!(stages, ["stale"], "{pending}");
 }
 
 /// An order for it would make nothing, and say that the key is of another kind.

@@ -6,7 +6,7 @@
 use super::step::Taken;
 use crate::{failure::Failure, io::output::tell, render, timing};
 use quorate_client::{Operator, board::Papers};
-use quorate_types::{Action, CreateKey, KeyVersion, NodeIndex, Order};
+use quorate_types::{Action, CreateKey, KeyVersion, NodeIndex, Order, absence};
 use serde_json::json;
 use std::sync::{Mutex, PoisonError};
 use tokio::time::sleep;
@@ -35,16 +35,22 @@ pub(super) async fn outcome(
 ) -> Taken {
     let order = papers.each_order().find(|order| first_version(order).is_some());
     let Some(create) = order.as_ref().and_then(first_version) else { return submitted.await };
+    let size = create.committee.size();
+    let needed =
+        if order.as_ref().is_some_and(absence::is_allowed) { create.q.into() } else { size };
     // Pinned, so that the submission continues after the other branch of `select!` wins.
     let mut submitted = std::pin::pin!(submitted);
     let away = tokio::select! {
         outcome = &mut submitted => return outcome,
-        away = missing(operator, create, unreached) => away,
+        away = missing(operator, create, size - needed, unreached) => away,
     };
     let answer = if away.len() == 1 { "does not answer" } else { "do not answer" };
     let nodes = render::nodes(operator.cluster().roster(), &away);
-    let size = create.committee.size();
-    let cause = format!("{nodes} {answer}, and a key is made by all of its {size} nodes");
+    let cause = if needed == size {
+        format!("{nodes} {answer}, and a key is made by all of its {size} nodes")
+    } else {
+        format!("{nodes} {answer}, and this key needs {needed} of its {size} nodes")
+    };
     tell(format_args!("\n{cause}. Waiting: start {nodes}, or the command fails"));
     let outcome = submitted.await;
     // If the nodes came back, a failure has another cause: keep its own message.
@@ -54,8 +60,7 @@ pub(super) async fn outcome(
     Taken { failure: Some(failure(operator, create, &away, &cause)), ..outcome }
 }
 
-/// The creation of a first version, in which all members deal. Other ceremonies can do without
-/// some.
+/// The creation of a first version.
 fn first_version(order: &Order) -> Option<&CreateKey> {
     match &order.action {
         Action::CreateKey(create) if create.version == KeyVersion::FIRST => Some(create),
@@ -63,19 +68,24 @@ fn first_version(order: &Order) -> Option<&CreateKey> {
     }
 }
 
-/// Completes when members of the new key have been unreachable in two polls in a row.
-async fn missing(operator: &Operator, create: &CreateKey, unreached: &Unreached) -> Vec<NodeIndex> {
+/// Completes when more than `spare` members of the new key have been unreachable in two polls in a row.
+async fn missing(
+    operator: &Operator,
+    create: &CreateKey,
+    spare: usize,
+    unreached: &Unreached,
+) -> Vec<NodeIndex> {
     let mut seen = Vec::new();
     loop {
         sleep(timing::NODE_POLL_INTERVAL).await;
         let mut away = unreached.get();
         away.retain(|node| create.committee.member(*node).is_some());
-        if !away.is_empty() {
+        if away.len() > spare {
             // The delivery report can be stale, so confirm it with the cluster's status.
             away = still_away(operator, &away).await;
         }
         // Two polls must agree, so that a node that only restarts causes no warning.
-        if !away.is_empty() && away == seen {
+        if away.len() > spare && away == seen {
             return away;
         }
         seen = away;
@@ -100,8 +110,11 @@ fn failure(operator: &Operator, create: &CreateKey, away: &[NodeIndex], cause: &
     let left: Vec<NodeIndex> = create.committee.indices().filter(|n| !away.contains(n)).collect();
     // Without spaces, so that the list can be pasted after `--committee`.
     let remaining = render::nodes(roster, &left).replace(", ", ",");
+    let is_hybrid = create.committee.seating().is_some();
+    let without = if !is_hybrid && left.len() >= usize::from(create.committee.least_q()) {
+        format!("; or add --allow-absent {}, and the shares follow on return", away.len())
     // Suggest a smaller committee only if the remaining nodes reach the threshold.
-    let without = if left.len() >= create.committee.threshold().as_usize() {
+    } else if left.len() >= create.committee.threshold().as_usize() {
         format!("; or make the key with the others: --committee {remaining}")
     } else {
         String::new()

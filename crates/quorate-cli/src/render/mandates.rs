@@ -38,7 +38,9 @@ pub(crate) fn mandate(mandate: &Mandate, cluster: &Cluster) -> Vec<String> {
         let terms = super::hybrid::terms(committee, Purpose::Wrap);
         lines.extend(terms.map(|terms| format!("    hybrid, if a key wraps or decrypts: {terms}")));
     }
+    let has_absences = mandate.seats.iter().any(|s| usize::from(s.q) < s.committee.size());
     let risks = [
+        (has_absences, "keys can be made with nodes away, so quota and new keys bear fewer liars"),
         (mandate.quick_deletion, "its keys can be destroyed without seven days' notice"),
         (mandate.danger_concentrated, "one provider or jurisdiction may hold enough shares"),
         (mandate.acknowledge_fragile, "losing one jurisdiction may put its keys out of reach"),

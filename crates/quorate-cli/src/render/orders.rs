@@ -66,6 +66,12 @@ fn describe_order(
             "  ABSENT NODES  get their shares later, by one refresh without a further order".into(),
         );
         lines.push("                earlier releases cannot use the version after that".into());
+    } else if quorate_types::Terms::stated(&order.action).is_some_and(|terms| {
+        terms.is_birth()
+            && terms.scheme().is_hybrid()
+            && usize::from(terms.q) < terms.committee.size()
+    }) {
+        lines.push("  ABSENT NODES  none: a hybrid version is made by all of its nodes".into());
     }
     let is_new_version = !matches!(order.action, Action::Reshare(_));
     if let Some(Before::InForce { committee, .. }) = before.filter(|_| is_new_version)

@@ -256,7 +256,8 @@ impl Status {
         let member = self.member(node).is_some();
         // Checked before the reply, which comes from the replacement and not from the member.
         if committee.member(node).is_some() && !member {
-            let text = "is another node than the one that held the share: `quorate cluster apply`";
+            let text = "is another node than the one that held the share: `quorate cluster apply`; \
+                        in a renewal, `quorate cluster renew`";
             return Some(text.into());
         }
         let is_awaited = quorate_types::absence::awaited(self.key.epoch()).contains(&node);

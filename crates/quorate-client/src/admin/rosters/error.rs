@@ -139,7 +139,11 @@ impl fmt::Display for KeyAtRisk {
         match self.version.map(KeyVersion::get) {
             Some(1) => write!(f, "{key}"),
             Some(version) => write!(f, "{key} version {version}"),
-            None => write!(f, "{key} (its current holders are unknown: start its nodes first)"),
+            None => write!(
+                f,
+                "{key} (its current holders are unknown: start its nodes first, also if it was only \
+                 ordered and never created)"
+            ),
         }
     }
 }

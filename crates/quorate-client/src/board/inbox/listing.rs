@@ -217,6 +217,13 @@ impl Inbox<'_> {
         if head == order.predecessor || set.contains(&head) {
             return Ok(None);
         }
+        // Nodes keep the order of a failed creation, also once a later one has replaced it.
+        if let Some(create) = order.action.create_key()
+            && let Ok(key) = operator.version_in_force(&name, create.version).await
+            && key.verified().order().hash() != hash(order)
+        {
+            return Ok(Some(format!("another order has created this version of {name}")));
+        }
         let holders = operator.acknowledgements(&[hash(order)]).await?;
         let is_held = holders.values().any(|nodes| !nodes.is_empty());
         Ok((!is_held).then(|| format!("another order about {name} came first: make it again")))
