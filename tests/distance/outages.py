@@ -34,7 +34,7 @@ COMMANDS = [
     "key list",
     "key create new --client client --allow-absent 1 --yes",
     "key rotate rotated --allow-absent 1 --yes",
-    "share refresh refreshed",
+    "share refresh refreshed --allow-absent 1 --yes",
     "backup fetch copy",
 ]
 
@@ -127,7 +127,7 @@ def _prepare(cluster: Cluster) -> None:
         options = f"--name {place.lower()} --jurisdiction {place} --out {place}.card"
         cluster.run(f"quorate custodian keygen {options}")
     cluster.operator("backup start --custodian CH.card CA.card JP.card --threshold 2")
-    cluster.operator("share schedule refreshing --every 20s --times 100 --yes")
+    cluster.operator("share schedule refreshing --every 20s --times 100 --allow-absent 1 --yes")
     cluster.operator("key schedule-rotation rotating --every 20s --times 100 --allow-absent 1 --yes")
 
 

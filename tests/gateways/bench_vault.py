@@ -17,14 +17,42 @@ import re
 import statistics
 import tempfile
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness import Cluster, Launcher, Server, eventually, free_port, program, run
 from transit_client import TOKEN, Transit, b64, start_gateway
 
 MESSAGE = b64(bytes(64))
-# The path of each operation, and its number of connections.
-OPERATIONS = {"decrypt/cipher": 64, "encrypt/cipher": 64, "sign/signer": 16}
+# More contexts than calls in flight, so that no two of those share one.
+CONTEXTS = [b64(b"record %d" % number) for number in range(256)]
+# wrk's script, which sends these bodies in turn.
+SCRIPT = """
+local bodies, requests, sent = {{ {bodies} }}, {{}}, 0
+init = function()
+  wrk.headers["X-Vault-Token"] = "{token}"
+  for at, body in ipairs(bodies) do requests[at] = wrk.format("POST", nil, nil, body) end
+end
+request = function()
+  sent = sent + 1
+  return requests[sent % #requests + 1]
+end
+"""
+
+
+class Row(NamedTuple):
+    path: str
+    at_once: int
+    has_contexts: bool = False
+
+
+ROWS = {
+    "decrypt-alone": Row("decrypt/cipher", 1),
+    "decrypt": Row("decrypt/cipher", 64),
+    "encrypt": Row("encrypt/cipher", 64),
+    "sign": Row("sign/signer", 16),
+    "decrypt-records": Row("decrypt/records", 64, has_contexts=True),
+    "encrypt-records": Row("encrypt/records", 64, has_contexts=True),
+}
 
 
 @dataclasses.dataclass
@@ -33,10 +61,17 @@ class Side:
     servers: list[Server]
     script: Path
 
-    def body(self, path: str) -> dict[str, Any]:
-        if path.startswith("decrypt/"):
-            return {"ciphertext": self.transit.write("encrypt/cipher", plaintext=MESSAGE)["ciphertext"]}
-        return {"plaintext" if path.startswith("encrypt/") else "input": MESSAGE}
+    def body(self, path: str, **fields: str) -> dict[str, Any]:
+        operation, key = path.split("/")
+        if operation == "decrypt":
+            sealed = self.transit.write(f"encrypt/{key}", plaintext=MESSAGE, **fields)
+            return {"ciphertext": sealed["ciphertext"], **fields}
+        return {"plaintext" if operation == "encrypt" else "input": MESSAGE, **fields}
+
+    def prepare(self, row: Row) -> None:
+        fields = [{"context": context} for context in CONTEXTS] if row.has_contexts else [{}]
+        bodies = ", ".join(f"[[{json.dumps(self.body(row.path, **each))}]]" for each in fields)
+        self.script.write_text(SCRIPT.format(bodies=bodies, token=TOKEN))
 
     def processor_seconds(self) -> float:
         stats = (Path(f"/proc/{s.process.pid}/stat").read_text() for s in self.servers if s.process)
@@ -44,15 +79,11 @@ class Side:
         ticks = sum(int(field) for stat in stats for field in stat.rsplit(")")[-1].split()[11:13])
         return ticks / os.sysconf("SC_CLK_TCK")
 
-    def measure(self, path: str, seconds: int) -> tuple[float, float]:
+    def measure(self, row: Row, seconds: int) -> tuple[float, float]:
         """Returns the requests a second, and the milliseconds of processor time for each."""
-        self.script.write_text(
-            f'wrk.method = "POST"\nwrk.headers["X-Vault-Token"] = "{TOKEN}"\n'
-            f"wrk.body = [[{json.dumps(self.body(path))}]]\n"
-        )
-        options = ("-t1", f"-c{OPERATIONS[path]}", f"-d{seconds}s", "--timeout=30s", "-s", self.script)
+        options = ("-t1", f"-c{row.at_once}", f"-d{seconds}s", "--timeout=30s", "-s", self.script)
         before = self.processor_seconds()
-        report = run(program("wrk"), *options, f"{self.transit.url}/v1/transit/{path}").stdout.decode()
+        report = run(program("wrk"), *options, f"{self.transit.url}/v1/transit/{row.path}").stdout.decode()
         worked = self.processor_seconds() - before
         assert "Non-2xx" not in report and "Socket errors" not in report, report
         found = re.search(r"(\d+) requests in .*Requests/sec: *([\d.]+)", report, re.DOTALL)
@@ -81,6 +112,7 @@ def start_vault(launch: Launcher) -> Side:
     vault.write("/sys/audit/file", type="file", options={"file_path": str(launch.path / "audit.log")})
     vault.write("/sys/mounts/transit", type="transit")
     vault.write("keys/cipher")
+    vault.write("keys/records", derived=True)
     vault.write("keys/signer", type="ed25519")
     return Side(vault, [vault.server], launch.path / "vault.lua")
 
@@ -89,17 +121,19 @@ def start_quorate(launch: Launcher, purpose: str) -> Side:
     cluster = launch.cluster
     cluster.start()
     cluster.create_key(purpose, "cipher")
+    cluster.create_key(purpose, "records")
     cluster.create_key("sign", "signer")
     gateway = start_gateway(launch)
     servers = [gateway.server, cluster.coordinator, *cluster.nodes.values()]
     return Side(gateway, servers, launch.path / "quorate.lua")
 
 
-def compare(vault: Side, quorate: Side, path: str, seconds: int, rounds: int) -> None:
+def compare(vault: Side, quorate: Side, row: Row, seconds: int, rounds: int) -> None:
     for side in (vault, quorate):
-        side.measure(path, 1)
-    pairs = [(vault.measure(path, seconds), quorate.measure(path, seconds)) for _ in range(rounds)]
-    print(f"{path.split('/')[0]}, {OPERATIONS[path]} at once")
+        side.prepare(row)
+        side.measure(row, 1)
+    pairs = [(vault.measure(row, seconds), quorate.measure(row, seconds)) for _ in range(rounds)]
+    print(f"{row.path.split('/')[0]}, {row.at_once} at once{', a context each' if row.has_contexts else ''}")
     for at, name in enumerate(("Vault", "Quorate")):
         rate, cpu = (statistics.median(pair[at][field] for pair in pairs) for field in (0, 1))
         print(f"  {name:8}{rate:6.0f} a second, {cpu:.3f} ms of processor time each")
@@ -107,13 +141,13 @@ def compare(vault: Side, quorate: Side, path: str, seconds: int, rounds: int) ->
     print(f"  share   {statistics.median(shares):6.2f} ({min(shares):.2f} to {max(shares):.2f})", flush=True)
 
 
-def main(seconds: int, rounds: int, purpose: str) -> None:
+def main(seconds: int, rounds: int, purpose: str, rows: list[str]) -> None:
     with tempfile.TemporaryDirectory(prefix="quorate-") as path:
         launch = Launcher(Cluster(Path(path) / "cluster", nodes=5, threshold=3), Path(path))
         try:
             vault, quorate = start_vault(launch), start_quorate(launch, purpose)
-            for operation in OPERATIONS:
-                compare(vault, quorate, operation, seconds, rounds)
+            for name in rows:
+                compare(vault, quorate, ROWS[name], seconds, rounds)
         finally:
             # The servers' logs would bury the table.
             with contextlib.redirect_stdout(io.StringIO()):
@@ -126,4 +160,5 @@ if __name__ == "__main__":
     parser.add_argument("--seconds", type=int, default=3, help="length of each measurement")
     parser.add_argument("--rounds", type=int, default=3, help="pairs of measurements")
     parser.add_argument("--purpose", choices=("wrap", "decrypt"), default="wrap", help="of the cipher key")
+    parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS))
     main(**vars(parser.parse_args()))
