@@ -207,7 +207,8 @@ impl ClientBuilder {
             stocks: Stocks::default(),
             absences: Absences::default(),
             distances: Distances::default(),
-            queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH), timeout, self.direct),
+            queue: Queue::new(self.queue.unwrap_or(queue::DEFAULT_LENGTH), timeout, self.direct)
+                .behind_admission(self.caller_claims.is_some()),
             callers: self.caller_claims.take().map(Callers::new),
             sharing: self.shares_requests.then(Default::default),
             canary_demands: CanaryDemands::default(),

@@ -74,7 +74,7 @@ struct State {
     samples: u64,
     /// The number of those that the cluster has not refused for overload.
     finished: u64,
-    /// Whether a call has ever been served while none waited.
+    /// Whether a call has ever been served while none waited, or no flood can arrive.
     has_seen_calm: bool,
     served_at: Option<Instant>,
     window: Window,
@@ -120,6 +120,13 @@ impl Queue {
             waits_ended: 0,
         };
         Self { length, turns: Semaphore::new(MAX_CALLS), state: Mutex::new(state) }
+    }
+
+    /// States whether a server admits the calls first. No flood gets past that, and its batches widen
+    /// after the first answer, which a new client would take for one.
+    pub(crate) fn behind_admission(self, is_behind: bool) -> Self {
+        self.lock().has_seen_calm = is_behind;
+        self
     }
 
     /// Returns the turns that the distance to the nodes adds.

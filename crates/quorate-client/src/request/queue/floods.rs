@@ -207,6 +207,25 @@ async fn window_is_sized_by_distance() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn first_batch_of_a_server_may_widen_after_its_first_answer() {
+    for is_behind in [true, false] {
+        let queue = Arc::new(queue(DEFAULT_LENGTH).behind_admission(is_behind));
+        let call = |number: u64| {
+            let (queue, trip) = (Arc::clone(&queue), millis(450 + 10 * number.min(4)));
+            let attempt = move || async move {
+                sleep(trip).await;
+                Ok::<_, Error>(())
+            };
+            async move { queue.run(terms(true, true), attempt).await.is_ok() }
+        };
+        let mut calls: JoinSet<_> = (0..8).map(call).collect();
+        assert!(calls.join_next().await.unwrap().unwrap());
+        calls.extend((8..128).map(call));
+        assert_eq!(calls.join_all().await.into_iter().all(|is_served| is_served), is_behind);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn steady_traffic_outlasts_a_stall() {
     let (queue, begun) = (Arc::new(queue(DEFAULT_LENGTH)), Instant::now());
     let stall = begun + millis(5000)..begun + millis(8000);
