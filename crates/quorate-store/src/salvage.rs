@@ -162,7 +162,9 @@ fn open_copy(files: &[PathBuf]) -> Result<(Engine, TempDir), StoreError> {
         .prefix("quorate-salvage-")
         .permissions(fs::Permissions::from_mode(0o700))
         .tempdir()
-        .map_err(|e| unreadable(&std::env::temp_dir(), "make a folder in it", &e))?;
+        .map_err(|e| {
+            unreadable(&std::env::temp_dir(), "make a folder in it (TMPDIR names another)", &e)
+        })?;
     engine::copy_files(files, copy.path())?;
     let engine = Engine::open(Arc::new(Disk::new(None)), copy.path(), SCAN_CACHE)?;
     Ok((engine, copy))

@@ -81,29 +81,82 @@ pub(crate) fn push_lines(page: &mut String, lines: &[Zeroizing<String>]) {
 
 /// Finds the numbered lines in the text of a page.
 pub(crate) fn numbered_lines(path: &Path, text: &str) -> Result<Lines, Failure> {
-    (1..=paper::LINES).map(|number| numbered_line(path, text, number)).collect()
+    let line = |at: usize| {
+        let mut right =
+            text.lines().map(|line| cleaned(at, line)).filter(|l| paper::check_line(at, l).is_ok());
+        // A mistyped line is returned too, so that the reader names the place of the error.
+        let numbered =
+            || text.lines().find(|l| after_number(l, at + 1).is_some() && is_attempt(at, l));
+        let mistyped = || {
+            numbered()
+                .or(text.lines().filter(|l| is_attempt(at, l)).nth(at))
+                .map(|l| cleaned(at, l))
+        };
+        let lacking = || Failure::usage(format!("{} has no line {}", path.display(), at + 1));
+        right.next().or_else(mistyped).ok_or_else(lacking)
+    };
+    let lines = (0..paper::LINES).map(line).collect::<Result<Lines, _>>()?;
+    check_digits(text.lines().find_map(stated_digits).as_deref(), lines)
 }
 
-fn numbered_line(path: &Path, text: &str, number: usize) -> Result<Zeroizing<String>, Failure> {
-    let line = text.lines().find_map(|line| after_number(line, number));
-    line.map(|line| Zeroizing::new(line.trim().to_owned()))
-        .ok_or_else(|| Failure::usage(format!("{} has no line {number}", path.display())))
-}
-
+/// Returns what follows a line's number, as on the page or in a list.
 fn after_number(line: &str, number: usize) -> Option<&str> {
-    line.trim_start().strip_prefix(&number.to_string())?.strip_prefix(char::is_whitespace)
+    let rest = line.trim_start().strip_prefix(&number.to_string())?;
+    rest.strip_prefix(['.', ')', ':']).or(rest.strip_prefix(char::is_whitespace))
 }
 
-/// Removes the printed number from a typed line, whose position is counted from 0.
-fn without_number(at: usize, line: &str) -> &str {
+/// Removes a line's number, and the dashes that a word processor has put in place of hyphens.
+fn cleaned(at: usize, line: &str) -> Zeroizing<String> {
+    let plain = |text: &str| {
+        let mut plain = Zeroizing::new(String::with_capacity(text.len()));
+        plain.extend(
+            text.trim()
+                .chars()
+                .map(|c| if matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}') { '-' } else { c }),
+        );
+        plain
+    };
     // A line may itself begin with that digit, and be typed with spaces.
-    after_number(line, at + 1).filter(|_| paper::check_line(at, line).is_err()).unwrap_or(line)
+    let whole = plain(line);
+    after_number(line, at + 1)
+        .filter(|_| paper::check_line(at, &whole).is_err())
+        .map_or(whole, plain)
 }
 
-/// Reads the key's lines from stdin. On a terminal it asks again after a typing error.
+/// Returns whether a line is meant as one of a key, and is no title, date or note.
+fn is_attempt(at: usize, line: &str) -> bool {
+    let line = cleaned(at, line);
+    let groups =
+        || line.split(|c: char| c == '-' || c.is_whitespace()).filter(|group| !group.is_empty());
+    let count: usize = groups().map(|group| group.chars().count()).sum();
+    (10..=20).contains(&count)
+        && (groups().count() == 1 || groups().all(|group| group.chars().count() <= 5))
+}
+
+/// Returns the digits by which a custodian's page names its seed.
+fn stated_digits(line: &str) -> Option<String> {
+    let digits =
+        line.trim().strip_prefix("seed")?.trim().replace([' ', '-'], "").to_ascii_lowercase();
+    (digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some(digits)
+}
+
+/// Each line checks only itself, so lines of two pages would pass for a third seed.
+fn check_digits(stated: Option<&str>, lines: Lines) -> Result<Lines, Failure> {
+    let seed = quorate_client::backup::Seed::from_paper(&lines).ok();
+    match stated.zip(seed) {
+        Some((digits, seed)) if !seed.public().to_string().starts_with(digits) => {
+            Err(Failure::verification(format!(
+                "the page is of seed {digits}, and its lines are not: one may be from another page"
+            )))
+        }
+        _ => Ok(lines),
+    }
+}
+
+/// Reads the lines of a key from stdin. A pipe may bring the whole page.
 pub(crate) fn typed_lines() -> Result<Lines, Failure> {
     let terminal = std::io::stdin().is_terminal();
-    let mut lines = Vec::with_capacity(paper::LINES);
+    let (mut lines, mut digits) = (Vec::with_capacity(paper::LINES), None);
     while lines.len() < paper::LINES {
         if terminal {
             eprint!("line {}: ", lines.len() + 1);
@@ -115,7 +168,11 @@ pub(crate) fn typed_lines() -> Result<Lines, Failure> {
             let typed = lines.len();
             return Err(Failure::usage(format!("a key has {} lines, got {typed}", paper::LINES)));
         }
-        let line = Zeroizing::new(without_number(lines.len(), &line).to_owned());
+        digits = digits.or(stated_digits(&line));
+        if !terminal && !is_attempt(lines.len(), &line) {
+            continue;
+        }
+        let line = cleaned(lines.len(), &line);
         match paper::check_line(lines.len(), &line) {
             // A person can retype the line. A pipe's next line would pass for the correction.
             Err(error) if terminal => eprintln!("{error}"),
@@ -125,7 +182,7 @@ pub(crate) fn typed_lines() -> Result<Lines, Failure> {
             }
         }
     }
-    Ok(lines)
+    check_digits(digits.as_deref(), lines)
 }
 
 #[cfg(test)]
@@ -140,8 +197,29 @@ mod tests {
         for (at, line) in lines.iter().enumerate() {
             let spaced: String = line.chars().flat_map(|c| [c, ' ']).collect();
             for typed in [format!("  {}  {}\n", at + 1, line.as_str()), line.to_string(), spaced] {
-                assert!(paper::check_line(at, without_number(at, &typed)).is_ok(), "{typed}");
+                assert!(paper::check_line(at, &cleaned(at, &typed)).is_ok(), "{typed}");
             }
         }
+    }
+
+    #[test]
+    fn a_page_is_read_as_people_type_it() {
+        let [own, other] = [8, 9].map(|byte| paper::write(&IdentityKey::from_seed(&[byte; 32])));
+        let read = |text: String| numbered_lines(Path::new("page"), &text);
+        let page =
+            |line: &dyn Fn(usize) -> String| (0..4).map(line).collect::<Vec<_>>().join("\r\n");
+        for text in [
+            page(&|at| own[at].to_string()),
+            page(&|at| format!("{}. {}", at + 1, *own[at])),
+            format!(
+                "2 January 2027\n{}",
+                page(&|at| format!("{}  {}", at + 1, own[at].replace('-', "\u{2013}")))
+            ),
+        ] {
+            assert!(read(text.clone()).is_ok_and(|lines| lines == own), "{text}");
+        }
+        let seed = quorate_client::backup::Seed::from_paper(&own).unwrap().public().to_string();
+        let mixed = page(&|at| if at == 2 { &other[at] } else { &own[at] }.to_string());
+        assert!(read(format!("seed  {}\n{mixed}", &seed[..16])).is_err());
     }
 }

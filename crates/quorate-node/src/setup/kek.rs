@@ -38,7 +38,8 @@ pub enum KekError {
     /// The process did not get this credential from systemd.
     #[error(
         "credential {0} is not available: $CREDENTIALS_DIRECTORY is not set (LoadCredential= in the \
-         systemd unit) or the name is no plain file name"
+         systemd unit) or the name is no plain file name. From a shell, put `systemd-run --pty --uid \
+         quorate-node -p LoadCredentialEncrypted={0}:/etc/quorate/{0}.cred` before the command"
     )]
     Credential(String),
     /// The passphrase is too short.
@@ -272,6 +273,16 @@ pub(crate) fn open(path: &Path, kek: &Kek) -> Result<(IdentityKey, Membership), 
     keyfile::read(&plain, None, &Cost::FLOOR)
         .map(|identity| (identity, membership))
         .map_err(|error| KekError::Identity { path: path.to_owned(), error })
+}
+
+/// Returns whether a copy of `home` has the key or the passphrase itself. Not a stable interface.
+#[doc(hidden)]
+#[must_use]
+pub fn lies_in(source: &KekSource, home: &Path) -> bool {
+    let (KekSource::File(file) | KekSource::PassphraseFile(file)) = source else { return false };
+    let is_inside = file.canonicalize().and_then(|file| Ok(file.starts_with(home.canonicalize()?)));
+    let is_program = matches!(super::kek_command::KekCommand::from_source(source), Ok(Some(_)));
+    is_inside.unwrap_or(false) && !is_program
 }
 
 #[cfg(test)]

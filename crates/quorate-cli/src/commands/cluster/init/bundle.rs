@@ -31,7 +31,7 @@ use quorate_client::{
 };
 use quorate_crypto::{IdentityKey, hash::Label};
 use quorate_types::{
-    Action, ClientCard, Cluster, ClusterBundle, Format, Hash, Order, RosterChain, Signed,
+    Action, ClientCard, Cluster, ClusterBundle, Format, Hash, Order, Roster, RosterChain, Signed,
     SignedOrder,
     cluster_bundle::{self, founders_of},
     order::order_hash,
@@ -40,7 +40,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 /// A folder with this file is a home.
-const CONFIG: &str = "quorate.toml";
+pub(crate) const CONFIG: &str = "quorate.toml";
 
 /// Creates and signs the bundle, and completes this operator's home.
 ///
@@ -76,7 +76,7 @@ pub(crate) fn init(cx: &Context, args: &ClusterInit) -> Result<NewBundle, Failur
     let bundle = ClusterBundle { rosters: RosterChain(cluster.chain().to_vec()), orders };
     text_file::write(&file, &bundle.to_text())?;
     complete(&dir, &cluster, Some(args.threshold))?;
-    Ok(NewBundle { summary: summary(&bundle, &cluster)?, cluster, file })
+    Ok(NewBundle { summary: content(&bundle, &cluster)?, cluster, file })
 }
 
 /// Adds this operator's signatures to a bundle, and completes the operator's home.
@@ -99,7 +99,7 @@ pub(crate) fn sign(cx: &Context, file: &Path, yes: bool) -> Result<SignedBundle,
     if is_home && cx.home()?.cluster().fingerprint() != cluster.fingerprint() {
         return Err(Failure::verification("this home belongs to another cluster than the bundle"));
     }
-    eprintln!("{}", summary(&bundle, &cluster)?.join("\n"));
+    eprintln!("{}", content(&bundle, &cluster)?.join("\n"));
     eprintln!("compare it with the operator who has made this bundle");
     if !yes && !confirmed("Sign this cluster? [y/N] ")? {
         return Err(Failure::new("not signed"));
@@ -134,7 +134,11 @@ fn founding(cards: &Cards, key: &IdentityKey) -> Result<Founding, Failure> {
     Ok(Founding { nodes, coordinators: cards.coordinators.clone(), operators, client: None })
 }
 
-fn complete(dir: &Path, cluster: &Cluster, threshold: Option<u16>) -> Result<(), Failure> {
+pub(crate) fn complete(
+    dir: &Path,
+    cluster: &Cluster,
+    threshold: Option<u16>,
+) -> Result<(), Failure> {
     let home = Home::complete(dir, Role::Operator, cluster, threshold);
     home.map(drop).map_err(|e| Failure::from(quorate_client::Error::from(e)))
 }
@@ -171,21 +175,39 @@ fn signatures(cluster: &Cluster) -> (usize, u16) {
     (founders_of(cluster).len(), cluster.roster().quorum)
 }
 
-/// Describes everything that an operator approves by signing the bundle.
-fn summary(bundle: &ClusterBundle, cluster: &Cluster) -> Result<Vec<String>, Failure> {
-    let roster = cluster.roster();
-    // First the roster: every party, and how many operators must sign.
+/// Lists every party of a first roster with its key, and how many operators must sign.
+pub(crate) fn summary(roster: &Roster) -> Vec<String> {
     let mut lines = vec![format!("CLUSTER {} of {} nodes:", roster.cluster, roster.nodes.len())];
-    lines.extend(roster.nodes.iter().map(|n| {
-        format!("  node {:<3} {} at {}", n.index.get(), render::node(roster, n.index), n.endpoint)
-    }));
-    lines.extend(roster.coordinators.iter().map(|c| format!("  {} at {}", c.name, c.endpoint)));
+    for n in &roster.nodes {
+        lines.push(format!(
+            "  node {:<3} {} at {}",
+            n.index.get(),
+            render::node(roster, n.index),
+            n.endpoint
+        ));
+        lines.push(format!("           key {}", n.identity));
+    }
+    lines.extend(
+        roster
+            .coordinators
+            .iter()
+            .map(|c| format!("  {} at {}, key {}", c.name, c.endpoint, c.tls_key)),
+    );
     lines.extend(roster.operators.iter().map(|o| {
         format!("  operator {}={}", o.plain_name(), crate::render::roster::operator_keys(o))
     }));
-    let m = roster.quorum;
-    let k = roster.operators.len();
-    lines.push(format!("  {m} of {k} operators make an order"));
+    lines.push(format!(
+        "  {} of {} operators make an order",
+        roster.quorum,
+        roster.operators.len()
+    ));
+    lines
+}
+
+/// Describes everything that an operator approves by signing the bundle.
+fn content(bundle: &ClusterBundle, cluster: &Cluster) -> Result<Vec<String>, Failure> {
+    let roster = cluster.roster();
+    let mut lines = summary(roster);
     // Then the orders that come with the roster.
     for signed in &bundle.orders {
         let order = Order::from_bytes(&signed.0.body).map_err(Failure::verification)?;
