@@ -33,6 +33,7 @@ const _: fn(NoticeKind) -> &'static [Kind] = |notice| match notice {
     NoticeKind::ApprovalRule => &[RequireApproval, EndApproval],
     NoticeKind::Use | NoticeKind::Binding | NoticeKind::UseRejection => &[ApproveUse],
     NoticeKind::Sequel => &[RenewNode],
+    NoticeKind::RefreshRule | NoticeKind::Readers | NoticeKind::Plan => &[],
     // These are the stages of other decisions.
     NoticeKind::Proposal | NoticeKind::Response | NoticeKind::Announcement | NoticeKind::Veto => {
         Kind::ALL

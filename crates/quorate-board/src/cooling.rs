@@ -208,6 +208,7 @@ pub fn restricts(notice: &Notice) -> bool {
         Notice::Freeze(_)
             | Notice::Rule(_)
             | Notice::HybridRule(_)
+            | Notice::RefreshRule(_)
             | Notice::ApprovalRule(_)
             | Notice::OwnerRule(_)
             | Notice::Mandate(_)
@@ -272,7 +273,7 @@ impl Waits {
         match notice {
             Notice::Rule(rule) if rule.wait >= self.own(rule.key.as_ref()) => 0,
             Notice::Rule(rule) => self.of(rule.key.as_ref()),
-            Notice::EndMandate(_) => 0,
+            Notice::EndMandate(_) | Notice::RefreshRule(_) | Notice::Readers(_) => 0,
             Notice::HybridRule(rule) if rule.is_required => 0,
             Notice::ApprovalRule(rule) if rule.replaces.is_empty() => 0,
             Notice::ApprovalRule(rule) => self.of(Some(&rule.key)),

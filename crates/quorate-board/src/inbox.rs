@@ -28,6 +28,8 @@ pub enum Form {
     Roster,
     /// A decree.
     Decree,
+    /// A rule or a mandate, as a part of a plan.
+    Posting,
 }
 
 impl Form {
@@ -38,6 +40,7 @@ impl Form {
             Self::Orders => Label::SIG_ORDER,
             Self::Roster => Label::SIG_ROSTER,
             Self::Decree => Label::SIG_DECREE,
+            Self::Posting => Label::SIG_POSTING,
         }
     }
 }
@@ -61,7 +64,7 @@ impl Kind for Proposal {
     }
 
     fn check(&self, _: &Posting) -> Result<(), String> {
-        let most = if self.form == Form::Orders { MAX_PAPERS } else { 1 };
+        let most = if matches!(self.form, Form::Orders | Form::Posting) { MAX_PAPERS } else { 1 };
         match self.papers.len() {
             count if (1..=most).contains(&count) => Ok(()),
             count => Err(format!("it has {count} parts, and 1 to {most} fit")),
@@ -76,6 +79,7 @@ impl Part for Proposal {
             Form::Orders => 1,
             Form::Roster => 2,
             Form::Decree => 3,
+            Form::Posting => 4,
         });
         w.list(&self.papers);
     }
@@ -85,6 +89,7 @@ impl Part for Proposal {
             1 => Form::Orders,
             2 => Form::Roster,
             3 => Form::Decree,
+            4 => Form::Posting,
             other => return Err(unknown("form of a proposal", other)),
         };
         Ok(Self { author, form, papers: r.list(MAX_PAPERS, "proposed orders")? })

@@ -9,6 +9,7 @@ use crate::{
     notice::{Notice, Section},
     owner,
     posting::{Posting, SignedPosting, VerifiedPosting},
+    refresh,
     sheet::{Held, Sheet},
 };
 use quorate_types::{Cluster, CodecError, Format, Hash, Millis, Part, Reader, Writer};
@@ -67,10 +68,12 @@ pub fn in_force(cluster: &Cluster, frames: &[Lasting], now: Millis) -> Vec<Arc<V
     let (freezes, mandates) = (Freezes::new(&sheet), Mandates::new(&sheet));
     let (waits, approvals) = (longest_waits(&sheet, &passed), ended_approvals(&sheet, &passed));
     let hybrid = hybrid::in_force(&sheet, |hash| passed.contains(hash));
+    let refresh = refresh::in_force(&sheet, |hash| sheet.0[hash].posting.has_quorum());
     let acts = |hash: &Hash, held: &Held| match held.posting.notice() {
         Notice::Freeze(_) => !freezes.is_lifted(hash),
         Notice::Rule(_) => waits.contains(hash),
         Notice::HybridRule(_) => hybrid == Some(*hash),
+        Notice::RefreshRule(_) => refresh == Some(*hash),
         Notice::ApprovalRule(rule) => rule.needed > 0 && !approvals.contains(hash),
         Notice::OwnerRule(_) => owner.is_some_and(|(rule, _)| rule.posting.hash() == *hash),
         Notice::Mandate(given) => {

@@ -55,7 +55,19 @@ pub mod owner;
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod plan;
+
+/// Not a stable interface.
+#[doc(hidden)]
 pub mod posting;
+
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod readers;
+
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod refresh;
 
 /// Not a stable interface.
 #[doc(hidden)]

@@ -119,6 +119,8 @@ notices! {
     17 => Veto(crate::cooling::Veto),
     18 => Announcement(crate::cooling::Announcement),
     19 => HybridRule(crate::hybrid::Rule),
+    20 => RefreshRule(crate::refresh::Rule),
+    21 => Readers(crate::readers::Rule),
 
     // The owner's rule, from 24
     24 => OwnerRule(crate::owner::Rule),
@@ -126,6 +128,7 @@ notices! {
     // The inbox, from 32
     32 => Proposal(crate::inbox::Proposal),
     33 => Response(crate::inbox::Response),
+    34 => Plan(crate::plan::PlanPart),
 
     // Mandates, from 48
     48 => Mandate(quorate_types::mandate::Mandate),
@@ -145,7 +148,7 @@ notices! {
 pub enum Section {
     /// Freezes, and the postings that lift them.
     Freezes = 0,
-    /// Rules about cooling-off and hybrid keys, and vetoes.
+    /// Rules about the whole cluster and about cooling-off, and vetoes.
     Cooling = 1,
     /// Orders that wait for their cooling-off.
     Waiting = 2,

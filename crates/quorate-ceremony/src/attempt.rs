@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// Returns whether an epoch may be the child of another. Each is given with the hash of its order.
 ///
 /// The child needs the higher number. It also needs another order, unless its own applies
-/// more than once: as a schedule, or to complete a birth.
+/// more than once: as a schedule, under the cluster's rule, or to complete a birth.
 #[must_use]
 pub fn may_follow(child: (Hash, u64), parent: (Hash, EpochName), schedule: bool) -> bool {
     (schedule || parent.0 != child.0) && parent.1.number < child.1
@@ -83,8 +83,8 @@ impl Plan {
                 let origin = (public.order, public.epoch);
                 // The order that created a version refreshes it only until another has moved it.
                 let is_own = order.reshare().is_some() || public.order == order.hash();
-                let repeats = terms.repeat.is_some() || !absence::awaited(parent).is_empty();
-                if !is_same_key || !is_own || !may_follow(child, origin, repeats) {
+                // Whether an order may apply again depends on the node, whose first step decides.
+                if !is_same_key || !is_own || !may_follow(child, origin, true) {
                     return Err(Fault::Parent);
                 }
             }
@@ -178,8 +178,12 @@ impl Plan {
     /// The order's schedule, if the same order also made the parent epoch.
     pub(crate) fn repeats(&self) -> Option<Repeat> {
         // The first reshare under a schedule may run at once. Only its repetitions wait.
-        let again = self.parent.as_ref()?.public().order == self.order.hash();
-        self.terms().repeat.filter(|_| again)
+        self.terms().repeat.filter(|_| self.is_again())
+    }
+
+    /// Returns whether the same order has made the parent epoch, so that the attempt is a refresh.
+    pub(crate) fn is_again(&self) -> bool {
+        self.parent().is_some_and(|parent| parent.public().order == self.order.hash())
     }
 
     /// Returns whether the order refreshes a version that it has created.

@@ -23,8 +23,10 @@ pub(crate) fn plan(
     let order = VerifiedOrder::verify(me.cluster, signed)?;
     let Subject { version, number, .. } = *subject;
     // One order can both create a version and refresh it. The attempt shows which it does.
-    let is_refresh = schedule::refreshes_own_versions(order.order())
-        && state.standing.live(number).map_or(state.record.is_some(), |l| l.parent.is_some());
+    let is_refresh = match state.standing.live(number) {
+        Some(live) => live.parent.is_some(),
+        None => state.record.is_some() && schedule::refreshes_own_versions(order.order()),
+    };
     let plan = if !is_refresh && order.terms_of(version).is_some_and(|terms| terms.is_birth()) {
         Plan::birth(order, version, number)?
     } else {
@@ -123,7 +125,7 @@ fn outlasts(me: &Me<'_>, plan: &Plan) -> bool {
         Some(parent) => {
             // A refresh gives nobody a share who has none. Only today's operators may move a key.
             let is_refresh = parent.public().committee == *plan.committee();
-            let is_standing = plan.terms().repeat.is_some() || plan.is_completion();
+            let is_standing = plan.terms().repeat.is_some() || plan.is_again();
             is_standing && (is_refresh || order.is_signed_under(roster))
         }
     }

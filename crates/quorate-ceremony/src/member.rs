@@ -20,7 +20,7 @@ pub struct Me<'a> {
     pub identity: &'a IdentityKey,
 }
 
-/// The driver's findings about lost shares of a reshare's parent epoch.
+/// The driver's findings about a reshare's parent epoch: lost shares, and when a refresh is due.
 ///
 /// Not a stable interface.
 #[doc(hidden)]
@@ -30,6 +30,8 @@ pub struct Repair {
     pub may_be_early: bool,
     /// Whether this node cannot read its own share, and so can only receive.
     pub lacks_share: bool,
+    /// The seconds after which the cluster's rule lets every version be refreshed.
+    pub rule: Option<u32>,
 }
 
 /// What the driver knows beside the state.

@@ -17,8 +17,8 @@ use quorate_crypto::{
     sharing::Polynomial,
 };
 use quorate_types::{
-    CeremonyStep, Event, Format, KeyRecord, Millis, OrderError, Subject, VerifiedEpoch,
-    VerifiedKey, VerifiedOrder, absence,
+    CeremonyStep, Event, Format, KeyRecord, Millis, OrderError, Repeat, Subject, VerifiedEpoch,
+    VerifiedKey, VerifiedOrder, absence, schedule,
 };
 use rand_core::CryptoRng;
 use zeroize::Zeroizing;
@@ -72,7 +72,7 @@ pub(crate) fn prepare(
     let Adopted { mut history, mut persist } = adopted;
     // A schedule is signed once and applied often. Only the nodes' clocks keep a conductor from
     // using up its runs at once.
-    if !completes(state, &plan)? {
+    if plan.is_again() && !completes(state, &plan) {
         check_reshare_due(&plan, history.in_force_since, findings.repair, now)?;
     }
     check_rotation_due(&plan, now)?;
@@ -161,28 +161,34 @@ fn earlier_genesis(state: &VersionState) -> Option<PrepareReply> {
 }
 
 /// Returns whether the attempt completes a birth, which is due at any time.
-fn completes(state: &VersionState, plan: &Plan) -> Result<bool, Fault> {
+fn completes(state: &VersionState, plan: &Plan) -> bool {
     // A conductor can drop a receipt from the request's record, so the stored one decides.
     let is_whole =
         |birth: &KeyRecord| absence::without_receipt(&birth.certificate).next().is_none();
-    let completes = plan.is_completion() && !state.record.as_ref().is_some_and(is_whole);
-    if plan.is_own_refresh() && plan.repeats().is_none() && !completes {
-        let rule = "every member has signed for its share, so there is nothing to complete";
-        return Err(OrderError::Rule(rule.into()).into());
-    }
-    Ok(completes)
+    plan.is_completion() && !state.record.as_ref().is_some_and(is_whole)
 }
 
-/// Checks by this node's clock that a scheduled reshare is due.
+/// Checks by this node's clock that an order's schedule, or the cluster's rule, lets it apply again.
 fn check_reshare_due(
     plan: &Plan,
     in_force_since: Millis,
     repair: Repair,
     now: Millis,
 ) -> Result<(), Fault> {
-    let Some(repeat) = plan.repeats() else { return Ok(()) };
-    let from = if repair.may_be_early { now } else { repeat.due_by(in_force_since, now) };
-    check_within(from, repeat.until, now)
+    let check = |repeat: Repeat| {
+        let from = if repair.may_be_early { now } else { repeat.due_by(in_force_since, now) };
+        check_within(from, repeat.until, now)
+    };
+    let rule = repair.rule.map(|every| schedule::for_new_versions(every, Millis(u64::MAX)));
+    match (plan.repeats(), rule) {
+        (Some(own), Some(rule)) => check(own).or_else(|_| check(rule)),
+        (Some(only), None) | (None, Some(only)) => check(only),
+        (None, None) if plan.is_completion() => {
+            let rule = "every member has signed for its share, so there is nothing to complete";
+            Err(OrderError::Rule(rule.into()).into())
+        }
+        (None, None) => Err(Fault::Parent),
+    }
 }
 
 /// Checks by this node's clock that a scheduled version is due.

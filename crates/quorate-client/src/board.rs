@@ -13,11 +13,14 @@ mod mandates;
 mod overtaken;
 mod owner;
 mod pending;
+mod plan;
 
 pub use hybrid::HybridRule;
 pub use inbox::{Inbox, PendingOrders};
 pub use owner::OwnerRule;
 pub use pending::{Papers, Pending, Stage};
+#[doc(hidden)]
+pub use plan::PlanStep;
 
 /// Not a stable interface.
 #[doc(hidden)]

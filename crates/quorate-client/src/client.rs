@@ -79,6 +79,15 @@ pub(crate) struct Inner {
     pub(crate) grant_ends: GrantEnds,
     pub(crate) timeout: Duration,
     pub(crate) clock: fn() -> Millis,
+    /// Whether a client asks as operators do.
+    pub(crate) is_reader: std::sync::atomic::AtomicBool,
+}
+
+impl Inner {
+    pub(crate) fn reads_all(&self) -> bool {
+        self.cluster().roster().is_operator(&self.identity.public())
+            || self.is_reader.load(std::sync::atomic::Ordering::Relaxed)
+    }
 }
 
 /// Opening a client, its claims, and the look-up of keys.

@@ -75,6 +75,13 @@ impl Operator {
                 Box::pin(scene.read_for_orders(self, &set)).await;
                 orders::losses(&scene, &set)
             }
+            Papers::Plan(steps) => {
+                let mut found = Vec::new();
+                for step in steps {
+                    found.extend(Box::pin(self.consequences(&step.papers)).await);
+                }
+                found
+            }
             Papers::Roster(chain) => {
                 let next = chain.0.last().and_then(|last| Roster::from_bytes(&last.0.body).ok());
                 let (cluster, Some(next)) = (self.cluster(), next) else { return Vec::new() };

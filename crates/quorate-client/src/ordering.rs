@@ -29,6 +29,7 @@ mod lanes;
 mod orders;
 mod papers;
 mod past;
+mod plan;
 mod postings;
 mod review;
 mod warnings;

@@ -55,7 +55,7 @@ impl Caller {
 /// The read access of a caller.
 #[derive(Debug, Clone)]
 pub(crate) enum Reader {
-    /// An operator, a coordinator or a node, which reads everything.
+    /// An operator, a coordinator, a node or a named reader, which reads everything.
     Party,
     /// A client, which reads about the keys that it may use.
     Client(Caller),
@@ -88,6 +88,8 @@ pub(crate) struct Readers {
     known_lookups: Semaphore,
     /// The permits for reads beside such a look-up.
     early_reads: Semaphore,
+    /// The clients that operators have named as readers.
+    named: Mutex<BTreeSet<PublicKey>>,
 }
 
 impl Readers {
@@ -99,7 +101,21 @@ impl Readers {
             known: Mutex::default(),
             known_lookups: Semaphore::new(MAX_KNOWN_LOOKUPS),
             early_reads: Semaphore::new(MAX_EARLY_READS),
+            named: Mutex::default(),
         }
+    }
+
+    /// Takes the operators' list of the clients that read everything.
+    pub(crate) fn name(&self, rule: &quorate_board::readers::Rule) {
+        *lock(&self.named) = rule.0.iter().map(|reader| reader.client).collect();
+    }
+
+    /// Returns whether a peer is on that list, and the nodes know it as a client that is not revoked.
+    pub(crate) async fn is_reader(&self, peer: Option<Peer>, until: Deadline) -> bool {
+        let Some(peer) = peer.filter(|peer| lock(&self.named).contains(&peer.key)) else {
+            return false;
+        };
+        matches!(self.reader(Caller::from_peer(peer), until).await, Ok(Reader::Party))
     }
 
     /// Runs a read beside the check of its caller, which saves a round trip to the nodes.
@@ -217,6 +233,9 @@ impl Readers {
         }
         match kind {
             Kind::Party => Ok(Reader::Party),
+            Kind::Client if caller.identity.is_some_and(|key| lock(&self.named).contains(&key)) => {
+                Ok(Reader::Party)
+            }
             Kind::Client => Ok(Reader::Client(caller)),
             Kind::Stranger => {
                 // Strangers are counted, not logged, so that they cannot fill the disk.

@@ -7,6 +7,7 @@ mod ends;
 mod list;
 mod overdue;
 mod reload;
+pub(crate) mod rule;
 
 pub use overdue::OVERDUE_DETAIL;
 
@@ -39,9 +40,9 @@ const AT_ONCE: usize = 32;
 /// The time of the next attempt of a finished schedule.
 const NEVER: Millis = Millis(u64::MAX);
 
-/// The standing orders, each with the time of its next attempt.
+/// The standing orders, each with the time of its next attempt, and the cluster's rule.
 #[derive(Clone, Debug, Default)]
-pub struct Schedules(Arc<Mutex<BTreeMap<Slot, StandingOrder>>>);
+pub struct Schedules(Arc<Mutex<BTreeMap<Slot, StandingOrder>>>, Arc<Mutex<rule::Progress>>);
 
 /// The subject of a schedule, of which only the newest order counts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,6 +108,10 @@ struct Next {
 }
 
 impl Schedules {
+    fn rule(&self) -> &Mutex<rule::Progress> {
+        &self.1
+    }
+
     /// Registers an order that was delivered. It replaces the schedule of an older order about its
     /// subject, or ends that schedule if it has none itself.
     pub(crate) fn note(&self, order: &VerifiedOrder, next: Millis) {

@@ -312,7 +312,7 @@ fn perform_all(
     for (Item { at, subject, request }, state) in items {
         // Take the permit for each item, so that requests can compute in between.
         let _permit = local.permits.take();
-        let repair = repairs::for_step(local, &subject, &request).map_err(|e| e.fault(local))?;
+        let repair = repairs::for_step(local, &subject, &request)?;
         let pieces = records::pieces_for_step(&*local.store, &request, &state);
         let pieces = pieces.map_err(|e| e.fault(local))?;
         // These two steps show and use the receiving key of a hybrid key's attempt.

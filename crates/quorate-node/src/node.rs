@@ -185,6 +185,10 @@ impl Node {
         };
         let (core, store) = prepared.await.map_err(|_| StartError::Ended)??;
         let released = crate::setup::release::read(home);
+        core.local.setup.get_or_init(|| quorate_types::authority::query::Setup {
+            has_key_in_home: crate::setup::kek::lies_in(&config.kek, home),
+            has_archive: archive.is_some(),
+        });
         core.keys.renewals.former_home.get_or_init(|| Succession::new(home, &config).former(""));
         core.archive.former.get_or_init(|| FormerLogs {
             folder: home.join(archive::former::FOLDER),

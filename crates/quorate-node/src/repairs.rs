@@ -35,10 +35,11 @@ pub(crate) fn permit(core: &Core, evidence: &LossEvidence) -> Result<(), Fault> 
 
     let now = local.now().wall;
     let repeat = schedules::refresh(store, &share.key, share.version, now).map_err(failed)?;
-    let repeat = repeat.ok_or_else(|| refusal("the version has no running schedule"))?;
+    let every = repeat.map(|repeat| repeat.every).or(schedules::rule(local)?);
+    let every = every.ok_or_else(|| refusal("the version has no running schedule"))?;
     let last = records::early_permit(store, &share.key, share.version).map_err(failed)?;
     // One epoch is refreshed only once, so its permit can be renewed after a failed attempt.
-    if last.is_some_and(|last| last.epoch != share.epoch && is_recent(&last, repeat.every, now)) {
+    if last.is_some_and(|last| last.epoch != share.epoch && is_recent(&last, every, now)) {
         return Err(refusal("the schedule has had its early refresh for this interval"));
     }
     let permit = EarlyPermit { epoch: share.epoch, at: now };
@@ -53,20 +54,30 @@ pub(crate) fn permit(core: &Core, evidence: &LossEvidence) -> Result<(), Fault> 
     Ok(())
 }
 
-/// Returns what a ceremony step must know about lost shares. Only a reshare's first step needs it.
-pub(crate) fn for_step(local: &Local, subject: &Subject, request: &Request) -> Read<Repair> {
+/// Returns what a ceremony step must know about lost shares and the cluster's rule. Only a reshare's
+/// first step needs it.
+pub(crate) fn for_step(
+    local: &Local,
+    subject: &Subject,
+    request: &Request,
+) -> Result<Repair, Fault> {
     let Request::Prepare(prepare) = request else { return Ok(Repair::default()) };
     let Some(descent) = &prepare.descent else { return Ok(Repair::default()) };
     // The step verifies this record before it acts on the result.
     let parent = descent.parent().certificate.public.epoch;
     let store = &*local.store;
     let now = local.now().wall;
-    let permit = records::early_permit(store, &subject.key, subject.version)?;
+    let failed = |error: records::RecordError| error.fault(local);
+    let permit = records::early_permit(store, &subject.key, subject.version).map_err(failed)?;
     let is_valid = |permit: EarlyPermit| {
         permit.epoch == parent && now.0.abs_diff(permit.at.0) <= EARLY_PERMIT_MILLIS
     };
-    let share = records::readable_share(store, &subject.key, subject.version, parent.number)?;
-    Ok(Repair { may_be_early: permit.is_some_and(is_valid), lacks_share: share.is_none() })
+    let share = records::readable_share(store, &subject.key, subject.version, parent.number);
+    Ok(Repair {
+        may_be_early: permit.is_some_and(is_valid),
+        lacks_share: share.map_err(failed)?.is_none(),
+        rule: schedules::rule(local)?,
+    })
 }
 
 /// Returns the certified epoch of a share, if that is the newest one here.

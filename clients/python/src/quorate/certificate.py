@@ -200,7 +200,7 @@ class KeyRecord:
             ("suite or purpose", (p.suite, p.purpose) == (terms.suite, terms.purpose)),
             ("committee or threshold", p.committee == terms.committee),
             ("epoch number", terms.allows_number(p.epoch.number)),
-            ("parent epoch", (p.parent is None) == terms.is_birth or terms.refreshes),
+            ("parent epoch", p.parent is not None or terms.is_birth),
             ("public key", terms.public_key in (None, p.commitments[0])),
         )
         for what, good in checks:
@@ -229,7 +229,7 @@ class Key:
             if not n.committee.continues(b.committee):
                 raise CertificateError("the newer epoch does not keep the seats of the hybrid key")
             # An order that creates versions refreshes only those, since it states no public key.
-            if later.terms.refreshes and n.parent is not None and n.order != b.order:
+            if later.terms.is_birth and n.parent is not None and n.order != b.order:
                 raise CertificateError("the newer epoch is of a schedule that has not created this version")
             if n.epoch == b.epoch:
                 self.newest = None

@@ -120,7 +120,7 @@ impl Conductor {
         descent: Descent,
         pace: Pace,
     ) -> Result<Self, Fault> {
-        if order.reshare().is_none() && !schedule::refreshes_own_versions(order.order()) {
+        if schedule::committee(order.order()).is_none() {
             return Err(Fault::WrongAction);
         }
         let (birth, parent) = verify(&cluster, &descent)?;

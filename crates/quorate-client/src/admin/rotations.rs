@@ -225,6 +225,22 @@ impl Admin<'_> {
         Ok(self.rotation_order(rotate, None, &heads))
     }
 
+    /// Drafts the schedule of a key that `create` is about to make. Not a stable interface.
+    ///
+    /// # Errors
+    /// Fails if no version would be due.
+    #[doc(hidden)]
+    pub fn first_rotation(
+        &self,
+        create: &CreateKey,
+        wanted: &RotationSchedule,
+    ) -> Result<Order, AdminError> {
+        let version = KeyVersion::new(2).expect("2 is not 0");
+        let first_number = create.first_number + quorate_types::order::NUMBERS_PER_ORDER;
+        let rotate = schedule(CreateKey { version, first_number, ..create.clone() }, wanted, 0)?;
+        Ok(self.order(Action::RotateKey(rotate), quorate_types::Hash::default()))
+    }
+
     fn rotation_order(&self, rotate: RotateKey, refresh: Option<Repeat>, heads: &Heads) -> Order {
         let mut order = self.order(Action::RotateKey(rotate), heads.rotation);
         if let Some(repeat) = &refresh {

@@ -39,7 +39,9 @@ pub struct ApprovalRule {
     pub enforced_by: Vec<NodeIndex>,
     /// The nodes that answer, and do not enforce it.
     pub lacking: Vec<NodeIndex>,
-    pub(crate) rule: Rule,
+    /// Not a stable interface.
+    #[doc(hidden)]
+    pub rule: Rule,
 }
 
 /// Approvals for single uses.

@@ -5,7 +5,7 @@ mod listing;
 
 pub use listing::PendingOrders;
 
-use super::{Papers, Pending, Posted, Stage};
+use super::{Papers, Pending, PlanStep, Posted, Stage, plan};
 use crate::{error::Error, operator::Operator};
 use quorate_board::{
     Held, Notice, Posting, Section, SignedPosting,
@@ -59,6 +59,9 @@ impl<'a> Inbox<'a> {
     /// # Errors
     /// [`Error::Invalid`] for more than 200 orders or 64 KiB; [`Error::Party`] if no node takes them.
     pub async fn propose(&self, papers: &Papers, life: Duration) -> Result<Pending, Error> {
+        if let Papers::Plan(steps) = papers {
+            return self.propose_plan(steps, life).await;
+        }
         let (form, papers) = parts(papers)?;
         let (count, author) = (papers.len(), self.own_key());
         let ends = papers.iter().filter_map(|paper| Order::from_bytes(&paper.body).ok());
@@ -99,7 +102,39 @@ impl<'a> Inbox<'a> {
         if pending.signers.contains(&self.own_key()) {
             return Ok(pending.clone());
         }
-        let (form, papers) = parts(&pending.papers)?;
+        // Rejections answer a plan's first part, so its approval comes last.
+        let mut pending = pending.clone();
+        for (held, replies) in pending.parts.iter_mut().skip(1) {
+            let Some(Proposal { form, papers, .. }) = plan::part(held).map(|p| p.proposal.clone())
+            else {
+                continue;
+            };
+            let verdict = self.approval(form, papers)?;
+            let notice = Notice::Response(Response { to: held.posting.hash(), verdict });
+            replies.add(
+                &self.post(&self.posting(notice, held.posting.posting().expires_at)).await?.posting,
+            );
+        }
+        let (form, papers) = match plan::part(&pending.held) {
+            Some(first) => (first.proposal.form, first.proposal.papers.clone()),
+            None => parts(&pending.papers)?,
+        };
+        self.reply(&pending, self.approval(form, papers)?).await
+    }
+
+    async fn propose_plan(&self, steps: &[PlanStep], life: Duration) -> Result<Pending, Error> {
+        let end = self.now().plus(u64::try_from(life.as_millis()).unwrap_or(u64::MAX));
+        let mut parts = Vec::new();
+        for part in plan::split(steps, self.own_key())? {
+            parts.push((
+                held(&self.post(&self.posting(Notice::Plan(part), end)).await?),
+                Replies::default(),
+            ));
+        }
+        Pending::from_parts(&self.operator.cluster(), parts).ok_or_else(unsignable)
+    }
+
+    fn approval(&self, form: Form, papers: Vec<Signed>) -> Result<Verdict, Error> {
         let mut signatures = Vec::new();
         for paper in papers {
             let mut own = Signed::unsigned(paper.body);
@@ -109,7 +144,7 @@ impl<'a> Inbox<'a> {
                 self.operator.keep_withdrawal(&SignedOrder(own));
             }
         }
-        self.reply(pending, Verdict::Approves(signatures)).await
+        Ok(Verdict::Approves(signatures))
     }
 
     /// Refuses an order that this identity should not sign. Not a stable interface.
@@ -157,10 +192,9 @@ impl<'a> Inbox<'a> {
         }
         let rejected = self.reply(pending, Verdict::Rejects(reason)).await?;
         // While the others can still complete it, a recovery must be reminded of it.
-        if let (Papers::Orders(orders), Stage::Withdrawn | Stage::Rejected) =
-            (&rejected.papers, &rejected.stage)
-        {
-            self.operator.forget_withdrawals(orders);
+        if matches!(rejected.stage, Stage::Withdrawn | Stage::Rejected) {
+            self.operator
+                .forget_withdrawals(&Vec::from_iter(rejected.papers.signed_orders().cloned()));
         }
         Ok(rejected)
     }
@@ -191,10 +225,19 @@ impl<'a> Inbox<'a> {
         let posted = self.post(&posting).await?;
         // The reply is durable, so a failed reading must not look like a failed reply.
         let reading = self.operator.client().read_board(Section::Inbox, None).await.ok();
-        let newer = reading.and_then(|r| Replies::index(&r.sheet()).remove(&pending.proposal()));
-        let mut replies = newer.unwrap_or_else(|| pending.replies.clone());
+        let mut newer = reading.map(|r| Replies::index(&r.sheet())).unwrap_or_default();
+        let mut replies =
+            newer.remove(&pending.proposal()).unwrap_or_else(|| pending.replies.clone());
         replies.add(&posted.posting);
-        self.entry(&pending.held, replies)
+        let mut parts = pending.parts.clone();
+        let Some(((_, first), others)) = parts.split_first_mut() else {
+            return self.entry(&pending.held, replies);
+        };
+        *first = replies;
+        for (held, known) in others {
+            *known = newer.remove(&held.posting.hash()).unwrap_or_else(|| known.clone());
+        }
+        Pending::from_parts(&self.operator.cluster(), parts).ok_or_else(unsignable)
     }
 
     fn posting(&self, notice: Notice, end: Millis) -> Posting {
@@ -209,8 +252,7 @@ impl<'a> Inbox<'a> {
     }
 
     fn entry(&self, held: &Held, replies: Replies) -> Result<Pending, Error> {
-        Pending::new(&self.operator.cluster(), held, replies)
-            .ok_or_else(|| Error::Invalid("it is no order that operators can sign".into()))
+        Pending::new(&self.operator.cluster(), held, replies).ok_or_else(unsignable)
     }
 
     fn sign(&self, signed: &mut Signed, label: Label) -> Result<(), Error> {
@@ -234,8 +276,14 @@ fn parts(papers: &Papers) -> Result<(Form, Vec<Signed>), Error> {
             (Form::Roster, Vec::from_iter(chain.0.last().map(|r| r.0.clone())))
         }
         Papers::Backup(proposal) => (Form::Decree, vec![proposal.signed().0.clone()]),
-        Papers::Posting(_) => return Err(Error::Invalid("it is on the board already".into())),
+        Papers::Posting(_) | Papers::Plan(_) => {
+            return Err(Error::Invalid("it is on the board already".into()));
+        }
     })
+}
+
+fn unsignable() -> Error {
+    Error::Invalid("it is no order that operators can sign".into())
 }
 
 fn held(posted: &Posted) -> Held {

@@ -15,7 +15,9 @@ impl Operator {
             match posting.notice() {
                 Notice::Mandate(_) | Notice::EndMandate(_) => self.later_mandate(posting).await,
                 Notice::Rule(_) | Notice::HybridRule(_) => self.later_rule(posting).await,
-                Notice::OwnerRule(_) => self.later_rule(posting).await,
+                Notice::OwnerRule(_) | Notice::RefreshRule(_) | Notice::Readers(_) => {
+                    self.later_rule(posting).await
+                }
                 // A rule that demands approvals acts beside any other.
                 Notice::ApprovalRule(end) if end.needed == 0 => self.surviving_rule(end).await,
                 _ => Ok(None),
@@ -50,6 +52,8 @@ impl Operator {
                 (Notice::Rule(own), Notice::Rule(other)) => own.key == other.key,
                 (Notice::HybridRule(_), Notice::HybridRule(_)) => true,
                 (Notice::OwnerRule(_), Notice::OwnerRule(_)) => true,
+                (Notice::RefreshRule(_), Notice::RefreshRule(_)) => true,
+                (Notice::Readers(_), Notice::Readers(_)) => true,
                 _ => false,
             };
             has_same_subject && held.confirmed.is_some() && rank(posting) < rank(&held.posting)

@@ -26,6 +26,8 @@ pub enum Papers {
     /// An order that lives on the board, such as a freeze or a mandate. Nodes obey it as soon as it
     /// has its signatures. Its content is not a stable interface.
     Posting(Arc<VerifiedPosting>),
+    /// Papers that are approved together, and submitted in steps. Its content is not a stable interface.
+    Plan(Vec<super::PlanStep>),
 }
 
 /// How far a pending order has come.
@@ -99,6 +101,8 @@ pub struct Pending {
     pub revoked: BTreeMap<PublicKey, PartyName>,
     pub(super) held: Held,
     pub(super) replies: Replies,
+    /// For a plan: all its postings, each with its replies.
+    pub(super) parts: Vec<(Held, Replies)>,
 }
 
 /// Returns the node that `next` renews: the one whose identity is all that differs from `before`.
@@ -144,15 +148,13 @@ impl Pending {
     /// Returns the orders that it has; none for other papers.
     #[must_use]
     pub fn orders(&self) -> Vec<Order> {
-        let Papers::Orders(orders) = &self.papers else { return Vec::new() };
-        orders.iter().filter_map(|signed| Order::from_bytes(&signed.0.body).ok()).collect()
+        self.papers.each_order().collect()
     }
 
-    /// Returns `None` for a posting that asks for no signatures, or whose papers are unreadable.
-    pub(crate) fn new(cluster: &Cluster, held: &Held, replies: Replies) -> Option<Self> {
+    pub(super) fn blank(cluster: &Cluster, held: &Held, replies: Replies) -> Self {
         let (posting, roster) = (&held.posting, cluster.roster());
         let rejections = replies.rejections().map(|(by, why)| (by, why.as_str().to_owned()));
-        let mut pending = Self {
+        Self {
             id: posting.hash(),
             papers: Papers::Posting(Arc::clone(posting)),
             authors: posting.sponsors(),
@@ -167,7 +169,13 @@ impl Pending {
             revoked: BTreeMap::new(),
             held: held.clone(),
             replies,
-        };
+            parts: Vec::new(),
+        }
+    }
+
+    /// Returns `None` for a posting that asks for no signatures, or whose papers are unreadable.
+    pub(crate) fn new(cluster: &Cluster, held: &Held, replies: Replies) -> Option<Self> {
+        let (posting, mut pending) = (&held.posting, Self::blank(cluster, held, replies));
         let known = match posting.notice() {
             Notice::Proposal(proposal) if posting.signers().contains(&proposal.author) => {
                 pending.take(cluster, proposal)?
@@ -232,7 +240,10 @@ fn decode(
         papers.iter().try_for_each(|paper| Order::from_bytes(&paper.body).map(drop))?;
         return Ok((Papers::Orders(papers.into_iter().map(SignedOrder).collect()), None));
     }
-    let paper = papers.pop().ok_or_else(|| Error::Invalid("it is empty".into()))?;
+    let paper = papers
+        .pop()
+        .filter(|_| form != Form::Posting)
+        .ok_or_else(|| Error::Invalid("it is empty".into()))?;
     if form == Form::Decree {
         let proposal = BackupProposal::new(SignedDecree(paper));
         let proposal = proposal.map_err(|error| Error::Invalid(error.to_string()))?;

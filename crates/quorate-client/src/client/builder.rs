@@ -215,6 +215,7 @@ impl ClientBuilder {
             statements,
             demands: KnownDemands::default(),
             grant_ends: GrantEnds::default(),
+            is_reader: false.into(),
             pins: home.as_ref().map_or_else(Pins::memory, Home::pins),
             owner_pin: crate::disk::owner_rule::OwnerPin::new(home.as_ref()),
             journal: Journal::configured(self.journal, home.as_ref().map(Home::dir))?,

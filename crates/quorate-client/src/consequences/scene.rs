@@ -179,7 +179,7 @@ async fn open_proposals(operator: &Operator) -> Result<Vec<Pending>, Error> {
     let mut proposals: Vec<Pending> = sheet.0.values().filter_map(entry).collect();
     proposals.retain(|pending| {
         let is_named = match &pending.papers {
-            Papers::Orders(_) | Papers::Backup(_) => true,
+            Papers::Orders(_) | Papers::Backup(_) | Papers::Plan(_) => true,
             Papers::Roster(_) => false,
             // A freeze acts already, and has a warning of its own.
             Papers::Posting(posting) => !matches!(posting.notice(), Notice::Freeze(_)),

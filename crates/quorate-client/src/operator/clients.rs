@@ -32,6 +32,12 @@ pub struct ClientEntry {
 pub struct AccessOrders(pub Vec<VerifiedOrder>);
 
 impl AccessOrders {
+    /// Wraps orders that the caller has read, oldest first.
+    #[must_use]
+    pub fn new(orders: Vec<VerifiedOrder>) -> Self {
+        Self(orders)
+    }
+
     /// Reads the orders about clients, their grants and their groups.
     ///
     /// # Errors

@@ -55,6 +55,10 @@ pub enum Receipt {
     Roster(SubmittedRoster),
     /// The nodes that hold a rule, freeze or veto. Its content is not a stable interface.
     Posting(Box<Posted>),
+    /// The steps of a plan that are submitted, and those that await the effect of these.
+    #[non_exhaustive]
+    #[allow(missing_docs, reason = "the variant names them")]
+    Plan { submitted: usize, left: usize },
 }
 
 impl State {
@@ -163,7 +167,9 @@ impl Ordering<'_> {
         }
         let failed = |error| Outcome { state: State::Incomplete(error), receipt: Receipt::None };
         let outcome = self.deliver(&pending.papers, Repeated::Skip).await.unwrap_or_else(failed);
-        if !matches!(outcome.state, State::Incomplete(_)) {
+        if !matches!(outcome.state, State::Incomplete(_))
+            && !matches!(outcome.receipt, Receipt::Plan { left: 1.., .. })
+        {
             self.close(&pending).await;
         }
         Ok(outcome)
@@ -193,13 +199,18 @@ impl Ordering<'_> {
         }
     }
 
-    async fn deliver(&self, papers: &Papers, repeated: Repeated) -> Result<Outcome, OrderingError> {
+    pub(super) async fn deliver(
+        &self,
+        papers: &Papers,
+        repeated: Repeated,
+    ) -> Result<Outcome, OrderingError> {
         let bare = |state| Outcome { state, receipt: Receipt::None };
         let delivered = match papers {
             Papers::Orders(orders) if repeated == Repeated::Skip && papers.are_moves() => {
                 Box::pin(self.submit_many(orders, KEYS_AT_ONCE)).await
             }
             Papers::Orders(orders) => Box::pin(self.deliver_orders(orders, repeated)).await,
+            Papers::Plan(steps) => Ok(Box::pin(self.deliver_plan(steps)).await),
             Papers::Roster(chain) => Box::pin(self.deliver_roster(chain)).await,
             Papers::Backup(order) => {
                 match Box::pin(Backups::new(self.operator).submit(order)).await {
@@ -247,7 +258,7 @@ impl Pending {
 }
 
 /// The number of keys of a set that move concurrently: as many as one call to a node carries.
-const KEYS_AT_ONCE: usize = 64;
+pub(super) const KEYS_AT_ONCE: usize = 64;
 
 #[cfg(test)]
 mod tests {

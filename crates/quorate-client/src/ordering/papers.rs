@@ -86,6 +86,7 @@ impl Papers {
             Self::Orders(orders) => orders.iter().map(|o| armor::write(Title::ORDER, o)).collect(),
             Self::Roster(chain) => vec![chain.to_text()],
             Self::Backup(proposal) => vec![proposal.to_text()],
+            Self::Plan(steps) => steps.iter().flat_map(|step| step.papers.to_texts()).collect(),
             Self::Posting(verified) => vec![armor::write(posting::TITLE, verified.signed())],
         }
     }
@@ -103,6 +104,9 @@ impl Papers {
             }
             Self::Backup(proposal) => vec![proposal.hash()],
             Self::Posting(posting) => vec![posting.hash()],
+            Self::Plan(steps) => {
+                steps.iter().flat_map(|step| step.papers.hashes(cluster)).collect()
+            }
         }
     }
 
@@ -112,6 +116,12 @@ impl Papers {
         let mut preceding = None;
         // Each kind has its own label, so that a signature on one never counts for another.
         let (label, parts): (Label, Vec<&Signed>) = match self {
+            Self::Plan(steps) => {
+                let each = steps.iter().map(|step| step.papers.signers(cluster).0);
+                let common = each
+                    .reduce(|all, own| all.into_iter().filter(|name| own.contains(name)).collect());
+                return (common.unwrap_or_default(), cluster.roster().quorum.into());
+            }
             Self::Orders(orders) => (Label::SIG_ORDER, orders.iter().map(|o| &o.0).collect()),
             Self::Roster(RosterChain(chain)) => {
                 // After a fork, the roster whose operators decide may not be this home's.
@@ -156,8 +166,13 @@ impl Papers {
     /// Decodes the orders; other papers have none. Not a stable interface.
     #[doc(hidden)]
     pub fn each_order(&self) -> impl Iterator<Item = Order> {
-        let orders = if let Self::Orders(orders) = self { &orders[..] } else { &[] };
-        orders.iter().filter_map(|signed| Order::from_bytes(&signed.0.body).ok())
+        self.signed_orders().filter_map(|signed| Order::from_bytes(&signed.0.body).ok())
+    }
+
+    pub(crate) fn signed_orders(&self) -> impl Iterator<Item = &SignedOrder> {
+        let steps = if let Self::Plan(steps) = self { &steps[..] } else { &[] };
+        let all = [self].into_iter().chain(steps.iter().map(|step| &step.papers));
+        all.flat_map(|papers| if let Self::Orders(orders) = papers { &orders[..] } else { &[] })
     }
 }
 

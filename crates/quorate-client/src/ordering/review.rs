@@ -66,7 +66,7 @@ impl Review {
     }
 
     /// Makes the checks of orders that need no node.
-    fn new(papers: Papers, cluster: Arc<Cluster>, now: Millis) -> Self {
+    pub(super) fn new(papers: Papers, cluster: Arc<Cluster>, now: Millis) -> Self {
         let signed = if let Papers::Orders(orders) = &papers { &orders[..] } else { &[] };
         let decoded = signed.iter().map(|order| ReviewedOrder::new(order, &cluster, now)).collect();
         let (orders, objection) = match decoded {
@@ -129,6 +129,11 @@ impl Ordering<'_> {
                 Box::pin(self.compare_orders(&mut review)).await;
                 review.object_to_orders();
             }
+            Papers::Plan(steps) => {
+                let steps = steps.clone();
+                Box::pin(self.compare_plan(&steps, &mut review)).await;
+                consequences = Some(std::mem::take(&mut review.consequences));
+            }
             Papers::Roster(chain) => {
                 match Box::pin(self.admin.review_roster(chain.clone(), self.consent)).await {
                     Ok(draft) => review.roster = Some(draft),
@@ -146,7 +151,7 @@ impl Ordering<'_> {
                 Box::pin(self.compare_posting(&posting, &mut review)).await;
             }
         }
-        if review.objection.is_none() {
+        if review.objection.is_none() && !matches!(review.papers, Papers::Plan(_)) {
             let objection = Box::pin(self.operator.owner_objection(&review.papers)).await;
             review.objection = objection.map(OrderingError::Objection);
         }
@@ -178,8 +183,21 @@ impl Ordering<'_> {
     /// # Errors
     /// As [`Self::signable`]; [`OrderingError::Agent`].
     pub fn sign(&self, review: Review) -> Result<Papers, OrderingError> {
-        let Review { mut papers, roster, .. } = self.signable(review)?;
+        let Review { papers, roster, .. } = self.signable(review)?;
+        self.sign_papers(papers, roster)
+    }
+
+    fn sign_papers(
+        &self,
+        mut papers: Papers,
+        roster: Option<RosterDraft>,
+    ) -> Result<Papers, OrderingError> {
         match &mut papers {
+            Papers::Plan(steps) => {
+                for step in steps {
+                    step.papers = self.sign_papers(step.papers.clone(), None)?;
+                }
+            }
             Papers::Orders(orders) => {
                 orders.iter_mut().try_for_each(|order| self.sign_order(order).map(drop))?;
             }

@@ -32,7 +32,7 @@ impl Inner {
     /// Returns this client as it calls the board; `None` for an operator.
     pub(crate) async fn viewer(&self) -> Result<Option<Viewer>, Error> {
         let key = self.identity.public();
-        if self.cluster().roster().is_operator(&key) {
+        if self.reads_all() {
             return Ok(None);
         }
         let statements = self.statements.for_request(Deadline::after(BOARD_TIMEOUT)).await;

@@ -33,7 +33,10 @@ impl Authority for AuthorityService {
             Ok(query) => query.about.is_open_to(&cluster, &peer.key),
             Err(_) => cluster.roster().is_operator(&peer.key),
         };
-        if !Peer::from_request(&request).is_some_and(|peer| is_open(&peer)) {
+        let peer = Peer::from_request(&request);
+        if !peer.is_some_and(|peer| is_open(&peer))
+            && !self.0.readers.is_reader(peer, deadline(&request)).await
+        {
             return Err(Fault::denied("nodes answer operators about orders").into());
         }
         let parsed = parsed.map_err(|e| Fault::invalid(e.to_string()))?;

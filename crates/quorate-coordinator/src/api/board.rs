@@ -21,13 +21,17 @@ impl Board for BoardService {
         request: Request<BoardRequest>,
     ) -> Result<Response<BoardResponse>, Status> {
         let deadline = Deadline::from_metadata(request.metadata(), timing::ORDER_TIMEOUT);
-        let peer = Peer::from_request(&request).map(|peer| peer.key);
+        let caller = Peer::from_request(&request);
+        let peer = caller.map(|peer| peer.key);
         let BoardRequest { node, call: bytes } = request.into_inner();
         let call = Call::from_bytes(&bytes);
         // The node sees only the coordinator, and judges a client by the viewer in its call.
         let viewer = call.as_ref().ok().and_then(Call::viewer).map(|viewer| viewer.key);
         let is_operator = |key| self.0.cluster().roster().is_operator(key);
-        if !peer.as_ref().is_some_and(|key| is_operator(key) || viewer == Some(*key)) {
+        let only_reads = matches!(call, Ok(Call::List(_) | Call::Fetch(..)));
+        let is_admitted = peer.as_ref().is_some_and(|key| is_operator(key) || viewer == Some(*key))
+            || (only_reads && self.0.readers.is_reader(caller, deadline).await);
+        if !is_admitted {
             return Err(
                 Fault::denied("the board is for operators; a client calls as itself").into()
             );

@@ -47,10 +47,13 @@ struct Last {
 }
 
 /// Keeps the boards equal, for as long as the coordinator runs.
-pub(crate) async fn run(catch_up: Arc<CatchUp>) {
+pub(crate) async fn run(catch_up: Arc<CatchUp>, readers: Arc<crate::readers::Readers>) {
     let board = &catch_up.board;
     loop {
         board.spread(&board.nodes.all(), Deadline::after(timing::ORDER_TIMEOUT)).await;
+        if let Some(reading) = board.reading(Section::Cooling) {
+            readers.name(&quorate_board::readers::in_force(&reading.sheet()));
+        }
         let _ = timeout(timing::BOARD_INTERVAL, board.posted.notified()).await;
         // The author is still calling the other nodes.
         sleep(timing::BOARD_LINGER).await;

@@ -6,18 +6,22 @@ use quorate_host::sync::lock;
 use quorate_types::{KeyVersion, share_proof::ShareId};
 
 impl Schedules {
-    /// Returns whether the version of a share has a running refresh schedule.
+    /// Returns whether the version of a share has a running refresh schedule, or the cluster a rule.
     pub(crate) fn refreshes(&self, share: &ShareId) -> bool {
         let schedules = lock(&self.0);
         let standing = schedules.get(&Slot::from_share(share));
         standing.is_some_and(|standing| now() <= standing.until && standing.next.at != NEVER)
+            || lock(self.rule()).every.is_some()
     }
 
     /// Makes the refresh of a share's version due. The members must have seen the evidence.
     pub(crate) fn bring_forward(&self, share: &ShareId) {
-        if let Some(standing) = lock(&self.0).get_mut(&Slot::from_share(share)) {
-            standing.next.at = standing.next.at.min(now());
-            standing.is_repair = true;
+        match lock(&self.0).get_mut(&Slot::from_share(share)) {
+            Some(standing) if now() <= standing.until => {
+                standing.next.at = standing.next.at.min(now());
+                standing.is_repair = true;
+            }
+            _ => drop(lock(self.rule()).early.insert((share.key.clone(), share.version))),
         }
     }
 }

@@ -60,7 +60,8 @@ impl Schedules {
     pub(crate) fn overdue(&self) -> Vec<Vec<NodeIndex>> {
         let schedules = lock(&self.0);
         let running = schedules.values().filter(|standing| now() <= standing.until);
-        running.filter_map(|standing| standing.delay.waits_for.clone()).collect()
+        let late = running.filter_map(|standing| standing.delay.waits_for.clone());
+        late.chain(lock(self.rule()).overdue.clone()).collect()
     }
 
     /// Tells in the health of a node that an overdue schedule waits for it.

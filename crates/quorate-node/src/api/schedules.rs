@@ -3,8 +3,9 @@
 use super::Api;
 use crate::views::schedules;
 use quorate_rpc::v1::{
-    ListEndsRequest, ListEndsResponse, ListSchedulesRequest, ListSchedulesResponse,
-    schedule_ends_server::ScheduleEnds, schedules_server::Schedules,
+    ListDueRequest, ListDueResponse, ListEndsRequest, ListEndsResponse, ListSchedulesRequest,
+    ListSchedulesResponse, refreshes_server::Refreshes, schedule_ends_server::ScheduleEnds,
+    schedules_server::Schedules,
 };
 use tonic::{Request, Response, Status};
 
@@ -32,6 +33,20 @@ impl ScheduleEnds for Api {
         let request = request.into_inner();
         let page =
             self.run("list_schedules", move |core| schedules::ends(&core.local, request)).await?;
+        Ok(Response::new(page))
+    }
+}
+
+#[tonic::async_trait]
+impl Refreshes for Api {
+    async fn list_due(
+        &self,
+        request: Request<ListDueRequest>,
+    ) -> Result<Response<ListDueResponse>, Status> {
+        self.conductor("list_schedules", &request)?;
+        let request = request.into_inner();
+        let page =
+            self.run("list_schedules", move |core| schedules::due(&core.local, &request)).await?;
         Ok(Response::new(page))
     }
 }

@@ -32,6 +32,10 @@ fn sign(authority: &Authority, question: &[u8], query: &Query) -> Read<(Vec<u8>,
         Ok::<_, RecordError>(local.attest(question, acknowledgement).to_bytes())
     };
     Ok(match &query.about {
+        About::Setup => {
+            let setup = local.setup.get().copied().unwrap_or_default();
+            (local.attest(question, setup).to_bytes(), Vec::new())
+        }
         About::Policy(key) => {
             let policy = inheritance::policy(&authority.access, key, &query.nonce)?;
             (local.attest(question, policy).to_bytes(), Vec::new())

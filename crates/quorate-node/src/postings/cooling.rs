@@ -11,7 +11,7 @@ use crate::{
 use quorate_board::{
     Held, Notice, Section, Sheet,
     cooling::{Announcement, Stage, Stages, latest_vetoes, replaced_rules, rules, subject, vetoes},
-    hybrid, owner,
+    hybrid, owner, readers, refresh,
     sheet::{MAX_ORDERS_PER_SIGNER, MAX_PER_SIGNER},
 };
 use quorate_recovery::{Decree, SignedDecree, VerifiedDecree};
@@ -167,6 +167,8 @@ pub(super) fn superseded(core: &Core, section: Section, sheet: &Sheet) -> Vec<Ha
     let has_passed = |hash: &Hash| cooling::has_passed(&core.local, hash);
     let mut replaced = replaced_rules(sheet, has_passed);
     replaced.extend(owner::replaced_rules(sheet, has_passed));
+    replaced.extend(readers::replaced_rules(sheet));
+    replaced.extend(refresh::replaced_rules(sheet, |_| true));
     earlier.chain(replaced).chain(hybrid::replaced_rules(sheet, has_passed)).collect()
 }
 

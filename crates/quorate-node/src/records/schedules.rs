@@ -11,8 +11,8 @@ use quorate_types::{
 };
 use std::collections::BTreeMap;
 
-/// Returns the order that takes the place of the chain's head in a step under a refresh schedule,
-/// or in a completion.
+/// Returns the order that takes the place of the chain's head in a step under a refresh schedule
+/// or the cluster's rule, or in a completion.
 pub(super) fn head_for_step(
     store: &dyn Store,
     subject: &Subject,
@@ -28,7 +28,10 @@ pub(super) fn head_for_step(
         return Ok(None);
     };
     let standing = parse_order(signed)?;
-    if schedule::refresh(&standing, subject.version).is_none() && !absence::is_allowed(&standing) {
+    // Under the cluster's rule, the order of the epoch in force applies again.
+    let is_again = state.in_force().is_some_and(|record| record.order.0.body == signed.0.body);
+    let is_standing = schedule::refresh(&standing, subject.version).is_some();
+    if !is_again && !is_standing && !absence::is_allowed(&standing) {
         return Ok(None);
     }
     let only = |version| version == subject.version;

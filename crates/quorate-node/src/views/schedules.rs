@@ -1,5 +1,5 @@
 //! Lists the schedules that still run, and the key versions that they leave out. Also lists
-//! those that run out.
+//! those that run out, and the versions that are due under the cluster's rule.
 
 use crate::{
     authority::moves,
@@ -7,11 +7,12 @@ use crate::{
     local::Local,
     records::{self, Read},
 };
+use quorate_board::{Section, refresh};
 use quorate_rpc::{
     Fault,
     v1::{
-        ListEndsRequest, ListEndsResponse, ListSchedulesRequest, ListSchedulesResponse,
-        ListedSchedule,
+        DueVersion, ListDueRequest, ListDueResponse, ListEndsRequest, ListEndsResponse,
+        ListSchedulesRequest, ListSchedulesResponse, ListedSchedule,
     },
 };
 use quorate_store::Store;
@@ -75,6 +76,42 @@ pub(crate) fn ends(local: &Local, request: ListEndsRequest) -> Result<ListEndsRe
         Ok(entries)
     })?;
     Ok(ListEndsResponse { page: Some(page), is_over })
+}
+
+/// Returns the seconds between two refreshes that the cluster's rule sets.
+pub(crate) fn rule(local: &Local) -> Result<Option<u32>, Fault> {
+    let sheet = local.sheet(Section::Cooling)?;
+    Ok(refresh::interval(&sheet))
+}
+
+/// Returns one page of the versions whose shares are due under the cluster's rule. Blocks.
+pub(crate) fn due(local: &Local, request: &ListDueRequest) -> Result<ListDueResponse, Fault> {
+    let Some(every) = rule(local)? else { return Ok(ListDueResponse::default()) };
+    // Coordinators ask sixteen times in an interval, so no share outlives it.
+    let age = u64::from(every) * 1000 / 16 * 15;
+    due_page(&*local.store, &request.after, age, local.now().wall).map_err(|e| e.fault(local))
+}
+
+fn due_page(store: &dyn Store, after: &str, age: u64, now: Millis) -> Read<ListDueResponse> {
+    let mut page = ListDueResponse::default();
+    for (at, name) in records::key_names(store, after, PAGE_KEYS)?.iter().enumerate() {
+        let newest = records::newest_version(store, name)?.map_or(0, KeyVersion::get);
+        for version in (1..=newest).filter_map(KeyVersion::new) {
+            let epochs = records::epochs(store, name, version)?;
+            let (epoch, since) = (epochs.in_force, epochs.in_force_since);
+            // A time in the future was recorded by a wrong clock.
+            if epoch.is_some_and(|e| epochs.holds_active(e))
+                && !(since..since.plus(age)).contains(&now)
+            {
+                page.due.push(DueVersion { key: name.to_string(), version: version.get() });
+            }
+        }
+        if page.due.len() >= PAGE_ENTRIES || at + 1 == PAGE_KEYS {
+            page.next = name.to_string();
+            break;
+        }
+    }
+    Ok(page)
 }
 
 fn page(

@@ -29,6 +29,29 @@ pub struct Query {
     pub about: About,
 }
 
+/// What a node says about its own machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Setup {
+    /// Whether a copy of its home has the key that opens its shares.
+    pub has_key_in_home: bool,
+    /// Whether it copies its log to an archive.
+    pub has_archive: bool,
+}
+
+impl Part for Setup {
+    fn write(&self, w: &mut Writer) {
+        w.bool(self.has_key_in_home);
+        w.bool(self.has_archive);
+    }
+    fn read(r: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { has_key_in_home: r.bool("key in home")?, has_archive: r.bool("archive")? })
+    }
+}
+
+impl Format for Setup {
+    const KIND: &'static str = "QSTU";
+}
+
 /// The kinds of questions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum About {
@@ -44,6 +67,8 @@ pub enum About {
     ShowRecords(KeyName, KeyVersion),
     /// What does the node hold about the use of a key? The answer is a [`Policy`](super::policy::Policy).
     Policy(KeyName),
+    /// How has its administrator set the node up? The answer is a [`Setup`].
+    Setup,
 }
 
 impl About {
@@ -171,6 +196,7 @@ impl Part for Query {
                 key.write(w);
                 version.write(w);
             }
+            About::Setup => w.u8(7),
             About::Policy(key) => {
                 w.u8(6);
                 key.write(w);
@@ -186,6 +212,7 @@ impl Part for Query {
             4 => About::Show(Part::read(r)?),
             5 => About::ShowRecords(Part::read(r)?, Part::read(r)?),
             6 => About::Policy(Part::read(r)?),
+            7 => About::Setup,
             other => return Err(unknown("query", other)),
         };
         Ok(Self { nonce, about })

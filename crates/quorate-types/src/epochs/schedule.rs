@@ -48,14 +48,17 @@ pub fn state_refresh(order: &mut Order, repeat: &Repeat) {
     order.nonce[..stated.len()].copy_from_slice(&stated);
 }
 
-/// Returns whether an order may refresh the versions that it creates: on a schedule, or to complete
-/// them.
+/// Returns whether an order refreshes the versions that it creates without the cluster's rule: on a
+/// schedule, or to complete them.
 #[must_use]
 pub fn refreshes_own_versions(order: &Order) -> bool {
     refresh_of_new_versions(order).is_some() || absence::is_allowed(order)
 }
 
 /// Returns the terms under which an order moves the shares of the key version that `epoch` is of.
+///
+/// An order that has created a version can refresh it on the same nodes. Only those nodes know whether
+/// that is due, and a verifier need not: the `q` members that sign such an epoch have the key.
 #[must_use]
 pub fn move_terms<'a>(order: &'a VerifiedOrder, epoch: &'a EpochPublic) -> Option<Terms<'a>> {
     let terms = order.terms_of(epoch.version)?;
@@ -63,8 +66,7 @@ pub fn move_terms<'a>(order: &'a VerifiedOrder, epoch: &'a EpochPublic) -> Optio
         return Some(terms);
     }
     let (public_key, repeat) = (Some(epoch.public_key()), refresh_of_new_versions(order.order()));
-    let refresh = Terms { public_key, dealer: None, repeat, ..terms };
-    refreshes_own_versions(order.order()).then_some(refresh)
+    Some(Terms { public_key, dealer: None, repeat, ..terms })
 }
 
 /// Returns the committee to which an order deals.

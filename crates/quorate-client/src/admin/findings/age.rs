@@ -50,7 +50,8 @@ pub fn finding(oldest: &DatedShare, now: Millis) -> Option<Finding> {
         severity,
         about: "shares",
         text: format!("the oldest share, of key {key}, is {days} days old (limit: {limit})"),
-        mend: "quorate share refresh --all, then quorate share schedule --all --every 30d".into(),
+        mend: "quorate share refresh --all; refresh_every in the cluster's file keeps shares young"
+            .into(),
     })
 }
 

@@ -70,7 +70,7 @@ impl PendingOrders {
 /// Returns what an entry takes away, and the arguments of a freeze that bridges the time.
 fn withdrawal(pending: &Pending, cluster: &Cluster) -> Option<(String, Option<String>)> {
     let what = match &pending.papers {
-        Papers::Orders(_) => {
+        Papers::Orders(_) | Papers::Plan(_) => {
             return pending.orders().iter().find_map(|order| withdrawn_by(order, pending));
         }
         Papers::Roster(chain) => {

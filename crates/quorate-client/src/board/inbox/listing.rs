@@ -72,7 +72,7 @@ impl Inbox<'_> {
         let client = self.operator.client();
         // A newer roster makes orders stale. The readings report an outage.
         let _ = client.refresh_roster().await;
-        let is_operator = self.operator.cluster().roster().is_operator(&self.own_key());
+        let is_operator = self.operator.reads_all();
         let sections = Section::ALL.into_iter().filter(|s| is_operator || *s == Section::Uses);
         let (mut all, mut silent) = (Sheet::default(), BTreeSet::new());
         for reading in join_all(sections.map(|section| client.read_board(section, None))).await {
@@ -82,6 +82,7 @@ impl Inbox<'_> {
         }
         let (cluster, now) = (self.operator.cluster(), self.now());
         let (mut replies, freezes) = (Replies::index(&all), Freezes::new(&all));
+        let plans = Pending::plans(&cluster, &all, &mut replies);
         // A hostile node can list what has expired, and a lifted freeze needs no confirmation.
         let open = all.0.values().filter(|held| {
             now <= held.posting.posting().expires_at
@@ -92,6 +93,7 @@ impl Inbox<'_> {
             Pending::new(&cluster, held, replies.remove(&held.posting.hash()).unwrap_or_default())
         };
         let mut orders: Vec<Pending> = open.filter_map(entry).map(|p| p.with_fate(&all)).collect();
+        orders.extend(plans.into_iter().filter(|plan| now <= plan.expires_at));
         self.check_submissions(&mut orders, &all).await;
         note_vetoes(&mut orders, &all);
         tell_apart(&mut orders);
@@ -173,7 +175,10 @@ impl Inbox<'_> {
         {
             pending.stage = Stage::Submitted;
         }
-        if !matches!(pending.stage, Stage::Open | Stage::Ready) {
+        // A plan can have thousands of orders, which only its review compares with the nodes' values.
+        if !matches!(pending.stage, Stage::Open | Stage::Ready)
+            || matches!(pending.papers, Papers::Plan(_))
+        {
             return pending;
         }
         if let (Papers::Backup(proposal), Stage::Open) = (&pending.papers, &pending.stage)

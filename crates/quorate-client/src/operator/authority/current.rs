@@ -287,8 +287,7 @@ impl Operator {
     /// order for operators to sign.
     pub(super) async fn may_ask_nodes(&self) -> Result<bool, Error> {
         self.client.0.ask_roster_once().await?;
-        let is_operator = self.cluster().roster().is_operator(&self.identity.public());
-        Ok(is_operator && !self.accepts_unproven())
+        Ok(self.reads_all() && !self.accepts_unproven())
     }
 
     /// Returns whether `later` replaces `earlier`. `history` keeps their subject's orders once read.

@@ -313,7 +313,10 @@ impl Operator {
         false
     }
 
-    async fn inventory(&self, node: NodeIndex) -> Result<Option<BTreeSet<Entry>>, Error> {
+    pub(super) async fn inventory(
+        &self,
+        node: NodeIndex,
+    ) -> Result<Option<BTreeSet<Entry>>, Error> {
         let mut entries = BTreeSet::new();
         let mut cursor = Vec::new();
         for _ in 0..MAX_PAGES {

@@ -69,6 +69,10 @@ pub enum DecisionKind {
     HybridRule,
     /// A rule that names the owner's own nodes, or its end.
     OwnerRule,
+    /// The rule about refreshes, or its end.
+    RefreshRule,
+    /// The list of the clients that read what operators read.
+    Readers,
     /// A mandate, or its end.
     Mandate,
     /// A rule that demands approvals, or its end.
@@ -98,6 +102,8 @@ impl DecisionKind {
             Self::CoolingOff => "cooling_off",
             Self::HybridRule => "hybrid_rule",
             Self::OwnerRule => "owner_rule",
+            Self::RefreshRule => "refresh_rule",
+            Self::Readers => "readers",
             Self::Mandate => "mandate",
             Self::Approvers => "approvers",
             Self::Backup => "backup_order",
@@ -118,6 +124,8 @@ impl DecisionKind {
             Notice::Mandate(_) | Notice::EndMandate(_) => Self::Mandate,
             Notice::ApprovalRule(_) => Self::Approvers,
             Notice::OwnerRule(_) => Self::OwnerRule,
+            Notice::RefreshRule(_) => Self::RefreshRule,
+            Notice::Readers(_) => Self::Readers,
             _ => Self::Proposal,
         }
     }

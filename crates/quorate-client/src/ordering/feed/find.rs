@@ -162,7 +162,9 @@ fn proposed(proposals: &[Pending], prefix: &HashPrefix, cluster: &Cluster) -> BT
     for pending in proposals {
         let hashes = pending.papers.hashes(cluster);
         meanings.extend(hashes.iter().filter(|hash| prefix.matches(hash)).map(|hash| vec![*hash]));
-        meanings.extend(prefix.matches(&pending.proposal()).then_some(hashes));
+        meanings.extend(
+            [pending.id, pending.proposal()].iter().any(|id| prefix.matches(id)).then_some(hashes),
+        );
     }
     meanings
 }

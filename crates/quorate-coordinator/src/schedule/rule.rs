@@ -1,0 +1,165 @@
+//! Refreshes the versions that the nodes report as due under the cluster's rule
+//! (`docs/protocol/epochs.md`). Each node checks the rule and the time itself.
+
+use super::{AT_ONCE, Scheduler, list::MAX_ENTRIES};
+use crate::{
+    catch_up::CatchUp, ceremony::conduct::ScheduleFailure, clock::now, nodes::gaps::Version, timing,
+};
+use futures_util::{StreamExt, stream};
+use quorate_board::{Section, refresh};
+use quorate_ceremony::fault::{DESTROYED, NOT_DUE};
+use quorate_host::sync::lock;
+use quorate_quorum::reads::Read;
+use quorate_rpc::{
+    Channel, Deadline, Fault, MAX_CEREMONY_BYTES, bounded,
+    v1::{ListDueRequest, ListDueResponse, refreshes_client::RefreshesClient},
+};
+use quorate_types::{KeyName, KeyVersion, Millis, NodeIndex};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// The most pages of one pass: enough for millions of keys, and an end if most nodes lie.
+const MAX_PAGES: usize = 4096;
+
+/// What a coordinator knows of the rule and its refreshes.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The interval in seconds, while a rule is in force.
+    pub(super) every: Option<u32>,
+    /// The versions whose members have seen the evidence of a lost share.
+    pub(super) early: BTreeSet<Version>,
+    /// The versions that have failed in two passes, with the nodes that the failure named.
+    pub(super) overdue: Vec<Vec<NodeIndex>>,
+}
+
+type Failures = BTreeMap<Version, ScheduleFailure>;
+
+/// Follows the rule, until the future is dropped.
+pub(crate) async fn run(scheduler: Arc<Scheduler>, catch_up: Arc<CatchUp>) {
+    let progress = scheduler.schedules.rule();
+    let (mut rest, mut failed) = (Millis(0)..Millis(0), Failures::new());
+    loop {
+        tokio::time::sleep(timing::SCHEDULE_TICK).await;
+        let reading = catch_up.board.reading(Section::Cooling);
+        let rule = reading.and_then(|reading| refresh::interval(&reading.sheet()));
+        if lock(progress).every != rule {
+            *lock(progress) = Progress { every: rule, ..Progress::default() };
+            (rest, failed) = (Millis(0)..Millis(0), Failures::new());
+        }
+        let Some(every) = rule else { continue };
+        let early = std::mem::take(&mut lock(progress).early);
+        for _ in scheduler.refresh_all(early.clone()).await.len()..early.len() {
+            scheduler.metrics.share_repaired();
+        }
+        // A clock that was set back ends the rest too.
+        if rest.contains(&now()) {
+            continue;
+        }
+        let (begun, mut pause) = (now(), u64::from(every) * 1000 / 16);
+        let (failures, is_whole) = scheduler.pass().await;
+        if !is_whole || !failures.is_empty() {
+            pause =
+                pause.clamp(timing::MIN_SCHEDULE_RETRY_MILLIS, timing::MAX_SCHEDULE_RETRY_MILLIS);
+        }
+        let again = failures.iter().filter(|(version, _)| failed.contains_key(version));
+        lock(progress).overdue = again.map(|(_, failure)| failure.nodes.clone()).collect();
+        if let Some(((key, version), failure)) = failures.first_key_value() {
+            let (count, why) = (failures.len(), &failure.text);
+            tracing::warn!(count, %key, %version, why, "refreshes under the cluster's rule failed");
+        }
+        (rest, failed) = (begun..begun.plus(pause), failures);
+    }
+}
+
+impl Scheduler {
+    /// Refreshes all that is due. Also returns whether most nodes have listed all their keys.
+    async fn pass(&self) -> (Failures, bool) {
+        let (mut after, mut failures) = (String::new(), Failures::new());
+        let (nodes, mut is_whole) = (self.nodes.all(), true);
+        for _ in 0..MAX_PAGES {
+            let deadline = Deadline::after(timing::SCHEDULE_PAGE_TIMEOUT);
+            let ask = |_, channel| read(channel, after.clone(), deadline);
+            let answers = self.nodes.pool.read(Read::Report, &nodes, deadline, ask).await.answers;
+            is_whole &= 2 * answers.len() > nodes.len();
+            let (due, next) = merge(answers.into_iter().map(|(_, page)| page).collect());
+            failures.extend(self.refresh_all(due).await);
+            if next.is_empty() {
+                return (failures, is_whole);
+            }
+            after = next;
+        }
+        (failures, false)
+    }
+
+    async fn refresh_all(&self, versions: BTreeSet<Version>) -> Failures {
+        let refreshes: Vec<_> = versions.into_iter().map(|version| self.refresh(version)).collect();
+        let results: Vec<_> = stream::iter(refreshes).buffer_unordered(AT_ONCE).collect().await;
+        results.into_iter().flatten().collect()
+    }
+
+    /// Applies the order of a version's epoch again. Returns a failure that is worth a retry.
+    async fn refresh(&self, id: Version) -> Option<(Version, ScheduleFailure)> {
+        let ((key, version), deadline) = (&id, Deadline::after(timing::CEREMONY_TIMEOUT));
+        let refresh = async {
+            let known = self.directory.fresh_record(key, version.get(), deadline).await;
+            let order = known.map_err(ScheduleFailure::new)?.epoch().order().clone();
+            self.check_members(&order)?;
+            self.ceremonies.conduct_reshare(&order, key, *version, deadline).await
+        };
+        let result = refresh.await;
+        self.count_scheduled(&result);
+        // Another coordinator may have been first.
+        let failure = result.err().filter(|f| !matches!(f.code, Some(NOT_DUE | DESTROYED)))?;
+        Some((id, failure))
+    }
+}
+
+async fn read(
+    channel: Channel,
+    after: String,
+    deadline: Deadline,
+) -> Result<ListDueResponse, Fault> {
+    let mut node = bounded!(RefreshesClient::new(channel), MAX_CEREMONY_BYTES);
+    let request = deadline.request(ListDueRequest { after: after.clone() })?;
+    let page = node.list_due(request).await?.into_inner();
+    if !page.next.is_empty() && page.next <= after {
+        return Err(Fault::unavailable("the node's list of due versions does not advance"));
+    }
+    Ok(page)
+}
+
+/// Returns the versions that two nodes list, and the median end of the pages. So one node can neither
+/// cause ceremonies, nor shorten a page, nor make it skip keys.
+fn merge(mut pages: Vec<ListDueResponse>) -> (BTreeSet<Version>, String) {
+    pages.sort_by_key(|page| (page.next.is_empty(), page.next.clone()));
+    let next = pages.get(pages.len().saturating_sub(1) / 2).map(|page| page.next.clone());
+    let (mut once, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    for page in pages {
+        let listed = page.due.into_iter().take(MAX_ENTRIES).filter_map(|entry| {
+            Some((KeyName::new(entry.key).ok()?, KeyVersion::new(entry.version)?))
+        });
+        for version in listed.collect::<BTreeSet<_>>() {
+            twice.extend(once.replace(version));
+        }
+    }
+    (twice, next.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_rpc::v1::DueVersion;
+
+    #[test]
+    fn one_node_neither_starts_nor_skips_refreshes() {
+        let page = |keys: &[&str], next: &str| ListDueResponse {
+            due: keys.iter().map(|key| DueVersion { key: (*key).into(), version: 1 }).collect(),
+            next: next.into(),
+        };
+        let (due, next) = merge(vec![page(&["a"], "m"), page(&["a"], "m"), page(&["b", "b"], "")]);
+        let names: Vec<_> = due.iter().map(|(key, _)| key.as_str()).collect();
+        assert_eq!((names, next.as_str()), (vec!["a"], "m"));
+    }
+}
