@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, fs, path::PathBuf};
 
-const FILES: [&str; 23] = [
+const FILES: [&str; 24] = [
     "audit",
     "authority",
     "board",
@@ -22,6 +22,7 @@ const FILES: [&str; 23] = [
     "pairing",
     "pipeline",
     "recovery",
+    "relay",
     "rounds",
     "schedule",
     "types",

@@ -19,6 +19,8 @@ mod cosigning;
 mod custody;
 mod execution;
 mod home;
+#[doc(hidden)]
+pub mod join;
 mod key;
 pub mod metrics;
 mod nodes;
@@ -27,6 +29,7 @@ mod paging;
 mod pairing;
 mod readers;
 mod relay;
+mod rooms;
 pub mod schedule;
 pub mod server;
 pub mod state;

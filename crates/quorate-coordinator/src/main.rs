@@ -21,6 +21,7 @@ use quorate_rpc::{Deadline, DialOptions, everywhere, listen_address};
 use quorate_types::{
     Endpoint, NodeIndex, PartyName,
     cluster_bundle::{self, parse_founder},
+    invitation::Invitation,
 };
 use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
 use std::{net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
@@ -59,6 +60,12 @@ Examples:
 
 #[derive(Subcommand)]
 enum Command {
+    /// Take part in a founding or a recovery, with an operator's invitation
+    ///
+    /// The command prints a code to read to the operators, and asks for theirs. If the invitation names
+    /// this coordinator as the relay, the command carries everybody's cards until it ends.
+    #[command(after_help = "Example:\n  quorate-coordinator join $INVITATION")]
+    Join(JoinArgs),
     /// Create a home with a TLS key and a configuration, and print the card for the roster
     #[command(after_help = INIT_HELP)]
     Init(InitArgs),
@@ -77,6 +84,24 @@ enum Command {
         after_help = "Example:\n  quorate-coordinator config | diff - coordinator/coordinator.toml"
     )]
     Config,
+}
+
+#[derive(Args)]
+struct JoinArgs {
+    /// The invitation from an operator: qinv_…
+    #[arg(env = "QUORATE_INVITATION", hide_env_values = true)]
+    invitation: String,
+    /// The home directory to create
+    #[arg(
+        long,
+        env = "QUORATE_HOME",
+        value_name = "DIR",
+        default_value = "/var/lib/quorate-coordinator"
+    )]
+    home: PathBuf,
+    /// The address to listen on (default: the endpoint's port on all addresses)
+    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
+    listen: Option<SocketAddr>,
 }
 
 #[derive(Args)]
@@ -139,6 +164,7 @@ fn main() -> ExitCode {
         }
     };
     let result = match cli.command {
+        Command::Join(args) => join(&args),
         Command::Init(args) => make_home(args),
         Command::Run(args) => run(args),
         Command::Healthcheck { home } => check(home),
@@ -170,6 +196,16 @@ fn refused(error: StartError) -> (u8, String) {
         _ => CONFIG,
     };
     (code, error.to_string())
+}
+
+fn join(args: &JoinArgs) -> CommandResult {
+    let invitation = Invitation::from_text(&args.invitation, quorate_rpc::room::now());
+    let invitation = invitation.map_err(|why| (CONFIG, why))?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(failed)?;
+    runtime
+        .block_on(quorate_coordinator::join::join(&args.home, invitation, args.listen))
+        .map_err(failed)
 }
 
 fn make_home(args: InitArgs) -> CommandResult {

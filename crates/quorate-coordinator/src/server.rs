@@ -222,7 +222,8 @@ impl Coordinator {
 pub(crate) fn spawn_visits(state: &Arc<State>, stop: &CancellationToken) {
     tokio::spawn(watch(Arc::clone(&state.catch_up), stop.clone()));
     tokio::spawn(visit_all(Arc::clone(&state.catch_up), stop.clone()));
-    let boards = crate::catch_up::board::run(Arc::clone(&state.catch_up));
+    let boards =
+        crate::catch_up::board::run(Arc::clone(&state.catch_up), Arc::clone(&state.readers));
     tokio::spawn(stop.clone().run_until_cancelled_owned(boards));
 }
 
@@ -249,6 +250,8 @@ fn spawn_duties(
     tokio::spawn(stop.clone().run_until_cancelled_owned(pairing));
     let due = crate::cooling::run(Arc::clone(&state.executor));
     tokio::spawn(stop.clone().run_until_cancelled_owned(due));
+    let rule = schedule::rule::run(Arc::clone(&state.scheduler), Arc::clone(&state.catch_up));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(rule));
     tokio::spawn(schedule::run(Arc::clone(&state.scheduler), stop.clone()));
 }
 
@@ -308,7 +311,10 @@ pub(crate) fn serve<'a>(
             .max_decoding_message_size(MAX_REQUEST_BYTES)
             .max_encoding_message_size(MAX_CEREMONY_BYTES);
         let distances = DistancesServer::new(DistancesService(Arc::clone(state)));
-        let builder = add_news(add_board(add_backups(builder, state), state), state)
+        let current = Arc::clone(state);
+        let rooms =
+            crate::rooms::Rooms::new(move |key| current.cluster().roster().is_operator(key));
+        let builder = add_news(add_board(add_backups(rooms.add_to(builder), state), state), state)
             .add_service(&status, log)
             .add_service(&orders, schedules)
             .add_service(&orders, ends)

@@ -6,6 +6,8 @@
 
 /// Not a stable interface.
 #[doc(hidden)]
+pub mod ask;
+#[doc(hidden)]
 pub mod bounded;
 /// Not a stable interface.
 #[doc(hidden)]

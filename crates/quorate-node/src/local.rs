@@ -48,6 +48,8 @@ pub(crate) struct Local {
     pub(crate) metrics: Metrics,
     /// Cancelled once a write has failed: the process must end.
     pub(crate) failed: CancellationToken,
+    /// What the node tells operators about its home.
+    pub(crate) setup: std::sync::OnceLock<quorate_types::authority::query::Setup>,
 }
 
 impl Local {
@@ -74,6 +76,7 @@ impl Local {
             permits,
             metrics: Metrics::new(),
             failed,
+            setup: std::sync::OnceLock::new(),
         }
     }
 

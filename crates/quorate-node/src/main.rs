@@ -7,6 +7,7 @@
 extern crate quorate_host;
 
 mod freeze_commands;
+mod join_command;
 mod recovery_commands;
 mod release_command;
 mod renewal_commands;
@@ -56,6 +57,12 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 not healthy, 64 usage, 65 corrup
 
 #[derive(Subcommand)]
 enum Command {
+    /// Takes part in a founding, a renewal or a recovery, with an operator's invitation.
+    ///
+    /// The command prints a code to read to the operators, and asks for theirs. No file has to be
+    /// carried. For a recovery, stop the node first; its old home is kept in a folder of the new one.
+    #[command(after_help = examples::JOIN)]
+    Join(Box<join_command::JoinArgs>),
     /// Creates a node's home and keys, and prints its card for the roster.
     #[command(after_help = examples::INIT)]
     Init(Box<InitArgs>),
@@ -115,6 +122,8 @@ enum Command {
 
 /// The examples under each command's help.
 mod examples {
+    pub(super) const JOIN: &str = "Examples:
+  quorate-node join $INVITATION --archive /var/lib/quorate-archive";
     pub(super) const INIT: &str = r"Examples:
   quorate-node init --home /var/lib/quorate --name node-1 --endpoint node-1.example.org:7400 \
     --provider Nordlys --home-jurisdiction NO --location DE --public-out node-1.card";
@@ -256,6 +265,7 @@ fn main() -> ExitCode {
         return Failure(format!("cannot harden the process: {error}").into(), CONFIG).report();
     }
     let result = match cli.command {
+        Command::Join(args) => join_command::run(&args),
         Command::Init(args) => create_home(*args),
         Command::Enrol(args) => join(&args),
         Command::Run(args) => return run(args),

@@ -17,7 +17,7 @@ mod prepare;
 mod steps;
 
 pub(crate) use calls::call;
-pub use deal::{Dealing, Dealt, DealtDisk, MIN_CONSENT};
+pub use deal::{Dealing, Dealt, DealtDisk, MIN_CONSENT, names};
 pub use error::RecoveryError;
 pub use old_home::DiskSummary;
 pub use prepare::{NewHome, Offer, prepare};

@@ -4,8 +4,9 @@
 use crate::{Failure, absolute, print_error};
 use clap::{Args, Subcommand};
 use quorate_node::{
-    KekSource,
+    Config, KekSource,
     clock::{Clock, SystemClock},
+    kek,
     recovery::{self, Dealing, MIN_CONSENT, NewHome, RecoveryError},
 };
 use quorate_rpc::listen_address;
@@ -127,6 +128,14 @@ fn prepare(args: &PrepareArgs) -> Result<(), Failure> {
         println!("{home}: {name}, {} shares, {} log entries", disk.shares, disk.log_length);
     }
     offer.warnings.iter().for_each(warn);
+    if let Some(home) = &args.home
+        && Config::load(home).is_ok_and(|config| kek::lies_in(&config.kek, home))
+    {
+        warn(
+            "the key-encryption key lies in the new home, so a copy of the home opens its shares. To \
+             keep it apart, remove the home and add --kek-file /etc/quorate/kek",
+        );
+    }
     println!("Wrote {}. Give it to an operator for `quorate recovery plan`.", args.out.display());
     if let Some(code) = offer.code {
         let code = &code.to_string()[..16];
@@ -180,7 +189,7 @@ fn deal(args: DealArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_stakes(dealing: &Dealing) {
+pub(crate) fn print_stakes(dealing: &Dealing) {
     let recovery = dealing.recovery();
     let (cluster, order) = (recovery.cluster(), recovery.order());
     let roster = cluster.roster();
@@ -222,11 +231,11 @@ fn ask() -> Option<String> {
     io::stdin().lock().take(256).read_line(&mut line).ok().map(|_| line)
 }
 
-fn warn(text: impl std::fmt::Display) {
+pub(crate) fn warn(text: impl std::fmt::Display) {
     print_error(format_args!("warning: {text}"));
 }
 
-fn failure(error: RecoveryError) -> Failure {
+pub(crate) fn failure(error: RecoveryError) -> Failure {
     let code = error.exit_code();
     Failure(error.into(), code)
 }

@@ -9,7 +9,7 @@ use quorate_node::{
     succession::Succession,
 };
 use quorate_types::{
-    KeyName,
+    KeyName, NodeCard,
     armor::{self, Title},
 };
 use std::{path::PathBuf, process::ExitCode};
@@ -56,15 +56,7 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
     if args.fresh {
         succession.discard().map_err(Failure::config)?;
     }
-    let days = succession.age().map_or(0, |age| age.as_secs() / 86_400);
-    if days > 0 && !args.keep {
-        let text = format!(
-            "the next identity was made {days} d ago, and each copy of this home since then has it. \
-             Replace it with --fresh, unless a proposed or waiting roster names it; --keep prints it"
-        );
-        return Err(Failure(text.into(), 1));
-    }
-    let card = succession.prepare().map_err(Failure::config)?;
+    let card = next_card(&succession, args.keep)?;
     // The card goes to stdout and advice to stderr, so the card can be redirected to a file.
     print!("{}", armor::write(Title::NODE, &card));
     eprintln!("code: {}", code(&card.entry.identity));
@@ -87,6 +79,20 @@ pub(super) fn renew(args: &RenewArgs) -> Result<ExitCode, Failure> {
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Makes the next identity, unless there is one. One that is older than a day needs `keep`.
+pub(super) fn next_card(succession: &Succession, keep: bool) -> Result<NodeCard, Failure> {
+    let days = succession.age().map_or(0, |age| age.as_secs() / 86_400);
+    if days > 0 && !keep {
+        let text = format!(
+            "the next identity was made {days} d ago, and each copy of this home since then has it. \
+             Replace it with `renew --fresh`, unless a proposed or waiting roster names it; `renew \
+             --keep` prints it"
+        );
+        return Err(Failure(text.into(), 1));
+    }
+    succession.prepare().map_err(Failure::config)
 }
 
 pub(super) fn erase(args: &EraseArgs) -> Result<ExitCode, Failure> {

@@ -45,6 +45,9 @@ mod pipeline;
 mod pulse;
 mod reach;
 mod reservation;
+/// Not a stable interface.
+#[doc(hidden)]
+pub mod room;
 mod server;
 mod statements;
 mod status;

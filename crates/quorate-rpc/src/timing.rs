@@ -96,3 +96,8 @@ pub(crate) const CONGESTION: Duration = Duration::from_secs(2);
 pub(crate) const MIN_RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The longest pause that a peer can request, so that it cannot silence its callers.
 pub(crate) const MAX_RETRY_PAUSE_MILLIS: u64 = 10_000;
+
+/// The pause between two looks into a relay's room. People wait for each other there.
+pub(crate) const ROOM_POLL: Duration = Duration::from_millis(500);
+/// The time for one call to a relay, which carries at most a part of a letter.
+pub(crate) const ROOM_CALL: Duration = Duration::from_secs(20);

@@ -128,6 +128,8 @@ mod requests;
 mod statements;
 
 // The folders are private, so a module keeps its public path wherever its file is.
+#[doc(hidden)]
+pub use cluster::invitation;
 pub use cluster::{attested, operator_card, roster, roster_chain, roster_fork};
 pub use committees::{coalition, committee, exposure, layer, owner, place, placement, seating};
 pub use encoding::{armor, codec, text};

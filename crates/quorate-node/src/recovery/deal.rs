@@ -212,7 +212,8 @@ impl Dealing {
 }
 
 /// Returns whether typed digits begin a hash. Case and spaces do not matter.
-fn names(typed: &str, hash: &Hash) -> bool {
+#[must_use]
+pub fn names(typed: &str, hash: &Hash) -> bool {
     let digits = typed.split_whitespace().collect::<String>().to_ascii_lowercase();
     digits.len() >= MIN_CONSENT && hash.to_string().starts_with(&digits)
 }

@@ -1,0 +1,166 @@
+//! A recovery in one command. The new node grows in a folder of the old home and then takes its place,
+//! so no unit, volume or chart changes.
+
+use super::{JoinArgs, KEK_FILE, failed};
+use crate::{
+    Failure,
+    recovery_commands::{failure, print_stakes, warn},
+};
+use quorate_host::{ask, durable};
+use quorate_node::{
+    Config, KekSource, config, kek,
+    recovery::{self, Dealing, NewHome},
+};
+use quorate_rpc::room::{MAX_ROOM, Room, now, topic};
+use quorate_types::invitation::{Invitation, Site, code};
+use std::{fs, io, path::Path};
+
+/// The new home, until the switch.
+const NEW: &str = "recovered";
+/// The recovery's folder, until the switch.
+const FILES: &str = "recovery-files";
+/// Begins the name of the folder that keeps the old home.
+const OLD: &str = "before-recovery-";
+/// Marks a new home whose predecessor's dealings are safe with the host. It names the old home's folder.
+const DEALT: &str = "dealt";
+
+pub(super) async fn join(
+    args: &JoinArgs,
+    invitation: &Invitation,
+    site: &Site,
+    room: &mut Room,
+) -> Result<(), Failure> {
+    let home = &args.home;
+    if !home.join(NEW).join(DEALT).exists() {
+        deal(args, invitation, site, room).await?;
+    }
+    switch(home).map_err(|error| Failure::config(format!("{}: {error}", home.display())))?;
+    println!("The new node is in place. Start it: systemctl enable --now quorate-node");
+    Ok(())
+}
+
+async fn deal(
+    args: &JoinArgs,
+    invitation: &Invitation,
+    site: &Site,
+    room: &mut Room,
+) -> Result<(), Failure> {
+    let (home, new, files) = (&args.home, args.home.join(NEW), args.home.join(FILES));
+    let old = home.join(config::FILE).exists().then(|| Config::load(home));
+    let old = old.transpose().map_err(Failure::from_config)?;
+    let has_store = old.as_ref().is_some_and(|config| config.store.exists());
+    let from: Vec<_> =
+        has_store.then(|| home.clone()).into_iter().chain(args.from.clone()).collect();
+    let outside =
+        old.as_ref().map(|config| config.kek.clone()).filter(|kek| !kek::lies_in(kek, home));
+    let Site { index, name, endpoint, provider, home: seat, location } = site.clone();
+    let successor = NewHome {
+        home: new.clone(),
+        name: Some(name),
+        index: Some(index),
+        endpoint: Some(endpoint),
+        provider: Some(provider),
+        home_jurisdiction: Some(seat),
+        location: Some(location),
+        listen: args.listen.or(old.as_ref().map(|config| config.listen)),
+        metrics_listen: args.metrics_listen,
+        kek: Some(args.kek()?.or(outside).unwrap_or_else(|| KekSource::File(KEK_FILE.into()))),
+    };
+    let out = home.join("offer.qvol");
+    let offer = recovery::prepare(Some(&successor), &from, &out).map_err(failure)?;
+    args.write_archive(&new)?;
+    offer.disks.iter().for_each(|disk| println!("{}: {} shares", disk.home.display(), disk.shares));
+    let is_news =
+        |warning: &&String| args.archive.is_none() || !warning.starts_with("archive.toml");
+    offer.warnings.iter().filter(is_news).for_each(warn);
+    let berth = offer.code.unwrap_or_default();
+    room.send(topic::CARD, berth.0);
+    room.send(topic::OFFER, quorate_host::bounded::read(&out, MAX_ROOM as u64).map_err(failed)?);
+    println!("code {}: read it to every operator who signs", code(&berth.0));
+
+    // The host sends the roster once a quorum has signed.
+    let is_signed = |topic: &str| topic == "file/plan.qvol" || topic.ends_with(".signed.qvol");
+    room.letter(invitation.host, topic::ROSTER).await.map_err(failed)?;
+    room.wait(&is_signed, |_| Some(())).await.map_err(failed)?;
+    let _ = fs::remove_dir_all(&files);
+    room.save_files(&files).map_err(failed)?;
+    let dealing = Dealing::open(&files, &new, &from, now(), warn).map_err(failure)?;
+    print_stakes(&dealing);
+    let hash = dealing.recovery().decree().hash();
+    let question = "The 16 digits of the recovery, as an operator reads them to you";
+    let fits = |typed: &str| typed.len() >= 16 && recovery::names(typed, &hash);
+    let typed = ask::code(question, fits).map_err(failed)?;
+    let dealt = dealing.deal(Some(&typed), now()).map_err(failure)?;
+    dealt.warnings.iter().for_each(warn);
+    for name in dealt.disks.iter().filter_map(|disk| disk.file.file_name()) {
+        room.send_file(&files, &name.to_string_lossy()).map_err(failed)?;
+    }
+    // The host must not find this letter before the files.
+    room.wait(&|_| false, |_| Some(())).await.map_err(failed)?;
+    room.send(topic::DONE, []);
+    room.letter(invitation.host, &topic::received(&site.name)).await.map_err(failed)?;
+    let folder = format!("{OLD}{}", hash.short());
+    durable::replace(&new.join(DEALT), folder.as_bytes(), 0o644)
+        .map_err(io::Error::from)
+        .map_err(failed)
+}
+
+/// Moves the old home into a folder, and the new one out of its own. The settings go last both times, so
+/// no node starts from a mixture, and a repeated run sees how far the first has come.
+fn switch(home: &Path) -> io::Result<()> {
+    let new = home.join(NEW);
+    let old = home.join(fs::read_to_string(new.join(DEALT))?);
+    if new.join(config::FILE).exists() {
+        if home.join(config::FILE).exists() {
+            durable::create_folder(&old)?;
+            // The administrator's freezes go on.
+            let stays =
+                |name: &str| [NEW, "frozen", "lost+found"].contains(&name) || name.starts_with(OLD);
+            move_all(home, &old, stays)?;
+            println!("Keep {} until all keys are back, and then erase it.", old.display());
+        }
+        move_all(&new, home, |name| name == DEALT)?;
+    }
+    fs::remove_dir_all(new)
+}
+
+fn move_all(from: &Path, to: &Path, stays: impl Fn(&str) -> bool) -> io::Result<()> {
+    let mut names =
+        fs::read_dir(from)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    names.retain(|name| !stays(&name.to_string_lossy()));
+    names.sort_by_key(|name| name == config::FILE);
+    for name in names {
+        fs::rename(from.join(&name), to.join(&name))?;
+        durable::sync_name(&to.join(&name))?;
+        durable::sync_name(&from.join(&name))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_switch_is_finished() {
+        let old = [("identity.key", "old"), ("node.toml", "old")];
+        // Each prefix of the renames is what a crash can leave.
+        for done in 0..=4 {
+            let dir = tempfile::tempdir().unwrap();
+            let (home, new, kept) =
+                (dir.path(), dir.path().join(NEW), dir.path().join("before-recovery-1"));
+            [&new, &kept].iter().for_each(|folder| fs::create_dir(folder).unwrap());
+            fs::write(new.join(DEALT), "before-recovery-1").unwrap();
+            for (at, (name, text)) in old.iter().enumerate() {
+                fs::write(if done > at { &kept } else { home }.join(name), text).unwrap();
+                fs::write(if done > at + 2 { home } else { &new }.join(name), "new").unwrap();
+            }
+            switch(home).unwrap();
+            for (name, _) in old {
+                assert_eq!(fs::read_to_string(home.join(name)).unwrap(), "new", "{done}");
+                assert_eq!(fs::read_to_string(kept.join(name)).unwrap(), "old", "{done}");
+            }
+            assert!(!new.exists());
+        }
+    }
+}
