@@ -26,7 +26,7 @@ use zeroize::Zeroizing;
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Context {
-    /// Home directory: identity, pinned cluster, configuration
+    /// Home directory: identity, pinned cluster, configuration (default: ~/.quorate, if it exists)
     #[arg(long, global = true, env = "QUORATE_HOME", value_name = "DIR")]
     pub(crate) home: Option<PathBuf>,
     /// Use only this coordinator
@@ -81,6 +81,11 @@ pub(crate) struct Reader {
 
 /// The position of rarely used options: in a synopsis, after those of the command itself.
 const RARE: usize = 100;
+const NO_HOME: &str = "name a home with --home DIR, or set QUORATE_HOME";
+
+fn usual_home() -> Option<PathBuf> {
+    std::env::home_dir().map(|dir| dir.join(".quorate"))
+}
 
 impl Context {
     /// The context of `quorate --home DIR`.
@@ -91,11 +96,22 @@ impl Context {
     /// The home directory of a command.
     ///
     /// # Errors
-    /// Fails if neither `--home` nor `QUORATE_HOME` is set.
+    /// Fails if neither `--home` nor `QUORATE_HOME` is set, and the user has no `.quorate`.
     pub(crate) fn home_dir(&self) -> Result<PathBuf, Failure> {
-        self.home
-            .clone()
-            .ok_or_else(|| Failure::usage("name a home with --home DIR, or set QUORATE_HOME"))
+        let usual = || usual_home().filter(|dir| dir.is_dir());
+        self.home.clone().or_else(usual).ok_or_else(|| Failure::usage(NO_HOME))
+    }
+
+    /// The directory in which a founding makes a home.
+    pub(crate) fn new_home_dir(&self) -> Result<PathBuf, Failure> {
+        self.home.clone().or_else(usual_home).ok_or_else(|| Failure::usage(NO_HOME))
+    }
+
+    /// Opens an operator's home, or a client's that coordinators may know as a reader.
+    pub(crate) fn reading_operator(&self) -> Result<Operator, Failure> {
+        let operator = self.operator()?;
+        operator.act_as_reader();
+        Ok(operator)
     }
 
     /// Opens the home, and prints the fingerprint if the home joins its cluster now.

@@ -73,7 +73,7 @@ pub(crate) fn moment(text: &str) -> Result<Millis, &'static str> {
         .ok_or("expected 2027-01-31, 2027-01-31T14:00:00Z, or an age such as 24h")
 }
 
-fn timestamp(text: &str) -> Option<Millis> {
+pub(crate) fn timestamp(text: &str) -> Option<Millis> {
     // Split `2026-03-01T12:00:00+02:00` into day, clock and zone. A day alone is valid too.
     let Some((day, clock)) = text.split_once(['T', 't', ' ']) else { return date(text) };
     let (clock, zone) = clock.split_at(clock.find(['Z', 'z', '+', '-']).unwrap_or(clock.len()));

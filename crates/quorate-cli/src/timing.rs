@@ -123,3 +123,10 @@ pub(crate) const SIGNATURE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause between two submissions, while a generated key waits for a cooling-off to end.
 pub(crate) const COOLING_POLL_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The life of an invitation, in milliseconds: a weekend, for parties on several continents.
+pub(crate) const INVITATION_MILLIS: u64 = 3 * quorate_types::Millis::DAY;
+/// The time in which a server must take a connection, to count as running.
+pub(crate) const RELAY_PROBE: Duration = Duration::from_secs(3);
+/// The pause between two looks at the new nodes of a recovery, while their administrators start them.
+pub(crate) const RECOVERY_POLL: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@ mod check;
 mod deal;
 mod destroy;
 mod keygen;
+pub(crate) mod relay;
 mod seed;
 
 use self::{

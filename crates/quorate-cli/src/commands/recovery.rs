@@ -4,6 +4,7 @@ mod advice;
 mod confirm;
 mod outlook;
 mod plan;
+pub(crate) mod relay;
 mod run;
 mod sign;
 
@@ -14,6 +15,11 @@ use quorate_client::{admin::BatchProgress, recovery::Step};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Recovery {
+    /// Lead a whole recovery: invite the parties, and plan, sign, run and confirm through a relay
+    ///
+    /// Each administrator, signer and custodian runs one command with an invitation. No file is carried.
+    /// After an interruption, run it again.
+    Lead(Box<relay::RecoveryLead>),
     /// Say what old disks and custodians can bring back; with --out, write and sign the plan
     Plan(Box<plan::RecoveryPlan>),
     /// Review another operator's plan, and sign it
@@ -27,6 +33,7 @@ pub(crate) enum Recovery {
 impl Recovery {
     pub(crate) fn start<'a>(&'a self, cx: &'a Context) -> Running<'a> {
         match self {
+            Self::Lead(args) => boxed(relay::lead(cx, args)),
             Self::Plan(args) => boxed(plan::run(cx, args)),
             Self::Sign(args) => boxed(std::future::ready(sign::run(cx, args))),
             Self::Run(args) => boxed(run::run(cx, args)),

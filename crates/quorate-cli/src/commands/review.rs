@@ -61,6 +61,10 @@ pub(crate) async fn lines(operator: Option<&Operator>, review: &Review) -> Vec<S
         (papers, _) if papers.are_moves() => {
             Summary::new(review).text().lines().map(str::to_owned).collect()
         }
+        (Papers::Plan(steps), _) if operator.is_some() => {
+            let read = Box::pin(super::plan::lines(operator.expect("checked above"), steps)).await;
+            read.unwrap_or_else(|why| vec![format!("what this plan changes is unknown: {why}")])
+        }
         (Papers::Orders(_), _) => review.orders.iter().flat_map(|o| order(o, review)).collect(),
         (Papers::Backup(proposal), _) => {
             let mut lines = describe::order(proposal, review.replaces.as_ref(), cluster);
@@ -111,6 +115,9 @@ pub(crate) fn content(papers: &Papers, cluster: &Cluster) -> Vec<String> {
         Papers::Roster(chain) => vec![format!("ROSTER version {}", chain.0.len())],
         Papers::Backup(proposal) => describe::order(proposal, None, cluster),
         Papers::Posting(posting) => render::postings::lines(posting, cluster),
+        Papers::Plan(steps) => {
+            steps.iter().flat_map(|step| content(&step.papers, cluster)).collect()
+        }
         _ => vec!["an order of a kind that this command cannot show: do not sign it".into()],
     }
 }

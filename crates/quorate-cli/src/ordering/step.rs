@@ -116,6 +116,18 @@ fn exit(
         (State::Proposed, Receipt::Posting(posted)) => {
             strict::note_unsubmitted(papers, Some(posted.posting.hash().to_string()));
         }
+        (State::Waiting(text), Receipt::Plan { left, .. }) => {
+            let rest = if *left > 0 {
+                "; the rest follows when any operator runs quorate apply after that"
+            } else {
+                ""
+            };
+            let (first, all) = (
+                text.lines().next().unwrap_or_default(),
+                "quorate order waiting lists all that waits",
+            );
+            return Err(Failure::with_code(code::WAITING, format!("{first}\n{all}{rest}")));
+        }
         // Scripts rely on 0 for a rule that waits.
         (State::Waiting(text), Receipt::Posting(_)) => strict::note(code::WAITING, &text),
         (State::Waiting(text), _) => return Err(Failure::with_code(code::WAITING, text)),

@@ -41,6 +41,13 @@ pub(crate) fn note_unsubmitted(papers: &Papers, proposal: Option<String>) {
         _ => "key|client NAME".into(),
     };
     let next = if proposal.is_some() { "approve it" } else { "sign and submit the file" };
+    if let (Papers::Plan(_), None) = (papers, papers.stopgap()) {
+        let failure = Failure::with_code(
+            code::PENDING,
+            "the plan is not in effect until enough operators approve it",
+        );
+        return keep(NotInEffect { failure, proposal });
+    }
     let text = format!(
         "this order is not in effect yet: enough operators must first {next}. To stop a use \
          meanwhile, one is enough: quorate freeze {target} --reason TEXT"

@@ -77,6 +77,22 @@ pub(crate) enum Command {
     Demo(Demo),
     /// Run a local cluster in the foreground, with a client and a key ready to use
     Dev(Dev),
+    /// Found a cluster: invite every party, confirm their codes, and write the cluster's file
+    ///
+    /// Cards and the roster travel through the first coordinator, which is trusted for nothing. After an
+    /// interruption, run it again.
+    Found(commands::found::Found),
+    /// Take part in a founding or a recovery, as an operator or a custodian with an invitation
+    Join(commands::relay::Join),
+    /// Show how the cluster differs from its file: who would gain, who would lose, and what would wait
+    Plan(commands::plan::Plan),
+    /// Make the cluster as its file states it, under one ID that each operator approves once
+    ///
+    /// The first operator's run proposes the plan. Another's approves it, if their own file asks for the
+    /// same. Any operator's run continues a plan that was interrupted, or has cooled off.
+    Apply(commands::plan::apply::Apply),
+    /// Say whether the cluster is safe: what it lacks, worst first, each with its cure
+    Doctor(commands::doctor::Doctor),
     /// Create, inspect and change a cluster
     #[command(subcommand)]
     Cluster(Cluster),
@@ -182,6 +198,11 @@ impl Command {
         match self {
             Self::Demo(args) => boxed(lab::demo::run(args)),
             Self::Dev(args) => boxed(lab::dev::run(cx, args)),
+            Self::Found(args) => boxed(commands::found::run(cx, args)),
+            Self::Join(args) => boxed(commands::join::run(cx, args)),
+            Self::Plan(args) => boxed(commands::plan::run(cx, args)),
+            Self::Apply(args) => boxed(commands::plan::apply::apply(cx, args)),
+            Self::Doctor(args) => boxed(commands::doctor::run(cx, args)),
             Self::Cluster(command) => command.start(cx),
             Self::Operator(command) => command.start(cx),
             Self::Client(command) => command.start(cx),

@@ -16,6 +16,12 @@ pub(crate) fn title(pending: &Pending, cluster: &Cluster) -> String {
         Papers::Roster(chain) => format!("ROSTER version {}", chain.0.len()),
         Papers::Backup(backup) if backup.order().generation.is_some() => "BACK UP KEYS".into(),
         Papers::Backup(_) => "STOP BACKUPS".into(),
+        Papers::Plan(_) => {
+            format!(
+                "PLAN of {}",
+                crate::io::output::count(pending.papers.hashes(cluster).len(), "order", "orders")
+            )
+        }
         Papers::Posting(posting) => first(postings::lines(posting, cluster)),
         _ => {
             let orders = pending.orders();
@@ -77,6 +83,11 @@ pub(crate) fn next_step(pending: &Pending, cluster: &Cluster) -> String {
         (Stage::Ready, None) => {
             format!("not carried out yet; to submit it: quorate order approve {id}")
         }
+        (Stage::Open, _) if matches!(pending.papers, Papers::Plan(_)) => {
+            format!(
+                "another operator runs quorate apply with the same file, or quorate order approve {id}"
+            )
+        }
         (Stage::Stale(reason), _) => reason.clone(),
         (Stage::Rejected, _) => "too few operators are left to sign it".into(),
         (Stage::Withdrawn, _) => "its author has taken it back".into(),
@@ -103,6 +114,7 @@ pub(crate) fn json(pending: &Pending, cluster: &Cluster) -> Value {
         Papers::Roster(_) => "roster",
         Papers::Backup(_) => "backup",
         Papers::Posting(_) => "posting",
+        Papers::Plan(_) => "plan",
         _ => "orders",
     };
     let rejections = pending.rejections.iter().map(

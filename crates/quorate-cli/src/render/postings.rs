@@ -22,12 +22,28 @@ pub(crate) fn confirmed(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<Str
     lines
 }
 
-pub(super) fn content(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
+pub(crate) fn content(posting: &VerifiedPosting, cluster: &Cluster) -> Vec<String> {
     match posting.notice() {
         Notice::Freeze(freeze) => super::freezes::freeze(freeze, posting.posting(), cluster),
         Notice::Thaw(thaw) => super::freezes::thaw(thaw, posting.posting(), cluster),
         Notice::Rule(rule) => super::cooling::rule(rule),
         Notice::HybridRule(rule) => super::hybrid::rule(*rule),
+        Notice::RefreshRule(rule) => vec![match rule.every {
+            0 => "no more refreshes of all keys; their own schedules go on".into(),
+            every => format!(
+                "a refresh of all keys' shares every {}, also of keys to come",
+                super::span(every)
+            ),
+        }],
+        Notice::Readers(rule) => {
+            let title = if rule.0.is_empty() { "no client reads" } else { "clients that read" };
+            let readers =
+                rule.0.iter().map(|reader| format!("  {}={}", reader.name, reader.client));
+            [format!("{title} all keys' grants, rules and orders")]
+                .into_iter()
+                .chain(readers)
+                .collect()
+        }
         Notice::Veto(veto) => super::cooling::veto(veto),
         Notice::Announcement(announced) => super::cooling::announcement(announced, cluster),
         Notice::OwnerRule(rule) => super::owner::rule(rule, cluster),

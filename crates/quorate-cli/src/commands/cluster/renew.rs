@@ -1,6 +1,7 @@
 //! `quorate cluster renew`: finds how far a renewal has come, and takes its next steps.
 
 mod canaries;
+mod invite;
 mod moves;
 mod signing;
 mod waits;
@@ -29,19 +30,22 @@ use waits::told;
 /// The most keys that a message lists.
 const SHOWN: usize = 10;
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ClusterRenew {
     /// The node's name or index [default: the node whose identity is the oldest]
     #[arg(value_name = "NODE")]
     pub(crate) index: Option<u16>,
     /// Begin a renewal with this card, from `quorate-node renew`
-    #[arg(long, value_name = "FILE", requires = "code")]
+    #[arg(long, value_name = "FILE", group = "card", requires = "code")]
     pub(crate) node_file: Option<PathBuf>,
+    /// Print an invitation for the node's administrator, and take the card from a relay instead of a file
+    #[arg(long, group = "card", requires = "index", conflicts_with = "code")]
+    pub(crate) invite: bool,
     /// The code that the node's administrator has told you; every signer needs it
     #[arg(long)]
     pub(crate) code: Option<String>,
     /// Begin even if a key has no spare share until it has moved, or no spare canary
-    #[arg(long, requires = "node_file")]
+    #[arg(long, requires = "card")]
     pub(crate) accept_no_spare: bool,
     /// Do not ask for confirmation
     #[arg(long)]
@@ -52,7 +56,12 @@ pub(crate) struct ClusterRenew {
 pub(crate) async fn run(cx: &Context, args: &ClusterRenew) -> Result<Report, Failure> {
     let operator = cx.operator()?;
     let read = |file: &PathBuf| text_file::read_armored::<NodeCard>(Title::NODE, file);
-    let card = args.node_file.as_ref().map(read).transpose()?;
+    let (mut card, mut args) = (args.node_file.as_ref().map(read).transpose()?, args.clone());
+    if let Some(index) = args.index.filter(|_| args.invite) {
+        let (arrived, code) = Box::pin(invite::card(cx, &operator, index)).await?;
+        (card, args.code) = (Some(arrived), Some(code));
+    }
+    let args = &args;
     if let Some(card) = &card {
         args.check_code(&card.entry)?;
     }

@@ -46,13 +46,21 @@ pub(crate) struct CustodianDeal {
 /// # Errors
 /// Fails if the recovery is not signed, the consent names another, or the seed is not of its backup.
 pub(super) fn run(args: &CustodianDeal) -> Result<DealReport, Failure> {
+    run_asking(args, ask_until_right)
+}
+
+/// Deals, with the digits that `ask` gets from the custodian.
+pub(super) fn run_asking(
+    args: &CustodianDeal,
+    ask: impl FnOnce(&Restore) -> Result<String, Failure>,
+) -> Result<DealReport, Failure> {
     let restore = working("verifying the recovery", || Restore::read(&args.dir, now()))?;
     if let Some(path) = &args.roster {
         restore.consent().check_follows(&trusted(path)?).map_err(BackupError::from)?;
     }
     // Printed even with `--consent`, so that a script's log records what it dealt.
     eprintln!("{}", stake(&restore).join("\n"));
-    let digits = args.consent.clone().map_or_else(|| ask_until_right(&restore), Ok)?;
+    let digits = args.consent.clone().map_or_else(|| ask(&restore), Ok)?;
     restore.check_digits(&digits)?;
     let seed = args.seed.read()?;
     let dealt = working("dealing", || restore.deal(&seed, &digits, now()))?;
@@ -127,7 +135,7 @@ pub(super) struct DealReport {
     /// The number of versions that the recovery brings back, from any source.
     ordered: usize,
     faulty: Vec<String>,
-    dealt: Dealt,
+    pub(super) dealt: Dealt,
 }
 
 impl Render for DealReport {

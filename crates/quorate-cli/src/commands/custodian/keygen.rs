@@ -48,13 +48,8 @@ pub(super) fn run(args: &CustodianKeygen) -> Result<(), Failure> {
         let text = format!("{out} exists, and may be the card of another page: name a new file");
         return Err(Failure::usage(text));
     }
-    let seed = generate();
-    let card = seed.card(args.name.clone(), args.jurisdiction.clone());
-    // The page comes first: a card whose seed nobody has would make a backup that nobody opens.
-    print(&page(&seed, &card))?;
-    if stdin().is_terminal() && stdout().is_terminal() {
-        type_back(&seed)?;
-    } else {
+    let card = new_card(&args.name, &args.jurisdiction)?;
+    if !(stdin().is_terminal() && stdout().is_terminal()) {
         eprintln!("check the paper before you send the card: quorate custodian check --card {out}");
     }
     text_file::write(&args.out, &armor::write(Custodian::TITLE, &card))?;
@@ -64,6 +59,18 @@ pub(super) fn run(args: &CustodianKeygen) -> Result<(), Failure> {
         short_key(card.author())
     );
     Ok(())
+}
+
+/// Makes a seed, and returns its card once the page is printed, and on a terminal typed back.
+pub(super) fn new_card(name: &PartyName, place: &Jurisdiction) -> Result<CustodianCard, Failure> {
+    let seed = generate();
+    let card = seed.card(name.clone(), place.clone());
+    // The page comes first: a card whose seed nobody has would make a backup that nobody opens.
+    print(&page(&seed, &card))?;
+    if stdin().is_terminal() && stdout().is_terminal() {
+        type_back(&seed)?;
+    }
+    Ok(card)
 }
 
 fn print(text: &str) -> Result<(), Failure> {

@@ -32,6 +32,9 @@ pub(crate) struct OrderApprove {
     /// For a roster: void the orders that leaving operators have signed since it was written
     #[arg(long)]
     pub(crate) void_late_orders: bool,
+    /// For a plan: sign only if it does exactly what this file states
+    #[arg(long, value_name = "FILE")]
+    pub(crate) file: Option<std::path::PathBuf>,
 }
 
 pub(crate) async fn approve(cx: &Context, args: &OrderApprove) -> Result<Report, Failure> {
@@ -40,6 +43,9 @@ pub(crate) async fn approve(cx: &Context, args: &OrderApprove) -> Result<Report,
     }
     let operator = cx.operator()?;
     let pending = Inbox::new(&operator).find(&args.id).await?;
+    if let Some(file) = &args.file {
+        Box::pin(crate::commands::plan::compare(&operator, &pending, file)).await?;
+    }
     let mut consent = args.losing.consent();
     consent.void_late_orders = args.void_late_orders;
     let ordering = ordering(&operator).consent(consent);
@@ -59,7 +65,15 @@ pub(crate) async fn read(
     pending: &Pending,
 ) -> Result<(Box<Review>, Vec<String>), Failure> {
     let review = Box::new(ordering.review_pending(pending).await.map_err(unsigned)?);
-    let mut lines = review::lines(Some(ordering.operator()), &review).await;
+    let mut lines = match review.papers() {
+        // Without the state, a signer would not read what a plan changes.
+        Papers::Plan(steps) => [
+            Box::pin(crate::commands::plan::lines(ordering.operator(), steps)).await?,
+            review::cautions(&review),
+        ]
+        .concat(),
+        _ => review::lines(Some(ordering.operator()), &review).await,
+    };
     lines.push(format!("PENDING ORDER {}", pending.short_id()));
     lines.extend(render::inbox::standing(pending, &review.cluster));
     // The last line names this command.

@@ -64,7 +64,7 @@ pub(crate) async fn run(cx: &Context, args: &OrderSubmit) -> Result<Report, Fail
 }
 
 /// Takes a step, and reports it in the form that its kind of papers has.
-pub(super) async fn take(
+pub(crate) async fn take(
     cx: &Context,
     ordering: Ordering<'_>,
     papers: &Papers,
@@ -100,7 +100,7 @@ pub(super) async fn take(
 }
 
 /// Reports an entry that stays in the inbox.
-pub(super) fn standing(pending: &Pending, cluster: &Cluster) -> Report {
+pub(crate) fn standing(pending: &Pending, cluster: &Cluster) -> Report {
     let own = json!({ "done": false, "order": pending.id.to_string() });
     let json = joined([render::inbox::json(pending, cluster), own]);
     Report::new(render::inbox::lines(pending, cluster).join("\n"), json)

@@ -54,6 +54,15 @@ pub(crate) struct RecoveryConfirm {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
+    /// Whether this operator has confirmed already, and only gathers the others' signatures.
+    #[arg(skip)]
+    is_repeated: bool,
+}
+
+impl RecoveryConfirm {
+    pub(super) fn new(dir: &std::path::Path, yes: bool, is_repeated: bool) -> Self {
+        Self { dir: dir.into(), yes, is_repeated, ..Self::default() }
+    }
 }
 
 pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmReport, Failure> {
@@ -78,15 +87,14 @@ pub(super) async fn run(cx: &Context, args: &RecoveryConfirm) -> Result<ConfirmR
     options.accept_doubts = args.accept_doubts;
     options.dropped.clone_from(&args.drop);
     let review = Review::new(&operator, &folder, &recovery, sources, &options, step_line()).await?;
+    let signs = !review.keys.is_empty() || review.restrictions.are_open();
     // Printed even with `--yes`, so that a script's log records what it signed.
-    tell(
-        [restriction_lines(&review, &operator.cluster()), review_lines(&review)]
-            .concat()
-            .join("\n"),
-    );
+    if signs || !args.is_repeated {
+        let lines = [restriction_lines(&review, &operator.cluster()), review_lines(&review)];
+        tell(lines.concat().join("\n"));
+    }
     let question =
         format!("Enable {} with this access? [y/N] ", count(review.keys.len(), "key", "keys"));
-    let signs = !review.keys.is_empty() || review.restrictions.are_open();
     if !args.yes && signs && !confirmed(&question)? {
         return Err(Failure::new("nothing is signed"));
     }
@@ -305,8 +313,8 @@ const RENEWED: &str = "in force before, and signed again now (--drop takes these
 const REPEAT: &str = "Repeat any missing withdrawal BEFORE you confirm: quorate client revoke, \
     quorate key ungrant, quorate group remove, and quorate freeze";
 const AFTERWARDS: &str = "Next, the operators:\n  \
+    quorate apply: gives the schedules and mandates of the cluster's file again\n  \
     quorate share refresh --all\n  \
-    quorate share schedule, quorate key schedule-rotation: order the schedules again\n  \
     quorate backup start: with new seeds";
 const ERASE: &str = "Check that no key is missing. Then the custodians destroy the old seeds, and each \
     administrator erases the old disks and snapshots, once their evidence is saved: they still hold \

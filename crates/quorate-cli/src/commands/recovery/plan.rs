@@ -30,35 +30,35 @@ use std::{
     path::PathBuf,
 };
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RecoveryPlan {
     /// Nodes' offers, backup folders, earlier recoveries, order files and homes
     #[arg(value_name = "SOURCE")]
-    sources: Vec<PathBuf>,
+    pub(super) sources: Vec<PathBuf>,
     /// Write the plan to this folder, and sign it
     #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
+    pub(super) out: Option<PathBuf>,
     /// The card of a coordinator of the new roster (repeat; default: new cards among the sources,
     /// else the present coordinators)
     #[arg(long, value_name = "CARD")]
-    coordinator_file: Vec<PathBuf>,
+    pub(super) coordinator_file: Vec<PathBuf>,
     /// Give this node no successor (repeat)
     #[arg(long, value_name = "NODE")]
-    without: Vec<u16>,
+    pub(super) without: Vec<u16>,
     /// Save this key although former operators, nodes or custodians vouch for it (repeat)
     #[arg(long, value_name = "KEY")]
-    adopt: Vec<KeyName>,
+    pub(super) adopt: Vec<KeyName>,
     /// Save this key, with all versions, although a deletion was due (repeat)
     #[arg(long, value_name = "KEY")]
-    revive: Vec<KeyName>,
+    pub(super) revive: Vec<KeyName>,
     /// Allow one provider or jurisdiction to hold enough shares to use a key
     #[arg(long)]
-    danger_concentrated: bool,
+    pub(super) danger_concentrated: bool,
     /// Accept that losing one jurisdiction may make a key unavailable
     #[arg(long)]
-    acknowledge_fragile: bool,
+    pub(super) acknowledge_fragile: bool,
     #[command(flatten)]
-    consent: Consent,
+    pub(super) consent: Consent,
 }
 
 pub(super) async fn run(cx: &Context, args: &RecoveryPlan) -> Result<PlanReport, Failure> {

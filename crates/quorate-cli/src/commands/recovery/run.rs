@@ -32,6 +32,12 @@ pub(crate) struct RecoveryRun {
     allow_absent: u16,
 }
 
+impl RecoveryRun {
+    pub(super) fn new(dir: &std::path::Path) -> Self {
+        Self { dir: dir.into(), allow_absent: 0 }
+    }
+}
+
 pub(super) async fn run(cx: &Context, args: &RecoveryRun) -> Result<RunReport, Failure> {
     let mut home = cx.home()?;
     let dealings = Dealings::read(&Folder::new(&args.dir), home.cluster())?;

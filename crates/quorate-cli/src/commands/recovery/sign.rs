@@ -42,7 +42,7 @@ pub(crate) struct RecoverySign {
     yes: bool,
 }
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct Consent {
     /// Sign even if key versions with too few shares are LEFT OUT
     #[arg(long)]
@@ -53,6 +53,22 @@ pub(super) struct Consent {
     /// Give up this earlier recovery, which you signed and which never reached its quorum
     #[arg(long, value_name = "HASH")]
     abandon: Option<String>,
+}
+
+impl RecoverySign {
+    pub(super) fn new(
+        dir: &std::path::Path,
+        node_codes: Vec<String>,
+        accept_lost_keys: bool,
+        yes: bool,
+    ) -> Self {
+        Self {
+            dir: dir.into(),
+            node_codes,
+            consent: Consent { accept_lost_keys, ..Consent::default() },
+            yes,
+        }
+    }
 }
 
 impl Consent {

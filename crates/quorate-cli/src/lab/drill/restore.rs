@@ -55,7 +55,7 @@ pub struct DrillRestore {
 
 pub(super) async fn run(cx: &Context, args: &DrillRestore) -> Result<Report, Failure> {
     // After a disaster there may be no home.
-    let home = cx.home.is_some().then(|| cx.home()).transpose()?;
+    let home = cx.home_dir().is_ok().then(|| cx.home()).transpose()?;
     let expected = home.as_ref().map_or(Expected::Any, |home| Expected::Cluster(home.cluster()));
     let folder = verify::open(&args.backup, expected)?;
     if let Some(dir) = &args.with_custodians {
@@ -73,6 +73,9 @@ pub(super) async fn run(cx: &Context, args: &DrillRestore) -> Result<Report, Fai
     real.keep_only(&args.key)?;
     // The first half is reported also if the second fails.
     let restored = scratch::rehearse(&shape, dir.path(), args).await;
+    if let Some(home) = home.filter(|_| restored.is_ok() && args.with_custodians.is_some()) {
+        crate::commands::doctor::Stamp::Rehearsed.write(home.dir());
+    }
     Ok(Rehearsal { cluster: folder.cluster(), real, shape, restored, args }.report())
 }
 

@@ -248,9 +248,7 @@ impl Render for Standing {
         }));
         lines.extend(self.next.iter().map(|(NodeEntry { name, .. }, days)| {
             format!(
-                "next is {name}, whose identity is {} old\n  its administrator: quorate-node renew > \
-                 {name}.card\n  then an operator:  quorate cluster renew {name} --node-file \
-                 {name}.card --code CODE",
+                "next is {name}, whose identity is {} old: quorate cluster renew {name} --invite",
                 count(days, "day", "days")
             )
         }));

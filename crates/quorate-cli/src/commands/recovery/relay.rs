@@ -1,0 +1,364 @@
+//! `quorate recovery lead`, and a signer's `quorate join`: the steps of a recovery, with its folder carried by
+//! a relay. Each step is the command that people run when they carry the folder themselves.
+
+use super::{
+    confirm::{self, RecoveryConfirm},
+    plan::{self, RecoveryPlan},
+    run::{self, RecoveryRun},
+    sign::{self, RecoverySign},
+};
+use crate::{
+    commands::relay::{self, Awaited, Join, Meeting, failed, flush},
+    context::{self, Context},
+    failure::{Failure, code},
+    io::{
+        output::{Render, Report, print_line, tell},
+        text_file,
+    },
+    ordering::strict,
+    timing,
+};
+use clap::Args;
+use quorate_client::{
+    Home,
+    recovery::{Dealings, Folder, Proposal},
+};
+use quorate_recovery::{Remains, SignedBerth};
+use quorate_rpc::room::{Letters, Room, topic};
+use quorate_types::{
+    Cluster, CoordinatorCard, Endpoint, Format, Jurisdiction, PartyName, RosterChain,
+    armor::{self, Title},
+    invitation::{self, Guest, Invitation, Occasion, Site},
+};
+use std::path::{Path, PathBuf};
+
+/// The host has run the recovery, and has confirmed access.
+const CONFIRM: &str = "confirm";
+/// The attempts to run a recovery on nodes that have only just started.
+const RUNS: usize = 10;
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoveryLead {
+    #[command(flatten)]
+    plan: RecoveryPlan,
+    /// Invite this custodian, if a backup is among the sources (repeat)
+    #[arg(long, value_name = "NAME")]
+    custodian: Vec<PartyName>,
+    /// If no coordinator is left: invite a new one, which is also the relay
+    #[arg(long, value_name = "NAME=HOST:PORT", value_parser = new_coordinator)]
+    new_coordinator: Option<Guest>,
+    /// Make new invitations, in place of those of an earlier run
+    #[arg(long)]
+    anew: bool,
+    /// Do not ask for confirmation; codes are still asked for
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Failure> {
+    let (home, dir) = (cx.home()?, args.plan.out.clone().unwrap_or_else(|| "recovery".into()));
+    let (identity, folder) = (context::identity(&home)?, Folder::new(&dir));
+    let roster = home.cluster().roster();
+    let me = roster
+        .operator(&identity.public())
+        .ok_or_else(|| Failure::usage("an operator leads a recovery"))?
+        .plain_name();
+    let relay = match &args.new_coordinator {
+        Some(Guest::Coordinator(_, endpoint)) => endpoint.clone(),
+        _ => relay::choose(cx, &home)
+            .await
+            .map_err(|f| f.reworded(|why| format!("{why}: see --new-coordinator")))?,
+    };
+    let guests = args.guests(&home, &me)?;
+    let mut meeting =
+        Meeting::open((home.dir(), &identity), &relay, Occasion::Recovery, guests, args.anew)?;
+    if folder.check_unused().is_ok() {
+        Box::pin(write_plan(cx, args, &dir, &mut meeting)).await?;
+    }
+    let cluster = collect_signatures(&mut meeting.room, &folder, &home, &me).await?;
+    meeting.room.send(topic::ROSTER, RosterChain(cluster.chain().to_vec()).to_text());
+    if args.new_coordinator.is_some() {
+        print_line(format_args!(
+            "code {} of the cluster: read it to the new coordinator's administrator",
+            invitation::code(cluster.fingerprint().as_bytes())
+        ))?;
+    }
+    // The home gets the new roster only when the keys are run onto the new nodes.
+    if home.cluster().roster().version < cluster.roster().version {
+        collect_dealings(&mut meeting, &folder, &home).await?;
+    }
+    Box::pin(run_on_new_nodes(cx, &dir, &cluster, &mut meeting.room)).await?;
+    let mut report = confirm(cx, RecoveryConfirm::new(&dir, args.yes, false)).await?;
+    send_own(&mut meeting.room, &dir, &me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
+    flush(&mut meeting.room).await?;
+    meeting.room.send(CONFIRM, []);
+    let (operators, others) = (
+        meeting.guests(|guest| matches!(guest, Guest::Operator(_))),
+        usize::from(roster.quorum) - 1,
+    );
+    if others > 0 {
+        meeting.collect(&operators, topic::DONE, others).await?;
+        save(&mut meeting.room, &dir, |topic| {
+            topic.starts_with("file/confirm/") || topic.starts_with("file/refresh/")
+        })
+        .await?;
+        // With all signatures in one folder, this run shows whether the keys serve.
+        report =
+            Box::pin(confirm::run(cx, &RecoveryConfirm::new(&dir, args.yes, true))).await?.report();
+    }
+    meeting.end()?;
+    Ok(report)
+}
+
+impl RecoveryLead {
+    fn guests(&self, home: &Home, me: &PartyName) -> Result<Vec<Guest>, Failure> {
+        let roster = home.cluster().roster();
+        let nodes =
+            roster.nodes.iter().filter(|node| !self.plan.without.contains(&node.index.get()));
+        let operators =
+            roster.operators.iter().map(|operator| operator.plain_name()).filter(|name| name != me);
+        // A seed's place plays no part in a recovery.
+        let nowhere = Jurisdiction::new("ZZ").map_err(Failure::new)?;
+        let custodians =
+            self.custodian.iter().map(|name| Guest::Custodian(name.clone(), nowhere.clone()));
+        let servers = self
+            .new_coordinator
+            .clone()
+            .into_iter()
+            .chain(nodes.map(|node| Guest::Node(Site::from(node))));
+        Ok(servers.chain(operators.map(Guest::Operator)).chain(custodians).collect())
+    }
+}
+
+/// Confirms each new node and coordinator by its code, and plans with their offers.
+async fn write_plan(
+    cx: &Context,
+    args: &RecoveryLead,
+    dir: &Path,
+    meeting: &mut Meeting,
+) -> Result<(), Failure> {
+    let offers = tempfile::tempdir().map_err(|error| Failure::io("a temporary folder", &error))?;
+    let mut plan = RecoveryPlan { out: Some(dir.into()), ..args.plan.clone() };
+    let (nodes, coordinators) =
+        (meeting.guests(is_node), meeting.guests(|g| matches!(g, Guest::Coordinator(..))));
+    let cards = meeting.collect(&coordinators, topic::CARD, coordinators.len()).await?;
+    let arrived = meeting.collect(&nodes, topic::OFFER, nodes.len()).await?;
+    eprintln!("All offers are here. Type each code as its administrator reads it to you.");
+    for (node, offer) in arrived {
+        let mut frames = Remains::default();
+        frames.add_volume(&offer);
+        let berths: Vec<SignedBerth> = frames.all().collect();
+        let own = berths
+            .first()
+            .filter(|own| berths.len() == 1 && Guest::Node(Site::from(&own.body().entry)) == node);
+        let own =
+            own.ok_or_else(|| Failure::verification(format!("the offer is not that of {node}")))?;
+        relay::confirm(&node, &[invitation::code(&own.body().code().0)])?;
+        let path = offers.path().join(format!("{}.qvol", node.name()));
+        std::fs::write(&path, offer).map_err(|error| Failure::io(path.display(), &error))?;
+        plan.sources.push(path);
+    }
+    for (coordinator, bytes) in cards {
+        relay::confirm(&coordinator, &[invitation::code(&bytes)])?;
+        let (card, path) = (
+            CoordinatorCard::from_bytes(&bytes).map_err(Failure::verification)?,
+            offers.path().join("coordinator.card"),
+        );
+        text_file::write(&path, &armor::write(Title::COORDINATOR, &card))?;
+        plan.coordinator_file.push(path);
+    }
+    shown(plan::run(cx, &plan).await?.report())
+}
+
+/// Returns the new roster's chain, once a quorum has signed the plan.
+async fn collect_signatures(
+    room: &mut Room,
+    folder: &Folder,
+    home: &Home,
+    me: &PartyName,
+) -> Result<Cluster, Failure> {
+    send_own(room, folder.path(), me, &["plan.qvol", "{}.signed.qvol"])?;
+    eprintln!("waiting for the other operators' signatures");
+    loop {
+        save(room, folder.path(), |topic| topic.ends_with(".signed.qvol")).await?;
+        if let Ok(recovery) = folder.recovery(home.cluster()) {
+            // Signers may have left by the time that a node asks for their files.
+            let operators = recovery.cluster().roster().operators.iter();
+            operators
+                .map(|o| o.plain_name())
+                .try_for_each(|name| send_own(room, folder.path(), &name, &["{}.signed.qvol"]))?;
+            flush(room).await?;
+            let digits = &recovery.decree().hash().to_string()[..16];
+            print_line(format_args!(
+                "recovery {digits}: read it to every administrator and custodian"
+            ))?;
+            return Ok(recovery.cluster().clone());
+        }
+        tokio::time::sleep(timing::RECOVERY_POLL).await;
+    }
+}
+
+/// Stores what nodes and custodians deal, until all nodes have, and enough custodians.
+async fn collect_dealings(
+    meeting: &mut Meeting,
+    folder: &Folder,
+    home: &Home,
+) -> Result<(), Failure> {
+    let mut open = meeting.guests(|guest| !matches!(guest, Guest::Operator(_)));
+    let mut awaited = Awaited::default();
+    while !open.is_empty() {
+        let done = |letters: &Letters| {
+            let (done, rest): (Vec<_>, Vec<_>) = open
+                .iter()
+                .cloned()
+                .partition(|(_, key)| letters.contains_key(&(*key, topic::DONE.into())));
+            awaited.show(&open.iter().map(|(guest, _)| guest).collect::<Vec<_>>());
+            (!done.is_empty()).then_some((done, rest))
+        };
+        let (done, rest) = meeting
+            .room
+            .wait(&|t| t == topic::DONE || t.ends_with(".dealt.qvol"), done)
+            .await
+            .map_err(failed)?;
+        meeting.room.save_files(folder.path()).map_err(failed)?;
+        done.iter().for_each(|(guest, _)| meeting.room.send(&topic::received(guest.name()), []));
+        open = rest;
+        if open.iter().all(|(guest, _)| matches!(guest, Guest::Custodian(..))) {
+            let dealings = Dealings::read(folder, home.cluster())?;
+            open.retain(|_| dealings.readiness().ready < dealings.readiness().versions);
+        }
+    }
+    flush(&mut meeting.room).await?;
+    // The last guests must find their receipts before a new coordinator ends its relay.
+    tokio::time::sleep(2 * timing::RECOVERY_POLL).await;
+    meeting.room.send(topic::END, []);
+    flush(&mut meeting.room).await
+}
+
+async fn run_on_new_nodes(
+    cx: &Context,
+    dir: &Path,
+    cluster: &Cluster,
+    room: &mut Room,
+) -> Result<(), Failure> {
+    for node in &cluster.roster().nodes {
+        let mut is_told = false;
+        while !relay::listens(&node.endpoint).await {
+            if !std::mem::replace(&mut is_told, true) {
+                eprintln!(
+                    "waiting until {} is started; without it: quorate recovery run {} --allow-absent 1",
+                    node.name,
+                    dir.display()
+                );
+            }
+            room.exchange(&|_| false).await.map_err(failed)?;
+            tokio::time::sleep(timing::RECOVERY_POLL).await;
+        }
+    }
+    // A new coordinator answers again only when its service runs.
+    flush(room).await?;
+    for attempt in 1.. {
+        match run::run(cx, &RecoveryRun::new(dir)).await.and_then(|report| shown(report.report())) {
+            Err(failure) if failure.code == code::NO_QUORUM && attempt < RUNS => {
+                tell(format_args!("{failure}; trying again"))
+            }
+            result => return result,
+        }
+        tokio::time::sleep(timing::RECOVERY_POLL).await;
+    }
+    Ok(())
+}
+
+/// Takes the part of an operator whom the leader has invited: signs the plan, and later confirms access.
+pub(crate) async fn sign(
+    cx: &Context,
+    args: &Join,
+    invitation: &Invitation,
+    room: &mut Room,
+) -> Result<Report, Failure> {
+    let (home, me, host) = (cx.home()?, invitation.guest.name(), invitation.host);
+    eprintln!("waiting for the plan");
+    let plan = room.letter(host, "file/plan.qvol").await.map_err(failed)?;
+    // Each plan has a folder of its own, so that no file of an earlier one counts.
+    let dir: PathBuf = home.dir().join(format!("recovery-{}", &invitation::code(&plan)[..4]));
+    let is_plan = |topic: &str| topic == "file/plan.qvol" || topic.ends_with(".signed.qvol");
+    save(room, &dir, is_plan).await?;
+    if !dir.join(format!("{me}.signed.qvol")).exists() {
+        let mut codes = Vec::new();
+        for berth in Proposal::read(&Folder::new(&dir), &home)?.plan().berths() {
+            relay::confirm(
+                &Guest::Node(Site::from(&berth.entry)),
+                &[invitation::code(&berth.code().0)],
+            )?;
+            codes.push(berth.code().to_string());
+        }
+        shown(
+            sign::run(cx, &RecoverySign::new(&dir, codes, args.accept_lost_keys, args.yes))?
+                .report(),
+        )?;
+    }
+    send_own(room, &dir, me, &["{}.signed.qvol"])?;
+    eprintln!("waiting until the keys are back; then you confirm who may use them");
+    room.letter(host, CONFIRM).await.map_err(failed)?;
+    save(room, &dir, |topic| {
+        is_plan(topic) || topic.starts_with("file/confirm/") || topic.starts_with("file/refresh/")
+    })
+    .await?;
+    let mut report = confirm(cx, RecoveryConfirm::new(&dir, args.yes, false)).await?;
+    report.text = without_advice(&report);
+    send_own(room, &dir, me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
+    flush(room).await?;
+    room.send(topic::DONE, []);
+    flush(room).await?;
+    Ok(report)
+}
+
+/// Confirms for one operator. That others have yet to sign is no failure here, since the relay brings them.
+async fn confirm(cx: &Context, args: RecoveryConfirm) -> Result<Report, Failure> {
+    Ok(strict::watch(|| Box::pin(confirm::run(cx, &args))).await.0?.report())
+}
+
+/// Sends those of an operator's files that exist. `{}` stands for the name.
+fn send_own(
+    room: &mut Room,
+    dir: &Path,
+    name: &PartyName,
+    patterns: &[&str],
+) -> Result<(), Failure> {
+    let files = patterns.iter().map(|pattern| pattern.replace("{}", name.as_str()));
+    files
+        .filter(|file| dir.join(file).exists())
+        .try_for_each(|file| room.send_file(dir, &file).map_err(failed))
+}
+
+async fn save(
+    room: &mut Room,
+    dir: &Path,
+    wanted: impl Fn(&str) -> bool + Sync,
+) -> Result<(), Failure> {
+    room.wait(&wanted, |_| Some(())).await.map_err(failed)?;
+    room.save_files(dir).map_err(failed)
+}
+
+fn shown(report: Report) -> Result<(), Failure> {
+    tell(without_advice(&report));
+    report.ends.map_or(Ok(()), Err)
+}
+
+/// Returns a step's text without its advice, which is for people who carry the folder.
+fn without_advice(report: &Report) -> String {
+    let is_advice = |line: &&str| report.ends.is_none() && line.starts_with("Next");
+    report.text.lines().take_while(|line| !is_advice(line)).collect::<Vec<_>>().join("\n")
+}
+
+fn is_node(guest: &Guest) -> bool {
+    matches!(guest, Guest::Node(_))
+}
+
+fn new_coordinator(text: &str) -> Result<Guest, String> {
+    let (name, endpoint) = text.split_once('=').ok_or("expected NAME=HOST:PORT")?;
+    Ok(Guest::Coordinator(
+        PartyName::new(name).map_err(|e| e.to_string())?,
+        Endpoint::new(endpoint).map_err(|e| e.to_string())?,
+    ))
+}

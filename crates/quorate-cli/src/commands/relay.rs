@@ -1,0 +1,212 @@
+//! Meetings at a relay (`docs/protocol/relay.md`): the host's invitations, and a guest's options.
+
+use crate::{
+    context::Context,
+    failure::Failure,
+    io::output::{Progress, print_line},
+    time::now,
+    timing,
+};
+use clap::Args;
+use quorate_client::Home;
+use quorate_crypto::{IdentityKey, PublicKey};
+use quorate_host::{ask, durable};
+use quorate_rpc::room::{Letters, Room};
+use quorate_types::{
+    Endpoint, Millis,
+    invitation::{Guest, Invitation, Occasion, is_code},
+};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+use zeroize::Zeroizing;
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct Join {
+    /// The invitation from an operator: qinv_…
+    #[arg(env = "QUORATE_INVITATION", hide_env_values = true)]
+    pub(crate) invitation: String,
+    #[command(flatten)]
+    pub(crate) identity: NewIdentity,
+    /// For a custodian in a recovery: read the seed from this page instead of asking for it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) paper: Option<PathBuf>,
+    /// For an operator in a recovery: sign although the plan loses keys
+    #[arg(long)]
+    pub(crate) accept_lost_keys: bool,
+    /// Do not ask for confirmation; codes are still asked for
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+/// The options of an operator's key, if the home has none yet.
+#[derive(Debug, Default, Args)]
+pub(crate) struct NewIdentity {
+    /// For a new operator: encrypt the key on the disk
+    #[arg(long)]
+    pub(crate) passphrase: bool,
+    /// For a new operator: an SSH public key that must sign too, through ssh-agent
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ssh_key: Option<PathBuf>,
+}
+
+/// The host's side of a room.
+pub(crate) struct Meeting {
+    pub(crate) room: Room,
+    pub(crate) invitations: Vec<Invitation>,
+    /// The time of the invitations.
+    pub(crate) since: Millis,
+    /// What the invitations are derived from.
+    pub(crate) secret: Zeroizing<[u8; 32]>,
+    file: PathBuf,
+}
+
+impl Meeting {
+    /// Prints the invitations, and opens their room. A repeated command continues with the same ones, unless
+    /// they have expired or it asks for new ones.
+    pub(crate) fn open(
+        (home, host): (&Path, &IdentityKey),
+        relay: &Endpoint,
+        occasion: Occasion,
+        guests: Vec<Guest>,
+        anew: bool,
+    ) -> Result<Self, Failure> {
+        let file = Self::file(home, occasion);
+        let kept = Zeroizing::new(fs::read(&file).unwrap_or_default());
+        let kept = kept.split_first_chunk().and_then(|(secret, since)| {
+            Some((*secret, u64::from_be_bytes(since.try_into().ok()?)))
+        });
+        let kept = kept.filter(|(_, since)| {
+            !anew && (*since..since.saturating_add(timing::INVITATION_MILLIS)).contains(&now().0)
+        });
+        let (secret, since) = kept.unwrap_or_else(|| (rand::random(), now().0));
+        let (secret, since) = (Zeroizing::new(secret), Millis(since));
+        let bytes = Zeroizing::new([&secret[..], &since.0.to_be_bytes()].concat());
+        durable::replace(&file, &bytes, 0o600).map_err(|error| failed(error.into()))?;
+        let terms = (relay.clone(), host.public(), since.plus(timing::INVITATION_MILLIS));
+        let invitations: Vec<_> = guests
+            .into_iter()
+            .map(|guest| Invitation::new(&secret, terms.clone(), occasion, guest))
+            .collect();
+        print_line(format_args!(
+            "Send each party its command. An invitation serves once, until {}.\n",
+            terms.2
+        ))?;
+        for invitation in &invitations {
+            let guest = &invitation.guest;
+            print_line(format_args!(
+                "{}: {} join {}\n",
+                guest.name(),
+                guest.program(),
+                invitation.to_text()
+            ))?;
+        }
+        Ok(Self {
+            room: Room::open(host, &invitations).map_err(failed)?,
+            invitations,
+            since,
+            secret,
+            file,
+        })
+    }
+
+    /// Returns the file that a home has while a meeting is unfinished.
+    pub(crate) fn file(home: &Path, occasion: Occasion) -> PathBuf {
+        home.join(format!("{occasion:?}.invitations").to_lowercase())
+    }
+
+    /// Returns the guests of a kind, each with the key of its letters.
+    pub(crate) fn guests(&self, is_meant: impl Fn(&Guest) -> bool) -> Vec<(Guest, PublicKey)> {
+        let meant = self.invitations.iter().filter(|invitation| is_meant(&invitation.guest));
+        meant.map(|invitation| (invitation.guest.clone(), invitation.key().public())).collect()
+    }
+
+    /// Waits until `needed` of the guests have sent a letter of this topic, and returns all that have.
+    pub(crate) async fn collect(
+        &mut self,
+        guests: &[(Guest, PublicKey)],
+        topic: &str,
+        needed: usize,
+    ) -> Result<Vec<(Guest, Vec<u8>)>, Failure> {
+        let mut awaited = Awaited::default();
+        let find = |letters: &Letters| {
+            let letter = |key: &PublicKey| letters.get(&(*key, topic.to_owned()));
+            let missing: Vec<_> = guests
+                .iter()
+                .filter(|(_, key)| letter(key).is_none())
+                .map(|(guest, _)| guest)
+                .collect();
+            if guests.len() - missing.len() < needed {
+                awaited.show(&missing);
+                return None;
+            }
+            Some(
+                guests
+                    .iter()
+                    .filter_map(|(guest, key)| Some((guest.clone(), letter(key)?.clone())))
+                    .collect(),
+            )
+        };
+        self.room.wait(&|own| own == topic, find).await.map_err(failed)
+    }
+
+    /// Lets the invitations lapse.
+    pub(crate) fn end(self) -> Result<(), Failure> {
+        fs::remove_file(&self.file).map_err(|error| Failure::io(self.file.display(), &error))
+    }
+}
+
+/// Tells whom a command waits for, whenever that changes.
+#[derive(Default)]
+pub(crate) struct Awaited(String);
+
+impl Awaited {
+    pub(crate) fn show(&mut self, guests: &[&Guest]) {
+        let names = guests.iter().map(|guest| guest.name().as_str()).collect::<Vec<_>>().join(", ");
+        if std::mem::replace(&mut self.0, names.clone()) != names {
+            eprintln!("waiting for {names}");
+        }
+    }
+}
+
+/// Has the person type a guest's code, and returns the position of that one among the codes.
+pub(crate) fn confirm(guest: &Guest, codes: &[String]) -> Result<usize, Failure> {
+    let position = |typed: &str| codes.iter().position(|code| is_code(typed, code));
+    let typed = ask::code(&format!("Code of {guest}"), |typed| position(typed).is_some());
+    Ok(position(&typed.map_err(Failure::verification)?).unwrap_or_default())
+}
+
+/// Leaves this party's letters with the relay.
+pub(crate) async fn flush(room: &mut Room) -> Result<(), Failure> {
+    room.wait(&|_| false, |_| Some(())).await.map_err(failed)
+}
+
+/// Returns the coordinator that `--coordinator` names, or else the first that takes a connection.
+pub(crate) async fn choose(cx: &Context, home: &Home) -> Result<Endpoint, Failure> {
+    if let Some(named) = cx.coordinator_endpoint(home)? {
+        return Ok(named);
+    }
+    let mut line = Progress::new();
+    for coordinator in &home.cluster().roster().coordinators {
+        line.show(&format!("trying {}", coordinator.name));
+        if listens(&coordinator.endpoint).await {
+            return Ok(coordinator.endpoint.clone());
+        }
+    }
+    Err(Failure::with_code(
+        crate::failure::code::NO_QUORUM,
+        "no coordinator answers, and one has to be the relay",
+    ))
+}
+
+pub(crate) async fn listens(endpoint: &Endpoint) -> bool {
+    let connection = tokio::net::TcpStream::connect(endpoint.as_str());
+    tokio::time::timeout(timing::RELAY_PROBE, connection)
+        .await
+        .is_ok_and(|connected| connected.is_ok())
+}
+
+pub(crate) fn failed(error: io::Error) -> Failure {
+    Failure::new(error)
+}
