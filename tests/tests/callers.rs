@@ -121,6 +121,7 @@ fn defined(services: &[&str]) -> BTreeSet<String> {
 async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, Status> {
     let mut keys = bounded!(KeysClient::new(channel.clone()), MAX_CEREMONY_BYTES);
     let mut witnesses = WitnessesClient::new(channel.clone());
+    let mut rooms = v1::rooms_client::RoomsClient::new(channel.clone());
     let name = key.to_owned();
     Ok(match call {
         "Keys.GetRoster" => {
@@ -185,6 +186,19 @@ async fn at_a_coordinator(call: &str, channel: Line, key: &str) -> Result<bool, 
             let mut tls = bounded!(TlsClient::new(channel), MAX_CEREMONY_BYTES);
             !tls.get_root(v1::GetTlsRootRequest {}).await?.into_inner().certificate.is_empty()
         }
+        "Rooms.Open" => {
+            // The room stays open for the calls that follow in the table.
+            let request = v1::OpenRoomRequest { guests: Vec::new(), until: u64::MAX };
+            rooms.open(request).await.map(|_| true)?
+        }
+        "Rooms.Put" => {
+            let letter = v1::PutLetterRequest { is_last: true, ..Default::default() };
+            rooms.put(letter).await.map(|_| true)?
+        }
+        "Rooms.List" => {
+            !rooms.list(v1::ListLettersRequest {}).await?.into_inner().letters.is_empty()
+        }
+        "Rooms.Get" => rooms.get(v1::GetLetterRequest::default()).await.map(|_| true)?,
         other => return at_both(other, channel, key).await,
     })
 }
@@ -237,6 +251,10 @@ async fn at_a_node(call: &str, channel: Line, key: &str) -> Result<bool, Status>
         "Readers.Readable" => {
             let mut readers = bounded!(ReadersClient::new(channel), MAX_CEREMONY_BYTES);
             readers.readable(v1::ReadableRequest::default()).await.map(|_| true)?
+        }
+        "Refreshes.ListDue" => {
+            let mut refreshes = v1::refreshes_client::RefreshesClient::new(channel);
+            refreshes.list_due(v1::ListDueRequest::default()).await.map(|_| true)?
         }
         "Cosigning.Offer" => cosigning.offer(v1::OfferRequest::default()).await.map(|_| true)?,
         "Cosigning.Cosign" => cosigning.cosign(v1::CosignRequest::default()).await.map(|_| true)?,
@@ -436,6 +454,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Authority",
             "Schedules",
             "ScheduleEnds",
+            "Rooms",
         ][..],
     );
     let at_node = (
@@ -459,6 +478,7 @@ async fn each_caller_sees_what_the_tables_say() {
             "Authority",
             "Schedules",
             "ScheduleEnds",
+            "Refreshes",
         ][..],
     );
     for (rows, services) in [&at_coordinator, &at_node] {
