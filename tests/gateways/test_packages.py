@@ -23,6 +23,7 @@ class System:
             (root / folder).mkdir(parents=True)
         shutil.copy(ROOT / "deploy/systemd" / UNIT, root / "lib/systemd/system")
         self.script("mocks/getent", "exit 0")
+        self.script("mocks/chown", "exit 0")
         self.script("mocks/systemctl", f'echo "$*" >>{root}/calls; ! [ -e {root}/broken ]')
 
     def script(self, name: str, text: str) -> None:
@@ -57,6 +58,15 @@ def test_upgrade_restarts_unless_the_policy_forbids(system: System) -> None:
     system.script("usr/sbin/policy-rc.d", "exit 101")
     assert system.dpkg("postinst", "configure", "0.1.0") == []
     assert system.dpkg("prerm", "remove") == []
+
+
+def test_upgrade_leaves_a_closed_key_folder_closed(system: System) -> None:
+    folder = system.root / "etc/quorate"
+    system.dpkg("postinst", "configure", "")
+    assert folder.stat().st_mode & 0o1777 == 0o1775
+    folder.chmod(0o700)
+    system.dpkg("postinst", "configure", "0.1.0")
+    assert folder.stat().st_mode & 0o1777 == 0o700
 
 
 def test_failing_systemd_does_not_stop_dpkg(system: System) -> None:

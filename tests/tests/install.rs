@@ -11,6 +11,11 @@ const INSTALL_USE_PURGE: &str = r#"
         id "$(sed -n 's/^User=//p' $unit)" >&2
         "$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' $unit)" --version >&2
     done
+    as() { setpriv --reuid "$1" --regid "$1" --clear-groups "$@" >&2; }
+    as quorate-node init --home /var/lib/quorate-node --kek-file /etc/quorate/kek --name node-1 \
+        --endpoint node-1:7400 --provider Hetzner --home-jurisdiction DE --location DE
+    as quorate-coordinator init --home /var/lib/quorate-coordinator --name one --endpoint one:7500
+    test "$(stat -c %U /var/lib/quorate-archive)" = quorate-node
     age-plugin-quorate --version >&2
     test -z "$(env LD_PRELOAD=/usr/lib/pkcs11/libquorate_pkcs11.so true 2>&1)"
     zgrep -q threshold /usr/share/man/man1/quorate-key-create.1.gz
