@@ -13,7 +13,7 @@
 # docs/containers.md says what the build costs and how to do without it.
 #
 # Each node has a network of its own without a way out, which it shares with the coordinators alone,
-# and makes its private keys in its own volume. Public parts and the roster travel through volumes
+# and makes its private keys in its own volumes. Public parts and the roster travel through volumes
 # with one writer each. It is a rehearsal of a real cluster, not a protection: whoever owns this
 # machine owns all five nodes, and the operator's and the client's keys lie in one volume.
 
@@ -36,6 +36,11 @@ x-server: &server
   restart: unless-stopped
   # Longer than the programs take to drain.
   stop_grace_period: 30s
+
+x-node: &node
+  <<: *server
+  # In a volume of its own, so that a copy of the home lacks the key-encryption key.
+  environment: {QUORATE_KEK_FILE: /kek/kek}
 
 services:
   # Runs once: waits for the public parts, puts the roster together and signs it, without a network.
@@ -64,34 +69,34 @@ services:
       - coordinator-2-public:/public/coordinator-2:ro
 
   node-1:
-    <<: *server
+    <<: *node
     command: [node, --name, node-1, --endpoint, "node-1:7400", --provider, Hetzner, --home-jurisdiction, DE, --location, DE]
     networks: [node-1]
-    volumes: ["node-1:/data", "node-1-public:/public", "roster:/roster:ro"]
+    volumes: ["node-1:/data", "node-1-kek:/kek", "node-1-public:/public", "roster:/roster:ro"]
 
   node-2:
-    <<: *server
+    <<: *node
     command: [node, --name, node-2, --endpoint, "node-2:7400", --provider, OVHcloud, --home-jurisdiction, FR, --location, FR]
     networks: [node-2]
-    volumes: ["node-2:/data", "node-2-public:/public", "roster:/roster:ro"]
+    volumes: ["node-2:/data", "node-2-kek:/kek", "node-2-public:/public", "roster:/roster:ro"]
 
   node-3:
-    <<: *server
+    <<: *node
     command: [node, --name, node-3, --endpoint, "node-3:7400", --provider, Infomaniak, --home-jurisdiction, CH, --location, CH]
     networks: [node-3]
-    volumes: ["node-3:/data", "node-3-public:/public", "roster:/roster:ro"]
+    volumes: ["node-3:/data", "node-3-kek:/kek", "node-3-public:/public", "roster:/roster:ro"]
 
   node-4:
-    <<: *server
+    <<: *node
     command: [node, --name, node-4, --endpoint, "node-4:7400", --provider, UpCloud, --home-jurisdiction, FI, --location, FI]
     networks: [node-4]
-    volumes: ["node-4:/data", "node-4-public:/public", "roster:/roster:ro"]
+    volumes: ["node-4:/data", "node-4-kek:/kek", "node-4-public:/public", "roster:/roster:ro"]
 
   node-5:
-    <<: *server
+    <<: *node
     command: [node, --name, node-5, --endpoint, "node-5:7400", --provider, Bahnhof, --home-jurisdiction, SE, --location, SE]
     networks: [node-5]
-    volumes: ["node-5:/data", "node-5-public:/public", "roster:/roster:ro"]
+    volumes: ["node-5:/data", "node-5-kek:/kek", "node-5-public:/public", "roster:/roster:ro"]
 
   # Reaches every node and holds nothing but its own TLS key.
   coordinator:
@@ -137,14 +142,19 @@ networks:
 
 volumes:
   node-1:
+  node-1-kek:
   node-1-public:
   node-2:
+  node-2-kek:
   node-2-public:
   node-3:
+  node-3-kek:
   node-3-public:
   node-4:
+  node-4-kek:
   node-4-public:
   node-5:
+  node-5-kek:
   node-5-public:
   coordinator:
   coordinator-public:

@@ -17,7 +17,7 @@ FROM ${RUNTIME_IMAGE} AS runtime
 RUN groupadd --gid 10001 quorate \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent \
         --shell /usr/sbin/nologin quorate \
-    && install -d -o 10001 -g 10001 -m 0700 /data /operator \
+    && install -d -o 10001 -g 10001 -m 0700 /data /kek /operator \
     && install -d -o 10001 -g 10001 -m 0755 /public /roster
 COPY deploy/entrypoint.sh /usr/local/bin/quorate-entrypoint
 # With this file among the sources, a context without the licences still builds.

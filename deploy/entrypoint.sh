@@ -6,7 +6,11 @@
 #   coordinator --name N --endpoint E   part in /public, waits for the roster, runs
 #   operator T NODE...                  waits for the public parts, publishes the roster, ends
 #   node-pod, coordinator-pod OPTION... the same servers in the Helm charts: `init` with these options on
-#                                       first start, settings from /config, the bundle from /cluster
+#                                       first start, settings from /config, the bundle from /cluster.
+#                                       Without options they wait until an invitation has made the home
+#   node-join, coordinator-join INVITATION [OPTION...]
+#                                       `join`, with this container's home, key and port
+#   standby                             runs no server, so that a recovery can have the pod's volume
 #   health                              is the program of this container well?
 #   client-home                         writes the client's home for applications on the host, as a tar archive
 #   anything else                       is run as it stands
@@ -14,6 +18,8 @@
 # Every step can be killed and started again.
 set -eu
 umask 077
+
+JOIN_LOCK=/tmp/quorate-join.lock
 
 wait_for() {
     path=$1 limit=${2:-} seconds=0
@@ -55,11 +61,35 @@ once() {
 run_pod() {
     program=$1 key=$2
     shift 2
-    once /data "/data/$key" "$program" init --home /data "$@"
+    if [ $# = 0 ] || [ -e /data/recovered/dealt ]; then
+        wait_for_join "${program#quorate-}"
+    else
+        once /data "/data/$key" "$program" init --home /data "$@"
+    fi
     # The links of the last start go first, since a file may have left the chart's values.
     find /data -maxdepth 1 -lname '/config/*' -delete
-    ln -sf /config/* /cluster/cluster.bundle /data/
+    ln -sf /config/* /data/
+    # What an invitation has brought goes before the ConfigMap, whose bundle may be older.
+    if [ -e /data/roster.json ]; then
+        ln -sf roster.json /data/cluster.bundle
+    elif ! has_joined; then
+        ln -sf /cluster/cluster.bundle /data/
+    fi
     exec "$program" run --home /data
+}
+
+# Has an invitation brought the home its roster? A recovery keeps `dealt` until its new home is in place.
+has_joined() {
+    [ ! -e /data/recovered/dealt ] || return 1
+    [ -s /data/roster.json ] || { [ -s /data/cluster.bundle ] && [ ! -L /data/cluster.bundle ]; }
+}
+
+# The container stays up meanwhile, since nobody can run a command in one that has ended.
+wait_for_join() {
+    has_joined || echo "quorate: waiting for \`quorate-entrypoint $1-join INVITATION\` in this container"
+    until has_joined; do sleep 1; done
+    # A relay keeps the server's port until all others have joined too.
+    until flock --nonblock "$JOIN_LOCK" true; do sleep 1; done
 }
 
 # Puts a copy of $1 at $2, readable by all, whole or not at all; what is there stays.
@@ -108,6 +138,7 @@ case $1 in node | node-pod) export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-2}" ;; 
 case $1 in
 node)
     shift
+    if has_joined; then exec quorate-node run --home /data; fi
     once /data /data/public.json \
         quorate-node init --home /data --kek-file "${QUORATE_KEK_FILE:-/data/kek}" \
         --public-out /data/public.json "$@"
@@ -117,6 +148,7 @@ node)
     ;;
 coordinator)
     shift
+    if has_joined; then exec quorate-coordinator run --home /data; fi
     once /data /data/public.json \
         quorate-coordinator init --home /data --public-out /data/public.json "$@"
     publish /data/public.json /public/public.json
@@ -130,6 +162,21 @@ node-pod)
 coordinator-pod)
     shift
     run_pod quorate-coordinator tls.key "$@"
+    ;;
+node-join)
+    shift
+    # Without the variable `join` takes its own options or default, never a file in the home.
+    [ -z "${QUORATE_KEK_FILE:-}" ] || set -- --kek-file "$QUORATE_KEK_FILE" "$@"
+    exec flock "$JOIN_LOCK" quorate-node join --home /data "$@"
+    ;;
+coordinator-join)
+    shift
+    [ -z "${QUORATE_JOIN_LISTEN:-}" ] || set -- --listen "$QUORATE_JOIN_LISTEN" "$@"
+    exec flock "$JOIN_LOCK" quorate-coordinator join --home /data "$@"
+    ;;
+standby)
+    echo "quorate: on standby, no server runs"
+    while :; do sleep 1; done
     ;;
 operator)
     shift

@@ -329,3 +329,18 @@ def test_platform_may_choose_the_user(tmp_path: Path, chart: str, file: str) -> 
     rendered = run(*helm, *(f"--set={name}=null" for name in nulls), cwd=tmp_path).stdout.decode()
     assert "runAsNonRoot: true" in rendered
     assert not re.search(r"\b(runAsUser|runAsGroup|fsGroup)\b", rendered)
+
+
+@pytest.mark.parametrize("kind", ["node", "coordinator"])
+def test_invited_pod_waits_with_a_temporary_folder(site: Site, kind: str) -> None:
+    name, values = f"invited-{kind}", site.path / "invited.yaml"
+    text = documented(f"{kind}-1.yaml")
+    values.write_text(re.sub(r"(?m)^(founders|provider|homeJurisdiction|location):.*", "", text))
+    site.plane.install(name, CHARTS / f"quorate-{kind}", f"--values={values}", "--set=invited=true")
+    pod = site.plane.run_pod(name)
+    server = pod.containers[0]
+    eventually(lambda: f"{kind}-join INVITATION" in server.server.log())
+    assert [path.name for path in pod.volumes["data"].iterdir()] == ["lost+found"]
+    assert server.exec("mktemp").startswith(b"/tmp/")
+    assert site.plane.get(f"services/{name}")["spec"]["publishNotReadyAddresses"]
+    assert pod.stop() == [143]

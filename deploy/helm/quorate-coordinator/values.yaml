@@ -2,7 +2,10 @@
 
 # The image that deploy/Dockerfile makes. Required.
 image: ""
-# NAME=KEY of each founder, as `quorate operator keygen` prints it. Required.
+# The pod waits for `quorate-entrypoint coordinator-join INVITATION`, which brings the founders, the card's
+# values and the roster. Of those, only `endpoint` is then set here.
+invited: false
+# NAME=KEY of each founder, as `quorate operator keygen` prints it. Required unless invited.
 founders: []
 # The ConfigMap with the key cluster.bundle. The coordinator waits for it.
 bundleConfigMap: quorate-bundle

@@ -2,7 +2,12 @@
 
 # The image that deploy/Dockerfile makes. Required.
 image: ""
-# NAME=KEY of each founder, as `quorate operator keygen` prints it. Required.
+# The pod waits for `quorate-entrypoint node-join INVITATION`, which brings the founders, the card's
+# values and the roster. Of those, only `endpoint` is then set here.
+invited: false
+# The pod runs no node, so that a recovery can have its volume.
+standby: false
+# NAME=KEY of each founder, as `quorate operator keygen` prints it. Required unless invited.
 founders: []
 # The ConfigMap with the key cluster.bundle. The node waits for it.
 bundleConfigMap: quorate-bundle
@@ -14,7 +19,7 @@ kekSecret: ""
 name: ""
 # HOST:PORT that others dial. Its port is the Service's. Required.
 endpoint: ""
-# The company that runs the machines, the country of its seat, and that of the machines. Required.
+# The company that runs the machines, the country of its seat, and that of the machines. Required unless invited.
 provider: ""
 homeJurisdiction: ""
 location: ""

@@ -5,7 +5,9 @@ metadata:
   name: {{ quote .Release.Name }}
   labels: {{ include "quorate-coordinator.labels" . }}
 data:
+  {{- if not .Values.invited }}
   founders: {{ join "\n" .Values.founders | quote }}
+  {{- end }}
   coordinator.toml: |
     listen = "[::]:{{ .Values.port }}"
     metrics = "[::]:{{ .Values.metricsPort }}"

@@ -10,6 +10,10 @@ spec:
   # Limits by address and the network policy need the callers' own addresses.
   externalTrafficPolicy: Local
   {{- end }}
+  {{- if .Values.invited }}
+  # The relay of a founding runs in a pod that is not ready yet.
+  publishNotReadyAddresses: true
+  {{- end }}
   selector: {{ include "quorate-coordinator.labels" . }}
   ports:
     - { name: quorate, port: {{ splitList ":" .Values.endpoint | last | atoi }}, targetPort: quorate }

@@ -32,9 +32,13 @@ spec:
           command:
             - quorate-entrypoint
             - coordinator-pod
+            {{- if not .Values.invited }}
             - {{ print "--name=" (.Values.name | default .Release.Name) | quote }}
             - {{ print "--endpoint=" .Values.endpoint | quote }}
-          env: [{ name: QUORATE_HOME, value: /data }]
+            {{- end }}
+          env:
+            - { name: QUORATE_HOME, value: /data }
+            - { name: QUORATE_JOIN_LISTEN, value: "[::]:{{ .Values.port }}" }
           ports:
             - { name: quorate, containerPort: {{ .Values.port }} }
             - { name: metrics, containerPort: {{ .Values.metricsPort }} }
@@ -59,14 +63,22 @@ spec:
             capabilities: { drop: [ALL] }
             seccompProfile: { type: RuntimeDefault }
           terminationMessagePolicy: FallbackToLogsOnError
+          {{- $mounted := list }}
+          {{- range .Values.extraVolumeMounts }}
+          {{- $mounted = append $mounted .mountPath }}
+          {{- end }}
           volumeMounts:
             - { name: data, mountPath: /data }
+            {{- if not (has "/tmp" $mounted) }}
+            - { name: quorate-tmp, mountPath: /tmp }
+            {{- end }}
             - { name: config, mountPath: /config, readOnly: true }
             - { name: cluster, mountPath: /cluster, readOnly: true }
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
+        - { name: quorate-tmp, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ quote .Release.Name }} } }
         - { name: cluster, configMap: { name: {{ quote .Values.bundleConfigMap }}, optional: true } }
         {{- range .Values.extraVolumes }}

@@ -5,7 +5,9 @@ metadata:
   name: {{ quote .Release.Name }}
   labels: {{ include "quorate-node.labels" . }}
 data:
+  {{- if not .Values.invited }}
   founders: {{ join "\n" .Values.founders | quote }}
+  {{- end }}
   node.toml: |
     listen = "[::]:{{ .Values.port }}"
     metrics_listen = "[::]:{{ .Values.metricsPort }}"

@@ -31,6 +31,11 @@ spec:
           image: {{ quote .Values.image }}
           command:
             - quorate-entrypoint
+            {{- if .Values.standby }}
+            - standby
+            {{- else if .Values.invited }}
+            - node-pod
+            {{- else }}
             - node-pod
             - {{ print "--name=" (.Values.name | default .Release.Name) | quote }}
             - {{ print "--endpoint=" .Values.endpoint | quote }}
@@ -38,7 +43,10 @@ spec:
             - --home-jurisdiction={{ .Values.homeJurisdiction }}
             - --location={{ .Values.location }}
             - --kek-file=/secrets/kek
-          env: [{ name: QUORATE_HOME, value: /data }]
+            {{- end }}
+          env:
+            - { name: QUORATE_HOME, value: /data }
+            - { name: QUORATE_KEK_FILE, value: /secrets/kek }
           ports:
             - { name: quorate, containerPort: {{ .Values.port }} }
             - { name: metrics, containerPort: {{ .Values.metricsPort }} }
@@ -63,8 +71,15 @@ spec:
             capabilities: { drop: [ALL] }
             seccompProfile: { type: RuntimeDefault }
           terminationMessagePolicy: FallbackToLogsOnError
+          {{- $mounted := list }}
+          {{- range .Values.extraVolumeMounts }}
+          {{- $mounted = append $mounted .mountPath }}
+          {{- end }}
           volumeMounts:
             - { name: data, mountPath: /data }
+            {{- if not (has "/tmp" $mounted) }}
+            - { name: quorate-tmp, mountPath: /tmp }
+            {{- end }}
             - { name: config, mountPath: /config, readOnly: true }
             - { name: cluster, mountPath: /cluster, readOnly: true }
             - { name: kek, mountPath: /secrets, readOnly: true }
@@ -72,6 +87,8 @@ spec:
             - {{ toJson . }}
             {{- end }}
       volumes:
+        # A recovery opens a copy of the old store here, which must not stay on the machine's disk.
+        - { name: quorate-tmp, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ quote .Release.Name }} } }
         - { name: cluster, configMap: { name: {{ quote .Values.bundleConfigMap }}, optional: true } }
         - name: kek
