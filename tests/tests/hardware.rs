@@ -1,4 +1,4 @@
-//! Operators whose keys are in OpenSSH's agent, and in a simulated security key.
+//! Operators whose keys are in OpenSSH's agent and in a simulated security key, and a node's key in swtpm.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
 
@@ -12,7 +12,7 @@ use quorate_crypto::{
     hash::Label,
     ssh::{strings, take_string},
 };
-use quorate_tests::{Cluster, binary, ok};
+use quorate_tests::{Cluster, binary, ok, repository};
 use quorate_types::{
     SignedOrder,
     armor::{self, Title},
@@ -88,6 +88,74 @@ fn operators_order_and_recover_with_ssh_keys() {
     ok(&desk.run("desk/dora", "order sign last --yes"));
     ok(&desk.run("desk/dora", "order submit last"));
     ends(&cluster.decrypt(&ciphertext), 3);
+}
+
+#[test]
+fn documented_tpm_key_outlasts_power_cuts() {
+    if ["swtpm", "tpm2_unseal"].iter().any(|name| Command::new(name).arg("-v").output().is_err()) {
+        return println!("SKIPPED: swtpm or tpm2-tools is not installed, so no TPM was tested");
+    }
+    let page = fs::read_to_string(repository().join("docs/hardware.md")).unwrap();
+    let block = |start: &str| {
+        let from = page.find(start).unwrap();
+        page[from..].split("```").next().unwrap()
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let mut tpm = Tpm::start(dir.path());
+    fs::write(dir.path().join("program"), block("command = [\"/usr/bin/tpm2_unseal")).unwrap();
+    ok(&tpm.run(
+        "chmod 600 program && \"$NODE\" init --home home --kek-file kek --name node-1 \
+         --endpoint node-1:7400 --provider Hetzner --home-jurisdiction DE --location DE",
+    ));
+    for line in block("tpm2_createprimary").lines() {
+        // The kernel's resource manager unloads a program's objects, and swtpm has none.
+        ok(&tpm.run(&format!("{line} && tpm2_flushcontext --transient-object")));
+    }
+    let handles = ok(&tpm.run("rm kek ./*.ctx && tpm2_getcap handles-persistent"));
+    assert!(!handles.contains("0x81000001"), "the storage root key's handle is taken: {handles}");
+    // swtpm locks other keys out at the third cut.
+    for _ in 0..5 {
+        drop(tpm);
+        tpm = Tpm::start(dir.path());
+        let checked = tpm.run("\"$NODE\" check-kek --home home --kek-command program");
+        assert_has(&ok(&checked), "opens this node");
+    }
+}
+
+/// A swtpm with its state in a folder. Dropping it cuts its power.
+struct Tpm {
+    dir: PathBuf,
+    process: Child,
+}
+
+impl Tpm {
+    fn start(dir: &Path) -> Self {
+        let mut swtpm = Command::new("swtpm");
+        swtpm.args(["socket", "--tpm2", "--flags", "not-need-init,startup-clear"]);
+        swtpm.arg("--tpmstate").arg(format!("dir={}", dir.display()));
+        for (option, socket) in [("--server", "tpm"), ("--ctrl", "tpm.ctrl")] {
+            let _ = fs::remove_file(dir.join(socket));
+            swtpm.arg(option).arg(format!("type=unixio,path={}", dir.join(socket).display()));
+        }
+        let process = swtpm.stderr(Stdio::null()).spawn().unwrap();
+        let tpm = Self { dir: dir.to_owned(), process };
+        wait_for("swtpm", || tpm.run("tpm2_getrandom --hex 1").status.success());
+        tpm
+    }
+
+    fn run(&self, line: &str) -> Output {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", line]).current_dir(&self.dir).env("NODE", binary("quorate-node"));
+        shell.env("TPM2TOOLS_TCTI", format!("swtpm:path={}", self.dir.join("tpm").display()));
+        shell.output().unwrap()
+    }
+}
+
+impl Drop for Tpm {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
 }
 
 fn sign_with_the_file(home: &Path, file: &Path) {
