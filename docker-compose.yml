@@ -123,6 +123,8 @@ services:
     networks: [clients]
     healthcheck: {disable: true}
     volumes: ["operator:/operator", "roster:/roster:ro"]
+    # `recovery lead` and others write to the current folder.
+    working_dir: /operator
     environment:
       QUORATE_HOME: /operator/operator-1
       # Where applications on this machine find the coordinators; `client-home` writes it down.
