@@ -558,13 +558,13 @@ def test_a_schedule_refreshes_only_its_own_versions(fake: FakeCluster) -> None:
     for birth, newest, why in [
         (epoch(1, nonce(60)), epoch(2, nonce(3600)), "has not created"),
         (epoch(2, nonce(3600)), None, "expected a birth certificate"),
-        (epoch(1, nonce(9)), epoch(2, nonce(9)), "parent epoch"),
+        (epoch(1, nonce(3600)), epoch(2, nonce(9)), "has not created"),
     ]:
         with pytest.raises(CertificateError, match=why):
             Key(cluster, birth, newest)
 
 
-def test_a_creation_that_allows_absences_is_completed(fake: FakeCluster) -> None:
+def test_a_creation_is_completed_or_refreshed_under_its_own_order(fake: FakeCluster) -> None:
     marked, other = bytes(26) + b"QABS\x00\x01", b"\x01" * 26 + b"QABS\x00\x01"
     n = len(fake.committee.members)
 
@@ -576,11 +576,13 @@ def test_a_creation_that_allows_absences_is_completed(fake: FakeCluster) -> None
 
     cluster = fake.cluster()
     assert Key(cluster, epoch(1, marked), epoch(2, marked)).epoch.number == 2
+    # The cluster's rule, which only the members can check, refreshes the others.
+    assert Key(cluster, epoch(1, bytes(32), n), epoch(2, bytes(32), n)).epoch.number == 2
     for birth, newest, why in [
         (epoch(1, other), epoch(2, marked), "has not created"),
         (epoch(2, marked), None, "expected a birth certificate"),
-        (epoch(1, bytes(32)), epoch(2, bytes(32)), "parent epoch"),
-        (epoch(1, marked, n), epoch(2, marked, n), "parent epoch"),
+        (epoch(1, marked), epoch(2, bytes(32)), "has not created"),
+        (epoch(2, bytes(32)), None, "expected a birth certificate"),
     ]:
         with pytest.raises(CertificateError, match=why):
             Key(cluster, birth, newest)

@@ -9,6 +9,7 @@ use quorate_board::{
     hybrid,
     lasting::{Lasting, in_force, unexpired},
     notice::Remark,
+    refresh,
 };
 use quorate_crypto::{IdentityKey, hash::Label};
 use quorate_types::{Cluster, Format, Hash, Millis, Signed};
@@ -56,6 +57,16 @@ fn hybrid_keys_are_required_until_the_end_has_passed() {
     assert_eq!(acting(&[&first, &rule(2, false, false)]), [first.signed.hash()]);
     assert_eq!(acting(&[&first, &end]), []);
     assert_eq!(acting(&[&first, &end, &again]), [again.signed.hash()]);
+}
+
+#[test]
+fn only_a_quorum_ends_the_refresh_rule() {
+    let rule =
+        |at, every, signers| frame(at, Notice::RefreshRule(refresh::Rule { every }), signers, true);
+    let (monthly, yearly) = (rule(1, 30 * 86_400, QUORUM), rule(2, 365 * 86_400, QUORUM));
+    assert_eq!(acting(&[&monthly, &rule(2, 0, &QUORUM[..1])]), [monthly.signed.hash()]);
+    assert_eq!(acting(&[&monthly, &yearly]), [yearly.signed.hash()]);
+    assert_eq!(acting(&[&monthly, &yearly, &rule(3, 0, QUORUM)]), []);
 }
 
 #[test]

@@ -31,6 +31,8 @@ pub(crate) struct World {
     pub(crate) nodes: BTreeMap<NodeIndex, Node>,
     pub(crate) now: Millis,
     pub(crate) rng: StdRng,
+    /// The interval of the cluster's refresh rule.
+    pub(crate) refresh_rule: Option<u32>,
 }
 
 /// The network's effect on a message; `None` lets it through.
@@ -56,6 +58,7 @@ impl World {
             nodes: nodes.collect(),
             now: START,
             rng: StdRng::seed_from_u64(seed),
+            refresh_rule: None,
         }
     }
 
@@ -137,6 +140,7 @@ impl World {
             layer: pieces.as_ref(),
             receiving_seed: seed.as_ref(),
             request: bytes,
+            repair: Repair { rule: self.refresh_rule, ..Repair::default() },
             ..Findings::default()
         };
         Ok(perform_repairing(&me, &subject, &state, &request, findings, self.now, &mut self.rng))

@@ -216,7 +216,7 @@ class Key:
         if birth.public.fingerprint != cluster.fingerprint:
             raise CertificateError("the cluster in the certificate is not what the operators ordered")
         if not order.terms.is_birth or birth.public.parent is not None:
-            raise CertificateError("expected a birth certificate, got one of a later epoch")
+            raise CertificateError("expected a birth certificate, got one that has a parent epoch")
         self.birth, self.newest = birth, newest
         self.imported = order.terms.dealer is not None
         """Whether the key was imported, so that its owner may still have a copy."""

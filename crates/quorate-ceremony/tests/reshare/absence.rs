@@ -161,12 +161,34 @@ fn order_completes_once_and_only_a_gap() {
     let stripped = Descent { birth: key.birth, newest: None };
     assert!(matches!(begin(world, stripped), Err(Fault::Order(OrderError::Rule(_)))));
 
-    // An order of an earlier release authorises nothing, whatever its `q`.
+    // Without the cluster's rule, an order of an earlier release authorises nothing, whatever its `q`.
     let world = &mut World::new();
     let order = world.order(|create| create.q = 4);
     let mut birth = born(world.conduct(&order));
     birth.certificate.receipts.pop();
-    assert_eq!(begin(world, Descent { birth, newest: None }), Err(Fault::WrongAction));
+    assert_eq!(begin(world, Descent { birth, newest: None }), Err(Fault::Parent));
+}
+
+#[test]
+fn rule_lets_any_order_apply_again_when_it_is_due() {
+    let world = &mut World::new();
+    let order = world.order(|_| {});
+    let birth = born(world.conduct(&order));
+    let mut key = Key { newest: birth.clone(), birth, order, earlier: Vec::new() };
+    assert_eq!(begin(world, key.descent()), Err(Fault::Parent));
+    world.refresh_rule = Some(7 * 86_400);
+    for number in [2, 3] {
+        let early = begin(world, key.descent());
+        assert!(matches!(early, Err(Fault::NotDue { .. })), "{early:?}");
+        world.now = world.now.plus(7 * Millis::DAY);
+        let (cluster, order) = (Arc::clone(&world.cluster), key.order.clone());
+        let mut conductor = Conductor::again(cluster, order, key.descent(), PACE).unwrap();
+        let outcome = world.run(&mut conductor, away(&[]));
+        key.moved(key.order.clone(), outcome);
+        assert_eq!(key.number(), number);
+    }
+    (world.now, world.refresh_rule) = (world.now.plus(7 * Millis::DAY), None);
+    assert_eq!(begin(world, key.descent()), Err(Fault::Parent));
 }
 
 #[test]

@@ -22,7 +22,7 @@ use quorate_types::{
 
 const OPERATIONS: [Operation; 3] = [Operation::Decrypt, Operation::Sign, Operation::SignDigest];
 
-pub(crate) fn queries() -> [Query; 8] {
+pub(crate) fn queries() -> [Query; 9] {
     let (name, orders) = (create_key().name, vec![Hash([1; 32]), Hash([2; 32])]);
     let abouts = [
         About::Orders(orders, Committees::Key(name.clone())),
@@ -33,6 +33,7 @@ pub(crate) fn queries() -> [Query; 8] {
         About::Show(Hash([3; 32])),
         About::ShowRecords(name.clone(), KeyVersion::FIRST),
         About::Policy(name),
+        About::Setup,
     ];
     abouts.map(|about| Query { nonce: [6; 32], about })
 }
@@ -80,6 +81,7 @@ fn formats_are_pinned() {
     for (at, query) in queries().iter().enumerate() {
         pinned_format(&format!("authority-query-{at}"), query);
     }
+    pinned_format("setup", &authority::query::Setup { has_key_in_home: true, has_archive: false });
     pinned_format("acknowledgement", &acknowledgement());
     pinned_format("value-report", &value_report());
     pinned_format("inventory", &inventory());

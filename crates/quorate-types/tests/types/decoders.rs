@@ -119,6 +119,7 @@ fn forms() -> Vec<Decoder> {
         decoder(&authority::queries()[2]),
         decoder(&authority::queries()[4]),
         decoder(&authority::queries()[6]),
+        decoder(&crate::invitation::invitation()),
     ]
 }
 

@@ -14,6 +14,7 @@ mod decoders;
 mod fixtures;
 mod fork;
 mod hardware;
+mod invitation;
 mod key_state;
 mod keyfile;
 mod order;

@@ -177,7 +177,9 @@ fn schedule_refreshes_only_its_own_versions() {
     assert_eq!(birth(&plain).public().public_key(), epoch.public().public_key());
     assert!(!birth(&plain).includes(&epoch), "another order has created the version");
     assert_eq!(epoch.into_birth(), Err(CertificateError::NotAsOrdered { what: "action" }));
-    for order in [&plain, &marked(9)] {
-        assert_eq!(refreshed(order), Err(CertificateError::NotAsOrdered { what: "parent epoch" }));
+    // These state no schedule, so members refresh their versions only under the cluster's rule.
+    for other in [&plain, &marked(9)] {
+        let epoch = refreshed(other).unwrap();
+        assert!(epoch.terms().repeat.is_none() && !birth(&order).includes(&epoch));
     }
 }

@@ -135,7 +135,7 @@ fn plan_needs_a_parent_of_the_ordered_key() {
     assert_eq!(plan(overlapping, 1, &held.birth), Some(Fault::Parent));
 
     assert_eq!(Plan::new(held.order(&world, &SAME), 1025).err(), Some(Fault::WrongAction));
-    assert_eq!(plan(owner.order(&world), 2, &held.birth), Some(Fault::WrongAction));
+    assert_eq!(plan(owner.order(&world), 2, &held.birth), Some(Fault::Parent));
     // A schedule of versions refreshes no version that another order has made.
     let by_hand = world.order(|create| (create.version, create.q) = (version(2), 4));
     let birth = record(&by_hand, made_up(&by_hand, None, 1), &ALL, &ALL);
