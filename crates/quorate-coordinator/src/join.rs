@@ -24,6 +24,7 @@ use quorate_types::{
 use std::{
     error::Error,
     net::{Ipv4Addr, SocketAddr},
+    os::unix::fs::MetadataExt,
     path::Path,
 };
 
@@ -39,6 +40,13 @@ pub async fn join(
     let Guest::Coordinator(name, endpoint) = invitation.guest.clone() else {
         return Err(invitation.guest.elsewhere().into());
     };
+    // The service could not read root's files, and systemd hands over only a folder that is root's itself.
+    if rustix::process::geteuid().is_root() && home.metadata().is_ok_and(|found| found.uid() != 0) {
+        let advice = "such as with sudo -u quorate-coordinator quorate-coordinator join";
+        return Err(
+            format!("{} is not root's: run this as its owner, {advice}", home.display()).into()
+        );
+    }
     println!("This machine is {}.", invitation.guest);
     if !home.join(FILE).exists() {
         let listen = listen.unwrap_or_else(|| everywhere(endpoint.as_str(), endpoint.port()));

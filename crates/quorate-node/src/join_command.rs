@@ -23,6 +23,7 @@ use quorate_types::{
 use std::{
     fs,
     net::SocketAddr,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -67,6 +68,7 @@ pub(super) fn run(args: &JoinArgs) -> Result<ExitCode, Failure> {
     let Guest::Node(site) = &invitation.guest else {
         return Err(Failure::config(invitation.guest.elsewhere()));
     };
+    [&args.home].into_iter().chain(&args.archive).try_for_each(|folder| refuse_root(folder))?;
     println!("This machine is {}.", invitation.guest);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(Failure::config)?.block_on(async {
@@ -78,6 +80,20 @@ pub(super) fn run(args: &JoinArgs) -> Result<ExitCode, Failure> {
         }
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Refuses root in another user's folder. The node could not read root's files, and systemd hands over
+/// only a folder that is root's itself.
+fn refuse_root(folder: &Path) -> Result<(), Failure> {
+    let is_of_user = fs::metadata(folder).is_ok_and(|found| found.uid() != 0);
+    if is_of_user && rustix::process::geteuid().is_root() {
+        return Err(Failure::config(format!(
+            "{} is not root's: run this as its owner, such as with sudo -u quorate-node \
+             quorate-node join",
+            folder.display()
+        )));
+    }
+    Ok(())
 }
 
 async fn found(

@@ -136,8 +136,9 @@ fn kek_of(options: &InitOptions) -> Result<Kek, InitError> {
         KekSource::PassphraseFile(path) => KekSource::PassphraseFile(options.home.join(path)),
         KekSource::Credential(name) => KekSource::Credential(name.clone()),
     };
+    // A user who cannot see the file may have it as systemd's credential.
     if let KekSource::File(path) = &source
-        && !path.exists()
+        && !kek::key_file(&source)?.is_some_and(|file| file.exists())
     {
         path.parent().map_or(Ok(()), home::make_dir)?;
         return Ok(Kek::generate_file(path)?);
