@@ -6,8 +6,9 @@ use crate::{
 };
 use std::{collections::BTreeMap, fmt};
 
-const EVENTS: [&str; 13] = [
+const EVENTS: [&str; 14] = [
     "made",
+    "planned",
     "by holder",
     "unsubmitted",
     "withdrawn",
@@ -34,9 +35,16 @@ impl Coverage {
     /// Counts a step that has passed its checks.
     pub(crate) fn count(&mut self, step: Step, before: &Model) {
         match step {
-            Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
-                let is_holders = matches!(step, Step::Holder(_));
-                self.add(decision, if is_holders { "by holder" } else { "made" });
+            Step::Inbox(decision)
+            | Step::File(decision)
+            | Step::Plan(decision)
+            | Step::Holder(decision) => {
+                let way = match step {
+                    Step::Plan(_) => "planned",
+                    Step::Holder(_) => "by holder",
+                    _ => "made",
+                };
+                self.add(decision, way);
                 if before.away.count() > 0 {
                     self.add(decision, "absence");
                 }
@@ -46,6 +54,9 @@ impl Coverage {
                 self.standing.extend(
                     before.subjects(decision).into_iter().map(|subject| (subject, decision)),
                 );
+            }
+            Step::Reapply => {
+                before.lost.iter().for_each(|lost| self.count(Step::Plan(*lost), before));
             }
             Step::Unsubmitted(decision) => self.add(decision, "unsubmitted"),
             Step::Withdrawn(decision) => self.add(decision, "withdrawn"),

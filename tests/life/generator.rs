@@ -25,6 +25,8 @@ pub(crate) struct Generator {
     scheme: Scheme,
     /// Halts stop most ceremonies, so only some lives have them.
     has_halts: bool,
+    /// Operators apply a file instead of using the inbox, wherever a file can state the decision.
+    has_plans: bool,
     /// These are seldom made again, so that their vetoes grow old.
     vetoed: Vec<Decision>,
 }
@@ -59,6 +61,7 @@ impl Generator {
             rng,
             themes,
             has_halts: seed % 4 == 3,
+            has_plans: seed % 5 == 4,
             vetoed: Vec::new(),
             scheme: Scheme::ALL[(seed % Scheme::ALL.len() as u64) as usize],
         }
@@ -69,7 +72,7 @@ impl Generator {
         let shares: u32 = WAYS.iter().map(|(_, share)| share).sum();
         let weights = Kind::ALL.iter().map(|kind| shares * self.weight(*kind, model));
         let choices = WeightedIndex::new(weights.chain(events.iter().map(|(weight, _)| *weight)))
-            .expect("weights are positive");
+            .expect("some weights are positive");
         loop {
             let choice = self.rng.sample(&choices);
             let steps = match Kind::ALL.get(choice) {
@@ -112,7 +115,13 @@ impl Generator {
         if self.rng.random_bool(0.7) {
             decisions.sort_by_key(|decision| decision.key());
         }
-        decisions.into_iter().filter(is_wanted).map(way).collect()
+        let planned = |step| match step {
+            Step::Inbox(decision) if self.has_plans && model.is_possible(Step::Plan(decision)) => {
+                Step::Plan(decision)
+            }
+            _ => step,
+        };
+        decisions.into_iter().filter(is_wanted).map(way).map(planned).collect()
     }
 
     /// A kind that is seldom possible weighs more.
@@ -126,6 +135,8 @@ impl Generator {
             AddClient | EndHybrid => return 4 * FAVOURED,
             NameOwner => return FAVOURED / 3,
             EndOwner => return 4 * FAVOURED,
+            StartRefreshRule | NameReader => return u32::from(self.has_plans) * 6 * FAVOURED,
+            EndRefreshRule | EndReader => return u32::from(self.has_plans) * 2 * FAVOURED,
             Repair => return 6 * FAVOURED,
             RenewMandate | RenewBackups | CloseExport => return 16 * FAVOURED,
             Thaw | Enable => return 3 * FAVOURED,
@@ -175,6 +186,7 @@ impl Generator {
             (60 * FAVOURED, vec![Step::Fetch]),
             (90 * FAVOURED, confirms.map(Step::Restore).into()),
             (18 * theme(Theme::Rescues), confirms.map(Step::Rescue).into()),
+            (u32::from(self.has_plans) * 400 * FAVOURED, vec![Step::Reapply]),
         ]
     }
 }
@@ -194,7 +206,9 @@ const WAYS: [(Way, u32); 5] = [
 pub(crate) fn parse(line: &str, model: &Model) -> Option<Step> {
     let decisions = Kind::ALL.iter().flat_map(|kind| decisions(*kind, model));
     let events = Generator::new(0).events(model).into_iter().flat_map(|(_, steps)| steps);
-    let mut steps = decisions.flat_map(|decision| WAYS.map(|(way, _)| way(decision))).chain(events);
+    let ways =
+        |decision| WAYS.map(|(way, _)| way(decision)).into_iter().chain([Step::Plan(decision)]);
+    let mut steps = decisions.flat_map(ways).chain(events);
     steps.find(|step| format!("{step:?}") == line).filter(|step| model.is_possible(*step))
 }
 
@@ -250,6 +264,10 @@ fn decisions(kind: Kind, model: &Model) -> Vec<Decision> {
         Kind::EndHybrid => vec![EndHybrid],
         Kind::NameOwner => vec![NameOwner],
         Kind::EndOwner => vec![EndOwner],
+        Kind::StartRefreshRule => vec![StartRefreshRule],
+        Kind::EndRefreshRule => vec![EndRefreshRule],
+        Kind::NameReader => vec![NameReader],
+        Kind::EndReader => vec![EndReader],
         Kind::GiveMandate => each(committees, GiveMandate),
         Kind::RenewMandate => vec![RenewMandate],
         Kind::EndMandate => vec![EndMandate],

@@ -33,11 +33,14 @@ const _: fn(NoticeKind) -> &'static [Kind] = |notice| match notice {
     NoticeKind::ApprovalRule => &[RequireApproval, EndApproval],
     NoticeKind::Use | NoticeKind::Binding | NoticeKind::UseRejection => &[ApproveUse],
     NoticeKind::Sequel => &[RenewNode],
-    NoticeKind::RefreshRule | NoticeKind::Readers | NoticeKind::Plan => &[],
+    NoticeKind::RefreshRule => &[StartRefreshRule, EndRefreshRule],
+    NoticeKind::Readers => &[NameReader, EndReader],
     // These are the stages of other decisions.
-    NoticeKind::Proposal | NoticeKind::Response | NoticeKind::Announcement | NoticeKind::Veto => {
-        Kind::ALL
-    }
+    NoticeKind::Proposal
+    | NoticeKind::Plan
+    | NoticeKind::Response
+    | NoticeKind::Announcement
+    | NoticeKind::Veto => Kind::ALL,
 };
 
 const _: fn(DecreeKind) -> &'static [Kind] = |decree| match decree {

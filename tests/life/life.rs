@@ -4,6 +4,7 @@ mod access;
 mod commands;
 mod health;
 mod orders;
+mod plans;
 mod recovery;
 mod reports;
 
@@ -88,6 +89,9 @@ impl Life {
         self.eventually(Self::check_shares)?;
         self.eventually(Self::check_access)?;
         self.eventually(Self::check_status)?;
+        if self.steps.contains(&Step::Plan(Decision::NameReader)) {
+            self.eventually(Self::check_reader)?;
+        }
         self.await_feed()?;
         self.coverage.count(step, &before);
         Ok(())
@@ -98,6 +102,8 @@ impl Life {
             Step::Inbox(decision) | Step::File(decision) | Step::Holder(decision) => {
                 self.decide(step, decision)
             }
+            Step::Plan(decision) => self.plan(decision),
+            Step::Reapply => self.apply_files(&self.model.lost.clone()),
             Step::Unsubmitted(decision) => {
                 self.sign_files(decision)?;
                 self.model.leave_unsubmitted(decision);
@@ -169,8 +175,12 @@ impl Life {
         self.wait()?;
         self.eventually(Self::check_shares)?;
         self.await_feed()?;
+        let epochs = self.model.has_refresh_rule.then(|| self.epochs()).transpose()?;
         self.pass(MONTH)?;
         self.model.pass(MONTH);
+        if let Some(before) = epochs {
+            self.eventually(|life| life.check_refreshed(&before))?;
+        }
         for name in Name::ALL {
             if self.model.keys.get(&name).is_some_and(|key| key.rotation.is_some()) {
                 self.follow_schedule(name)?;

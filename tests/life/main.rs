@@ -109,6 +109,26 @@ fn key_born_without_a_node_is_completed() {
     passes_alone("absent", &steps);
 }
 
+#[test]
+fn files_bring_back_what_a_rescue_ended() {
+    let steps = [
+        "Plan(AddClient(Eve))",
+        "Plan(NameReader)",
+        "Plan(StartRefreshRule)",
+        "Plan(GiveMandate(3 of 1,2,3,4,5))",
+        "Stop(2)",
+        "Plan(Create(A, Decrypt, 3 of 1,2,3,4,5))",
+        "Plan(CoolOff(None))",
+        "Plan(Grant(A, Eve))",
+        // This ends the reader, the mandate and the grant that waits. The refresh rule stays.
+        "Rescue(AtOnce)",
+        "Reapply",
+        "Month",
+        "Plan(Revoke(Eve))",
+    ];
+    passes_alone("planned", &steps);
+}
+
 /// Repeats steps that once failed, after those that give a key a schedule.
 fn passes(name: &str, steps: &[&str]) {
     let first = ["Inbox(Create(A, Decrypt, 3 of 1,2,3,4,5))", "Inbox(ScheduleRotation(A))"];

@@ -3,6 +3,7 @@
 
 mod decide;
 mod events;
+mod plans;
 mod possible;
 
 use crate::step::{
@@ -46,6 +47,13 @@ pub(crate) struct Model {
     requires_hybrid: bool,
     /// The owner's rule is in force.
     pub(crate) has_owner: bool,
+    pub(crate) has_refresh_rule: bool,
+    /// `Eve` reads what operators read.
+    pub(crate) has_reader: bool,
+    /// The operators' files state the cluster, and one plan could bring all of it back.
+    is_filed: bool,
+    /// What those files state, and the last rescue has ended.
+    pub(crate) lost: Vec<Decision>,
     pub(crate) mandate: Option<Mandate>,
     /// A mandate names the group, even one that waits or has ended.
     has_had_mandate: bool,
@@ -140,6 +148,8 @@ pub(crate) enum Subject {
     CoolingOff,
     HybridRule,
     OwnerRule,
+    RefreshRule,
+    Readers,
     Mandate,
     Backups,
     Roster,

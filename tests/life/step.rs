@@ -9,6 +9,10 @@ pub(crate) enum Step {
     Inbox(Decision),
     /// Two operators sign its file, and submit it.
     File(Decision),
+    /// Two operators each export the cluster's file, edit it, and apply it.
+    Plan(Decision),
+    /// After a rescue, two operators apply their files from before it.
+    Reapply,
     /// The holder of the mandate orders it.
     Holder(Decision),
     /// Two operators sign its file, and nobody submits it.
@@ -107,6 +111,12 @@ decisions! {
     /// Names nodes 1 to 3 as the owner's own, with a least threshold of 4.
     NameOwner,
     EndOwner,
+    /// Has all shares refreshed every thirty days.
+    StartRefreshRule,
+    EndRefreshRule,
+    /// Lets `Eve` read what operators read.
+    NameReader,
+    EndReader,
     GiveMandate(Committee),
     RenewMandate,
     EndMandate,
@@ -160,6 +170,12 @@ impl Decision {
     pub(crate) fn is_about_halt(self) -> bool {
         use {Decision::*, Target::Dealings};
         matches!(self, Freeze(Dealings(_)) | FreezeAlone(Dealings(_)) | Thaw(Dealings(_)))
+    }
+
+    /// Returns whether no command but `apply` makes it.
+    pub(crate) fn needs_plan(self) -> bool {
+        use Decision::*;
+        matches!(self, StartRefreshRule | EndRefreshRule | NameReader | EndReader)
     }
 
     pub(crate) fn is_roster(self) -> bool {

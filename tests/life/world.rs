@@ -1,5 +1,6 @@
 //! The real cluster: processes of nodes and a coordinator, and the commands that people run.
 
+pub(crate) mod cluster_file;
 pub(crate) mod time;
 pub(crate) mod users;
 

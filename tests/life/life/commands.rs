@@ -140,6 +140,9 @@ impl Life {
             EndHybrid => "cluster hybrid --end".into(),
             NameOwner => "cluster owner --own 1,2,3 --threshold 4".into(),
             EndOwner => "cluster owner --end".into(),
+            StartRefreshRule | EndRefreshRule | NameReader | EndReader => {
+                unreachable!("only a plan makes it")
+            }
             GiveMandate(committee) => format!(
                 "mandate give shop/ --client client --quota 20 --grant-within web --acknowledge-fragile {}",
                 placed(committee)

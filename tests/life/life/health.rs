@@ -55,7 +55,8 @@ impl Life {
             .chain(model.halted().iter().map(|node| Thaw(Target::Dealings(node))))
             .chain(of_keys);
         // The status warns of a version until its date.
-        let date = model.living().any(|(.., v)| v.deletion.is_some()).then_some(Step::Month);
+        let has_date = model.living().any(|(.., v)| v.deletion.is_some());
+        let date = [Step::Month, Step::Plan(EndRefreshRule)].into_iter().filter(|_| has_date);
         starts
             .chain(waits)
             .chain(decisions.map(Step::Inbox))

@@ -13,7 +13,7 @@ use crate::{
 use std::{collections::BTreeSet, fs, thread, time::Duration};
 
 const UNPROVEN: i32 = 4;
-const WAITS: i32 = 8;
+pub(super) const WAITS: i32 = 8;
 
 impl Life {
     pub(super) fn decide(&mut self, step: Step, decision: Decision) -> Result {
@@ -258,5 +258,5 @@ fn noun(decision: Decision) -> &'static str {
 
 /// Returns whether a decision that can wait does so on the board, without an announcement.
 pub(super) fn is_posting(decision: Decision) -> bool {
-    matches!(decision, EndCoolingOff(_) | EndApproval(..) | EndHybrid | GiveMandate(_))
+    matches!(decision, EndCoolingOff(_) | EndApproval(..) | EndHybrid | EndOwner | GiveMandate(_))
 }

@@ -12,7 +12,7 @@ use crate::{
     world::{list, text},
 };
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of an event or of an order's operation, and the start of its ID if people have seen it.
 pub(super) type Event = (&'static str, Option<String>);
@@ -114,10 +114,11 @@ impl Life {
             let is_kept = self.model.keys[&name].deletion.is_none();
             let Some(node) = version.absentee.filter(|_| is_kept) else { continue };
             let line = format!("quorate --home {} share status {name}", self.operator());
-            let shown = self.world.run(&line).stdout;
+            // Earlier releases name the epoch in the heading.
+            let shown = self.world.run(&line).stdout.replace(" is in epoch ", " is shared: ");
             // Each version has a paragraph of its own.
-            let own = shown.split_once(&format!("{name} version {number} is in epoch "));
-            let own = own.and_then(|(_, rest)| rest.split(" is in epoch ").next());
+            let own = shown.split_once(&format!("{name} version {number} is shared: "));
+            let own = own.and_then(|(_, rest)| rest.split(" is shared: ").next());
             ensure!(
                 own.is_some_and(
                     |own| own.contains("missed the creation") != version.holders.has(node)
@@ -255,6 +256,32 @@ impl Life {
         Ok(())
     }
 
+    /// Returns the epoch of each version that is not to be deleted, by its birth.
+    pub(super) fn epochs(&self) -> Result<BTreeMap<usize, u64>> {
+        let (status, mut epochs) = (self.read("share status --all")?, BTreeMap::new());
+        for (name, number, version) in self.model.living() {
+            if self.model.keys[&name].deletion.or(version.deletion).is_none() {
+                let epoch = list(&status["keys"])
+                    .find(|v| v["key"] == name.to_string() && v["version"] == number)
+                    .and_then(|shown| shown["epoch"].as_u64());
+                ensure!(epoch.is_some(), Status, "{name} version {number} has no epoch");
+                epochs.extend(epoch.map(|epoch| (version.birth, epoch)));
+            }
+        }
+        Ok(epochs)
+    }
+
+    /// Under the cluster's rule, no share lasts a month.
+    pub(super) fn check_refreshed(&self, before: &BTreeMap<usize, u64>) -> Result {
+        let now = self.epochs()?;
+        ensure!(
+            before.iter().all(|(birth, epoch)| now.get(birth) > Some(epoch)),
+            Status,
+            "in a month under the refresh rule, the epochs {before:?} became {now:?}"
+        );
+        Ok(())
+    }
+
     pub(super) fn granted(&self, name: Name) -> Result<BTreeSet<Grantee>> {
         let access = self.read(&format!("key access {name}"))?;
         let names = |grant: &Value, to: Grantee| match to.party() {
@@ -293,6 +320,8 @@ fn event(decision: Decision) -> Option<&'static str> {
         RequireApproval(..) | EndApproval(..) => "approvers",
         RequireHybrid | EndHybrid => "hybrid_rule",
         NameOwner | EndOwner => "owner_rule",
+        StartRefreshRule | EndRefreshRule => "refresh_rule",
+        NameReader | EndReader => "readers",
         GiveMandate(_) | EndMandate => "mandate",
         StartBackups | RenewBackups | StopBackups => "backup_order",
         AddNode(_) | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal => {

@@ -12,6 +12,7 @@ use crate::step::{
 impl Model {
     /// Takes a decision that has all its signatures, and has reached the nodes.
     pub(crate) fn decide(&mut self, decision: Decision, is_holders: bool) {
+        self.outdate_files();
         self.has_had_mandate |= matches!(decision, GiveMandate(_));
         let rivals = self.rivals(decision);
         for waiting in &mut self.waiting {
@@ -76,7 +77,7 @@ impl Model {
             }
             Drain(from, _) => self.held_by(from).any(cools),
             Join(_) | Leave(_) => self.group_waits(decision, cools),
-            NameOwner => false,
+            NameOwner | StartRefreshRule | EndRefreshRule | NameReader | EndReader => false,
             EndOwner => !self.cooling.is_empty(),
             EndCoolingOff(None) | EndHybrid | GiveMandate(_) | StartBackups | AddNode(_)
             | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_) | Seal => {
@@ -141,6 +142,8 @@ impl Model {
             CoolOff(_) | EndCoolingOff(_) => Subject::CoolingOff,
             RequireHybrid | EndHybrid => Subject::HybridRule,
             NameOwner | EndOwner => Subject::OwnerRule,
+            StartRefreshRule | EndRefreshRule => Subject::RefreshRule,
+            NameReader | EndReader => Subject::Readers,
             GiveMandate(_) | RenewMandate | EndMandate => Subject::Mandate,
             StartBackups | RenewBackups | StopBackups => Subject::Backups,
             AddNode(_) | RemoveNode(_) | ReplaceNode(_) | RenewNode(_) | ReplaceOperator(_)
@@ -205,7 +208,10 @@ impl Model {
             }),
             Repair => self.reshare(|_, v| (v.replaced.count() > 0).then_some(v.committee)),
             AddClient(party) => _ = self.clients.insert(party),
-            Revoke(party) => _ = self.revoked.insert(party),
+            Revoke(party) => {
+                self.revoked.insert(party);
+                self.has_reader &= party != Party::Eve;
+            }
             Join(party) => _ = self.members.insert(party),
             Leave(party) => _ = self.members.remove(&party),
             Freeze(target) => _ = self.freezes.insert(target, None),
@@ -218,6 +224,10 @@ impl Model {
             EndCoolingOff(name) => _ = self.cooling.remove(&name),
             RequireHybrid | EndHybrid => self.requires_hybrid = decision == RequireHybrid,
             NameOwner | EndOwner => self.has_owner = decision == NameOwner,
+            StartRefreshRule | EndRefreshRule => {
+                self.has_refresh_rule = decision == StartRefreshRule;
+            }
+            NameReader | EndReader => self.has_reader = decision == NameReader,
             GiveMandate(committee) => {
                 self.mandate =
                     Some(Mandate { signers: signers.into(), committee, is_stranded: false })

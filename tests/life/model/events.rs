@@ -8,10 +8,15 @@ impl Model {
     pub(crate) fn foresee(&mut self, step: Step) {
         match step {
             Step::Inbox(decision) | Step::File(decision) => self.decide(decision, false),
+            Step::Plan(decision) => self.take_plan(&[decision]),
+            Step::Reapply => self.take_plan(&self.lost.clone()),
             Step::Holder(decision) => self.decide(decision, true),
             Step::Unsubmitted(decision) => self.leave_unsubmitted(decision),
             Step::Withdrawn(_) | Step::RestartCoordinator => {}
-            Step::Veto(decision) => self.waiting.retain(|waiting| waiting.decision != decision),
+            Step::Veto(decision) => {
+                self.outdate_files();
+                self.waiting.retain(|waiting| waiting.decision != decision);
+            }
             Step::Stop(node) => self.away = self.away.with(node),
             Step::Start(node) => {
                 self.away = self.away.without(node);
@@ -85,6 +90,7 @@ impl Model {
     pub(crate) fn restore(&mut self) {
         let copy = self.copy.take().expect("a restore has a copy");
         *self = Self { now: self.now, births: self.births, ..*copy };
+        self.outdate_files();
         for version in self.keys.values_mut().flat_map(|key| &mut key.versions) {
             let lowest = version
                 .alternatives
@@ -99,7 +105,9 @@ impl Model {
 
     /// Keys, grants and rules come back on new nodes. What waited or named the old nodes ends.
     pub(crate) fn recover(&mut self) {
+        self.note_losses();
         (self.mandate, self.backups, self.copy) = (None, None, None);
+        self.has_reader = false;
         self.waiting.clear();
         self.has_had_mandate = false;
         (self.away, self.suspects) = Default::default();

@@ -18,7 +18,9 @@ impl Model {
     pub(crate) fn is_possible(&self, step: Step) -> bool {
         match step {
             Step::Inbox(Create(Name::Shop, ..)) => false,
-            Step::Inbox(decision) => self.can_decide(decision),
+            Step::Inbox(decision) => !decision.needs_plan() && self.can_decide(decision),
+            Step::Plan(decision) => self.can_plan(decision),
+            Step::Reapply => self.can_reapply(),
             // One file moves one version.
             Step::File(Move(name, _) | Refresh(name))
             | Step::Unsubmitted(Move(name, _) | Refresh(name))
@@ -27,7 +29,7 @@ impl Model {
                 false
             }
             Step::File(decision) | Step::Unsubmitted(decision) | Step::Withdrawn(decision) => {
-                has_file(decision) && self.can_decide(decision)
+                has_file(decision) && !decision.needs_plan() && self.can_decide(decision)
             }
             Step::Holder(decision) => self.can_decide(decision) && self.is_mandated(decision),
             Step::Veto(decision) => {
@@ -41,6 +43,7 @@ impl Model {
             }
             Step::Start(node) => self.away.has(node),
             Step::RestartCoordinator => true,
+            Step::Month if self.has_refresh_rule && !self.can_refresh_all() => false,
             Step::Wait | Step::Month => self.stuck().is_none(),
             Step::Fetch => {
                 self.backups.is_some() && !self.are_backups_paused() && !self.keys.is_empty()
@@ -68,7 +71,7 @@ impl Model {
         None
     }
 
-    fn can_decide(&self, decision: Decision) -> bool {
+    pub(super) fn can_decide(&self, decision: Decision) -> bool {
         let may_contest = matches!(decision, Grant(..) | Ungrant(..));
         // A drain has orders only for the keys that exist.
         let outgrows_drain = matches!(decision, Create(..) | Import(..) | Move(..))
@@ -168,6 +171,10 @@ impl Model {
             CoolOff(name) => !self.cooling.contains(&name),
             RequireHybrid => !self.requires_hybrid,
             EndHybrid => self.requires_hybrid,
+            StartRefreshRule => !self.has_refresh_rule && self.can_refresh_all(),
+            EndRefreshRule => self.has_refresh_rule,
+            NameReader => !self.has_reader && self.is_client(Party::Eve),
+            EndReader => self.has_reader,
             GiveMandate(committee) => {
                 self.mandate.as_ref().is_none_or(|mandate| mandate.is_stranded)
                     && self.are_running(committee)
@@ -327,6 +334,13 @@ impl Model {
             && self.keys.values().all(can_follow)
             && !self.is_mandate_paused()
             && self.mandate.iter().all(|mandate| mandate_follows(mandate.committee))
+    }
+
+    /// The model does not follow a refresh under the cluster's rule that is held up, or lacks a member.
+    fn can_refresh_all(&self) -> bool {
+        self.is_whole()
+            && !self.halts(self.nodes)
+            && !self.waiting.iter().any(|waiting| waiting.decision.is_roster())
     }
 
     fn can_lose(&self, node: Node) -> bool {
