@@ -65,8 +65,9 @@ fn options(help: &str) -> impl Iterator<Item = &str> {
 }
 
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let section = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let rows = section.take_while(|line| !line.is_empty());
+    // The headings are `Commands:`, or those of groups such as `Commands to recover:`.
+    let sections = help.split("\n\n").filter(|section| section.starts_with("Commands"));
+    let rows = sections.flat_map(|section| section.lines().skip(1));
     let names = rows.filter_map(|row| row.strip_prefix("  ")?.split(' ').next());
     names.filter(|name| !name.is_empty() && *name != "help")
 }

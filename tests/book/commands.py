@@ -39,8 +39,8 @@ class Command:
         sections = re.split(r"^([A-Z][A-Za-z ]*):$", rest, flags=re.M)
         for title, body in zip(sections[1::2], sections[2::2], strict=True):
             entries = [(name, flow(text)) for name, text in ENTRY.findall(body)]
-            if title == "Commands":
-                self.children = [Command([*words, name]) for name, _ in entries if name != "help"]
+            if title.startswith("Commands"):
+                self.children += [Command([*words, name]) for name, _ in entries if name != "help"]
             elif title.startswith(("Example", "Exit")):
                 continue
             elif title != "Global options" or len(words) == 1:

@@ -36,6 +36,20 @@ fn help_names_every_command_and_exit_code() {
 }
 
 #[test]
+fn help_groups_commands_and_brief_help_omits_rare_options() {
+    let help = |args: &[&str]| text(&quorate(args).stdout);
+    let (full, brief) = (help(&["--help"]), help(&["-h"]));
+    assert!(full.contains("Commands to set it up:\n  found "), "{full}");
+    assert_eq!(full.matches("\n  doctor ").count(), 1, "{full}");
+    assert!(brief.contains("found join plan apply doctor\n"), "{brief}");
+    let brief = help(&["key", "create", "-h"]);
+    for (option, is_shown) in [("--purpose", true), ("--home", true), ("--journal", false)] {
+        assert_eq!(brief.contains(option), is_shown, "{option}: {brief}");
+    }
+    assert!(help(&["key", "create", "--help"]).contains("--journal"));
+}
+
+#[test]
 fn output_replaces_no_input_and_no_root() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("f");

@@ -23,6 +23,7 @@ use super::running::{Running, boxed};
 use crate::context::Context;
 use clap::Subcommand;
 
+// The help lists them in this sequence, which is that of an order's life.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Order {
     /// List the orders that await signatures, or tell a program or webhook of them
@@ -35,6 +36,16 @@ pub(crate) enum Order {
     ///
     /// The other operators can still approve it, as long as they are enough.
     Reject(OrderReject),
+    /// List the orders that wait for their cooling-off, and all that they do
+    Waiting(waiting::OrderWaiting),
+    /// Stop a waiting order, or all of them; one operator is enough
+    Veto(waiting::OrderVeto),
+    /// Submit an order whose cooling-off is over
+    ///
+    /// Coordinators do so by themselves, except for a roster or an import.
+    Resume(waiting::OrderResume),
+    /// List the cluster's orders: who signed, when, and what changed
+    List(OrderList),
     /// Show exactly what an order changes, and who has signed it
     ///
     /// If the order moves shares, the output lists the nodes that join and leave, and who could use
@@ -44,24 +55,14 @@ pub(crate) enum Order {
     Sign(OrderSign),
     /// Submit a signed order to the cluster
     Submit(OrderSubmit),
-    /// Resolve a fork: choose between two orders with the same predecessor (order)
-    ///
-    /// Until then, nodes that have seen both accept no further order in that chain.
-    Resolve(OrderResolve),
-    /// List the cluster's orders: who signed, when, and what changed
-    List(OrderList),
-    /// List the orders that wait for their cooling-off, and all that they do
-    Waiting(waiting::OrderWaiting),
-    /// Stop a waiting order, or all of them; one operator is enough
-    Veto(waiting::OrderVeto),
-    /// Submit an order whose cooling-off is over
-    ///
-    /// Coordinators do so by themselves, except for a roster or an import.
-    Resume(waiting::OrderResume),
     /// Make the change of an overtaken or expired order again (order)
     ///
     /// For grants, groups and the state of keys. What other orders have changed meanwhile stays.
     Again(again::OrderAgain),
+    /// Resolve a fork: choose between two orders with the same predecessor (order)
+    ///
+    /// Until then, nodes that have seen both accept no further order in that chain.
+    Resolve(OrderResolve),
 }
 
 impl Order {

@@ -25,12 +25,15 @@ pub(crate) enum Share {
     /// Move a key to other nodes or another threshold; the key stays the same (order)
     Reshare(Box<ShareReshare>),
     /// Have the coordinators refresh the shares of every version at intervals (orders)
+    ///
+    /// A schedule covers the versions that exist, and ends. To cover every key to come as well, put
+    /// `refresh_every = "30d"` under `[rules]` in the cluster's file, and run `quorate apply`.
     Schedule(Box<ShareSchedule>),
     /// Replace a node's lost shares by refreshing all its keys (orders)
     Repair(Box<ShareRepair>),
     /// Move every key off a node before you switch it off (orders)
     Drain(Box<ShareDrain>),
-    /// Show each node's epoch, pending ceremonies, and how many more nodes may fail
+    /// Show which nodes serve a key, pending ceremonies, and how many more nodes may fail
     Status(ShareInspect),
 }
 

@@ -1,6 +1,6 @@
 //! Parses a command line, resolves node names to indices, and finds ignored options.
 
-use super::{cli::Cli, elsewhere, examples, ineffective::ineffective};
+use super::{cli::Cli, elsewhere, examples, help, ineffective::ineffective};
 use crate::{context::Context, timing};
 use clap::{
     Arg, ArgMatches, Command, CommandFactory, Error, FromArgMatches,
@@ -65,9 +65,19 @@ pub(super) fn parse(
     words: &[OsString],
     node: impl Fn(&str) -> Result<u16, String> + Clone + Send + Sync + 'static,
 ) -> Result<CommandLine, Error> {
-    let mut command = with_parser(examples::attach(Cli::command(), ""), &ValueParser::new(node));
+    let node = ValueParser::new(node);
+    let build = || with_parser(examples::attach(Cli::command(), ""), &node);
+    let mut command = build();
     let parsed = command.try_get_matches_from_mut(words);
-    let matches = parsed.map_err(|error| elsewhere::with_place(error, &command, words))?;
+    let matches = parsed.map_err(|error| {
+        let is_brief = match error.kind() {
+            ErrorKind::DisplayHelp => words.iter().any(|word| word == "-h"),
+            ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => true,
+            _ => return elsewhere::with_place(error, &command, words),
+        };
+        // The layout hides commands and options, which the tips for a mistake still need.
+        help::arrange(build(), is_brief).try_get_matches_from(words).err().unwrap_or(error)
+    })?;
     // Check the combinations of values that clap has let through.
     if let Some(text) = suite_conflict(&matches) {
         return Err(command.error(ErrorKind::ArgumentConflict, text));
