@@ -88,6 +88,14 @@ fn an_application_gets_its_key(cluster: &Cluster) {
     assert_eq!(ok(&approved).trim(), "done: k");
     let shown = stderr(&approved);
     assert!(shown.contains("ADD CLIENT shop") && shown.contains("CREATE KEY k"), "{shown}");
+    let (_, key) = shown.split_once("CREATE KEY k").unwrap();
+    let labels = key.lines().skip(1).filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
+    assert_eq!(labels.collect::<Vec<_>>(), ["held by", "used by", "signed"], "{shown}");
+    let id = propose(cluster, "key create risky --exportable");
+    let risky = approve(cluster, ALICE, &id);
+    assert!(stderr(&risky).contains("EXPORTABLE"), "{}", stderr(&risky));
+    assert!(ok(&run(cluster, BOB, &format!("order pending {id}"))).contains("  epochs  "));
+    ok(&run(cluster, ALICE, &format!("order reject {id} --reason tried")));
     let sealed = cluster.quorate("shop", &["encrypt", "--key", "k"], b"secret").stdout;
     assert_eq!(ok(&cluster.quorate("shop", &["decrypt"], &sealed)), "secret");
     assert_eq!(cluster.decrypt(&sealed).status.code(), Some(3), "only the new client has a grant");

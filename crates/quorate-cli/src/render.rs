@@ -30,7 +30,7 @@ pub mod uses;
 pub(crate) mod version_deletions;
 
 pub use moves::{Before, Moves, member};
-pub(crate) use orders::{action_name, ends_signing};
+pub(crate) use orders::{action_name, ends_signing, new_key_terms};
 pub use orders::{order, order_after};
 pub(crate) use parties::ownership_in_brief;
 pub use parties::{former, node, nodes, ownership};

@@ -1,5 +1,6 @@
 //! The text that a signer reads, and the signing of a file, for every kind of papers.
 
+pub(crate) mod brief;
 pub(crate) mod seal;
 pub(crate) mod summary;
 

@@ -57,11 +57,30 @@ pub(crate) fn standing(pending: &Pending, cluster: &Cluster) -> Vec<String> {
             false => format!("  signed        {count}: {}", signers.join(", ")),
         },
     ];
-    for (operator, reason) in &pending.rejections {
-        lines.push(format!("  REJECTED      by {}: {reason}", postings::signer(cluster, operator)));
-    }
+    lines.extend(rejections(pending, cluster));
     lines.push(format!("  {:<14}{}", pending.stage.word(), next_step(pending, cluster)));
     lines
+}
+
+/// Says in brief who has signed or rejected an entry, and how to read all of it.
+pub(crate) fn signatures(pending: &Pending, cluster: &Cluster) -> Vec<String> {
+    let signers = names(&pending.signers, cluster);
+    let signed = format!(
+        "  signed        {} of {} ({}), until {}; in full: quorate order pending {}",
+        signers.len(),
+        pending.needed,
+        signers.join(", "),
+        time(pending.expires_at),
+        pending.short_id()
+    );
+    [vec![signed], rejections(pending, cluster)].concat()
+}
+
+fn rejections(pending: &Pending, cluster: &Cluster) -> Vec<String> {
+    let rejections = pending.rejections.iter().map(|(operator, reason)| {
+        format!("  REJECTED      by {}: {reason}", postings::signer(cluster, operator))
+    });
+    rejections.collect()
 }
 
 /// Says what the stage means, and who acts next.

@@ -12,7 +12,8 @@ use crate::{io::output::joined, time::now};
 use quorate_recovery::{is_hold, is_move};
 use quorate_types::{
     Action, ChainId, Cluster, CreateKey, Disabled, ExportKey, ExportStep, ImportKey, KeyVersion,
-    Millis, NodeEntry, Order, Ownership, Purpose, ResolveFork, Roster, RotateKey, SetKeyState,
+    Member, Millis, NodeEntry, Order, Ownership, Purpose, ResolveFork, Roster, RotateKey,
+    SetKeyState,
 };
 use serde_json::{Value, json};
 
@@ -256,6 +257,28 @@ fn create_key(create: &CreateKey, roster: &Roster, issued_at: Millis) -> (Vec<St
         "quick_deletion": create.rights.quick_deletion,
     });
     (lines, json)
+}
+
+/// Says in brief which nodes hold a new key, and who may use it.
+pub(crate) fn new_key_terms(create: &CreateKey, roster: &Roster, issued_at: Millis) -> Vec<String> {
+    let committee = &create.committee;
+    let name = |member: &Member| match roster.node(member.index) {
+        Some(node) if node.identity == member.identity => node.name.to_string(),
+        _ => format!("{} ({})", holder(roster, member), member.identity),
+    };
+    let names: Vec<String> = committee.members().iter().map(name).collect();
+    let away = match committee.size().saturating_sub(create.q.into()) {
+        0 => String::new(),
+        away => format!("; {away} may miss the creation"),
+    };
+    let (threshold, names) = (committee.threshold(), names.join(", "));
+    let mut lines = vec![format!("  held by       any {threshold} of {names}{away}")];
+    // The drafter chooses a grant's name, so only the key tells who gets it.
+    lines.extend(create.grants.iter().map(|grant| {
+        format!("  used by       {} {} ({})", grant.name, until(grant, issued_at), grant.client)
+    }));
+    lines.extend(create.grants.is_empty().then(|| "  used by       nobody yet".into()));
+    lines
 }
 
 /// Describes a rotation schedule: the parameters of its versions, and their dates.

@@ -65,6 +65,9 @@ pub(crate) async fn read(
     pending: &Pending,
 ) -> Result<(Box<Review>, Vec<String>), Failure> {
     let review = Box::new(ordering.review_pending(pending).await.map_err(unsigned)?);
+    if let Some(lines) = review::brief::lines(pending, &review) {
+        return Ok((review, lines));
+    }
     let mut lines = match review.papers() {
         // Without the state, a signer would not read what a plan changes.
         Papers::Plan(steps) => [
