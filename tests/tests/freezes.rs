@@ -55,6 +55,8 @@ fn one_person_freezes_and_a_quorum_decides() {
     );
 
     assert!(ok(&cluster.operator(&["key", "show", "demo"])).contains("FROZEN"));
+    let listed = ok(&cluster.operator(&["key", "list"]));
+    assert!(listed.contains(" frozen") && !listed.contains("active"), "{listed}");
     let lift = json(&cluster.operator(&["--output", "json", "freeze", "lift", &order]));
     refusal(&cluster.decrypt(&sealed));
     approve(&cluster, &lift["order"]);

@@ -65,8 +65,8 @@ fn older_versions_decrypt_and_move_after_rotation() {
     cluster.kill(5);
     let absent = ["share", "refresh", "demo", "--allow-absent", "1", "--yes"];
     let text = ok(&cluster.operator(&absent));
-    assert!(text.contains("demo version 1 is in epoch"), "{text}");
-    assert!(text.contains("demo version 2 is in epoch"), "{text}");
+    assert!(text.contains("demo version 1 has new shares"), "{text}");
+    assert!(text.contains("demo version 2 has new shares"), "{text}");
     cluster.start_node(5);
     cluster.wait_until_serving();
     let status = || ask(&cluster, &["share", "status", "demo"]);
@@ -358,7 +358,7 @@ fn one_version_is_destroyed_and_the_key_lives_on() {
     assert!(lines[0].contains("plaintext") && lines[0] == lines[2], "{lines:?}");
     assert!(lines[1].contains("this version of it was deleted"), "{lines:?}");
     let text = ok(&cluster.operator(&["share", "refresh", "demo", "--yes"]));
-    assert!(text.contains("version 2 is in epoch") && !text.contains("version 1"), "{text}");
+    assert!(text.contains("version 2 has new shares") && !text.contains("version 1"), "{text}");
     ok(&cluster.operator(&["share", "status", "demo", "--prove"]));
     ok(&cluster.operator(&["share", "status", "--check"]));
     assert!(!status().contains("older versions"), "{}", status());

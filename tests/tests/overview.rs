@@ -1,4 +1,4 @@
-//! `share status` of more keys than anybody reads.
+//! `share status` of more keys than anybody reads, and what reports say about refreshes.
 
 use quorate_tests::{Cluster, ok};
 use std::time::{Duration, Instant};
@@ -14,6 +14,32 @@ fn status(cluster: &Cluster, more: &[&str]) -> serde_json::Value {
 fn names(status: &serde_json::Value) -> Vec<&str> {
     let keys = status["keys"].as_array().expect("keys");
     keys.iter().filter_map(|k| k["key"].as_str()).collect()
+}
+
+#[test]
+fn reports_name_the_refresh_rule_and_no_epoch() {
+    let cluster = Cluster::of(3).threshold(2).start();
+    cluster.key("demo");
+    let run = |line: &str| ok(&cluster.operator(&line.split(' ').collect::<Vec<_>>()));
+    let rule = "the cluster's rule refreshes shares every 30 d";
+    assert!(!run("share status demo").contains(rule));
+    let file = cluster.home("cluster.toml");
+    run(&format!("plan {} --export", file.display()));
+    let stated = std::fs::read_to_string(&file).expect("the exported file");
+    let stated = stated.replace("refresh_every = \"off\"", "refresh_every = \"30d\"");
+    std::fs::write(&file, stated).expect("a writable file");
+    run(&format!("apply {} --yes", file.display()));
+    for (line, names_rule) in [
+        ("share refresh demo", false),
+        ("share status", true),
+        ("share status demo", true),
+        ("key show demo", true),
+        ("key list", false),
+    ] {
+        let text = run(line);
+        assert_eq!(text.contains(rule), names_rule, "{line}: {text}");
+        assert!(!text.to_lowercase().contains("epoch"), "{line}: {text}");
+    }
 }
 
 #[test]

@@ -90,7 +90,7 @@ fn scheduled_and_manual_rotations_coexist() {
     assert!(text.contains("version 4 is due"), "{text}");
     // Nor does a refresh, whose order states the newest version.
     let text = ok(&cluster.operator(&["share", "refresh", "demo"]));
-    assert!(text.contains("demo version 3 is in epoch"), "{text}");
+    assert!(text.contains("demo version 3 has new shares"), "{text}");
     assert_eq!(newest_after(&cluster, 110 * MINUTE), 3, "version 4 has a date of its own");
     cluster.pass(10 * MINUTE);
     wait_for(&cluster, 4);
@@ -111,7 +111,7 @@ fn scheduled_and_manual_rotations_coexist() {
     wait_for(&cluster, 5);
     // What moves shares knows of versions that no order of the key's chain names.
     let text = ok(&cluster.operator(&["share", "refresh", "demo"]));
-    assert!(text.contains("demo version 5 is in epoch"), "{text}");
+    assert!(text.contains("demo version 5 has new shares"), "{text}");
     for ciphertext in [&first, &second, &cluster.encrypt("demo", PLAINTEXT)] {
         decrypts(&cluster, ciphertext);
     }

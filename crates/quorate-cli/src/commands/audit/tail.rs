@@ -206,6 +206,7 @@ fn request(head: &[u8], decision: &Decision) -> (String, Value) {
         Decision::Granted(epoch) => format!("granted, epoch {}", epoch.number),
         Decision::Refused(reason) => format!("REFUSED: {reason}"),
     };
+    let verdict = if matches!(decision, Decision::Granted(_)) { "granted" } else { &outcome };
     // An honest node logs only valid heads, but this node may not be honest.
     let Ok(HeadWithClaims { head, claims }) = HeadWithClaims::from_bytes(head) else {
         return ("a request that does not parse".into(), json!({ "event": "request" }));
@@ -220,9 +221,9 @@ fn request(head: &[u8], decision: &Decision) -> (String, Value) {
     let client = head.client.to_string();
     let stated =
         if claims.is_empty() { String::new() } else { format!("; the client claims {claims}") };
-    // For example: `3fa1c09e decrypt of 2 with payroll version 1 [app=hr]: granted, epoch 4`.
+    // For example: `3fa1c09e decrypt of 2 with payroll version 1 [app=hr]: granted`.
     let text = format!(
-        "{} {} of {} with {} version {} [{}]: {outcome}{stated}",
+        "{} {} of {} with {} version {} [{}]: {verdict}{stated}",
         &client[..8],
         head.operation,
         head.item_count,

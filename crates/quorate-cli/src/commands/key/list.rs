@@ -4,7 +4,7 @@ use crate::{
     commands::check::{CheckLevel, attention},
     context::Context,
     failure::Failure,
-    io::output::{Render, joined, table},
+    io::output::{Output, Render, count, joined, table},
     ordering::admin,
     render,
     time::now,
@@ -16,8 +16,9 @@ use quorate_client::{
     admin::{
         Finding, Severity,
         hint::{self, Hint},
-        internal::{key_findings, notice_horizon},
+        internal::{cannot_list, key_findings, notice_horizon},
     },
+    board::Frozen,
 };
 use quorate_quorum::holders::Obstacles;
 use quorate_types::{KeyName, KeyVersion, Millis, Purpose, Scheme, Terms, history::Topic};
@@ -91,9 +92,10 @@ pub(crate) async fn run(cx: &Context, args: &KeyList) -> Result<ListReport, Fail
     };
     let limit = args.limit.map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX));
     let operator = cx.operator()?;
-    let ((keys, next_page), obstacles) = tokio::try_join!(
+    let ((keys, next_page), obstacles, freezes) = tokio::try_join!(
         operator.listed_keys_where(&wanted, &args.after, limit),
         hint::fetch_obstacles(&operator),
+        async { Ok(Box::pin(freezes(cx, &operator)).await) },
     )?;
     if let Some(after) = &next_page {
         // On stderr, so that stdout stays a plain table or one JSON document.
@@ -111,7 +113,20 @@ pub(crate) async fn run(cx: &Context, args: &KeyList) -> Result<ListReport, Fail
         None
     });
     let unproven = unproven.map(|names| names.iter().map(KeyName::to_string).collect());
-    Ok(ListReport { keys, obstacles, unproven, unprotected, reverted, check: args.check })
+    Ok(ListReport { keys, obstacles, freezes, unproven, unprotected, reverted, check: args.check })
+}
+
+/// Reads the freezes, which only the table shows. The list is still worth showing without them.
+async fn freezes(cx: &Context, operator: &Operator) -> Vec<Frozen> {
+    if matches!(cx.output, Output::Json) {
+        return Vec::new();
+    }
+    let list = operator.freezes().await.inspect_err(|error| {
+        if !cannot_list(error) {
+            eprintln!("warning: could not check for freezes: {error}");
+        }
+    });
+    list.map_or(Vec::new(), |list| list.freezes)
 }
 
 /// Finds the older versions of hybrid keys that are not hybrid themselves. The list has only the
@@ -168,6 +183,7 @@ fn is_hybrid(key: &ListedKey) -> bool {
 pub(crate) struct ListReport {
     keys: Vec<ListedKey>,
     obstacles: Obstacles,
+    freezes: Vec<Frozen>,
     /// The keys that nodes may still delete; `None` if the nodes were not asked.
     unproven: Option<BTreeSet<String>>,
     /// For each hybrid key, its older versions that are not.
@@ -208,8 +224,7 @@ impl ListReport {
             key.version.to_string(),
             key.suite.clone(),
             format!("{} of {}", key.threshold, key.committee.len()),
-            key.epoch.to_string(),
-            state(key, is_unproven),
+            state(key, &self.freezes, is_unproven),
             note(key, &self.obstacles, is_unproven).unwrap_or_else(|| self.hybrid_note(key)),
         ]
     }
@@ -230,7 +245,7 @@ impl ListReport {
 
 impl Render for ListReport {
     fn text(&self) -> String {
-        let heading = ["KEY", "VERSION", "SUITE", "NODES", "EPOCH", "STATE", "NOTE"];
+        let heading = ["KEY", "VERSION", "SUITE", "NODES", "STATE", "NOTE"];
         let mut rows = vec![heading.map(String::from).to_vec()];
         rows.extend(self.keys.iter().map(|key| self.row(key)));
         let mut lines = vec![if self.keys.is_empty() { "no keys".into() } else { table(&rows) }];
@@ -307,12 +322,23 @@ fn note(key: &ListedKey, obstacles: &Obstacles, is_unproven: bool) -> Option<Str
 }
 
 /// The key's state, marked if it is in doubt or a copy may exist outside the nodes.
-fn state(key: &ListedKey, is_unproven: bool) -> String {
+fn state(key: &ListedKey, freezes: &[Frozen], is_unproven: bool) -> String {
+    let name = KeyName::new(&key.name[..]).ok();
+    let covering = freezes.iter().filter(|freeze| freeze.target.covers(name.as_ref(), None));
+    let stopped: BTreeSet<u32> =
+        covering.flat_map(|freeze| &freeze.nodes).map(|node| node.get().into()).collect();
+    let frozen = key.committee.iter().filter(|node| stopped.contains(node)).count();
+    let word = match key.state_name() {
+        word if frozen == 0 || key.is_destroyed() => word.to_owned(),
+        // A freeze at some nodes may leave enough others.
+        word if key.committee.len() - frozen >= key.threshold as usize => {
+            format!("{word}, frozen at {}", count(frozen, "node", "nodes"))
+        }
+        "active" => "frozen".into(),
+        word => format!("{word}, frozen"),
+    };
     let marks =
         [(is_unproven, ", UNPROVEN"), (key.imported, ", imported"), (key.exported, ", EXPORTED")];
     // For example: `active, imported, EXPORTED`.
-    marks
-        .iter()
-        .filter(|(is, _)| *is)
-        .fold(key.state_name().to_owned(), |text, (_, mark)| text + mark)
+    marks.iter().filter(|(is, _)| *is).fold(word, |text, (_, mark)| text + mark)
 }

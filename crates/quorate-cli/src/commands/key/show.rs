@@ -10,6 +10,7 @@ use crate::{
     commands::schedules::{
         end_findings,
         rotation::{RotationStatus, read_rotation},
+        rule::RefreshRule,
     },
     context::{Context, Reader},
     failure::Failure,
@@ -219,6 +220,8 @@ struct History {
     rotation: Option<RotationStatus>,
     /// The schedules that run out, for an operator.
     ends: Vec<quorate_client::admin::Finding>,
+    /// The cluster's refresh rule, for an operator.
+    rule: Option<RefreshRule>,
     exports: Exports,
 }
 
@@ -244,12 +247,16 @@ impl ShowReport {
             // A pinned key is also shown offline.
             end_findings(operator, scope).await.ok()
         };
-        let (grants, today, state, rotation, ends, backups, approvals, freezes) = tokio::join!(
+        let rule = async {
+            RefreshRule::read(reader.operator.as_ref().filter(|_| args.version.is_none())?).await
+        };
+        let (grants, today, state, rotation, ends, rule, backups, approvals, freezes) = tokio::join!(
             Box::pin(Grants::read(reader, &key)),
             Box::pin(fetch),
             Box::pin(State::read(reader, &key)),
             Box::pin(rotation),
             Box::pin(ends),
+            Box::pin(rule),
             Box::pin(Backups::read(&asker, Some(key.name()), &[])),
             Box::pin(client.approval_rules(Some(key.name().as_str()))),
             Box::pin(asker.freezes()),
@@ -291,8 +298,12 @@ impl ShowReport {
         let mut history = None;
         if args.version.is_none() {
             let ends = ends.unwrap_or_default();
-            history =
-                Some(History { rotation, ends, exports: Exports::read(client, &versions).await });
+            history = Some(History {
+                rotation,
+                ends,
+                rule,
+                exports: Exports::read(client, &versions).await,
+            });
         }
         Ok(Self {
             cluster: client.cluster(),
@@ -365,12 +376,11 @@ impl ShowReport {
         }
     }
 
-    /// For example: `version     2 epoch 1025 newest`, plus marks for an import and rights.
+    /// For example: `version     2 newest`, plus marks for an import and rights.
     fn version_line(&self, version: &Key) -> String {
         format!(
-            "version     {} epoch {} {}{}{}{}",
+            "version     {} {}{}{}{}",
             version.version(),
-            version.public().epoch.number,
             self.standing(version),
             if version.scheme().is_hybrid() { " hybrid" } else { "" },
             if is_imported(version) { " IMPORTED" } else { "" },
@@ -413,7 +423,7 @@ impl Render for ShowReport {
         lines.extend(self.first_engine().as_ref().map(FirstEngine::line));
         lines.extend(self.backup_lines());
         lines.extend(rights::lines(&self.versions));
-        if let Some(History { rotation, ends, exports }) = &self.history {
+        if let Some(History { rotation, ends, rule, exports }) = &self.history {
             // The lines above already describe an only version, and mark the newest if imported.
             if key.version().get() > 1 {
                 lines.extend(self.versions.iter().map(|version| self.version_line(version)));
@@ -422,6 +432,9 @@ impl Render for ShowReport {
             lines.extend(ends.iter().map(|end| format!("schedule    {}", end.line())));
             if self.is_deleted() {
                 lines.extend(rotation.as_ref().and_then(RotationStatus::pause_line));
+            } else if let Some(rule) = rule {
+                let line = rule.line(self.in_force.iter().chain([key]), self.cluster.roster());
+                lines.push(format!("refresh     {line}"));
             }
             let older =
                 self.versions.iter().filter(|v| is_imported(v) && v.version() != key.version());

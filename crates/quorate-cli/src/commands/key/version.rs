@@ -22,7 +22,6 @@ pub(super) fn lines(cluster: &Cluster, key: &VerifiedKey, epoch: &VerifiedEpoch)
         format!("suite       {} (to {})", create.scheme(), create.purpose),
         format!("threshold   {} of {}", committee.threshold(), committee.size()),
         format!("public key  {}", render::public_key(public)),
-        format!("epoch       {}", public.epoch),
         format!(
             "order       {} of {}",
             key.order().hash().short(),

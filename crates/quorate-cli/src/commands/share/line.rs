@@ -71,12 +71,12 @@ impl Line {
         }
     }
 
-    /// The cells for KEY, EPOCH, SERVE, SPARE and NOTE.
+    /// The cells for KEY, SERVE, SPARE and NOTE.
     pub(super) fn row(&self) -> Vec<String> {
         match self {
             Self::Surveyed(status) => status.row(),
             Self::Failed(_, failure) => {
-                vec![self.title(), "-".into(), "-".into(), "-".into(), failure.to_string()]
+                vec![self.title(), "-".into(), "-".into(), failure.to_string()]
             }
             Self::Listed(listed) => {
                 let note = if listed.needs_attention {
@@ -86,7 +86,6 @@ impl Line {
                 };
                 vec![
                     self.title(),
-                    listed.epoch.to_string(),
                     format!("{} of {}", listed.serving, listed.committee.len()),
                     spare_cell(listed.spare) + &wrap_cell(listed.wrap_spare),
                     note.to_owned(),

@@ -9,7 +9,10 @@ use super::{
     status::{ShareStatus, Status},
 };
 use crate::{
-    commands::check::{CheckLevel, attention},
+    commands::{
+        check::{CheckLevel, attention},
+        schedules::rule::RefreshRule,
+    },
     context::Context,
     failure::Failure,
     io::output::{Progress, Render, count, joined, table},
@@ -95,17 +98,19 @@ struct Upkeep {
     gaps: Result<Vec<String>, Error>,
     ends: Result<Vec<Finding>, Error>,
     oldest: Result<Option<DatedShare>, Error>,
+    rule: Option<RefreshRule>,
 }
 
 impl Upkeep {
     async fn read(operator: &Operator, obstacles: &Obstacles) -> Self {
         let admin = admin(operator);
-        let (gaps, ends, oldest) = tokio::join!(
+        let (gaps, ends, oldest, rule) = tokio::join!(
             Box::pin(admin.names_of_gaps(ScheduleScope::Gaps)),
             Box::pin(crate::commands::schedules::end_findings(operator, ScheduleScope::All)),
             Box::pin(age::fetch(operator, obstacles)),
+            Box::pin(RefreshRule::read(operator)),
         );
-        Self { gaps, ends, oldest }
+        Self { gaps, ends, oldest, rule }
     }
 
     fn oldest(&self) -> Option<&DatedShare> {
@@ -125,6 +130,7 @@ impl Render for OverviewReport {
     fn text(&self) -> String {
         let Some(upkeep) = &self.upkeep else { return "no keys".into() };
         let mut lines = vec![text(&self.counts, &self.lines, &self.behind, self.cluster.roster())];
+        lines.extend(upkeep.rule.map(|rule| rule.line([], self.cluster.roster())));
         if let Err(error) = &upkeep.gaps {
             lines.push(format!("could not check for ended schedules: {error}"));
         }
@@ -353,7 +359,7 @@ fn behind(keys: &[KeySummary], obstacles: &Obstacles) -> BTreeMap<u32, usize> {
 fn text(counts: &Counts, lines: &[Line], behind: &BTreeMap<u32, usize>, roster: &Roster) -> String {
     let mut out = Vec::new();
     if !lines.is_empty() {
-        let head = ["KEY", "EPOCH", "SERVE", "SPARE", "NOTE"].map(String::from).to_vec();
+        let head = ["KEY", "SERVE", "SPARE", "NOTE"].map(String::from).to_vec();
         let rows: Vec<_> = std::iter::once(head).chain(lines.iter().map(Line::row)).collect();
         out.push(table(&rows));
     }
@@ -467,10 +473,8 @@ mod tests {
         let lines: Vec<_> =
             Line::hints(&keys[5001], NONE).iter().map(|l| l.row().join(" ")).collect();
         let note = "needs attention: ask about it by name";
-        let expected = [
-            format!("key-00007 4 1 of 3 lacks 1 {note}"),
-            "key-00007 version 2 1 5 of 5 2 ".into(),
-        ];
+        let expected =
+            [format!("key-00007 1 of 3 lacks 1 {note}"), "key-00007 version 2 5 of 5 2 ".into()];
         assert_eq!(lines, expected);
         // Older nodes report no committee for the version, which raises no alarm.
         let untold = with_older(&[], &[], &[]);

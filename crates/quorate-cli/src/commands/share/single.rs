@@ -234,12 +234,11 @@ pub(crate) fn describe_move(moved: &Moved, roster: &Roster) -> String {
     let committee = &public.committee;
     let n = public.committee.size();
     let serving = n - moved.absent.len();
-    // For example: `payroll version 1 is in epoch 7: 3 of 5 nodes use it, 4 serve it`.
+    // For example: `payroll version 1 has new shares: 3 of 5 nodes use it, 4 serve it`.
     let mut lines = vec![format!(
-        "{} version {} is in epoch {}: {} of {n} nodes use it, {serving} serve it",
+        "{} version {} has new shares: {} of {n} nodes use it, {serving} serve it",
         public.key,
         public.version,
-        public.epoch.number,
         committee.threshold(),
     )];
     if !moved.absent.is_empty() {

@@ -4,7 +4,7 @@ use super::reach::Reach;
 use crate::{
     commands::{
         check::{CheckLevel, attention},
-        schedules::{coverage::Coverage, rotation::RotationStatus},
+        schedules::{coverage::Coverage, rotation::RotationStatus, rule::RefreshRule},
     },
     context::Context,
     failure::Failure,
@@ -63,12 +63,13 @@ pub(crate) async fn run(
 ) -> Result<StatusReport, Failure> {
     let operator = cx.operator()?;
     let name = KeyName::new(key).map_err(Failure::usage)?;
-    let (obstacles, versions, heads, state, ends) = tokio::join!(
+    let (obstacles, versions, heads, state, ends, rule) = tokio::join!(
         Box::pin(hint::fetch_obstacles(&operator)),
         Box::pin(operator.versions_in_force(&name)),
         Box::pin(operator.heads(Some(&name))),
         Box::pin(operator.key_state(&name)),
         Box::pin(crate::commands::schedules::end_findings(&operator, ScheduleScope::Key(&name))),
+        Box::pin(RefreshRule::read(&operator)),
     );
     let obstacles = obstacles?;
     let versions = Status::survey_versions(&operator, versions?, &obstacles).await?;
@@ -78,7 +79,7 @@ pub(crate) async fn run(
     let rotation = RotationStatus::from_heads(&heads, newest);
     let rotation = rotation.map(|rotation| rotation.under(&heads, cluster.roster()));
     let ends = ends?;
-    Ok(StatusReport { cluster, versions, rotation, ends, deletion, check: args.check })
+    Ok(StatusReport { cluster, versions, rotation, ends, rule, deletion, check: args.check })
 }
 
 pub(crate) struct StatusReport {
@@ -88,6 +89,7 @@ pub(crate) struct StatusReport {
     rotation: Option<RotationStatus>,
     /// The schedules that run out.
     ends: Vec<Finding>,
+    rule: Option<RefreshRule>,
     /// The key's state, if its deletion is ordered.
     deletion: Option<KeyState>,
     check: Option<CheckLevel>,
@@ -102,7 +104,16 @@ impl Render for StatusReport {
         let versions = self.versions.iter().rev().flat_map(Status::lines);
         let rotation = self.rotation.iter().flat_map(RotationStatus::lines);
         let ends = self.ends.iter().map(Finding::line);
-        deletion.chain(versions).chain(rotation).chain(ends).collect::<Vec<_>>().join("\n")
+        let keys = self.versions.iter().map(|status| &status.key);
+        let rule = self.rule.filter(|_| self.deletion.is_none());
+        let rule = rule.map(|rule| rule.line(keys, self.cluster.roster()));
+        deletion
+            .chain(versions)
+            .chain(rule)
+            .chain(rotation)
+            .chain(ends)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 
     fn json(&self) -> Value {
@@ -314,10 +325,9 @@ impl Status {
         let public = self.key.public();
         let mut lines = vec![
             format!(
-                "{} version {} is in epoch {}: {} of {} nodes use it",
+                "{} version {} is shared: {} of {} nodes use it",
                 public.key,
                 public.version,
-                public.epoch.number,
                 public.committee.threshold(),
                 public.committee.size()
             ),
@@ -371,10 +381,9 @@ impl Status {
             [one] => one.clone(),
             [first, rest @ ..] => format!("{first}; and {} more", rest.len()),
         };
-        // The columns are KEY, EPOCH, SERVE, SPARE and NOTE.
+        // The columns are KEY, SERVE, SPARE and NOTE.
         vec![
             self.title(),
-            public.epoch.number.to_string(),
             format!("{} of {}", self.serving(), public.committee.size()),
             spare_cell(self.spare()) + &wrap_cell(self.wrap_spare()),
             note,
