@@ -87,6 +87,8 @@ def test_overview_separates_verified_from_reported(page: Browser, url: str) -> N
     assert "Switzerland: node-2 serving" in page.evaluate("document.querySelector('.map svg').ariaLabel")
     page.wait_for("#endings", "A grant of payroll ends\nin 9 days")
     page.wait_for("#identities", "node-1\nNext to renew\n0 days old")
+    page.wait_for(".heading", "Not safe")
+    page.wait_for("#doctor", "no cooling-off")
     assert "token" not in page.evaluate("location.href")
     origins = page.evaluate("performance.getEntriesByType('resource').map(r => new URL(r.name).origin)")
     assert set(origins) == {url.partition("/#")[0]}
@@ -181,6 +183,7 @@ def test_map_lists_codes_it_cannot_place(page: Browser) -> None:
 
 
 def test_move_shows_its_progress(page: Browser, cluster: Cluster) -> None:
+    cluster.refresh("payroll")
     # The grace period holds the move before its last step.
     refresh = ("share", "refresh", "release", "--grace", "600")
     mover = Server(
@@ -189,8 +192,8 @@ def test_move_shows_its_progress(page: Browser, cluster: Cluster) -> None:
     try:
         mover.start()
         page.wait_for("#moves", "Waits for node-1, node-2, node-3 to retire")
-        cluster.refresh("payroll")
-        page.wait_for("#moves", "1 of 2 moves finished")
+        # The finished move of payroll leaves the list.
+        eventually(lambda: page.texts("#moves a") == ["release"])
     finally:
         mover.kill()
 

@@ -18,6 +18,7 @@ fn console_guards_its_data_and_admits_staleness() {
     cluster.key("secret");
     ok(&cluster.operator(&["key", "ungrant", "secret", "--client", "client"]));
     ok(&cluster.operator(&["key", "describe", "payroll", "--tag", "owner=Büro & Co"]));
+    ok(&cluster.operator(&["share", "refresh", "secret"]));
     let operator = Console::start(&cluster, "operator-1");
     let client = Console::start(&cluster, "client");
     ok(&cluster.decrypt(&cluster.encrypt("payroll", b"x")));
@@ -86,6 +87,10 @@ fn operator_sees_everything(console: &Console) {
     assert_eq!(state["roster"]["nodes"][1]["location"], "CH");
     assert!(state["feeds"]["logs"]["data"][2]["size"].as_u64() > Some(0), "{state}");
     assert_eq!(state["feeds"]["identities"]["data"]["due_next"], 1, "{state}");
+    let doctor = &state["feeds"]["doctor"]["data"];
+    assert!(doctor["safe"] == false && doctor.to_string().contains("no cooling-off"), "{doctor}");
+    // The refresh has finished, so it is not listed.
+    console.wait(|feeds| feeds["moves"]["data"]["total"] == 0);
     let list = &console.get("/api/keys?q=B%C3%9CRO+%26").1["data"];
     assert_eq!([&list["found"], &list["total"]], [1, 2]);
     let (_, key) = console.get("/api/key?name=payroll");
@@ -100,6 +105,7 @@ fn client_sees_only_its_keys(console: &Console) {
         feeds["keys"]["data"] == 1 && feeds["uses"]["data"]["recent"][0]["key"] == "payroll"
     });
     assert_eq!(state["role"], "client");
+    assert!(state["feeds"]["doctor"].is_null(), "{state}");
     assert!(state["feeds"]["logs"].is_null() && !state.to_string().contains("secret"), "{state}");
     assert_eq!(console.get("/api/key?name=payroll").0, 200);
     assert_eq!(console.get("/api/key?name=secret").0, 403);

@@ -23,10 +23,10 @@ mod state;
 mod terminal;
 mod uses;
 
-use crate::{context::Context, failure::Failure, io::output::Report};
+use crate::{commands::doctor, context::Context, failure::Failure, io::output::Report};
 use clap::Args;
 use serde_json::json;
-use std::{net::Ipv4Addr, sync::Arc};
+use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use tokio::net::TcpListener;
 
 #[derive(Debug, Clone, Args)]
@@ -39,7 +39,12 @@ pub struct Console {
 
 /// Serves the console until Ctrl-C.
 pub(crate) async fn run(cx: &Context, args: &Console) -> Result<(), Failure> {
-    let sources = Arc::new(sources::Sources::new(cx.operator()?));
+    // A mistake in the cluster's file must not keep anybody from a freeze.
+    let accepted = doctor::accepted_risks(None).unwrap_or_else(|failure| {
+        eprintln!("warning: no risk counts as accepted: {failure}");
+        BTreeMap::new()
+    });
+    let sources = Arc::new(sources::Sources::new(cx.operator()?, cx.home_dir()?, accepted));
     let unusable = |error| Failure::io(format_args!("listening on port {}", args.port), &error);
     // Loopback only: the token and the data travel without TLS.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(unusable)?;

@@ -67,6 +67,9 @@ pub(crate) const CONSOLE_BRISK: Duration = Duration::from_secs(2);
 /// Interval of its look-ups for checkpoints, canaries and coordinators, which change more slowly.
 pub(crate) const CONSOLE_SLOW: Duration = Duration::from_secs(5);
 
+/// Interval of its look-ups for the doctor's answer, which repeat most of the others.
+pub(crate) const CONSOLE_DOCTOR: Duration = Duration::from_secs(30);
+
 /// Interval at which it searches the logs again for earlier uses that had no verdict at its start.
 pub(crate) const CONSOLE_REVIEW: Duration = Duration::from_secs(15);
 

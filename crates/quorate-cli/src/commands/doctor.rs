@@ -67,13 +67,26 @@ pub(crate) struct Diagnosis {
 }
 
 pub(crate) async fn run(cx: &Context, args: &Doctor) -> Result<Diagnosis, Failure> {
-    let file = args.file.as_deref().or(Some(Path::new(FILE)).filter(|file| file.exists()));
-    let accept =
-        file.map(Source::read).transpose()?.map(|source| source.content.accept).unwrap_or_default();
-    let operator = cx.reading_operator()?;
-    let (admin, inbox) = (admin(&operator), Inbox::new(&operator));
+    let accept = accepted_risks(args.file.as_deref())?;
+    let (operator, home) = (cx.reading_operator()?, cx.home_dir()?);
+    Ok(Diagnosis { check: args.check, ..Box::pin(diagnose(&operator, &home, &accept)).await })
+}
+
+/// Reads the risks that a file accepts, each with its reason. The default file may be missing.
+pub(crate) fn accepted_risks(file: Option<&Path>) -> Result<BTreeMap<String, String>, Failure> {
+    let file = file.or(Some(Path::new(FILE)).filter(|file| file.exists()));
+    let risks = file.map(Source::read).transpose()?.into_iter().flat_map(|s| s.content.accept);
+    Ok(risks.map(|(risk, reason)| (risk.into_inner(), reason.into_inner())).collect())
+}
+
+pub(crate) async fn diagnose(
+    operator: &Operator,
+    home: &Path,
+    accept: &BTreeMap<String, String>,
+) -> Diagnosis {
+    let (admin, inbox) = (admin(operator), Inbox::new(operator));
     let (health, pending) = tokio::join!(Box::pin(admin.health()), Box::pin(inbox.findings()));
-    let mut found = Box::pin(Safeguards::read(&operator, &health, &cx.home_dir()?)).await;
+    let mut found = Box::pin(Safeguards::read(operator, &health, home)).await;
     found.unchecked.splice(..0, health.unchecked);
     let mut all = [health.findings, pending, std::mem::take(&mut found.lacking)].concat();
     all.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -82,12 +95,12 @@ pub(crate) async fn run(cx: &Context, args: &Doctor) -> Result<Diagnosis, Failur
         // An outage is no risk that somebody has chosen.
         let is_chosen =
             finding.severity != Severity::Critical && !finding.text.contains("not answer");
-        match accept.iter().find(|(risk, _)| is_chosen && risk.get_ref() == finding.about) {
-            Some((_, reason)) => accepted.push((finding, reason.get_ref().clone())),
+        match accept.get(finding.about).filter(|_| is_chosen) {
+            Some(reason) => accepted.push((finding, reason.clone())),
             None => found.lacking.push(finding),
         }
     }
-    Ok(Diagnosis { found, accepted, omitted: health.omitted, check: args.check })
+    Diagnosis { found, accepted, omitted: health.omitted, check: None }
 }
 
 impl Safeguards {

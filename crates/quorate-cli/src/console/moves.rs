@@ -1,17 +1,16 @@
 //! The progress of ordered moves of shares. The orders are verified; the progress is reported.
 
 use super::{keys, sources::Sources};
-use crate::time::now;
 use futures_util::future::join_all;
 use quorate_ceremony::SurveyAnswer;
 use quorate_client::{Error, ListedKey, Operator, admin::hint::Hint};
 use quorate_quorum::holders::Obstacles;
 use quorate_recovery::is_move;
-use quorate_types::{Action, Format, Millis, NodeIndex, Order, Reshare};
+use quorate_types::{Action, Format, NodeIndex, Order, Reshare};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 
-/// Lists the unfinished moves, and those that were ordered in the last day.
+/// Lists the unfinished moves, the newest first.
 pub(super) async fn fetch(sources: &Sources) -> Result<Value, Error> {
     // Moves are computed from two other feeds, and would look absent before those have data.
     tokio::join!(sources.orders.ready(), sources.keys.ready());
@@ -19,13 +18,11 @@ pub(super) async fn fetch(sources: &Sources) -> Result<Value, Error> {
     let keys = sources.keys.value().unwrap_or_default();
     let mut moves: Vec<_> =
         orders.reshares.values().filter_map(|order| Move::new(order, &keys)).collect();
-    moves.retain(|m| !m.is_done() || m.order.issued_at.plus(Millis::DAY) > now());
-    // Unfinished moves come first, since only the first few get a row.
-    moves.sort_by_key(|m| (m.is_done(), Reverse(m.order.issued_at)));
+    moves.retain(|m| !m.is_done());
+    moves.sort_by_key(|m| Reverse(m.order.issued_at));
     let surveys = join_all(moves.iter().take(SHOWN).map(|m| m.survey(&sources.operator))).await;
     let rows: Value = moves.iter().zip(&surveys).map(|(m, answers)| m.json(answers)).collect();
-    let finished = moves.iter().filter(|m| m.is_done()).count();
-    Ok(json!({ "total": moves.len(), "done": finished, "rows": rows }))
+    Ok(json!({ "total": moves.len(), "rows": rows }))
 }
 
 struct Move<'a> {
@@ -57,8 +54,7 @@ impl<'a> Move<'a> {
     /// A failed survey leaves the steps unknown, and the move still belongs in the list.
     async fn survey(&self, operator: &Operator) -> Vec<(NodeIndex, SurveyAnswer)> {
         let Reshare { name, version, .. } = self.reshare;
-        let survey = if self.is_done() { None } else { operator.survey(name, *version).await.ok() };
-        let answers = survey.into_iter().flatten();
+        let answers = operator.survey(name, *version).await.into_iter().flatten();
         answers
             .filter_map(|(node, bytes)| Some((node, SurveyAnswer::from_bytes(&bytes.ok()?).ok()?)))
             .collect()
@@ -74,8 +70,7 @@ impl<'a> Move<'a> {
             "key": name.as_str(), "version": version.get(), "ordered": self.order.issued_at.0,
             "threshold": committee.threshold().get(), "epoch": self.epoch,
             "scheduled": self.reshare.repeat.is_some(), "recovery": is_move(self.order),
-            "in_force": self.is_in_force(),
-            "done": self.is_done(), "unsettled": self.unsettled,
+            "in_force": self.is_in_force(), "unsettled": self.unsettled,
             "members": committee.indices().map(member).collect::<Vec<_>>(),
         })
     }
@@ -96,5 +91,5 @@ impl<'a> Move<'a> {
     }
 }
 
-/// The moves with a row of their own. Each unfinished one costs a call to every node.
+/// The moves with a row of their own. Each costs a call to every node.
 const SHOWN: usize = 12;

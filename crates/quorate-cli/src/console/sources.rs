@@ -7,7 +7,13 @@ use super::{
     orders::Orders,
     uses::{Follower, Window},
 };
-use crate::timing::{CONSOLE_BRISK, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW};
+use crate::{
+    commands::doctor,
+    io::output::Render,
+    timing::{
+        CONSOLE_BRISK, CONSOLE_DOCTOR, CONSOLE_LONGEST_PAUSE, CONSOLE_REST_FACTOR, CONSOLE_SLOW,
+    },
+};
 use quorate_client::{
     Error, ListedKey, NodeStatus, Operator,
     admin::{
@@ -20,6 +26,8 @@ use quorate_client::{
 use quorate_types::PartyName;
 use serde_json::Value;
 use std::{
+    collections::BTreeMap,
+    path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -47,12 +55,20 @@ pub(super) struct Sources {
     pub(super) orders: Feed<Orders>,
     pub(super) moves: Feed<Value>,
     pub(super) logs: Feed<Value>,
+    pub(super) doctor: Feed<Value>,
+    home: PathBuf,
+    /// The risks that the cluster's file accepts, each with its reason.
+    accepted: BTreeMap<String, String>,
     viewed: watch::Sender<()>,
     signed: watch::Sender<()>,
 }
 
 impl Sources {
-    pub(super) fn new(operator: Operator) -> Self {
+    pub(super) fn new(
+        operator: Operator,
+        home: PathBuf,
+        accepted: BTreeMap<String, String>,
+    ) -> Self {
         Self {
             is_operator: operator.cluster().roster().is_operator(&operator.identity().public()),
             operator: Arc::new(operator),
@@ -70,6 +86,9 @@ impl Sources {
             orders: Feed::new(),
             moves: Feed::new(),
             logs: Feed::new(),
+            doctor: Feed::new(),
+            home,
+            accepted,
             viewed: watch::Sender::new(()),
             signed: watch::Sender::new(()),
         }
@@ -113,7 +132,13 @@ impl Sources {
             self.repeat(&self.waiting, CONSOLE_BRISK, || board::waiting(&self.operator)),
             self.repeat(&self.moves, CONSOLE_BRISK, || moves::fetch(self)),
             self.repeat(&self.logs, CONSOLE_SLOW, || evidence::logs(&self.operator)),
+            self.repeat(&self.doctor, CONSOLE_DOCTOR, || self.fetch_diagnosis()),
         );
+    }
+
+    /// Never fails: the result itself says what is unchecked.
+    async fn fetch_diagnosis(&self) -> Result<Value, Error> {
+        Ok(Box::pin(doctor::diagnose(&self.operator, &self.home, &self.accepted)).await.json())
     }
 
     async fn fetch_nodes(&self) -> Result<Vec<NodeStatus>, Error> {

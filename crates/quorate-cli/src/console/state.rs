@@ -68,6 +68,7 @@ pub(super) fn json(sources: &Sources) -> Value {
             "waiting": sources.waiting.json(Value::clone),
             "moves": sources.moves.json(Value::clone),
             "logs": sources.logs.json(Value::clone),
+            "doctor": sources.doctor.json(Value::clone),
         })
     });
     json!({

@@ -2,8 +2,8 @@
 
 import { h } from "./dom.js";
 import {
-  card, count, empty, frozenNodes, hash, heading, keyLink, nodeName, note, number, select, status, table, time,
-  verified,
+  card, count, empty, frozenNodes, hash, heading, isQuiet, keyLink, nodeName, note, number, select, status, table,
+  time, verified,
 } from "./parts.js";
 import { described } from "./records.js";
 import { signButton, withoutTerminal } from "./signing.js";
@@ -89,6 +89,7 @@ function pendingItem(state, order) {
 function waitingCard(state) {
   const feed = state.feeds.waiting;
   const { orders, total, silent, vetoes = [] } = feed.data ?? {};
+  if (!total && vetoes.length === 0 && !silent?.length && isQuiet([feed])) return null;
   const item = ({ order: id, title, stage, due_at: due, content }) =>
     h(
       "li.order",

@@ -1,12 +1,12 @@
 // The first view: a verdict, the worst finding with its cure, and then the rest of the cluster.
 
-import { chart } from "./chart.js";
+import { chart, totals } from "./chart.js";
 import { h } from "./dom.js";
 import { usesTable } from "./evidence.js";
 import { map } from "./map.js";
 import {
-  card, count, custodians, empty, heading, isCurrent, keyLink, nodeName, note, number, place, reported, status,
-  time, utc, verified,
+  card, count, custodians, empty, heading, isCurrent, isQuiet, keyLink, nodeName, note, number, place, reported,
+  status, time, utc, verified,
 } from "./parts.js";
 import { cure, ranked, sentence, verdict } from "./verdict.js";
 
@@ -19,6 +19,8 @@ export function overview(state) {
   const worst = cause ?? findings.find(({ severity }) => severity !== "notice");
   const others = findingsCard(feeds, findings.filter((finding) => finding !== worst), worst);
   const uses = feeds.uses.data;
+  const isBusy = uses && totals(uses.chart.bars).some(Boolean);
+  const outlook = [!tone && others, endingsCard(state), feeds.moves && movesCard(state)].filter(Boolean);
   return [
     heading(
       h("span", { class: tone }, title),
@@ -26,6 +28,7 @@ export function overview(state) {
       feeds.keys.data !== null && [", ", h("a", { href: "#keys" }, count(feeds.keys.data, "key"))],
       feeds.keys.data !== null && state.role === "client" && " granted to you",
       `. Changes need ${roster.quorum} of ${count(roster.operators, "operator")}.`,
+      feeds.doctor?.data && [" ", safety(feeds.doctor)],
     ),
     worst && worstCard(worst),
     // On a bad day, the findings come before the map.
@@ -39,15 +42,15 @@ export function overview(state) {
       },
       h("div.atlas", map(nodes), h("ul.list", { tabindex: nodes.length > 6 && 0 }, nodes.map(nodeItem))),
     ),
-    card({ id: "activity", title: "The last hour", trust: verified(), feeds: [feeds.uses] }, uses && chart(uses.chart)),
-    h("div.columns", { id: "outlook" }, !tone && others, endingsCard(state), feeds.moves && movesCard(state)),
+    feeds.doctor && doctorCard(feeds.doctor, findings),
+    (isBusy || !isQuiet([feeds.uses])) &&
+      card({ id: "activity", title: "The last hour", trust: verified(), feeds: [feeds.uses] }, uses && chart(uses.chart)),
+    outlook.length > 0 && h("div.columns", { id: "outlook" }, outlook),
     feeds.owner.data && ownerCard(roster, feeds.owner),
-    backupsCard(feeds.backups),
+    backupsCard(feeds.backups, feeds.doctor),
     identitiesCard(feeds.identities),
-    card(
-      { id: "latest", title: "Latest uses", trust: verified(), feeds: [feeds.uses] },
-      uses && usesTable(state, "latest", uses.recent),
-    ),
+    uses?.recent.length > 0 &&
+      card({ id: "latest", title: "Latest uses", trust: verified(), feeds: [feeds.uses] }, usesTable(state, "latest", uses.recent)),
   ];
 }
 
@@ -84,14 +87,37 @@ function worstCard(finding) {
   );
 }
 
+const findingItem = (finding) =>
+  h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
+
+/** The first line of `quorate doctor`. An old answer must not reassure. */
+function safety(feed) {
+  const grave = feed.data.findings.filter(({ severity }) => severity !== "notice").length;
+  if (grave > 0) return status("warn", `Not safe: ${count(grave, "finding")} ${grave === 1 ? "needs" : "need"} attention`);
+  return feed.data.safe && isCurrent(feed) ? status("good", "Safe, as far as the doctor can see") : status("plain", "Safety unknown");
+}
+
+function doctorCard(feed, shown) {
+  const line = (tone, word, text) => h("li", h("div", status(tone, word), " · ", text));
+  const content = ({ findings, unchecked, accepted, good, cannot_see: unseen }) => [
+    h("p.prose", safety(feed), note("Checked ", time(feed.at), `. It cannot see ${unseen}.`)),
+    h(
+      "ul.list",
+      findings.filter(({ text }) => !shown.some((finding) => finding.text === text)).map(findingItem),
+      unchecked.map((text) => line("warn", "unchecked", text)),
+      accepted.map(({ finding, reason }) => line("plain", "accepted", [`${finding.about}: `, h("bdi", reason)])),
+      good.length > 0 && line(isCurrent(feed) ? "good" : "plain", "good", good.join("; ")),
+    ),
+  ];
+  return card({ id: "doctor", title: "The doctor's answer", trust: reported(), feeds: [feed] }, feed.data && content(feed.data));
+}
+
 function findingsCard(feeds, findings, worst) {
-  const item = (finding) =>
-    h("li", h("div", status(SEVERITY_TONES[finding.severity], finding.severity), " · ", finding.text, note(cure(finding))));
   const sources = ["nodes", "keys", "uses", "canaries", "backups", "identities", "owner", "logs", "freezes", "waiting"].flatMap((name) => feeds[name] ?? []);
+  if (findings.length === 0 && isQuiet(sources)) return null;
   return card(
     { id: "findings", title: worst ? "Other findings" : "Findings", trust: reported(), feeds: sources },
-    h("ul.list", findings.map(item)),
-    findings.length === 0 && sources.every(isCurrent) && empty(worst ? "Nothing else needs attention." : "Nothing needs attention."),
+    h("ul.list", findings.map(findingItem)),
   );
 }
 
@@ -112,7 +138,9 @@ function ownerCard(roster, feed) {
   );
 }
 
-function backupsCard(feed) {
+function backupsCard(feed, doctor) {
+  // The doctor's answer says that there are none.
+  if (doctor && feed.data?.generations.length === 0 && feed.data.line.startsWith("off") && isCurrent(feed)) return null;
   const item = (generation) => {
     const isNewest = generation.generation === feed.data.generation;
     const state = isNewest ? status("plain", "current") : status("warn", "seeds still exist");
@@ -159,24 +187,22 @@ const ENDINGS = {
 function endingsCard({ endings: { rows, total }, feeds }) {
   const item = ({ at, kind, subject }) => h("li", h("div", ENDINGS[kind](subject)), h("div.end", time(at)));
   const sources = [feeds.keys, feeds.canaries, feeds.orders].filter(Boolean);
+  if (total === 0 && isQuiet(sources)) return null;
   return card(
     { id: "endings", title: "Ends soon", trust: reported(), feeds: sources },
     h("ul.list", rows.map(item)),
-    total === 0 && sources.every(isCurrent) && empty("Nothing ends in the next 30 days."),
     total > rows.length && empty(`And ${number(total - rows.length)} later ones.`),
   );
 }
 
 function movesCard({ roster, feeds }) {
-  const content = ({ done, total, rows }) => {
-    if (total === 0) return empty("No move is under way, and none was ordered in the last day.");
-    const summary = `${number(done)} of ${count(total, "move")} finished`;
-    const overall = h("li", h("div", summary, progress(done, total, summary)));
-    return h("ul.list", overall, rows.map((move) => moveItem(roster, move)));
-  };
+  const { total = 0, rows = [] } = feeds.moves.data ?? {};
+  const sources = [feeds.orders, feeds.keys, feeds.moves];
+  if (total === 0 && isQuiet(sources)) return null;
   return card(
-    { id: "moves", title: "Moves of shares", trust: reported(), feeds: [feeds.orders, feeds.keys, feeds.moves] },
-    feeds.moves.data && content(feeds.moves.data),
+    { id: "moves", title: "Unfinished moves", trust: reported(), feeds: sources },
+    h("ul.list", rows.map((move) => moveItem(roster, move))),
+    total > rows.length && empty(`And ${number(total - rows.length)} earlier ones.`),
   );
 }
 
@@ -200,8 +226,8 @@ function moveItem(roster, move) {
       "div",
       keyLink(move.key),
       note(terms, time(move.ordered)),
-      !move.done && [progress(sum, STEPS.length * steps.length, `Steps of ${move.key}`), note(waits)],
+      progress(sum, STEPS.length * steps.length, `Steps of ${move.key}`),
+      note(waits),
     ),
-    h("div.end", move.done ? status("good", "finished") : status("warn", "unfinished")),
   );
 }

@@ -118,6 +118,9 @@ export function card({ id, title, trust, feeds = [] }, ...content) {
   );
 }
 
+/** Whether a card without content can be left out. A failed look-up must not pass for an empty one. */
+export const isQuiet = (feeds) => feeds.every((feed) => isCurrent(feed) || feed.state === "loading");
+
 export function lag({ state, at, error }) {
   if (state === "loading") return empty("Asking the cluster …");
   const word = { stale: "Stale. ", failed: "Unavailable. ", invalid: "Verification failed. " }[state];
