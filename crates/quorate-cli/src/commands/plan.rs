@@ -124,7 +124,9 @@ impl Difference {
         let state = Box::pin(State::read(operator)).await?;
         let expected = state.expected();
         let wanted = wanted::resolve(source, &expected)?;
-        let draft = Box::pin(draft::draft(operator, &expected, &wanted, source, is_signed)).await?;
+        let draft =
+            Box::pin(draft::draft(operator, [&state, &expected], &wanted, source, is_signed))
+                .await?;
         Ok(Self { rows: describe::rows(&state, &draft.steps), state, draft })
     }
 

@@ -8,7 +8,8 @@
 //! 4. *Widen:* each key gets its new grants, when no former member can use them any more.
 //! 5. *Finish:* the bridges go.
 //!
-//! Steps 2 and 5 await the effect of all before them.
+//! Steps 2 and 5 await the effect of all before them. Where bridges cool off, a step 0 first withdraws all
+//! that needs no bridge, so that a loss does not wait with them.
 
 use quorate_crypto::PublicKey;
 use quorate_types::{
@@ -29,13 +30,7 @@ pub(super) fn stages(
     if waits || old.grants.iter().chain(&new.grants).any(changes) {
         for (to, terms) in holders(new, after) {
             let Grantee::Client { client, .. } = to else { continue };
-            let is_kept = |grant: &KeyGrant| {
-                let stays = new.grants.iter().any(|other| other.to.matches(&grant.to));
-                stays && covers(grant, after, client)
-            };
-            let mut ways =
-                old.grants.iter().filter(|grant| covers(grant, before, client)).peekable();
-            if ways.peek().is_none() || ways.any(is_kept) {
+            if !changes_way(client, [old, new], [before, after]) {
                 continue;
             }
             let own = |access: &SetAccess| {
@@ -56,6 +51,56 @@ pub(super) fn stages(
             _ => bridged.clone(),
         };
     [bridged, narrowed, target, new.clone()]
+}
+
+/// Returns the grants and groups after step 0, from each key's old and new grants. They have nothing that
+/// the old ones lack, and each client that keeps a key still has a way to it.
+pub(super) fn without_losses(
+    keys: &[[&SetAccess; 2]],
+    [before, after]: [&Groups; 2],
+) -> (Vec<SetAccess>, Groups) {
+    let narrowed = keys.iter().map(|&[old, new]| {
+        let mut kept = new.clone();
+        for (to, grant) in holders(old, before) {
+            if matches!(to, Grantee::Client { client, .. } if changes_way(client, [old, new], [before, after]))
+            {
+                kept.put(grant.clone());
+            }
+        }
+        match meet(&Action::SetAccess(old.clone()), &Action::SetAccess(kept)) {
+            Action::SetAccess(both) => both,
+            _ => old.clone(),
+        }
+    });
+    let groups = before.iter().map(|(name, old)| {
+        let (mut kept, to) = (after.get(name).unwrap_or(old).clone(), Grantee::Group(name.clone()));
+        let granted = || keys.iter().filter(|[old, _]| old.grants.iter().any(|g| g.to == to));
+        let needs = |client| granted().any(|key| changes_way(client, *key, [before, after]));
+        kept.members = (old.members.iter())
+            .filter(|member| kept.contains(&member.client) || needs(member.client))
+            .cloned()
+            .collect();
+        match meet(&Action::SetGroup(old.clone()), &Action::SetGroup(kept)) {
+            Action::SetGroup(both) => (name.clone(), both),
+            _ => (name.clone(), old.clone()),
+        }
+    });
+    (narrowed.collect(), groups.collect())
+}
+
+/// Returns whether a client has a key on both sides, but through no grant that stays.
+fn changes_way(
+    client: PublicKey,
+    [old, new]: [&SetAccess; 2],
+    [before, after]: [&Groups; 2],
+) -> bool {
+    let stays = |grant: &KeyGrant| {
+        new.grants.iter().any(|other| other.to.matches(&grant.to)) && covers(grant, after, client)
+    };
+    let mut ways = old.grants.iter().filter(|grant| covers(grant, before, client)).peekable();
+    ways.peek().is_some()
+        && !ways.any(stays)
+        && new.grants.iter().any(|grant| covers(grant, after, client))
 }
 
 /// Returns each client that has a key, with the grant through which it does.
@@ -108,6 +153,19 @@ mod tests {
             (name.clone(), SetGroup { members, ..SetGroup::initial(name) })
         });
         (access, groups.collect())
+    }
+
+    #[test]
+    fn first_step_takes_exactly_what_is_lost() {
+        let client = IdentityKey::from_seed(&[1; 32]).public();
+        let member = GroupMember { client, name: PartyName::new("c").unwrap() };
+        let has = |access: &SetAccess, groups: &Groups| !holders(access, groups).is_empty();
+        for (from, to) in (0..32).flat_map(|a| (0..32).map(move |b| (a, b))) {
+            let ((old, before), (new, after)) = (world(from, &member), world(to, &member));
+            let (keys, groups) = without_losses(&[[&old, &new]], [&before, &after]);
+            let keeps = has(&old, &before) && has(&new, &after);
+            assert_eq!(has(&keys[0], &groups), keeps, "{from:05b} to {to:05b}");
+        }
     }
 
     /// Keys and clients do not affect each other's stages, so these are all cases with two groups.

@@ -20,6 +20,9 @@ use quorate_client::{
 use serde_json::json;
 use std::path::PathBuf;
 
+/// The most times that one run continues signed plans: once, and once after each of a plan's two waits.
+const MAX_PASSES: usize = 3;
+
 #[derive(Debug, Default, Args)]
 pub(crate) struct Apply {
     /// The file that states the cluster
@@ -33,13 +36,24 @@ pub(crate) struct Apply {
 pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure> {
     let source = Source::read(&args.file)?;
     let operator = cx.operator()?;
-    let mut plans = Inbox::new(&operator).list().await?.orders;
-    require_operator(&operator)?;
-    plans.retain(|pending| matches!(pending.papers, Papers::Plan(_)));
-    for signed in plans.iter().filter(|pending| pending.stage == Stage::Ready) {
-        Box::pin(resume(cx, &operator, signed)).await?;
-    }
-    let difference = Box::pin(Difference::find(&operator, &source, true)).await?;
+    let mut passes = 0;
+    let (plans, difference) = loop {
+        passes += 1;
+        let mut plans = Inbox::new(&operator).list().await?.orders;
+        require_operator(&operator)?;
+        plans.retain(|pending| matches!(pending.papers, Papers::Plan(_)));
+        let mut waits = false;
+        for signed in plans.iter().filter(|pending| pending.stage == Stage::Ready) {
+            waits |= Box::pin(resume(cx, &operator, signed)).await?;
+        }
+        let difference = Box::pin(Difference::find(&operator, &source, true)).await?;
+        // A wait may have ended just now. The rest of that plan is signed, and must not be proposed again.
+        let may_go_on =
+            waits && !difference.state.has_queued_steps() && !difference.draft.steps.is_empty();
+        if !may_go_on || passes == MAX_PASSES {
+            break (plans, difference);
+        }
+    };
     if difference.draft.steps.is_empty() {
         match (difference.state.waiting.is_empty(), difference.drift()) {
             (_, None) => {}
@@ -64,22 +78,31 @@ pub(crate) async fn apply(cx: &Context, args: &Apply) -> Result<Report, Failure>
     Box::pin(propose(cx, &operator, difference, args.yes)).await
 }
 
-/// Continues a plan that has its signatures. One that the cluster has overtaken is left behind.
-async fn resume(cx: &Context, operator: &Operator, plan: &Pending) -> Result<(), Failure> {
+/// Continues a plan that has its signatures, and returns whether it cools off. One that the cluster has
+/// overtaken is left behind.
+async fn resume(cx: &Context, operator: &Operator, plan: &Pending) -> Result<bool, Failure> {
     let (ordering, id) = (ordering(operator), plan.short_id());
     eprintln!("continuing plan {id}, which has its signatures");
-    let review = ordering.review_pending(plan).await.map_err(unsigned)?;
-    match carry_on(cx, ordering, plan, Box::new(review)).await {
+    let attempt = || async move {
+        let review = ordering.review_pending(plan).await.map_err(unsigned)?;
+        Ok::<_, Failure>(Box::pin(carry_on(cx, ordering, plan, Box::new(review))).await)
+    };
+    let mut result = attempt().await?;
+    // A coordinator may have submitted a due order of the plan while this run repeated the one before it.
+    if result.as_ref().is_err_and(|f| ![code::WAITING, code::NO_QUORUM].contains(&f.code)) {
+        result = attempt().await?;
+    }
+    match result {
         // What cools off must not hold up a new withdrawal.
-        Err(failure) if failure.code == code::WAITING => Ok(()),
+        Err(failure) if failure.code == code::WAITING => Ok(true),
         Err(failure) if failure.code != code::NO_QUORUM => {
             eprintln!(
                 "warning: plan {id} cannot go on, so what is left is planned anew: {failure}"
             );
             eprintln!("its author takes it off the list: quorate order reject {id} --reason TEXT");
-            Ok(())
+            Ok(false)
         }
-        result => result.map(drop),
+        result => result.map(|_| false),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Drafts the papers that take a cluster from its state to what a file asks for.
 
+mod grants;
 mod rules;
 
 use super::{
-    access::{self, Groups},
     file::Source,
     state::{self, State},
     wanted::{self, THRESHOLD, Wanted},
@@ -17,10 +17,9 @@ use quorate_client::{
     board::{Papers, PlanStep},
 };
 use quorate_types::{
-    Action, CreateKey, Format, Grant, Grantee, Hash, KeyGrant, KeyName, Millis, Order, SetAccess,
-    SetGroup, Signed, SignedOrder,
-    authority::{lineage::Lineage, meet::effect},
-    order::{MAX_ORDER_LIFE, check_rules, order_hash},
+    Action, CreateKey, Format, Grant, Grantee, Hash, KeyGrant, KeyName, Millis, Order, Signed,
+    SignedOrder,
+    order::{MAX_ORDER_LIFE, check_rules},
 };
 use std::{collections::BTreeMap, fmt::Display, ops::Range, sync::Arc, time::Duration};
 
@@ -44,6 +43,9 @@ pub(super) struct Draft {
 struct Drafter<'a> {
     operator: &'a Operator,
     admin: Admin<'a>,
+    /// The state as it is.
+    actual: &'a State,
+    /// The state once all that is signed has taken effect.
     state: &'a State,
     wanted: &'a Wanted,
     source: &'a Source,
@@ -55,7 +57,7 @@ struct Drafter<'a> {
 
 pub(super) async fn draft(
     operator: &Operator,
-    state: &State,
+    [actual, state]: [&State; 2],
     wanted: &Wanted,
     source: &Source,
     is_signed: bool,
@@ -66,14 +68,25 @@ pub(super) async fn draft(
     );
     let (admin, draft) =
         (Admin::new(operator).order_life(life), Draft { life, ..Draft::default() });
-    let mut drafter =
-        Drafter { operator, admin, state, wanted, source, is_signed, draft, awaits_effect: false };
+    let mut drafter = Drafter {
+        operator,
+        admin,
+        actual,
+        state,
+        wanted,
+        source,
+        is_signed,
+        draft,
+        awaits_effect: false,
+    };
     Box::pin(drafter.clients()).await?;
     drafter.rules_of_the_cluster()?;
     let created = Box::pin(drafter.keys()).await?;
     Box::pin(drafter.approvals(false)).await?;
-    Box::pin(drafter.access(&created)).await?;
-    Box::pin(drafter.approvals(true)).await?;
+    // A rule about approvals stays as long as grants that the file no longer has may rely on it.
+    if Box::pin(drafter.access(&created)).await? {
+        Box::pin(drafter.approvals(true)).await?;
+    }
     Box::pin(drafter.rotations(&created)).await?;
     Box::pin(drafter.mandates()).await?;
     Box::pin(drafter.backup()).await?;
@@ -158,119 +171,6 @@ impl Drafter<'_> {
             create.acknowledge_fragile |= own.is_site_fragile(roster, &create.committee);
         }
         Ok(create)
-    }
-
-    async fn access(&mut self, created: &BTreeMap<KeyName, state::Key>) -> Result<(), Failure> {
-        let (state, wanted) = (self.state, self.wanted);
-        let leaves = |to: &Grantee| {
-            state.is_void(to)
-                || matches!(to, Grantee::Client { client, .. } if wanted.revoked.contains(client))
-        };
-        // What a revoked client is left with does nothing, and is no difference.
-        let mut before: Groups = state.groups.clone();
-        for group in before.values_mut() {
-            group.revision = 0;
-            group
-                .members
-                .retain(|m| !leaves(&Grantee::Client { client: m.client, name: m.name.clone() }));
-            for member in &mut group.members {
-                member.name = state.clients.get(&member.client).unwrap_or(&member.name).clone();
-            }
-        }
-        let mut after = before.clone();
-        after.extend(wanted.groups.clone());
-        // Each chain begins with today's value, and has one value for each of the five steps.
-        let mut chains: Vec<(Action, [Option<Action>; 5], _, _)> = Vec::new();
-        for (name, key) in &wanted.keys {
-            let Some(known) =
-                created.get(name).or(state.keys.get(name)).filter(|key| !key.is_deleted)
-            else {
-                continue;
-            };
-            let mut old = SetAccess { revision: 0, ..known.access.clone() };
-            old.grants.retain(|grant| !leaves(&grant.to));
-            old.grants.iter_mut().for_each(|grant| align(grant, &key.access));
-            let waits = state.rules.waits.of(Some(name)) > 0;
-            let [bridged, narrowed, target, last] =
-                access::stages([&old, &key.access], [&before, &after], waits);
-            let mut value = old;
-            let mut step = |next: SetAccess| {
-                (next.grants != std::mem::replace(&mut value, next.clone()).grants)
-                    .then_some(Action::SetAccess(next))
-            };
-            let steps = [step(bridged), step(narrowed), None, step(target), step(last)];
-            chains.push((
-                Action::SetAccess(known.access.clone()),
-                steps,
-                key.at.clone(),
-                created.contains_key(name),
-            ));
-        }
-        for (name, group) in
-            wanted.groups.iter().filter(|(name, group)| before.get(name) != Some(group))
-        {
-            let known =
-                state.groups.get(name).cloned().unwrap_or_else(|| SetGroup::initial(name.clone()));
-            let at = self.source.content.groups.keys().find(|word| word.get_ref() == name.as_str());
-            let steps = [None, None, Some(Action::SetGroup(group.clone())), None, None];
-            chains.push((
-                Action::SetGroup(known),
-                steps,
-                at.map(|word| word.span()).unwrap_or_default(),
-                false,
-            ));
-        }
-        chains.retain(|(_, steps, ..)| steps.iter().any(Option::is_some));
-        let drafts = chains
-            .into_iter()
-            .map(|(value, steps, at, is_new)| self.chain(value, steps, at, is_new));
-        let mut chains: Vec<[Option<Order>; 5]> =
-            stream::iter(drafts).buffered(AT_ONCE).try_collect().await?;
-        for step in 0..5 {
-            let orders: Vec<Order> =
-                chains.iter_mut().filter_map(|chain| chain[step].take()).collect();
-            self.awaits_effect |= step == 4 && !orders.is_empty();
-            let has_bridges = step == 0 && !orders.is_empty();
-            self.orders(orders);
-            self.awaits_effect |= has_bridges;
-        }
-        Ok(())
-    }
-
-    /// Drafts the revisions of one value, each on the one before it.
-    async fn chain(
-        &self,
-        mut value: Action,
-        steps: [Option<Action>; 5],
-        at: Range<usize>,
-        is_new: bool,
-    ) -> Result<[Option<Order>; 5], Failure> {
-        let mut current = match value.revises().filter(|_| self.is_signed && !is_new) {
-            Some((subject, _)) => Some(Box::pin(self.operator.current(&subject)).await?),
-            None => None,
-        };
-        let (mut orders, mut head) = ([const { None }; 5], Hash::default());
-        for (order, next) in orders.iter_mut().zip(steps) {
-            let Some(next) = next else { continue };
-            let drafted = match current.take() {
-                Some(current) => self.operator.draft_change(
-                    &current,
-                    next.with_revision(current.next_revision()),
-                    self.draft.life,
-                ),
-                None => {
-                    let next =
-                        next.with_revision(value.revises().map_or(0, |(_, revision)| revision) + 1);
-                    let nonce = Lineage { effect: effect(&value, &next), merges: Vec::new() }
-                        .to_nonce(rand::random());
-                    Order { nonce, ..self.operator.draft(next, head, self.draft.life) }
-                }
-            };
-            (value, head) =
-                (drafted.action.clone(), order_hash(&drafted.fingerprint, &drafted.to_bytes()));
-            *order = Some(self.checked(drafted, &at)?);
-        }
-        Ok(orders)
     }
 
     async fn rotations(&mut self, created: &BTreeMap<KeyName, state::Key>) -> Result<(), Failure> {
@@ -384,17 +284,6 @@ impl Drafter<'_> {
 
 fn indices(nodes: &Nodes) -> &[u16] {
     if let Nodes::Indices(indices) = nodes { indices } else { &[] }
-}
-
-/// Removes what a file cannot state from the comparison: the milliseconds of an end, and a client's former name.
-fn align(grant: &mut KeyGrant, stated: &SetAccess) {
-    let Some(other) = stated.grants.iter().find(|other| other.to.matches(&grant.to)) else {
-        return;
-    };
-    grant.to = other.to.clone();
-    if is_same_time(grant.until, other.until) {
-        grant.until = other.until;
-    }
 }
 
 fn is_same_time(a: Option<Millis>, b: Option<Millis>) -> bool {

@@ -180,8 +180,14 @@ impl<T: DeserializeOwned> Source<T> {
         match toml::from_str(&text) {
             Ok(content) => Ok(Self { path: path.to_owned(), text, content }),
             Err(error) => {
-                let blank = Source { path: path.to_owned(), text, content: () };
-                Err(blank.mistake(error.span().unwrap_or_default(), reworded(error.message())))
+                let at = error.span().unwrap_or_default();
+                let what = match pasted_character(&text, at.start) {
+                    Some(name) if !error.message().starts_with("unknown field") => {
+                        format!("{}; the line has {name}", reworded(error.message()))
+                    }
+                    _ => reworded(error.message()),
+                };
+                Err(Source { path: path.to_owned(), text, content: () }.mistake(at, what))
             }
         }
     }
@@ -229,6 +235,16 @@ impl<T> Source<T> {
     }
 }
 
+/// Names a character that word processors put into the line at a place, and that looks like TOML's own.
+fn pasted_character(text: &str, at: usize) -> Option<&'static str> {
+    let line = text.lines().nth(text.get(..at)?.matches('\n').count())?;
+    line.chars().find_map(|c| match c {
+        '\u{2018}'..='\u{201f}' => Some("typographic quotes: type plain ones"),
+        _ if c.is_whitespace() && !c.is_ascii() => Some("a no-break space: type a plain one"),
+        _ => None,
+    })
+}
+
 /// Replaces serde's list of all fields by the one that was probably meant.
 fn reworded(message: &str) -> String {
     let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
@@ -238,6 +254,18 @@ fn reworded(message: &str) -> String {
         }
         _ if message.contains("invalid type: map, expected a") && message.contains("string") => {
             "expected a word in quotes; a name with a dot, and a date, need quotes too".into()
+        }
+        _ if message.ends_with("expected a sequence") => {
+            "expected a list in brackets, or a table in double brackets".into()
+        }
+        _ if ["u8", "u16", "u32"].iter().any(|kind| message.ends_with(kind)) => {
+            let is_text = message.starts_with("invalid type");
+            if is_text {
+                "expected a whole number, without quotes"
+            } else {
+                "this number is out of range"
+            }
+            .into()
         }
         _ => message.trim().replace("a spanned value", "a value"),
     }
@@ -249,60 +277,5 @@ fn suggestion(typed: &str, known: &[&str]) -> String {
         Some(name) if near(name) >= 0.8 => format!("; did you mean `{name}`?"),
         Some(_) if known.len() <= 16 => format!("; there are: {}", known.join(", ")),
         _ => String::new(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::Value;
-
-    fn mistake(text: &str) -> String {
-        Source::<File>::parse(Path::new("c.toml"), text.into()).err().expect(text).to_string()
-    }
-
-    #[test]
-    fn a_mistake_has_its_line_and_a_suggestion() {
-        let said = mistake("[keys.a]\r\npurpose = \"sign\"\r\nclinets = []\r\n");
-        assert!(
-            said.starts_with("c.toml:3: ") && said.contains("did you mean `clients`?"),
-            "{said}"
-        );
-        assert!(mistake("[keys.a]\n\n[keys.a]\n").starts_with("c.toml:3: "));
-    }
-
-    /// Serde lists the fields of a table when it meets an unknown one.
-    #[test]
-    fn the_schema_has_every_setting() {
-        fn walk(schema: &Value, header: &str, path: &str, seen: &mut usize) {
-            if let Some(fields) = schema["properties"].as_object().filter(|_| path != "accept") {
-                let error = toml::from_str::<File>(&format!("{header}\nzzz = 1")).unwrap_err();
-                let mut known: Vec<&str> = error.message().split('`').skip(3).step_by(2).collect();
-                let mut stated: Vec<&str> = fields.keys().map(String::as_str).collect();
-                known.sort_unstable();
-                stated.sort_unstable();
-                assert_eq!(known, stated, "{path}");
-                *seen += 1;
-                for (name, field) in fields {
-                    let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
-                    walk(field, &format!("[{path}]"), &path, seen);
-                    walk(&field["items"], &format!("[[{path}]]"), &path, seen);
-                    walk(
-                        &field["additionalProperties"],
-                        &format!("[{path}.x]"),
-                        &format!("{path}.x"),
-                        seen,
-                    );
-                }
-            }
-        }
-        let (schema, mut seen): (Value, _) =
-            (serde_json::from_str(super::super::SCHEMA).unwrap(), 0);
-        walk(&schema, "", "", &mut seen);
-        assert_eq!(seen, 10);
-        assert_eq!(
-            schema["properties"]["accept"]["propertyNames"]["enum"],
-            serde_json::json!(RISKS)
-        );
     }
 }

@@ -210,10 +210,19 @@ impl State {
         for papers in &self.queued {
             match papers {
                 Papers::Posting(posting) => state.take_notice(posting.notice()),
+                Papers::Backup(proposal) => {
+                    let order = Some(proposal.order()).filter(|order| order.generation.is_some());
+                    state.backup = order.map(|order| (order.clone(), BackupState::On));
+                }
                 _ => papers.each_order().for_each(|order| state.take_order(&order)),
             }
         }
         state
+    }
+
+    /// Returns whether a signed plan has steps that follow once nothing cools off.
+    pub(super) fn has_queued_steps(&self) -> bool {
+        !self.queued.is_empty()
     }
 
     /// Applies an order to a key that is known, or to a client or group.
@@ -266,6 +275,7 @@ impl State {
             Notice::Mandate(mandate) => {
                 drop(self.mandates.insert(mandate.prefix.clone(), (mandate.clone(), true)))
             }
+            Notice::EndMandate(end) => drop(self.mandates.remove(&end.prefix)),
             _ => {}
         }
     }

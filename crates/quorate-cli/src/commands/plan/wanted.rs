@@ -64,6 +64,11 @@ struct Names<'a> {
 
 pub(super) fn resolve(source: &Source, state: &State) -> Result<Wanted, Failure> {
     let file = &source.content;
+    // What is left out stays, so a file that a failed command has emptied would pass every check.
+    if source.text.lines().all(|line| line.trim().is_empty() || line.trim().starts_with('#')) {
+        let text = "the file states nothing; `quorate plan --export` writes one from the cluster";
+        return Err(source.mistake(0..0, text));
+    }
     if let Some(stated) = &file.cluster
         && !stated.get_ref().eq_ignore_ascii_case(&state.cluster.fingerprint().to_string())
     {
