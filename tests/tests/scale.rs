@@ -5,6 +5,7 @@ mod board;
 mod commands;
 mod mandates;
 mod news;
+mod plan;
 mod refresh;
 mod renewal;
 mod restore;

@@ -1,0 +1,71 @@
+//! Plans under a cooling-off.
+
+use super::*;
+
+/// A file with the keys `x` and `y`, and the members of the groups `g` and `h`.
+fn text(head: &str, wait: &str, [x, y]: [&str; 2], [g, h]: [&str; 2]) -> String {
+    let list = |names: &str, is_group: bool| {
+        let names = names.split_whitespace().filter(|name| ["g", "h"].contains(name) == is_group);
+        json!(names.collect::<Vec<_>>())
+    };
+    let key = |names| format!("clients = {}\ngroups = {}\n", list(names, false), list(names, true));
+    let (x, y, g, h) = (key(x), key(y), list(g, false), list(h, false));
+    format!(
+        "{head}[rules]\ncooling_off = \"{wait}\"\n[keys.x]\n{x}[keys.y]\n{y}\
+         [groups.g]\nmembers = {g}\n[groups.h]\nmembers = {h}\n"
+    )
+}
+
+fn changes(cluster: &Cluster) -> Vec<String> {
+    let plan = ask(cluster, "plan FILE");
+    let row =
+        |row: &Value| format!("{} {} {}", row["change"], row["what"], row["keys"]).replace('"', "");
+    plan["changes"].as_array().unwrap().iter().map(row).collect()
+}
+
+#[test]
+fn gains_wait_and_losses_act_at_once() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
+    let names = ["a", "b", "c", "d", "e"];
+    let head = &format!("[defaults]\nthreshold = 2\n{}", clients(cluster, &names));
+    ok(&apply(cluster, &text(head, "1s", ["g b c", "b c d"], ["a d", ""])));
+    let [x, y] = ["x", "y"].map(|key| seal(cluster, key));
+    let holders = |sealed: &[u8]| -> String {
+        names.into_iter().filter(|client| opens(cluster, client, sealed)).collect()
+    };
+
+    // Client a moves to another group, and has its key all the way.
+    assert_exit(&apply(cluster, &text(head, "2d", ["h b c d", "b c d"], ["", "a"])), 8);
+    until("the plan is done", || {
+        assert!(opens(cluster, "a", &x));
+        let resumed = run(cluster, "operator-3", "--strict apply FILE --yes");
+        assert!(matches!(resumed.status.code(), Some(0 | 8)), "{}", stderr(&resumed));
+        resumed.status.success()
+    });
+    assert_no_drift(cluster);
+    assert_eq!([holders(&x), holders(&y)], ["abcd", "bcd"]);
+
+    // The way back begins with a bridge, which waits for two days. The losses of b do not.
+    assert_exit(&apply(cluster, &text(head, "2d", ["g c d", "c d e"], ["a", "e"])), 8);
+    assert_eq!([holders(&x), holders(&y)], ["acd", "cd"]);
+    assert_eq!(changes(cluster), [""; 0]);
+    assert_exit(&run(cluster, "operator-3", "plan FILE --check"), 6);
+    assert_exit(&run(cluster, "operator-3", "--strict apply FILE --yes"), 8);
+    assert_eq!(ask(cluster, "order pending").as_array().unwrap().len(), 1);
+
+    // Further withdrawals act at once: from a key whose gain is still to come, and from one with a bridge.
+    write(cluster, &text(head, "2d", ["g c d", "d e"], ["a", "e"]));
+    assert_eq!(changes(cluster), ["loses client c [y]"]);
+    ok(&apply(cluster, &text(head, "2d", ["g c d", "d e"], ["a", "e"])));
+    assert_eq!(changes(cluster), [""; 0]);
+    let last = text(head, "2d", ["g d", "d e"], ["a", "e"]);
+    write(cluster, &last);
+    assert_eq!(changes(cluster), ["loses client c [x]"]);
+    ok(&apply(cluster, &last));
+    assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
+
+    // That has overtaken the bridge, so the rest is planned anew.
+    assert_exit(&apply(cluster, &last), 8);
+    assert_eq!(changes(cluster), [""; 0]);
+    assert_eq!([holders(&x), holders(&y)], ["ad", "d"]);
+}

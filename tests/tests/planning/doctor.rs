@@ -1,0 +1,95 @@
+//! `quorate doctor`, and the clients that may read what it reads.
+
+use super::*;
+
+/// Returns the subjects of the findings with this severity.
+fn subjects(report: &Value, severity: &str) -> Vec<String> {
+    let findings =
+        report["findings"].as_array().unwrap().iter().filter(|f| f["severity"] == severity);
+    let mut subjects: Vec<_> = findings.map(|f| f["about"].as_str().unwrap().to_owned()).collect();
+    subjects.sort();
+    subjects
+}
+
+fn backup(cluster: &Cluster) -> String {
+    let cards = [("dave", "CH"), ("erin", "IS"), ("frank", "NZ")].map(|(name, place)| {
+        let card = cluster.home(&format!("{name}.card")).display().to_string();
+        let line = format!("custodian keygen --name {name} --jurisdiction {place} --out {card}");
+        ok(&run(cluster, "operator-1", &line));
+        format!("{name} = '''\n{}'''\n", fs::read_to_string(card).unwrap())
+    });
+    format!("[backup]\nthreshold = 2\n[backup.custodians]\n{}", cards.concat())
+}
+
+fn unprotected_cluster_is_not_safe(cluster: &Cluster) {
+    write(cluster, "[accept]\n");
+    let output = run(cluster, "operator-1", "doctor FILE --check");
+    assert_exit(&output, 6);
+    assert!(output.stdout.starts_with(b"NOT SAFE"));
+    let report = ask(cluster, "doctor FILE");
+    let lacking = ["archive", "backup", "cooling-off", "coordinators", "kek", "refresh"];
+    assert_eq!(subjects(&report, "warning"), lacking);
+    let findings = report["findings"].as_array().unwrap();
+    let rank = |finding: &Value| {
+        ["critical", "warning", "notice"].iter().position(|s| finding["severity"] == *s)
+    };
+    assert!(
+        findings.iter().map(rank).is_sorted() && findings.last().unwrap()["severity"] == "notice"
+    );
+    assert!(findings.iter().all(|finding| !finding["mend"].as_str().unwrap().is_empty()));
+
+    write(cluster, "[accept]\nbackup = \" \"\n");
+    let refused = run(cluster, "operator-1", "doctor FILE");
+    assert_exit(&refused, 2);
+    assert!(stderr(&refused).contains("cluster.toml:2: a risk is accepted with a reason"));
+    // The second coordinator does not run, and an outage cannot be accepted.
+    let reasons = lacking.map(|risk| format!("{risk} = \"a trial\"\n"));
+    write(cluster, &format!("[accept]\n{}", reasons.concat()));
+    let report = ask(cluster, "doctor FILE");
+    assert_eq!(subjects(&report, "warning"), ["coordinators"]);
+    assert_eq!(report["accepted"][0]["reason"], "a trial");
+}
+
+#[test]
+fn doctor_names_risks_and_readers_only_read() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).log_filter("info").start();
+    unprotected_cluster_is_not_safe(cluster);
+
+    order(cluster, "cluster coordinator remove coordinator-2 --yes");
+    let rules = "[rules]\nreaders = [\"ci\"]\nrefresh_every = \"30d\"\ncooling_off = \"48h\"\n";
+    let accept = "[accept]\narchive = \"a trial\"\nkek = \"a trial\"\ncoordinators = \"a trial\"\n";
+    let key = "[keys.k]\nthreshold = 2\nclients = [\"app\"]\n";
+    let text = [rules, accept, key, &clients(cluster, &["ci", "app"]), &backup(cluster)].concat();
+    ok(&apply(cluster, &text));
+    until("the key is backed up", || {
+        run(cluster, "operator-1", "doctor FILE --check").status.success()
+    });
+    let report = json(&run(cluster, "ci", "--output json doctor FILE --check"));
+    assert_eq!(report["safe"], true);
+    assert_eq!(report["findings"], ask(cluster, "doctor FILE")["findings"]);
+    assert_exit(&run(cluster, "ci", "plan FILE --check"), 0);
+
+    write(cluster, &text.replace("[\"app\"]", "[\"app\", \"ci\"]"));
+    assert_exit(&run(cluster, "ci", "plan FILE --check"), 6);
+    let before = ask(cluster, "key list");
+    for line in [
+        "apply FILE --yes",
+        "key grant k --client ci",
+        "key create own",
+        "share refresh k --yes",
+        "freeze key k --reason none",
+    ] {
+        assert!(!run(cluster, "ci", line).status.success(), "{line}");
+    }
+    assert_eq!((ask(cluster, "key list"), ask(cluster, "order pending")), (before, json!([])));
+    let sealed = seal(cluster, "k");
+    assert!(opens(cluster, "app", &sealed) && !opens(cluster, "ci", &sealed));
+
+    let refused = run(cluster, "app", "plan FILE");
+    assert_exit(&refused, 3);
+    assert!(stderr(&refused).contains("among the file's `readers`"), "{}", stderr(&refused));
+    write(cluster, &text);
+    assert_exit(&run(cluster, "app", "doctor FILE --check"), 3);
+    ok(&apply(cluster, &text.replace("readers = [\"ci\"]", "readers = []")));
+    until("the reader is one no more", || run(cluster, "ci", "plan FILE").status.code() == Some(3));
+}

@@ -1,0 +1,50 @@
+//! The one rule that refreshes every key.
+
+use super::*;
+use std::collections::BTreeMap;
+
+/// Returns the epoch of each key version.
+fn epochs(cluster: &Cluster) -> BTreeMap<String, u64> {
+    let mut epochs = BTreeMap::new();
+    for key in ask(cluster, "share status")["keys"].as_array().unwrap() {
+        let version = format!("{} {}", key["key"].as_str().unwrap(), key["version"]);
+        epochs.insert(version, key["epoch"].as_u64().unwrap());
+    }
+    epochs
+}
+
+fn assert_all_are_refreshed(cluster: &Cluster, versions: &[&str]) {
+    let before = epochs(cluster);
+    assert_eq!(before.keys().collect::<Vec<_>>(), versions);
+    cluster.pass(Duration::from_secs(7 * 3600));
+    until("all are refreshed", || {
+        epochs(cluster).iter().all(|(version, now)| *now > before[version])
+    });
+}
+
+#[test]
+fn rule_covers_later_keys_and_outlasts_rosters() {
+    let cluster = &Cluster::of(3).threshold(2).operators(3).clocks().log_filter("info").start();
+    order(cluster, "key create early --client client");
+    let early = seal(cluster, "early");
+    let clients = clients(cluster, &["app"]);
+    let text = format!("[rules]\nrefresh_every = \"6h\"\n[defaults]\nthreshold = 2\n{clients}");
+    ok(&apply(cluster, &text));
+    assert_all_are_refreshed(cluster, &["early 1"]);
+
+    let more =
+        "[keys.later]\nclients = [\"app\"]\n[mandates.\"app/\"]\nclient = \"app\"\nquota = 1\n";
+    ok(&apply(cluster, &(text + more)));
+    order(cluster, "key rotate early");
+    ok(&run(cluster, "app", "key create app/own"));
+    let sealed = [("client", "early"), ("app", "later"), ("app", "app/own")];
+    let sealed = sealed.map(|(client, key)| (client, seal(cluster, key)));
+    let versions = ["app/own 1", "early 1", "early 2", "later 1"];
+    assert_all_are_refreshed(cluster, &versions);
+
+    order(cluster, "cluster operator remove operator-3 --yes");
+    assert_all_are_refreshed(cluster, &versions);
+    assert!(opens(cluster, "client", &early));
+    assert!(sealed.iter().all(|(client, sealed)| opens(cluster, client, sealed)));
+    assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 0);
+}

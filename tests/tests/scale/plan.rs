@@ -1,0 +1,35 @@
+//! Measures `quorate plan` against `quorate key list`.
+
+use super::{ask, seeded, setting};
+use quorate_tests::ok;
+use std::time::{Duration, Instant};
+
+const ROUNDS: usize = 9;
+
+/// `cargo build --release && cargo test --release -p quorate-tests plan_of_many -- --ignored --nocapture`
+///
+/// `QUORATE_KEYS` sets the size. The commands take turns, so that other load hits both alike.
+#[test]
+#[ignore = "measures; run in release on an idle machine"]
+fn plan_of_many_keys_against_their_list() {
+    let keys = setting("QUORATE_KEYS", 1000);
+    let cluster = seeded(keys);
+    let file = cluster.home("cluster.toml").display().to_string();
+    ok(&cluster.operator(&["plan", &file, "--export"]));
+    assert_eq!(std::fs::read_to_string(&file).unwrap().matches("[keys.").count() as u64, keys);
+    let mut times: [Vec<Duration>; 2] = Default::default();
+    for _ in 0..ROUNDS {
+        for (command, times) in
+            [&["key", "list"][..], &["plan", &file, "--check"]].iter().zip(&mut times)
+        {
+            let begun = Instant::now();
+            ask(&cluster, command);
+            times.push(begun.elapsed());
+        }
+    }
+    let [list, plan] = times.map(|mut times| *times.select_nth_unstable(ROUNDS / 2).1);
+    println!(
+        "{keys} keys: key list {list:.0?}, plan {plan:.0?}, ratio {:.2}",
+        plan.div_duration_f64(list)
+    );
+}
