@@ -23,6 +23,7 @@ use quorate_client::{
     Home,
     recovery::{Dealings, Folder, Proposal},
 };
+use quorate_crypto::IdentityKey;
 use quorate_recovery::{Remains, SignedBerth};
 use quorate_rpc::room::{Letters, Room, topic};
 use quorate_types::{
@@ -87,6 +88,7 @@ pub(super) async fn lead(cx: &Context, args: &RecoveryLead) -> Result<Report, Fa
     if home.cluster().roster().version < cluster.roster().version {
         collect_dealings(&mut meeting, &folder, &home).await?;
     }
+    await_new_coordinator(&meeting, &identity).await?;
     Box::pin(run_on_new_nodes(cx, &dir, &cluster, &mut meeting.room)).await?;
     let mut report = confirm(cx, RecoveryConfirm::new(&dir, args.yes, false)).await?;
     send_own(&mut meeting.room, &dir, &me, &["confirm/{}.qvol", "refresh/{}.qvol"])?;
@@ -167,7 +169,8 @@ async fn write_plan(
         text_file::write(&path, &armor::write(Title::COORDINATOR, &card))?;
         plan.coordinator_file.push(path);
     }
-    shown(plan::run(cx, &plan).await?.report())
+    // The plan is not in effect yet, which must not decide the exit code of the whole recovery.
+    shown(strict::watch(|| Box::pin(plan::run(cx, &plan))).await.0?.report())
 }
 
 /// Returns the new roster's chain, once a quorum has signed the plan.
@@ -235,6 +238,24 @@ async fn collect_dealings(
     flush(&mut meeting.room).await
 }
 
+/// Waits until a new coordinator's service has taken the place of its `join`, which only relays. Both answer
+/// at one address, but only the relay has the letters of that `join`.
+async fn await_new_coordinator(meeting: &Meeting, host: &IdentityKey) -> Result<(), Failure> {
+    for (coordinator, key) in meeting.guests(|guest| matches!(guest, Guest::Coordinator(..))) {
+        eprintln!("waiting until {} is started", coordinator.name());
+        let is_relay = |letters: &Letters| Some(letters.contains_key(&(key, topic::CARD.into())));
+        loop {
+            // A room remembers the letters that it has once fetched.
+            let mut room = Room::open(host, &meeting.invitations).map_err(failed)?;
+            if !room.wait(&|own| own == topic::CARD, is_relay).await.map_err(failed)? {
+                break;
+            }
+            tokio::time::sleep(timing::RECOVERY_POLL).await;
+        }
+    }
+    Ok(())
+}
+
 async fn run_on_new_nodes(
     cx: &Context,
     dir: &Path,
@@ -255,7 +276,7 @@ async fn run_on_new_nodes(
             tokio::time::sleep(timing::RECOVERY_POLL).await;
         }
     }
-    // A new coordinator answers again only when its service runs.
+    // A new coordinator has none of the earlier letters.
     flush(room).await?;
     for attempt in 1.. {
         match run::run(cx, &RecoveryRun::new(dir)).await.and_then(|report| shown(report.report())) {
@@ -292,10 +313,9 @@ pub(crate) async fn sign(
             )?;
             codes.push(berth.code().to_string());
         }
-        shown(
-            sign::run(cx, &RecoverySign::new(&dir, codes, args.accept_lost_keys, args.yes))?
-                .report(),
-        )?;
+        let signing = RecoverySign::new(&dir, codes, args.accept_lost_keys, args.yes);
+        // As in `write_plan`, only the confirmation decides the exit code.
+        shown(strict::watch(|| async { sign::run(cx, &signing) }).await.0?.report())?;
     }
     send_own(room, &dir, me, &["{}.signed.qvol"])?;
     eprintln!("waiting until the keys are back; then you confirm who may use them");
