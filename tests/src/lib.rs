@@ -23,7 +23,7 @@ mod tail;
 
 pub use admission::wait_for_room;
 pub use docker::base_image;
-pub use machines::{Machines, Ran};
+pub use machines::Machines;
 pub use network::{CENTRE, Cut, Network};
 pub use output::{json, ok, stderr};
 pub use plan::Plan;

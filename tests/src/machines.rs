@@ -1,9 +1,9 @@
 //! Machines of a walkthrough. Each is a set of namespaces: it has a network of its own on one bridge, and
 //! its own `/etc`, `/home`, `/root`, `/run`, `/usr/local/bin` and `/var/lib`.
 //!
-//! Three programs are stood in for. `scp` copies between the machines' folders, `cargo build` links the
-//! programs that the tests were built with, and `systemctl` is [`Machines::start`] and
-//! [`Machines::stop`], which follow the unit's file.
+//! Four programs are stood in for. `scp` copies between the machines' folders, `apt install` links a
+//! program that the tests were built with, `sudo` changes the user, and
+//! `systemctl` is [`Machines::start`] and [`Machines::stop`], which follow the unit's file.
 
 use crate::{binary, network::Namespace};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
@@ -11,9 +11,8 @@ use std::{
     collections::BTreeMap,
     ffi::OsStr,
     fs::{self, File, Permissions},
-    io::Write,
     os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
+    path::Path,
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
@@ -28,18 +27,9 @@ const PROGRAMS: [&str; 8] =
 const BUILT: &str = "/run/built";
 const DEPLOY: &str = "/run/deploy";
 /// How long one command may take, in seconds.
-const LONGEST_COMMAND: &str = "120";
+const LONGEST_COMMAND: &str = "600";
 /// How long a service may take to end, as the units say.
 const STOP: Duration = Duration::from_secs(30);
-
-/// The result of a command.
-#[derive(Debug)]
-pub struct Ran {
-    /// Whether it ended with 0.
-    pub success: bool,
-    /// Stdout and stderr, as a terminal shows them.
-    pub text: String,
-}
 
 /// Machines that reach one another by name.
 #[derive(Debug)]
@@ -85,59 +75,25 @@ impl Machines {
         Ok(Self { services: BTreeMap::new(), namespaces, _hub: hub, root })
     }
 
-    /// Runs a line of a shell on a machine, as root for `#`; variables that it exports stay. If something
-    /// is to be typed, the command has a terminal.
-    ///
-    /// # Panics
-    /// If no shell runs.
+    /// Returns a shell that runs a line on a machine, in root's home for `#`, at a terminal or without one.
     #[must_use]
-    pub fn run(&self, machine: &str, prompt: char, line: &str, typed: Option<&str>) -> Ran {
-        let dir = self.root.path().join(machine);
-        let (script, exported) = (dir.join("command.sh"), exported(&dir, prompt));
+    pub fn shell(&self, machine: &str, prompt: char, line: &str, has_terminal: bool) -> Command {
         let home = if prompt == '#' { "/root".into() } else { format!("/home/{machine}") };
-        let text = format!(
-            "exec 2>&1\nexport HOME={home}\ncd {home}\n[ ! -e '{exported}' ] || . '{exported}'\n\
-             {line}\ncode=$?\nexport -p > '{exported}'\nexit $code\n",
-            exported = exported.display()
-        );
-        fs::write(&script, text).expect("a script");
-
+        let text = format!("cd {home}\n{line}\n");
         let mut command = self.inside(machine);
         command.args(["timeout", "--foreground", "--kill-after=5", LONGEST_COMMAND]);
-        match typed {
-            None => command.arg("sh").arg(&script),
-            Some(_) => {
-                let shell = format!("sh {}", script.display());
-                command.args(["script", "-qec", &shell, "/dev/null"])
-            }
+        match has_terminal {
+            true => command.args(["script", "-qec", &text, "/dev/null"]),
+            false => command.args(["sh", "-c", &text]),
         };
         let programs = self.root.path().join("bin");
         let path = format!("{}:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", programs.display());
-        command.env("PATH", path).env("MACHINES", self.root.path()).env_remove("QUORATE_HOME");
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-        let mut child = command.spawn().expect("a shell runs");
-        let mut input = child.stdin.take().expect("stdin is piped");
-        // A command that has ended reads nothing.
-        let _ = input.write_all(typed.unwrap_or_default().as_bytes());
-        let out = child.wait_with_output().expect("it ends");
-        drop(input);
-        let text = String::from_utf8_lossy(&out.stdout).replace('\r', "");
-        Ran { success: out.status.success(), text }
+        command.env_clear().env("PATH", path).env("HOME", home).env("SHELL", "/bin/sh");
+        command.env("MACHINES", self.root.path());
+        command
     }
 
-    /// Sets a variable for all later commands of a machine.
-    ///
-    /// # Panics
-    /// If the machine's folder cannot be written to.
-    pub fn set(&self, machine: &str, name: &str, value: &str) {
-        for prompt in ['$', '#'] {
-            let path = exported(&self.root.path().join(machine), prompt);
-            let mut file = File::options().append(true).create(true).open(path).expect("a file");
-            writeln!(file, "export {name}='{value}'").expect("it can be written");
-        }
-    }
-
-    /// Starts a unit's program as systemd would: with its command and user, the folder of its state
+    /// Starts a unit's program as systemd would: with its command and user, the folders of its state
     /// handed over, and its credentials.
     ///
     /// # Errors
@@ -149,16 +105,23 @@ impl Machines {
         let setting = |key: &str| {
             text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap_or("")
         };
-        let (user, state) = (setting("User"), format!("/var/lib/{}", setting("StateDirectory")));
-        let credentials = format!("/run/credentials/{unit}.service");
-        let mut prepare = format!("install -d -m 0700 {state} {credentials} &&\n");
+        let (user, credentials) = (setting("User"), format!("/run/credentials/{unit}.service"));
+        let mut prepare = format!("set -e\ninstall -d -m 0700 -o {user} {credentials}\n");
         if let Some((name, path)) = setting("LoadCredential").split_once(':') {
-            prepare.push_str(&format!("install -m 0400 {path} {credentials}/{name} &&\n"));
+            prepare += &format!("install -m 0400 -o {user} {path} {credentials}/{name}\n");
         }
-        prepare.push_str(&format!("chown -R {user}: {state} {credentials}"));
-        let prepared = self.run(machine, '#', &prepare, None);
-        if !prepared.success {
-            return Err(prepared.text);
+        let folders = text.lines().filter_map(|line| line.strip_prefix("StateDirectory="));
+        for folder in folders.flat_map(str::split_whitespace) {
+            // Like systemd, this leaves the files alone if their folder has the right owner.
+            prepare += &format!(
+                "mkdir -p /var/lib/{folder}; cd /var/lib/{folder}; chmod 0700 .\n\
+                 [ $(stat -c %U .) = {user} ] || chown -R {user}: .\n"
+            );
+        }
+        let prepared = self.shell(machine, '#', &prepare, false).output();
+        let prepared = prepared.map_err(|e| e.to_string())?;
+        if !prepared.status.success() {
+            return Err(crate::stderr(&prepared));
         }
 
         let mut command = self.inside(machine);
@@ -272,26 +235,35 @@ fn address(at: usize) -> String {
     format!("10.78.0.{}", at + 10)
 }
 
-/// The variables that a machine's root or person has exported.
-fn exported(dir: &Path, prompt: char) -> PathBuf {
-    dir.join(if prompt == '#' { "exported-by-root" } else { "exported" })
-}
-
 /// Writes the programs that are stood in for.
 fn lay_programs(dir: &Path) {
     fs::create_dir_all(dir).expect("a folder");
-    let cargo = format!(
-        "#!/bin/sh\n[ \"$1\" = build ] || exit 1\nln -sfn {DEPLOY} deploy\nmkdir -p target/release\n\
-         ln -sf {BUILT}/quorate {BUILT}/quorate-node {BUILT}/quorate-coordinator target/release\n"
-    );
-    for (name, text) in [("cargo", cargo.as_str()), ("scp", SCP)] {
+    let apt = format!("#!/bin/sh\nbuilt={BUILT} deploy={DEPLOY}\n{APT}");
+    for (name, text) in [("apt", apt.as_str()), ("scp", SCP), ("sudo", SUDO)] {
         let path = dir.join(name);
         fs::write(&path, text).expect("a program");
         fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("its mode");
     }
 }
 
-/// `scp FROM... TO`, where machines are folders below `$MACHINES`. Of the programs it copies the links.
+/// `apt install ./NAME_VERSION.deb`: the program, and for a service its unit and the package's own script.
+const APT: &str = r#"set -eu
+name=${2#./}
+name=${name%%_*}
+ln -s "$built/$name" /usr/local/bin/
+[ -e "$deploy/systemd/$name.service" ] || exit 0
+install -D -t /etc/systemd/system "$deploy/systemd/$name.service"
+sed "s/@NAME@/$name/g" "$deploy/debian/postinst" | sh -s configure
+"#;
+
+/// `sudo -u USER COMMAND...`.
+const SUDO: &str = r#"#!/bin/sh
+user=$2
+shift 2
+exec setpriv --init-groups --reuid="$user" --regid="$user" "$@"
+"#;
+
+/// `scp FROM... TO`, where machines are folders below `$MACHINES`.
 const SCP: &str = r#"#!/bin/sh
 set -eu
 here() {

@@ -1,112 +1,105 @@
-//! `docs/deployment.md`, followed as a stranger would: each command is read from the page and run on the
-//! machine that the prompt names, and must show what the page shows.
+//! The commands of the manual's pages, and the founding with files of `docs/deployment.md`. Each command
+//! runs on the machine that its prompt names, and must show what the page shows.
 
-use quorate_tests::Machines;
-use std::{
-    fs,
-    path::Path,
-    time::{Duration, Instant},
+use crate::{
+    founding::{GUIDED_FOUNDING, reader::Reader},
+    holders::assert_has,
 };
+use quorate_tests::repository;
+use std::fs;
 
-/// How long the cluster may take to show what the page shows.
-const SOON: Duration = Duration::from_secs(90);
-/// How long the whole page may take, which needs half a minute on two idle cores.
-const LONGEST: Duration = Duration::from_secs(600);
-/// Commands of ours that found the cluster, from the first key to the first look at it.
+pub(crate) const NODES: [&str; 5] = ["node-1", "node-2", "node-3", "node-4", "node-5"];
+pub(crate) const INSTALL: &str = "1. Install";
+pub(crate) const USE: &str = "6. Encrypt and decrypt";
+const WITH_FILES: &str = "With files";
+/// The sections that a founding with files follows, in the order of reading.
+const ROUTE: [&str; 4] = [INSTALL, WITH_FILES, USE, "7. A node is lost"];
+/// Commands of ours that found the cluster with files, from the first key to the first look at it.
 const FOUNDING: usize = 15;
 
 /// A command with what stands below it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Step {
-    /// The line of the page, from 1.
-    at: usize,
     pub(crate) machine: String,
     /// `#` for root.
-    prompt: char,
+    pub(crate) prompt: char,
     pub(crate) command: String,
     shown: Vec<String>,
 }
 
 #[test]
 fn page_founds_a_working_cluster() {
-    let steps = steps(&page());
-    let names = machines(&steps);
-    let Some(mut machines) = Machines::named(&names) else { return };
-    let begun = Instant::now();
-    let mut founders: Vec<String> = Vec::new();
-    for step in &steps {
-        assert!(begun.elapsed() < LONGEST, "line {} is reached too late", step.at);
-        let on = names.iter().filter(|name| step.is_on(name));
-        for machine in on {
-            let text = follow(&mut machines, machine, step);
-            // Who reads the page puts these two lines in the place of $FOUNDERS.
-            if step.command.contains("operator keygen") && founders.len() < 2 {
-                founders.extend(text.lines().next().map(str::to_owned));
-                names.iter().for_each(|name| machines.set(name, "FOUNDERS", &founders.join(",")));
-            }
-        }
-    }
+    let others = ["alice", "bob", "carol", "shop", "payroll", "files"];
+    let Some(mut reader) = Reader::new(&others) else { return };
+    reader.follow(sections(&page("deployment"), &ROUTE));
+    let opened = reader.must("payroll", "scp shop:invoice.qrt . && quorate decrypt invoice.qrt");
+    assert_has(&opened, "joined cluster example; its fingerprint, to compare with an operator");
+    assert_has(&opened, "invoice 42: 1,200 EUR");
 }
 
 #[test]
 fn founding_takes_fifteen_commands() {
-    let steps = steps(&page());
-    let is_ours = |step: &&Step| step.command.starts_with("quorate");
-    let first_key = steps.iter().position(|step| step.command.contains("key create"));
-    let founding = &steps[..first_key.expect("the page makes a key")];
-    assert_eq!(founding.iter().filter(is_ours).count(), FOUNDING);
+    let steps = sections(&page("deployment"), &[WITH_FILES]);
+    let founding = steps.iter().take_while(|step| !step.command.contains("key create"));
+    let ours = founding.filter(|step| {
+        ["quorate", "sudo -u quorate"].iter().any(|ours| step.command.starts_with(ours))
+    });
+    assert_eq!(ours.flat_map(|step| stands_for(&step.machine, &[])).count(), FOUNDING);
 }
 
-fn page() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deployment.md");
-    fs::read_to_string(path).expect("the page")
+#[test]
+fn some_test_follows_every_command() {
+    let page = page("deployment");
+    let followed = sections(&page, &[ROUTE, GUIDED_FOUNDING].concat());
+    assert_eq!(followed.len(), console_steps(&page).len());
 }
 
-/// Runs a step on one machine until it shows what the page shows. Only looking may take several times.
-fn follow(machines: &mut Machines, machine: &str, step: &Step) -> String {
-    let begun = Instant::now();
-    let Step { at, command, .. } = step;
-    println!("{machine}{} {command}", step.prompt);
-    if let Some(unit) = command.strip_prefix("systemctl ") {
-        let done = match unit.split_whitespace().collect::<Vec<_>>()[..] {
-            ["enable", "--now", unit] | ["start", unit] => machines.start(machine, unit),
-            ["stop", unit] => machines.stop(machine, unit),
-            _ => Err("the test does not know this command".into()),
-        };
-        done.unwrap_or_else(|why| panic!("line {at}, on {machine}: {command}: {why}"));
-        return String::new();
-    }
-    let typed = step.shown.iter().any(|line| line.ends_with("[y/N] y")).then_some("y\n");
-    loop {
-        let ran = machines.run(machine, step.prompt, command, typed);
-        let missing = step.missing(&ran.text);
-        if ran.success && missing.is_none() {
-            return ran.text;
-        }
-        let looks = command == "quorate cluster status";
-        assert!(
-            looks && begun.elapsed() < SOON,
-            "line {at} of the page, on {machine}: {command}\nended well: {}; not shown: {missing:?}\n{}\n{}",
-            ran.success,
-            ran.text,
-            machines.logs()
-        );
-        std::thread::sleep(Duration::from_millis(500));
-    }
+pub(crate) fn page(name: &str) -> String {
+    fs::read_to_string(repository().join(format!("docs/{name}.md"))).expect("the page")
+}
+
+/// Returns the commands under these headings.
+pub(crate) fn sections(page: &str, titles: &[&str]) -> Vec<Step> {
+    let steps = |title: &&str| {
+        let mut sections = page.trim_start_matches("# ").split("\n## ");
+        let section = sections.find(|section| section.lines().next() == Some(title));
+        console_steps(section.unwrap_or_else(|| panic!("the page has no section `{title}`")))
+    };
+    titles.iter().flat_map(steps).collect()
+}
+
+/// Returns the machines that a prompt names, among all of a test.
+pub(crate) fn stands_for(prompt: &str, all: &[String]) -> Vec<String> {
+    let is_other =
+        |name: &&str| !["node-", "coordinator-", "files"].iter().any(|n| name.starts_with(n));
+    let names = match prompt {
+        "node-*" => NODES.to_vec(),
+        "kept-*" => NODES[3..].to_vec(),
+        "coordinator-*" => vec!["coordinator-1", "coordinator-2"],
+        "app-*" => vec!["shop", "payroll"],
+        "other-*" => all.iter().map(String::as_str).filter(is_other).collect(),
+        name => vec![name],
+    };
+    names.into_iter().map(str::to_owned).collect()
 }
 
 impl Step {
-    /// `node-*` is every machine whose name begins so.
-    fn is_on(&self, machine: &str) -> bool {
-        match self.machine.strip_suffix('*') {
-            Some(begin) => machine.starts_with(begin),
-            None => self.machine == machine,
-        }
+    pub(crate) fn without_comment(&self) -> &str {
+        self.command.split(" #").next().unwrap_or_default().trim_end()
+    }
+
+    /// Returns the exit code that the command's comment announces, or else 0.
+    pub(crate) fn exit_code(&self) -> i32 {
+        self.command.split_once("# exits with ").map_or(0, |(_, rest)| rest[..1].parse().unwrap())
+    }
+
+    pub(crate) fn prints_invitations(&self) -> bool {
+        self.shown.iter().any(|line| line.contains(" join qinv_"))
     }
 
     /// The first line of the page that a command did not print, in the page's order. `…` stands for
     /// anything, and so does white space.
-    fn missing(&self, printed: &str) -> Option<&String> {
+    pub(crate) fn missing(&self, printed: &str) -> Option<&String> {
         // What is typed is not shown behind the question.
         let printed = printed.replace("[y/N] ", "[y/N]\n");
         let mut printed = printed.lines().map(even);
@@ -133,23 +126,6 @@ fn even(line: &str) -> String {
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The machines that a page names, in its order.
-fn machines(steps: &[Step]) -> Vec<String> {
-    let mut names: Vec<String> = Vec::new();
-    for step in steps.iter().filter(|step| !step.machine.ends_with('*')) {
-        if !names.contains(&step.machine) {
-            names.push(step.machine.clone());
-        }
-    }
-    names
-}
-
-fn steps(page: &str) -> Vec<Step> {
-    let steps = console_steps(page);
-    assert!(steps.len() > 30, "the page has lost its commands");
-    steps
-}
-
 /// The commands in the page's `console` blocks.
 pub(crate) fn console_steps(page: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
@@ -168,14 +144,13 @@ pub(crate) fn console_steps(page: &str) -> Vec<Step> {
                 step.command.push_str(line.trim_start());
             }
             (_, Some((machine, prompt, command))) => steps.push(Step {
-                at,
                 machine: machine.to_owned(),
                 prompt,
                 command: command.to_owned(),
                 shown: Vec::new(),
             }),
             (Some(step), None) => step.shown.push(line.to_owned()),
-            (None, None) => panic!("line {at} of the page is no command: {line}"),
+            (None, None) => panic!("line {at} of the section is no command: {line}"),
         }
         goes_on =
             steps.last().is_some_and(|step| step.shown.is_empty() && step.command.ends_with('\\'));

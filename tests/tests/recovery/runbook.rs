@@ -7,7 +7,8 @@ use super::{
     wait_for_quarantine, wipe_servers,
 };
 use crate::{
-    deployment::console_steps,
+    deployment::{console_steps, sections},
+    founding::GUIDED_RECOVERIES,
     holders::{assert_has, copy, ends},
 };
 use quorate_tests::{Cluster, ok, stderr};
@@ -34,6 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 #[test]
 fn every_command_is_on_some_route() {
     let steps = ROUTES.iter().flat_map(|route| route.steps());
+    let steps = steps.chain(sections(&route::page(), &GUIDED_RECOVERIES));
     let followed: BTreeSet<String> = steps.map(|step| route::line(&step)).collect();
     let printed = console_steps(&route::page()).iter().map(route::line).collect();
     assert_eq!(followed, printed);
