@@ -69,6 +69,12 @@ pub(crate) struct Diagnosis {
 pub(crate) async fn run(cx: &Context, args: &Doctor) -> Result<Diagnosis, Failure> {
     let accept = accepted_risks(args.file.as_deref())?;
     let (operator, home) = (cx.reading_operator()?, cx.home_dir()?);
+    // Any other client sees a part of the cluster, and would take the rest for missing.
+    if let Err(error) = Box::pin(operator.setups()).await
+        && error.is_denied()
+    {
+        return Err(super::plan::denied(error));
+    }
     Ok(Diagnosis { check: args.check, ..Box::pin(diagnose(&operator, &home, &accept)).await })
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod file;
 mod state;
 mod wanted;
 
+pub(crate) use self::state::denied;
 use self::{describe::Row, draft::Draft, file::Source, state::State};
 use crate::{
     context::Context,

@@ -311,7 +311,8 @@ impl Key {
     }
 }
 
-fn denied(error: Error) -> Failure {
+/// Says who may read the whole cluster, if the error is a refusal.
+pub(crate) fn denied(error: Error) -> Failure {
     let is_denied = error.is_denied();
     Failure::from(error).reworded(|why| match is_denied {
         true => format!(
