@@ -76,9 +76,11 @@ impl Operator {
                 orders::losses(&scene, &set)
             }
             Papers::Plan(steps) => {
-                let mut found = Vec::new();
+                let (mut found, mut is_later) = (Vec::new(), false);
                 for step in steps {
-                    found.extend(Box::pin(self.consequences(&step.papers)).await);
+                    is_later |= step.awaits_effect;
+                    let own = Box::pin(self.consequences(&step.papers)).await;
+                    found.extend(own.into_iter().map(|loss| loss.in_step(is_later)));
                 }
                 found
             }
@@ -108,6 +110,16 @@ impl Operator {
 impl Consequence {
     fn new(who: impl fmt::Display, what: impl Into<String>, when: Onset) -> Self {
         Self { who: who.to_string(), what: what.into(), when, remedy: None }
+    }
+
+    /// Returns it for a step of a plan. One that awaits the effect of others takes nothing at once.
+    pub(crate) fn in_step(self, is_later: bool) -> Self {
+        match self.when {
+            Onset::AtOnce | Onset::DespiteWait if is_later => {
+                Self { when: Onset::WithEffect, ..self }
+            }
+            _ => self,
+        }
     }
 
     fn with_remedy(self, remedy: impl Into<String>) -> Self {

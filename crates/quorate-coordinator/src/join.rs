@@ -103,7 +103,7 @@ pub async fn join(
         server.drain().await;
     }
     println!(
-        "This coordinator belongs to {cluster_name}. Start it: systemctl enable --now quorate-coordinator"
+        "This coordinator belongs to {cluster_name}. Start it; with systemd: systemctl enable --now quorate-coordinator"
     );
     Ok(())
 }

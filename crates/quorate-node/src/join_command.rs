@@ -124,7 +124,9 @@ async fn found(
         .map_err(failed)?;
     room.send(topic::DONE, []);
     room.wait(&|_| false, |_| Some(())).await.map_err(failed)?;
-    println!("This node belongs to {name}. Start it: systemctl enable --now quorate-node");
+    println!(
+        "This node belongs to {name}. Start it; with systemd: systemctl enable --now quorate-node"
+    );
     Ok(())
 }
 

@@ -48,8 +48,9 @@ pub(crate) fn note_unsubmitted(papers: &Papers, proposal: Option<String>) {
         );
         return keep(NotInEffect { failure, proposal });
     }
+    let noun = if matches!(papers, Papers::Plan(_)) { "plan" } else { "order" };
     let text = format!(
-        "this order is not in effect yet: enough operators must first {next}. To stop a use \
+        "this {noun} is not in effect yet: enough operators must first {next}. To stop a use \
          meanwhile, one is enough: quorate freeze {target} --reason TEXT"
     );
     keep(NotInEffect { failure: Failure::with_code(code::PENDING, text), proposal });

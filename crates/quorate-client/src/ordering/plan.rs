@@ -14,7 +14,9 @@ impl Ordering<'_> {
     /// values yet; its submission does that.
     pub(super) async fn compare_plan(&self, steps: &[PlanStep], review: &mut Review) {
         let (mut earlier, mut new_keys) = (BTreeSet::<Hash>::new(), BTreeSet::new());
-        for PlanStep { papers, .. } in steps {
+        let mut is_later = false;
+        for PlanStep { papers, awaits_effect } in steps {
+            is_later |= awaits_effect;
             let alone = Review::new(papers.clone(), review.cluster.clone(), self.admin.now());
             let foreign = (!belongs(papers)).then(|| objection("it has an order that no plan has"));
             review.objection = review.objection.take().or(alone.objection).or(foreign);
@@ -36,7 +38,7 @@ impl Ordering<'_> {
             }
             let step = Box::pin(self.review(first)).await;
             review.objection = step.objection;
-            review.consequences.extend(step.consequences);
+            review.consequences.extend(step.consequences.into_iter().map(|c| c.in_step(is_later)));
             for warning in step.warnings {
                 if !review.warnings.contains(&warning) {
                     review.warnings.push(warning);

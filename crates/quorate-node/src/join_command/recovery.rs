@@ -35,7 +35,9 @@ pub(super) async fn join(
         deal(args, invitation, site, room).await?;
     }
     switch(home).map_err(|error| Failure::config(format!("{}: {error}", home.display())))?;
-    println!("The new node is in place. Start it: systemctl enable --now quorate-node");
+    println!(
+        "The new node is in place. Start it; with systemd: systemctl enable --now quorate-node"
+    );
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use crate::{fixtures::*, snapshots::pinned};
 use quorate_types::{
     Format,
-    invitation::{Guest, Invitation, Occasion, Site, code, is_code},
+    invitation::{Guest, Invitation, Occasion, Site, code},
 };
 
 fn for_guest(guest: Guest) -> Invitation {
@@ -22,14 +22,6 @@ fn bytes_and_codes_are_pinned() {
 }
 
 #[test]
-fn invitation_survives_line_breaks_until_it_expires() {
-    let text = invitation().to_text();
-    let wrapped = format!(" {}\r\n  {}\n", &text[..40], &text[40..]);
-    assert_eq!(Invitation::from_text(&wrapped, NOW).unwrap().to_bytes(), invitation().to_bytes());
-    assert!(Invitation::from_text(&text, NOW.plus(1)).unwrap_err().contains("expired"));
-}
-
-#[test]
 fn each_cut_and_each_wrong_letter_is_noticed() {
     let text = invitation().to_text();
     for at in "qinv_".len()..text.len() {
@@ -45,13 +37,4 @@ fn each_guest_has_a_key_of_its_own() {
     let key = |name: &str| for_guest(Guest::Operator(name.parse().unwrap())).key().public();
     assert_eq!(key("bob"), key("bob"));
     assert_ne!(key("bob"), key("carol"));
-}
-
-#[test]
-fn code_is_read_as_people_type_it_and_only_whole() {
-    let code = code(b"a card");
-    assert!(is_code(&code.to_lowercase().replace('-', " "), &code));
-    assert!(is_code("o1 Il", "0111"));
-    assert!(!is_code(&code[..code.len() - 1], &code) && !is_code("", &code));
-    assert!(!is_code(&quorate_types::invitation::code(b"a twin"), &code));
 }

@@ -96,9 +96,9 @@ async fn resume(cx: &Context, operator: &Operator, plan: &Pending) -> Result<boo
         // What cools off must not hold up a new withdrawal.
         Err(failure) if failure.code == code::WAITING => Ok(true),
         Err(failure) if failure.code != code::NO_QUORUM => {
-            eprintln!(
-                "warning: plan {id} cannot go on, so what is left is planned anew: {failure}"
-            );
+            let why = failure.to_string();
+            let why = why.split("; `quorate order approve").next().unwrap_or_default();
+            eprintln!("warning: plan {id} cannot go on, so what is left is planned anew: {why}");
             eprintln!("its author takes it off the list: quorate order reject {id} --reason TEXT");
             Ok(false)
         }

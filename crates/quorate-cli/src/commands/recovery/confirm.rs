@@ -118,7 +118,10 @@ fn restriction_lines(review: &Review, cluster: &Cluster) -> Vec<String> {
         ("in force before, and DROPPED", &found.dropped),
         ("given again or dropped by an earlier confirmation", &found.settled),
         ("ended, since their keys do not come back", &found.lapsed),
-        ("ended by the recovery; give them again with `quorate mandate`", &found.mandates),
+        (
+            "ended by the recovery; give them again with `quorate apply` or `quorate mandate`",
+            &found.mandates,
+        ),
     ] {
         lines.extend((!list.is_empty()).then(|| format!("{heading}:")));
         let described = list.iter().flat_map(|posting| postings::confirmed(posting, cluster));
