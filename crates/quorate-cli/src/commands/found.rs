@@ -97,8 +97,7 @@ pub(crate) async fn run(cx: &Context, args: &Found) -> Result<Report, Failure> {
     meeting.room.send(DESCRIPTION, description.text.clone());
     let cards = confirm_cards(&mut meeting.room, &description, founder, card).await?;
     // A repeated run must arrive at the roster that others may have signed.
-    let nonce = founding_nonce(hash32(Label::BOARD_HASH, &[b"QFND", &meeting.secret[..]]));
-    let mut signed = cards.sign(&description, (nonce, meeting.since), &key, args.yes)?;
+    let mut signed = cards.sign(&description, meeting.since, &key, args.yes)?;
     meeting.room.send(SIGNED, signed.to_bytes());
     let operators = meeting.guests(|guest| matches!(guest, Guest::Operator(_)));
     for (operator, letter) in meeting.collect(&operators, SIGNED, operators.len()).await? {
@@ -144,13 +143,14 @@ pub(super) async fn sign(
     let cards = confirm_cards(room, &description, &invitation.guest, card).await?;
     let draft = SignedRoster::from_bytes(&room.letter(host, SIGNED).await.map_err(failed)?)
         .map_err(Failure::verification)?;
-    let Roster { nonce, written_at, .. } =
+    let Roster { written_at, .. } =
         Roster::from_bytes(&draft.0.body).map_err(Failure::verification)?;
-    if cards.roster(&description, (nonce, written_at)).to_bytes() != draft.0.body
+    if cards.roster(&description, written_at).to_bytes() != draft.0.body
         || cards.keys.first() != Some(&host)
     {
         return Err(Failure::verification(
-            "the founder's roster has other cards than you have confirmed: nothing is signed",
+            "the founder's roster has other cards or settings than you have seen: nothing is signed. If the \
+             founder has changed the description, run this again",
         ));
     }
     if dir.join(CONFIG).exists() && cx.home()?.cluster().chain()[0].0.body != draft.0.body {
@@ -159,7 +159,7 @@ pub(super) async fn sign(
             dir.display()
         )));
     }
-    room.send(SIGNED, cards.sign(&description, (nonce, written_at), &key, args.yes)?.to_bytes());
+    room.send(SIGNED, cards.sign(&description, written_at, &key, args.yes)?.to_bytes());
     let text = room.letter(host, topic::ROSTER).await.map_err(failed)?;
     let whole = ClusterBundle::from_text(&String::from_utf8_lossy(&text))
         .map_err(Failure::verification)?
@@ -272,21 +272,24 @@ impl Cards {
         Some(party)
     }
 
-    fn roster(&self, description: &Description, (nonce, written_at): ([u8; 32], Millis)) -> Roster {
+    fn roster(&self, description: &Description, written_at: Millis) -> Roster {
+        // The nonce makes the signatures cover the settings that a roster has no field for.
+        let hash = hash32(Label::BOARD_HASH, &[b"QFND", description.text.as_bytes()]);
+        let nonce = founding_nonce(hash);
         description.roster(&self.keys, self.operators.clone(), nonce, written_at)
     }
 
     fn sign(
         &self,
         description: &Description,
-        draft: ([u8; 32], Millis),
+        written_at: Millis,
         key: &IdentityKey,
         yes: bool,
     ) -> Result<SignedRoster, Failure> {
-        let roster = self.roster(description, draft);
+        let roster = self.roster(description, written_at);
         roster.check().map_err(Failure::verification)?;
         let mut lines = summary(&roster);
-        lines.push(format!("  a key needs {} nodes", description.threshold));
+        lines.extend(description.settings(self.custodians.len()));
         review::ask(&lines, "Sign this cluster", yes)?;
         let mut signed = Signed::unsigned(roster.to_bytes());
         let fingerprint = quorate_types::roster::fingerprint(&signed.body);

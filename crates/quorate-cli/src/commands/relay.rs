@@ -57,8 +57,6 @@ pub(crate) struct Meeting {
     pub(crate) invitations: Vec<Invitation>,
     /// The time of the invitations.
     pub(crate) since: Millis,
-    /// What the invitations are derived from.
-    pub(crate) secret: Zeroizing<[u8; 32]>,
     file: PathBuf,
 }
 
@@ -102,13 +100,7 @@ impl Meeting {
                 invitation.to_text()
             ))?;
         }
-        Ok(Self {
-            room: Room::open(host, &invitations).map_err(failed)?,
-            invitations,
-            since,
-            secret,
-            file,
-        })
+        Ok(Self { room: Room::open(host, &invitations).map_err(failed)?, invitations, since, file })
     }
 
     /// Returns the file that a home has while a meeting is unfinished.

@@ -91,6 +91,13 @@ impl Proposal {
         Ok(Self { plan, unwritten: None })
     }
 
+    /// Returns whether the folder has this operator's signatures on the plan. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_signed_by(&self, folder: &Folder, operator: &quorate_crypto::PublicKey) -> bool {
+        self.plan.signers(&folder.signatures()).contains(operator)
+    }
+
     /// Returns the plan.
     #[must_use]
     pub fn plan(&self) -> &Plan {

@@ -26,6 +26,9 @@ pub(crate) async fn begin(
 ) -> Result<Report, Failure> {
     // Nobody should write down a seed for an invitation that no relay takes.
     flush(room).await?;
+    eprintln!(
+        "Each run makes a new seed. If you have a page from an earlier run for this cluster, ask the founder first."
+    );
     let card = new_card(name, place)?.to_bytes();
     room.send(topic::CARD, card.clone());
     print_line(format_args!(

@@ -227,6 +227,18 @@ impl Description {
         file.0
     }
 
+    /// Returns the lines for what a roster does not state.
+    pub(super) fn settings(&self, custodians: usize) -> Vec<String> {
+        let (needed, own) = (self.custodians_needed, self.own_nodes.join(", "));
+        let mut lines = vec![format!("  a key needs {} nodes", self.threshold)];
+        lines.extend(self.has_own_nodes().then(|| format!("  the owner's own nodes are {own}")));
+        lines
+            .extend((custodians > 0).then(|| {
+                format!("  any {needed} of {custodians} custodians can restore the keys")
+            }));
+        lines
+    }
+
     pub(super) fn has_own_nodes(&self) -> bool {
         !self.own_nodes.is_empty()
     }

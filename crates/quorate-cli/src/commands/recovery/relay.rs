@@ -303,10 +303,24 @@ pub(crate) async fn sign(
     // Each plan has a folder of its own, so that no file of an earlier one counts.
     let dir: PathBuf = home.dir().join(format!("recovery-{}", &invitation::code(&plan)[..4]));
     let is_plan = |topic: &str| topic == "file/plan.qvol" || topic.ends_with(".signed.qvol");
-    save(room, &dir, is_plan).await?;
+    let has_signature = |letters: &Letters| {
+        letters
+            .keys()
+            .any(|(from, topic)| *from == host && topic.ends_with(".signed.qvol"))
+            .then_some(())
+    };
+    room.wait(&is_plan, has_signature).await.map_err(failed)?;
+    room.save_files(&dir).map_err(failed)?;
     if !dir.join(format!("{me}.signed.qvol")).exists() {
-        let mut codes = Vec::new();
-        for berth in Proposal::read(&Folder::new(&dir), &home)?.plan().berths() {
+        let (folder, mut codes) = (Folder::new(&dir), Vec::new());
+        let proposal = Proposal::read(&folder, &home)?;
+        // Codes cover only the nodes. Coordinators and the choice of keys rest on the leader's signature.
+        if !proposal.is_signed_by(&folder, &host) {
+            return Err(Failure::verification(
+                "the plan that has arrived is not signed by the operator who invited you: nothing is signed",
+            ));
+        }
+        for berth in proposal.plan().berths() {
             relay::confirm(
                 &Guest::Node(Site::from(&berth.entry)),
                 &[invitation::code(&berth.code().0)],
