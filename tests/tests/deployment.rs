@@ -1,6 +1,8 @@
 //! The commands of the manual's pages, and the founding with files of `docs/deployment.md`. Each command
 //! runs on the machine that its prompt names, and must show what the page shows.
 
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
 use crate::{
     founding::{GUIDED_FOUNDING, reader::Reader},
     holders::assert_has,

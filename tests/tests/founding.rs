@@ -1,5 +1,7 @@
 //! Founding, renewal and recovery through a relay, by the commands of their pages.
 
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of `#[test]` functions")]
+
 mod codes;
 mod dialogue;
 pub(crate) mod reader;

@@ -141,7 +141,6 @@ impl World {
             receiving_seed: seed.as_ref(),
             request: bytes,
             repair: Repair { rule: self.refresh_rule, ..Repair::default() },
-            ..Findings::default()
         };
         Ok(perform_repairing(&me, &subject, &state, &request, findings, self.now, &mut self.rng))
     }

@@ -47,4 +47,10 @@ fn rule_covers_later_keys_and_outlasts_rosters() {
     assert!(opens(cluster, "client", &early));
     assert!(sealed.iter().all(|(client, sealed)| opens(cluster, client, sealed)));
     assert_exit(&run(cluster, "operator-1", "plan FILE --check"), 0);
+
+    let findings = || ask(cluster, "doctor FILE").to_string();
+    assert!(findings().contains("shares are refreshed every"), "{}", findings());
+    order(cluster, "share schedule later --every 10s --times 1 --yes");
+    until("doctor names the key", || findings().contains("is used up: later"));
+    assert!(!findings().contains("shares are refreshed every"));
 }

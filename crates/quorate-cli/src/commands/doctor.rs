@@ -3,6 +3,7 @@
 use super::{
     check::{CheckLevel, verdict},
     plan::{FILE, file::Source},
+    schedules::rule,
 };
 use crate::{
     context::Context,
@@ -15,12 +16,12 @@ use crate::{
 use clap::Args;
 use quorate_board::{Section, refresh};
 use quorate_client::{
-    Operator,
+    Error, Operator,
     admin::{Finding, Health, Severity, internal::identities::too_old},
     backup::{Arrangement, BackupState, Backups},
     board::Inbox,
 };
-use quorate_types::{Millis, NodeIndex, Roster, authority::query::Setup};
+use quorate_types::{KeyName, Millis, NodeIndex, Roster, authority::query::Setup};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -94,14 +95,19 @@ pub(crate) async fn diagnose(
     let (health, pending) = tokio::join!(Box::pin(admin.health()), Box::pin(inbox.findings()));
     let mut found = Box::pin(Safeguards::read(operator, &health, home)).await;
     found.unchecked.splice(..0, health.unchecked);
-    let mut all = [health.findings, pending, std::mem::take(&mut found.lacking)].concat();
-    all.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    // What is missing can be a choice. What the status reports is an event, except for a lone coordinator.
+    let is_choice = |finding: &Finding| {
+        ["coordinators", "operators"].contains(&finding.about)
+            && !finding.text.contains("not answer")
+    };
+    let events = health.findings.into_iter().chain(pending).map(|event| (is_choice(&event), event));
+    let lacking = std::mem::take(&mut found.lacking).into_iter().map(|finding| (true, finding));
+    let mut all: Vec<_> = events.chain(lacking).collect();
+    all.sort_by_key(|(_, finding)| std::cmp::Reverse(finding.severity));
     let mut accepted = Vec::new();
-    for finding in all {
-        // An outage is no risk that somebody has chosen.
-        let is_chosen =
-            finding.severity != Severity::Critical && !finding.text.contains("not answer");
-        match accept.get(finding.about).filter(|_| is_chosen) {
+    for (is_choice, finding) in all {
+        let may_be_accepted = is_choice && finding.severity != Severity::Critical;
+        match accept.get(finding.about).filter(|_| may_be_accepted) {
             Some(reason) => accepted.push((finding, reason.clone())),
             None => found.lacking.push(finding),
         }
@@ -124,9 +130,7 @@ impl Safeguards {
             Err(error) => found.unchecked.push(format!("could not check the backup: {error}")),
         }
         match board.map(|reading| refresh::interval(&reading.sheet())) {
-            Ok(Some(every)) => {
-                found.present.push(format!("shares are refreshed every {}", render::span(every)))
-            }
+            Ok(Some(every)) => found.refresh(every, Box::pin(rule::left_out(operator)).await),
             Ok(None) => found.warn(
                 "refresh",
                 "no rule refreshes the shares of all keys, so a thief can collect them slowly",
@@ -162,9 +166,25 @@ impl Safeguards {
         found
     }
 
+    fn refresh(&mut self, every: u32, left_out: Result<Vec<KeyName>, Error>) {
+        match left_out {
+            Ok(keys) if keys.is_empty() => {
+                self.present.push(format!("shares are refreshed every {}", render::span(every)));
+            }
+            Ok(keys) => {
+                let names = keys.iter().map(KeyName::as_str).collect::<Vec<_>>().join(", ");
+                let text = format!(
+                    "the rule does not refresh keys whose own schedule is used up: {names}"
+                );
+                self.warn("refresh", &text, "quorate share refresh KEY, once for each".into());
+            }
+            Err(error) => self.unchecked.push(format!("could not check the refreshes: {error}")),
+        }
+    }
+
     fn backup(&mut self, arrangement: &Arrangement, home: &Path, has_keys: bool) {
         let Some(account) = arrangement.current() else {
-            let mend = "each custodian runs quorate custodian keygen; add [backup] to the file, and quorate apply";
+            let mend = "quorate apply; if the file has no [backup] yet, each custodian first runs quorate custodian keygen";
             return self.warn("backup", "no backup: keys are lost with their nodes", mend.into());
         };
         // The status has a finding for a pause.
@@ -302,7 +322,7 @@ impl Safeguards {
 }
 
 fn rule(line: &str) -> String {
-    format!("put {line} under [rules] in the file, and quorate apply")
+    format!("quorate apply, with {line} under [rules] in the file")
 }
 
 impl Stamp {

@@ -26,7 +26,7 @@ use crate::{
 use clap::Args;
 use quorate_client::{
     Operator,
-    board::{Papers, Pending, PlanStep},
+    board::{Papers, Pending, PlanStep, Stage},
 };
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -178,9 +178,26 @@ impl Difference {
         lines
     }
 
+    /// Says how an unfinished plan stands to the file.
+    fn plan_line(&self, plan: &Pending) -> String {
+        let id = plan.short_id();
+        match plan.stage {
+            Stage::Open if self.rows_of(plan) == self.rows => {
+                format!("OPEN     plan {id} proposes this, and quorate apply approves it")
+            }
+            Stage::Open => format!(
+                "OPEN     plan {id} awaits signatures, and DIFFERS from this file: update the file, or read it with quorate order pending {id}"
+            ),
+            _ => format!(
+                "SIGNED   plan {id} is not finished: quorate apply continues it with its file, and quorate order veto {id} stops what waits"
+            ),
+        }
+    }
+
     fn report(&self) -> Report {
         let mut lines = describe::lines(&self.rows);
         lines.extend(self.notes());
+        lines.extend(self.state.plans.iter().take(NAMED).map(|plan| self.plan_line(plan)));
         match (self.rows.is_empty(), self.drift()) {
             (true, None) => lines.push("the cluster is as the file states it".into()),
             (true, Some(_)) => lines.push("nothing to propose".into()),

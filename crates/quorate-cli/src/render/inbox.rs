@@ -104,7 +104,7 @@ pub(crate) fn next_step(pending: &Pending, cluster: &Cluster) -> String {
         }
         (Stage::Open, _) if matches!(pending.papers, Papers::Plan(_)) => {
             format!(
-                "another operator runs quorate apply with the same file, or quorate order approve {id}"
+                "another operator runs quorate apply with the same file, or quorate order approve {id} --file cluster.toml"
             )
         }
         (Stage::Stale(reason), _) => reason.clone(),

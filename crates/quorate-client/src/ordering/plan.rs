@@ -84,7 +84,7 @@ impl Ordering<'_> {
         match Box::pin(self.submit_many(&open, KEYS_AT_ONCE)).await? {
             Outcome { receipt: Receipt::Many(mut tally), .. } if !tally.failed.is_empty() => {
                 let (key, _, error) = tally.failed.swap_remove(0);
-                tracing::warn!(target: "quorate_client::ordering", "the plan has stopped at {key}, and at {} more", tally.failed.len());
+                tracing::warn!(target: "quorate_client::ordering", "the plan has stopped at {key}; orders that failed: {}", tally.failed.len() + 1);
                 Err(error)
             }
             outcome => Ok(outcome.state),

@@ -8,7 +8,7 @@ use super::{
     state::{Key, State},
 };
 use crate::{
-    io::output::{terminal_width, wrapped},
+    io::output::{count, terminal_width, wrapped},
     render,
 };
 use quorate_board::{Notice, VerifiedPosting};
@@ -82,6 +82,13 @@ pub(super) fn lines(rows: &[Row]) -> Vec<String> {
 }
 
 impl Row {
+    /// Returns whether these rows have this change for all its keys.
+    pub(super) fn is_among(&self, rows: &[Self]) -> bool {
+        let same = || rows.iter().filter(|row| (row.verb, &row.what) == (self.verb, &self.what));
+        same().next().is_some()
+            && self.keys.iter().all(|key| same().any(|row| row.keys.contains(key)))
+    }
+
     pub(super) fn json(&self) -> Value {
         let change = self.verb.to_lowercase();
         json!({ "change": change, "what": self.what, "keys": self.keys, "waits_seconds": self.wait / 1000 })
@@ -95,7 +102,9 @@ impl Text {
         if at == self.rows.len() {
             self.rows.push(row);
         }
-        self.rows[at].keys.extend(key.map(ToString::to_string));
+        let keys = &mut self.rows[at].keys;
+        let key = key.map(ToString::to_string).filter(|key| keys.last() != Some(key));
+        keys.extend(key);
     }
 
     fn order(&mut self, order: &Order) {
@@ -125,7 +134,12 @@ impl Text {
                 let empty = || SetAccess { grants: Vec::new(), ..access.clone() };
                 let before =
                     self.state.keys.get(&access.name).map_or_else(empty, |key| key.access.clone());
-                self.grants(&before, access, self.state.rules.waits.of(Some(&access.name)));
+                let wait = self.state.rules.waits.of(Some(&access.name));
+                self.grants(&before, access, wait);
+                let others = self.state.keys.get(&access.name).map(|key| key.other_access.clone());
+                for other in others.into_iter().flatten() {
+                    self.other_versions(&other, &before, access, wait);
+                }
             }
             Action::SetGroup(group) => self.group(group),
             Action::RotateKey(rotate) => self.rotation(order, rotate),
@@ -208,7 +222,37 @@ impl Text {
             }
         }
         if !has_row && after.revision > 0 {
-            self.add("KEEPS", "the grants of".into(), key, 0);
+            self.add("KEEPS", "the newest version's grants, for all versions".into(), key, 0);
+        }
+    }
+
+    /// Adds what changes for versions whose own grants are not those of the newest.
+    fn other_versions(
+        &mut self,
+        own: &SetAccess,
+        newest: &SetAccess,
+        after: &SetAccess,
+        wait: u64,
+    ) {
+        let find = |access: &SetAccess, to: &Grantee| {
+            access.grants.iter().find(|grant| grant.to.matches(to)).map(conditions)
+        };
+        let key = Some(&after.name);
+        for grant in after.grants.iter().filter(|grant| find(newest, &grant.to).is_some()) {
+            let to = format!("{}{}", self.grantee(&grant.to), conditions(grant));
+            match find(own, &grant.to) {
+                None => self.add("GAINS", format!("{to}, also the other versions"), key, wait),
+                Some(old) if old == conditions(grant) => {}
+                Some(_) => self.add("SETS", format!("{to}, for all versions alike"), key, 0),
+            }
+        }
+        for old in &own.grants {
+            if find(after, &old.to).or(find(newest, &old.to)).is_none()
+                && !self.state.is_void(&old.to)
+            {
+                let what = format!("{}, the versions that it has", self.grantee(&old.to));
+                self.add("LOSES", what, key, 0);
+            }
         }
     }
 
@@ -298,7 +342,9 @@ impl Text {
         let (every, known) = (render::span(rotate.every), self.state.keys.get(name));
         // Rounded, since two drafts are some moments apart.
         let hours = |at: Millis| (at.0.saturating_sub(order.issued_at.0) + 1_800_000) / 3_600_000;
-        let mut what = format!("a new version every {every}, for {} d", hours(rotate.until) / 24);
+        let times = rotate.last_in_time().map_or(0, |last| last.get() + 1 - create.version.get());
+        let mut what =
+            format!("a new version every {every}, {}", count(times as usize, "time", "times"));
         if hours(rotate.from) != hours(order.issued_at.plus(u64::from(rotate.every) * 1000)) {
             what += &format!(", from {}", render::time(rotate.from));
         }
@@ -311,15 +357,18 @@ impl Text {
         }
         // Until a key's first order about access, each version has the grants of its own order.
         let first = known.map(|key| &key.access).filter(|access| access.revision == 0);
-        for grant in create
-            .grants
-            .iter()
-            .filter(|g| first.is_some_and(|a| a.grants_for(g.client).next().is_none()))
-        {
-            what += &format!(
-                ", ALSO FOR {}",
-                self.grantee(&Grantee::Client { client: grant.client, name: grant.name.clone() })
-            );
+        let had = |access: &SetAccess, new: &KeyGrant| {
+            let mut own = access.grants.iter().filter(|own| own.to.matches(&new.to));
+            own.any(|own| {
+                own.until.is_none() || new.until.is_some_and(|end| Some(end) <= own.until)
+            })
+        };
+        for grant in SetAccess::initial(create, order.issued_at).grants {
+            if first.is_some_and(|access| !had(access, &grant)) {
+                let end = grant.until.map(|end| format!(" until {:.10}", render::time(end)));
+                what +=
+                    &format!(", ALSO FOR {}{}", self.grantee(&grant.to), end.unwrap_or_default());
+            }
         }
         self.add(
             "SETS",
@@ -368,7 +417,7 @@ impl Text {
         );
         for card in generation.custodians() {
             what += &format!(
-                "\n{} ({}), seed {}",
+                "\n{} ({}), seed ID {}",
                 card.body().name,
                 card.body().jurisdiction,
                 &card.author().to_string()[..32]

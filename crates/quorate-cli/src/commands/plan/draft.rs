@@ -53,6 +53,8 @@ struct Drafter<'a> {
     draft: Draft,
     /// Whether the next step awaits the effect of those before it.
     awaits_effect: bool,
+    /// The number of steps that revoke clients. Other losses follow them.
+    revocations: usize,
 }
 
 pub(super) async fn draft(
@@ -78,6 +80,7 @@ pub(super) async fn draft(
         is_signed,
         draft,
         awaits_effect: false,
+        revocations: 0,
     };
     Box::pin(drafter.clients()).await?;
     drafter.rules_of_the_cluster()?;
@@ -106,6 +109,7 @@ impl Drafter<'_> {
             stream::iter(leaving.map(|client| admin.revoke_client(*client))).buffered(AT_ONCE);
         let orders = orders.try_collect().await?;
         self.orders(orders);
+        self.revocations = self.draft.steps.len();
         let new = self.wanted.clients.iter().filter(|(_, key)| !state.clients.contains_key(key));
         let orders = new.map(|(name, key)| operator.draft_client(name.clone(), *key, life));
         let orders = stream::iter(orders).buffered(AT_ONCE).try_collect().await?;
@@ -124,6 +128,10 @@ impl Drafter<'_> {
                 )),
                 Some(_) => {}
                 None => {
+                    if let Some(owner) = self.state.owner_of_alias(name) {
+                        let text = format!("{name} is an alias of key {owner}: write [keys.\"{owner}\"]");
+                        return Err(self.mistake(&key.at, text));
+                    }
                     let (mut head, mut first_number) = (Hash::default(), 1);
                     if self.state.unfinished.contains(name) {
                         let heads = self.operator.heads(Some(name)).await?;
@@ -184,9 +192,11 @@ impl Drafter<'_> {
                 continue;
             }
             let schedule = key.rotate_every.map(|every| {
-                let until = now().plus(SCHEDULE_DAYS * Millis::DAY);
+                // One reading of the clock, so that two drafts have the same number of versions.
+                let at = now();
+                let until = at.plus(SCHEDULE_DAYS * Millis::DAY);
                 let mut schedule =
-                    RotationSchedule::new(now().plus(u64::from(every) * 1000), every, until);
+                    RotationSchedule::new(at.plus(u64::from(every) * 1000), every, until);
                 if let Some(state::Key { create, .. }) = known {
                     let tolerance = &mut schedule.version.tolerance;
                     tolerance.allow_absent =

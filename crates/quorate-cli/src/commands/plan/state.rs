@@ -41,6 +41,8 @@ pub(super) struct State {
     pub(super) waiting: Vec<Waiting>,
     /// The steps of signed plans that follow once that is in effect.
     queued: Vec<Papers>,
+    /// The plans that await signatures, or their last steps.
+    pub(super) plans: Vec<Pending>,
     pub(super) silent: Vec<NodeIndex>,
 }
 
@@ -49,9 +51,13 @@ pub(super) struct Key {
     /// The terms of its newest version, with today's committee.
     pub(super) create: CreateKey,
     pub(super) access: SetAccess,
+    /// Until a key's first order about access, each version has the grants of its own order. These are the
+    /// ones that differ from `access`, also of versions to come.
+    pub(super) other_access: Vec<SetAccess>,
     /// Whether the holder of a mandate has made it.
     pub(super) is_an_applications: bool,
     pub(super) is_deleted: bool,
+    pub(super) aliases: Vec<KeyName>,
     /// Its schedule of versions, and whether that still runs.
     pub(super) rotation: Option<(RotateKey, bool)>,
 }
@@ -119,7 +125,12 @@ impl State {
             state.take(&operator.current(&subject).await?.value);
         }
         state.waiting = cooling.orders.into_iter().filter(Waiting::is_open).collect();
-        state.queued = proposed?.orders.iter().flat_map(|plan| state.held_up(plan)).collect();
+        state.plans = proposed?.orders;
+        state.plans.retain(|pending| {
+            matches!(pending.papers, Papers::Plan(_))
+                && matches!(pending.stage, Stage::Open | Stage::Ready)
+        });
+        state.queued = state.plans.iter().flat_map(|plan| state.held_up(plan)).collect();
         Ok(state)
     }
 
@@ -159,6 +170,7 @@ impl State {
             backup: None,
             waiting: Vec::new(),
             queued: Vec::new(),
+            plans: Vec::new(),
             silent,
         };
         let mut holders = BTreeSet::new();
@@ -180,6 +192,7 @@ impl State {
             }
         }
         orders.iter().for_each(|order| state.take_order(order.order()));
+        orders.iter().for_each(|order| state.take_other_access(order.order()));
         let is_unborn = |name: &KeyName, key: &Key| !keys.contains_key(name) && !key.is_deleted;
         state.unfinished =
             state.keys.iter().filter(|(n, k)| is_unborn(n, k)).map(|(n, _)| n.clone()).collect();
@@ -193,6 +206,29 @@ impl State {
             }
         }
         state
+    }
+
+    fn take_other_access(&mut self, order: &Order) {
+        let create = match &order.action {
+            Action::RotateKey(rotate) => Some(&rotate.create).filter(|_| rotate.times > 0),
+            action => action.create_key(),
+        };
+        let Some(create) = create else { return };
+        if let Some(key) = self.keys.get_mut(&create.name).filter(|key| key.access.revision == 0) {
+            let own = SetAccess::initial(create, order.issued_at);
+            if own != key.access && !key.other_access.contains(&own) {
+                key.other_access.push(own);
+            }
+        }
+    }
+
+    /// Returns whether some client has one version of a key on other terms than another.
+    pub(super) fn has_uneven_access(&self, key: &Key) -> bool {
+        let acting = |access: &SetAccess| -> Vec<_> {
+            let grants = access.grants.iter().filter(|grant| !self.is_void(&grant.to));
+            grants.map(|grant| (grant.to.clone(), grant.until)).collect()
+        };
+        key.other_access.iter().any(|other| acting(other) != acting(&key.access))
     }
 
     /// Returns the state once all that cools off, and what is signed to follow it, has taken effect.
@@ -246,8 +282,12 @@ impl State {
     fn take(&mut self, action: &Action) {
         let key = action.key().and_then(|name| self.keys.get_mut(name));
         match (action, key) {
-            (Action::SetAccess(access), Some(key)) => key.access = access.clone(),
-            (Action::SetKeyState(state), Some(key)) => key.is_deleted = state.deletion.is_some(),
+            (Action::SetAccess(access), Some(key)) => {
+                (key.access, key.other_access) = (access.clone(), Vec::new());
+            }
+            (Action::SetKeyState(state), Some(key)) => {
+                (key.is_deleted, key.aliases) = (state.deletion.is_some(), state.aliases.clone());
+            }
             (Action::SetGroup(group), _) => {
                 for member in group.members.iter().filter(|m| !self.revoked.contains_key(&m.client))
                 {
@@ -280,6 +320,12 @@ impl State {
         }
     }
 
+    pub(super) fn owner_of_alias(&self, alias: &KeyName) -> Option<&KeyName> {
+        let owner =
+            self.keys.iter().find(|(_, key)| !key.is_deleted && key.aliases.contains(alias));
+        owner.map(|(name, _)| name)
+    }
+
     /// Returns whether a grant or a membership is of a revoked client, for whom it does nothing.
     pub(super) fn is_void(&self, to: &Grantee) -> bool {
         matches!(to, Grantee::Client { client, .. } if self.revoked.contains_key(client))
@@ -304,8 +350,10 @@ impl Key {
         Self {
             create: create.clone(),
             access,
+            other_access: Vec::new(),
             is_an_applications: false,
             is_deleted: false,
+            aliases: Vec::new(),
             rotation: None,
         }
     }

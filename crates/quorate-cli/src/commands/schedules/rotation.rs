@@ -87,8 +87,7 @@ impl RotationStatus {
                 render::span(repeat.every),
                 render::time(repeat.until)
             ),
-            None => "no refresh schedule covers the versions to come: see --refresh-every of \
-                     `quorate key schedule-rotation`"
+            None => "no refresh schedule covers the versions to come; the cluster's rule does, if it has one"
                 .into(),
         })
     }

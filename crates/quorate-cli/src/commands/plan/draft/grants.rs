@@ -18,9 +18,10 @@ use std::{collections::BTreeMap, ops::Range};
 
 const STEPS: usize = 6;
 const BRIDGE: usize = 1;
+const TARGET: usize = 4;
 const FINISH: usize = 5;
 
-const HELD_BACK: &str = "the file changes grants that still cool off, so only its withdrawals are planned: apply it \
+const HELD_BACK: &str = "the file changes grants that still cool off, so of its changes to grants only losses are planned: apply it \
                          again once they are done, and end what it no longer gives with quorate order veto ID";
 
 type Created = BTreeMap<KeyName, state::Key>;
@@ -62,6 +63,14 @@ impl<'a> Drafter<'a> {
                 chains.iter_mut().filter_map(|chain| chain[step].take()).collect();
             self.awaits_effect |= step == FINISH && !orders.is_empty();
             let has_bridges = step == BRIDGE && !orders.is_empty();
+            if step == 0 && !orders.is_empty() {
+                // Nothing that can wait or fail stands before a loss.
+                let awaits_effect = std::mem::take(&mut self.awaits_effect);
+                self.orders(orders);
+                self.draft.steps[self.revocations..].rotate_right(1);
+                self.awaits_effect = awaits_effect;
+                continue;
+            }
             self.orders(orders);
             self.awaits_effect |= has_bridges;
         }
@@ -137,7 +146,7 @@ impl<'a> Drafter<'a> {
     fn changes(&self, sides: &Sides<'_>, created: &Created) -> Vec<Chain> {
         let chains = self.chains(self.state, created, [sides, sides], true);
         let has_bridges = chains.iter().any(|chain| chain.steps[BRIDGE].is_some());
-        if has_bridges && self.state.rules.waits.longest() > 0 {
+        if !created.is_empty() || has_bridges && self.state.rules.waits.longest() > 0 {
             self.chains(self.state, created, [sides, &sides.without_losses()], true)
         } else {
             chains
@@ -165,9 +174,18 @@ impl<'a> Drafter<'a> {
                     .then_some(Action::SetAccess(next))
             };
             let losses = step(narrower.clone());
+            let mut steps = [losses, step(bridged), step(narrowed), None, step(target), step(last)];
+            // The file states one list for all versions. A schedule would also extend a version's own grants.
+            let would_extend = known.access.revision == 0
+                && self.wanted.keys[name].rotate_every.is_some()
+                && old.grants.iter().any(|grant| grant.until.is_some());
+            if steps.iter().all(Option::is_none) && (would_extend || state.has_uneven_access(known))
+            {
+                steps[TARGET] = Some(Action::SetAccess(value));
+            }
             chains.push(Chain {
                 value: Action::SetAccess(known.access.clone()),
-                steps: [losses, step(bridged), step(narrowed), None, step(target), step(last)],
+                steps,
                 at: self.wanted.keys[name].at.clone(),
                 is_new: created.contains_key(name),
             });
