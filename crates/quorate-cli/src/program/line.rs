@@ -193,6 +193,7 @@ mod tests {
             "share drain index",
             "share drain to",
             "freeze dealings index",
+            "recovery lead without",
             "recovery plan without",
             "canary appoint index",
             "canary sign index",
