@@ -99,7 +99,7 @@ impl WebTarget {
         let authority = authority.ok_or(WebError::Url)?;
         let (tls, usual_port) = match uri.scheme_str() {
             Some("http") => (None, 80),
-            Some("https") => (Some(connector(ca_file)?), 443),
+            Some("https") => (Some(Arc::new(client_tls(ca_file)?).into()), 443),
             _ => return Err(WebError::Url),
         };
         // A port that is out of range must not fall back to the usual one.
@@ -311,7 +311,13 @@ fn broken(error: impl fmt::Display) -> WebError {
     WebError::Connection(error.to_string())
 }
 
-fn connector(ca_file: Option<&Path>) -> Result<TlsConnector, WebError> {
+/// Returns the TLS settings for a server outside the cluster, with the trust of [`WebTarget::new`].
+/// Not a stable interface.
+///
+/// # Errors
+/// [`WebError::Roots`].
+#[doc(hidden)]
+pub fn client_tls(ca_file: Option<&Path>) -> Result<ClientConfig, WebError> {
     // The first that applies: the given file, OpenSSL's variable, the system's bundle.
     let path = (ca_file.map(Path::to_owned))
         .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from))
@@ -332,7 +338,7 @@ fn connector(ca_file: Option<&Path>) -> Result<TlsConnector, WebError> {
         .map_err(broken)?
         .with_root_certificates(roots)
         .with_no_client_auth();
-    Ok(Arc::new(config).into())
+    Ok(config)
 }
 
 /// The most addresses of one name that are tried.
