@@ -1,0 +1,161 @@
+//! A copy as a file of JSON lines: the head, the records, and an end that vouches for both.
+//!
+//! The end has a hash of all before it. If the head has a key, the hash's tag follows.
+
+use super::Needs;
+use crate::{
+    error::Error,
+    head::{HEAD, Head, Tagger},
+    record::{MAX_RECORD, MAX_REVISION, Record},
+};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use quorate_host::durable;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::{
+    fs::{self, File},
+    io::{self, BufRead, BufReader, BufWriter, Read, Write},
+    path::{Path, PathBuf},
+};
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Line {
+    QuorateStoreV1 { head: Head, revision: u64 },
+    Record { name: String, value: String },
+    Needs(Needs),
+    End(String),
+}
+
+/// A file that is being read. Nothing in it is trustworthy before [`Reader::finish`].
+pub(super) struct Reader {
+    pub(super) path: PathBuf,
+    lines: BufReader<File>,
+    number: usize,
+    hash: Sha256,
+    needs: Needs,
+}
+
+/// A file that is being written, under another name until it is whole.
+pub(super) struct Writer {
+    path: PathBuf,
+    draft: PathBuf,
+    lines: BufWriter<File>,
+    hash: Sha256,
+}
+
+impl Reader {
+    /// Returns the reader with the file's head and revision.
+    pub(super) fn open(path: &Path) -> Result<(Self, Head, u64), Error> {
+        let lines = BufReader::new(File::open(path).map_err(|error| Error::io(path, &error))?);
+        let (hash, needs) = Default::default();
+        let mut this = Self { path: path.to_owned(), lines, number: 0, hash, needs };
+        let Ok(Line::QuorateStoreV1 { head, revision: revision @ ..MAX_REVISION }) = this.line()
+        else {
+            return Err(Error::damaged(
+                path.display(),
+                "this is no copy of a store in UTF-8, or one from a later release",
+            ));
+        };
+        Ok((this, Head::parse(&head.to_bytes(), path.display())?, revision))
+    }
+
+    pub(super) fn next(&mut self) -> Result<Option<Record>, Error> {
+        match self.line()? {
+            Line::Record { name, value } => {
+                let value = BASE64_STANDARD.decode(value).map_err(|_| self.damaged())?;
+                Ok(Some(Record { name, value }))
+            }
+            Line::Needs(needs) => {
+                self.needs = needs;
+                Ok(None)
+            }
+            _ => Err(self.damaged()),
+        }
+    }
+
+    /// Reads the end, and returns the key versions that the copy needs. Without a `tagger`, the
+    /// hash shows only that the file has not been damaged.
+    pub(super) fn finish(mut self, tagger: Option<&Tagger>) -> Result<Needs, Error> {
+        let hash = self.hash.clone().finalize();
+        let Line::End(end) = self.line()? else { return Err(self.damaged()) };
+        let end = hex::decode(end).unwrap_or_default();
+        let (stated, tag) = end.split_at(end.len().min(hash.len()));
+        if *stated != hash[..] || tagger.is_some_and(|tagger| !tagger.verifies(HEAD, &hash, tag)) {
+            return Err(Error::damaged(self.path.display(), "the copy was altered"));
+        }
+        Ok(self.needs)
+    }
+
+    fn line(&mut self) -> Result<Line, Error> {
+        let mut text = Vec::new();
+        // Editors and transfers add empty lines, carriage returns and a byte-order mark.
+        while text.trim_ascii().is_empty() {
+            text.clear();
+            self.number += 1;
+            let length = (&mut self.lines).take(MAX_LINE).read_until(b'\n', &mut text);
+            if length.map_err(|error| Error::io(&self.path, &error))? == 0 {
+                return Err(Error::damaged(self.path.display(), "the copy is cut short"));
+            }
+        }
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text).trim_ascii();
+        hash_line(&mut self.hash, text);
+        serde_json::from_slice(text).map_err(|_| self.damaged())
+    }
+
+    fn damaged(&self) -> Error {
+        Error::damaged(self.path.display(), format!("line {} is damaged or cut short", self.number))
+    }
+}
+
+impl Writer {
+    pub(super) fn create(path: &Path, head: &Head, revision: u64) -> Result<Self, Error> {
+        let mut draft = path.as_os_str().to_owned();
+        draft.push(format!(".{:08x}.tmp", rand::random::<u32>()));
+        let draft = PathBuf::from(draft);
+        let file = durable::create(&draft, 0o600).map_err(|error| Error::io(path, &error))?;
+        let mut this =
+            Self { path: path.to_owned(), draft, lines: BufWriter::new(file), hash: Sha256::new() };
+        this.line(&Line::QuorateStoreV1 { head: head.clone(), revision })?;
+        Ok(this)
+    }
+
+    pub(super) fn add(&mut self, record: Record) -> Result<(), Error> {
+        self.line(&Line::Record { name: record.name, value: BASE64_STANDARD.encode(record.value) })
+    }
+
+    pub(super) fn finish(&mut self, needs: &Needs, tagger: Option<&Tagger>) -> Result<(), Error> {
+        self.line(&Line::Needs(needs.clone()))?;
+        let hash = self.hash.clone().finalize();
+        let tag = tagger.map(|tagger| tagger.tag(HEAD, &hash)).unwrap_or_default();
+        self.line(&Line::End(hex::encode([&hash[..], &tag].concat())))?;
+        let mut publish = || -> io::Result<()> {
+            self.lines.flush()?;
+            self.lines.get_ref().sync_all()?;
+            fs::rename(&self.draft, &self.path)?;
+            durable::sync_name(&self.path)
+        };
+        publish().map_err(|error| Error::io(&self.path, &error))
+    }
+
+    fn line(&mut self, line: &Line) -> Result<(), Error> {
+        let text = serde_json::to_string(line).expect("its keys are text");
+        hash_line(&mut self.hash, text.as_bytes());
+        writeln!(self.lines, "{text}").map_err(|error| Error::io(&self.path, &error))
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        // After the rename there is no such file.
+        let _ = fs::remove_file(&self.draft);
+    }
+}
+
+fn hash_line(hash: &mut Sha256, text: &[u8]) {
+    hash.update(text);
+    hash.update(b"\n");
+}
+
+/// Bytes of a line: the largest record in base64, and its name.
+const MAX_LINE: u64 = MAX_RECORD as u64 * 4 / 3 + 4096;

@@ -1,0 +1,199 @@
+//! The check that an answer comes from the store that this place has had before.
+
+use super::{Backend, Missing, Store};
+use crate::{
+    error::Error,
+    folder::{Folder, blocking},
+    head::{HEAD, Head, StoreKey, Tagger},
+    marker::Seen,
+    record::{Change, Snapshot},
+    timing::{TURN_WAIT, UNWRAP_PAUSE},
+};
+use quorate_host::sync;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// What this process knows of its store.
+#[derive(Default)]
+pub(super) struct Known {
+    /// The marker's content at first, and then the newest answer's.
+    pub(super) seen: Option<Seen>,
+    /// What the marker says, or should have said if it could not be written.
+    pub(super) marked: Option<Seen>,
+    /// The head that was last admitted, with the key of its tags.
+    opened: Option<(Vec<u8>, Option<Arc<Tagger>>)>,
+    /// A store that has gone back stays refused, even when other writers raise its revision again.
+    setback: Option<Error>,
+}
+
+impl Known {
+    pub(super) fn new(marked: Option<Seen>) -> Self {
+        Self { seen: marked.clone(), marked, ..Self::default() }
+    }
+}
+
+impl Store {
+    /// Returns the revision that any answer must have which is asked for from now on.
+    pub(super) fn floor(&self) -> u64 {
+        sync::lock(&self.0.known).seen.as_ref().map_or(0, |seen| seen.revision)
+    }
+
+    /// Checks an answer's head, and returns the key of its tags.
+    pub(super) async fn admit(
+        &self,
+        answer: &Snapshot,
+        floor: u64,
+    ) -> Result<Option<Arc<Tagger>>, Error> {
+        let Some(bytes) = &answer.head else { return self.admit_headless().map(|()| None) };
+        let tagger = match self.opened(bytes) {
+            Some(tagger) => tagger,
+            None => self.open(bytes).await?,
+        };
+        let mut known = sync::lock(&self.0.known);
+        if answer.revision < floor {
+            let now = answer.revision;
+            let fault = format!("has gone back in time, from revision {floor} to {now}");
+            known.setback = Some(self.lost(&fault, "restore its newest state"));
+        }
+        if let Some(seen) = &mut known.seen {
+            seen.revision = seen.revision.max(answer.revision);
+        }
+        known.setback.clone().map_or(Ok(tagger), Err)
+    }
+
+    /// Notes the revision of this process's own commit.
+    pub(super) fn advance(&self, revision: u64) {
+        if let Some(seen) = &mut sync::lock(&self.0.known).seen {
+            seen.revision = seen.revision.max(revision);
+        }
+    }
+
+    /// Brings the marker up to date. A gateway with a read-only home serves without one.
+    pub fn mark(&self) {
+        let Some(marker) = &self.0.marker else { return };
+        let (seen, is_first) = {
+            let mut known = sync::lock(&self.0.known);
+            let Some(seen) = known.seen.clone().filter(|seen| known.marked.as_ref() != Some(seen))
+            else {
+                return;
+            };
+            let is_first = known.marked.as_ref().is_none_or(|marked| marked.id != seen.id);
+            known.marked = Some(seen.clone());
+            (seen, is_first)
+        };
+        if let Err(error) = blocking(|| marker.write(seen))
+            && is_first
+        {
+            tracing::warn!(%error, "without a marker, a lost store looks like a first start: give --state");
+        }
+    }
+
+    /// Returns whether a place without a head may get one.
+    pub(super) fn may_create(&self) -> bool {
+        let known = sync::lock(&self.0.known);
+        match self.0.missing {
+            Missing::Refuse | Missing::Ignore => false,
+            Missing::Adopt | Missing::Create => known.seen.is_none(),
+            Missing::Replace => known.opened.is_none(),
+        }
+    }
+
+    /// Gives the place a head, unless another process has just done so.
+    pub(super) async fn create(&self) -> Result<(), Error> {
+        let place = &self.0.location;
+        let mut head = Head::new(None);
+        match &self.0.backend {
+            Backend::Folder(folder) => {
+                if self.0.missing != Missing::Adopt {
+                    blocking(|| folder.create())?;
+                }
+                // A folder of an earlier release may be read-only, and then serves without a head.
+                if let Err(error) = name_folder(folder, &head).await {
+                    tracing::debug!(%error, "cannot write the head of a store");
+                }
+            }
+            Backend::Database(database) => {
+                let tagger =
+                    StoreKey::required(self.0.key.as_ref(), place)?.equip(&mut head).await?;
+                let mut connection = database.connect().await?;
+                if connection.begin_creation().await? {
+                    connection.write(&[Change::put(HEAD, head.to_bytes())], &tagger, 0).await?;
+                    connection.commit().await?;
+                }
+            }
+        }
+        let mut known = sync::lock(&self.0.known);
+        if self.0.missing == Missing::Replace
+            && known.opened.is_none()
+            && known.seen.take().is_some()
+        {
+            tracing::warn!(store = %place, "the store was lost, and a new one has begun");
+        }
+        Ok(())
+    }
+
+    fn admit_headless(&self) -> Result<(), Error> {
+        let place = &self.0.location;
+        if sync::lock(&self.0.known).seen.is_some() {
+            return Err(self.lost("has lost its store", "mount or restore it"));
+        }
+        match (self.0.missing, place.path()) {
+            (Missing::Ignore, Some(_)) => Ok(()),
+            (Missing::Adopt | Missing::Create | Missing::Replace, Some(path)) if path.is_dir() => {
+                Ok(())
+            }
+            _ => Err(Error::Lost(format!(
+                "{place} is no store: restore it, or at the first start run `quorate-gateway store create`"
+            ))),
+        }
+    }
+
+    fn opened(&self, bytes: &[u8]) -> Option<Option<Arc<Tagger>>> {
+        let known = sync::lock(&self.0.known);
+        known.opened.as_ref().filter(|(own, _)| own == bytes).map(|(_, tagger)| tagger.clone())
+    }
+
+    /// Admits a head for the first time. A restored store has the same identifier and a new key.
+    async fn open(&self, bytes: &[u8]) -> Result<Option<Arc<Tagger>>, Error> {
+        let place = &self.0.location;
+        let mut failure = self.0.opening.lock().await;
+        if let Some(tagger) = self.opened(bytes) {
+            return Ok(tagger);
+        }
+        let head = Head::parse(bytes, place)?;
+        if sync::lock(&self.0.known).seen.as_ref().is_some_and(|seen| seen.id != head.id) {
+            return Err(self.lost("has another store than before", "put the right one back"));
+        }
+        let tagger = match (&self.0.backend, &*failure) {
+            (Backend::Folder(_), _) => None,
+            (_, Some((at, error))) if at.elapsed() < UNWRAP_PAUSE => return Err(error.clone()),
+            (Backend::Database(_), _) => {
+                let tagger =
+                    StoreKey::required(self.0.key.as_ref(), place)?.open(&head, place).await;
+                Some(Arc::new(
+                    tagger.inspect_err(|e| *failure = Some((Instant::now(), e.clone())))?,
+                ))
+            }
+        };
+        {
+            let mut known = sync::lock(&self.0.known);
+            known.seen.get_or_insert(Seen { id: head.id, revision: 0 });
+            known.opened = Some((bytes.to_vec(), tagger.clone()));
+        }
+        // The marker is written before anything is acknowledged.
+        self.mark();
+        Ok(tagger)
+    }
+
+    fn lost(&self, fault: &str, cure: &str) -> Error {
+        let marker =
+            self.0.marker.as_ref().map(|marker| format!("remove {} and ", marker.path.display()));
+        let (place, marker) = (&self.0.location, marker.unwrap_or_default());
+        Error::Lost(format!("{place} {fault}: {cure}; to accept the loss, {marker}start again"))
+    }
+}
+
+async fn name_folder(folder: &Folder, head: &Head) -> Result<(), Error> {
+    let _turn = folder.lock(TURN_WAIT).await?;
+    blocking(|| if folder.get(HEAD)?.is_none() { folder.write_head(head) } else { Ok(()) })
+}

@@ -1,0 +1,19 @@
+//! The store's time limits, each with its reason.
+
+use std::time::Duration;
+
+/// The wait for a connection, and for each row of an answer. A failover takes longer, and a caller
+/// is better off with a refusal than with silence.
+pub(crate) const DATABASE_SILENCE: Duration = Duration::from_secs(10);
+/// The database ends the turn of a writer that says nothing for this long, so that a frozen replica
+/// does not hold up the others. It is shorter than their wait.
+pub(crate) const IDLE_TURN: Duration = Duration::from_secs(5);
+/// The wait for a turn. The copy of a full folder holds it for some seconds.
+pub(crate) const TURN_WAIT: Duration = Duration::from_secs(30);
+/// The wait for a hold, whose owner may be waiting for a quorum.
+pub(crate) const HOLD_WAIT: Duration = Duration::from_secs(300);
+/// The pause between two attempts at a lock.
+pub(crate) const LOCK_PAUSE: Duration = Duration::from_millis(10);
+/// A failure to unwrap the key of the tags is repeated for this long, so that callers cannot flood
+/// the nodes' logs.
+pub(crate) const UNWRAP_PAUSE: Duration = Duration::from_secs(1);
