@@ -18,11 +18,12 @@ mod reload;
 mod shutdown;
 mod signing;
 mod start_error;
+mod store;
 mod tls;
 mod tokens;
 mod unix_socket;
 
-pub(crate) use backend::{Backend, Created, refuse_alias, refuse_bulky_batch};
+pub(crate) use backend::{Backend, Created, note_doubt, refuse_alias, refuse_bulky_batch};
 pub(crate) use caller::{keep_caller, name_caller, note_refusal};
 pub(crate) use client_settings::ClientSettings;
 pub(crate) use context::{Protocol, caller_context};
@@ -39,4 +40,5 @@ pub(crate) use signing::{
     rsa_creation_refusal,
 };
 pub(crate) use start_error::StartError;
+pub(crate) use store::StoreSettings;
 pub(crate) use tokens::{MIN_SECRET, Tokens, bearer_token, check_caller_name, parse_lines};

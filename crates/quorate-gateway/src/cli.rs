@@ -5,7 +5,7 @@ use crate::{
     config::{Config, Shared},
     doors::DoorSettings,
     plugin::opentofu,
-    process,
+    process, store_commands,
 };
 use clap::{CommandFactory, Parser, Subcommand};
 use std::{io::Write, path::PathBuf, process::ExitCode};
@@ -33,6 +33,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
     },
+    /// Create or copy the store of `kmip`, `transit` and certificate authorities
+    Store(store_commands::Settings),
     /// Create a credential for `xks`, and print the JSON that the AWS console imports
     XksCredentials(crate::xks::ConsoleFile),
     /// Create a credential for `aws-kms`, and print it as a profile for ~/.aws/credentials
@@ -68,6 +70,7 @@ fn run(Cli { command, shared }: Cli) -> Result<(), StartError> {
             opentofu::run(&settings, &shared.client).map_err(StartError::failed)
         }
         Command::Run { config } => process::run(Config::load(&config, shared)?),
+        Command::Store(settings) => store_commands::run(settings, &shared.client),
         Command::XksCredentials(file) => file.print(),
         Command::AwsCredentials(credential) => credential.print_profile(),
         Command::Completions { shell } => print_completions(shell),

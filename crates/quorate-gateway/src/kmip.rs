@@ -27,13 +27,15 @@ mod tests;
 mod ttlv;
 
 use crate::{
-    base::{Access, Door, Listen, Peer, StartError, Stream},
+    base::{Access, Door, Listen, Peer, StartError, StoreSettings, Stream},
     timing::KMIP_TRANSFER,
 };
 use error::{Error, Reason};
 use quorate_client::{KeyName, Purpose};
-use std::{io, path::PathBuf, sync::Arc};
+use quorate_records::{Error as StoreError, Location};
+use std::{io, sync::Arc};
 use store::Store;
+pub(crate) use store::note_needs;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::timeout,
@@ -54,13 +56,12 @@ pub(crate) struct Settings {
     /// The key, with the purpose wrap, that protects all objects but created AES keys; without it they are refused
     #[arg(long, value_name = "NAME")]
     wrap_key: Option<String>,
-    /// The directory for the objects' attributes and for wrapped keys
-    #[arg(long, value_name = "DIR")]
-    store: PathBuf,
-    /// Create the store if there is none; only for the first start
-    #[arg(long)]
-    #[serde(default)]
-    create_store: bool,
+    /// The folder or the postgres:// database for the objects' attributes and for wrapped keys
+    #[arg(long, value_name = "DIR|URL")]
+    store: Location,
+    #[command(flatten)]
+    #[serde(flatten)]
+    store_settings: StoreSettings,
     /// Let every accepted client use the objects of all others
     #[arg(long)]
     #[serde(default)]
@@ -74,7 +75,7 @@ pub(crate) struct Settings {
 /// The state that all connections share.
 struct Server {
     door: Door,
-    store: Store,
+    store: Arc<Store>,
     settings: Settings,
 }
 
@@ -93,11 +94,19 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     }
     // The name in the client's certificate decides which objects the client owns.
     let listener = settings.listen.bind(Access::Certificate)?;
-    // With an empty store in place of the real one, clients would conclude that they have no keys.
-    if !settings.create_store {
-        Store::require(&settings.store)?;
+    let (location, key) = (settings.store.clone(), settings.wrap_key.as_deref());
+    let records = settings.store_settings.open(&door, location, key, settings.recover)?;
+    let store = Arc::new(Store::new(records.clone()));
+    let watched = Arc::clone(&store);
+    let refresh = move || {
+        let store = Arc::clone(&watched);
+        async move { store.refresh().await }
+    };
+    match door.watch_store(&records, refresh).await {
+        // A lost store may come back, and the gateway is not ready until then.
+        Ok(()) | Err(StoreError::Lost(_)) => {}
+        Err(error) => return Err(StartError::config(error)),
     }
-    let store = Store::open(&settings.store)?;
     door.check_key(&settings.key, Purpose::Derive);
     if let Some(name) = &settings.wrap_key {
         door.check_key(name, Purpose::Wrap);

@@ -22,6 +22,7 @@ mod mutation;
 mod plugin;
 mod process;
 mod ssh_agent;
+mod store_commands;
 mod timing;
 mod transit;
 mod xks;

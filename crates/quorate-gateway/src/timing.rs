@@ -87,6 +87,12 @@ pub(crate) const REVIEW_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const LONGEST_NEWS_RETRY: Duration = Duration::from_secs(3600);
 /// In a fuller cache, a key that nobody has used for this long is dropped.
 pub(crate) const KEY_IDLE: Duration = Duration::from_secs(15 * 60);
+/// The mean pause between the lookups that refusals cause for one key, and for all keys. A caller
+/// who is refused faster waits for the refresh.
+pub(crate) const LOOK_PAUSE_OF_KEY: Duration = Duration::from_millis(100);
+pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(20);
+/// The pause between two attempts to take over a key, each of which reads all its versions.
+pub(crate) const TAKE_OVER_RETRY: Duration = Duration::from_secs(5);
 /// The pause between two attempts to rotate a key that is due. Each can delay one request.
 pub(crate) const TRANSIT_ROTATION_RETRY: Duration = Duration::from_secs(60);
 /// The pause between two looks at the cached health.
@@ -111,6 +117,10 @@ pub(crate) const EXPIRY_NOTICE: time::Duration = time::Duration::days(14);
 pub(crate) const CLIENT_EXPIRY_DIVISOR: u32 = 5;
 /// The pause between two looks at the certificate, and so between two warnings.
 pub(crate) const EXPIRY_CHECK: Duration = Duration::from_secs(3600);
+/// The pause between two checks of a store, and so the most that its marker lags behind.
+pub(crate) const STORE_CHECK: Duration = Duration::from_secs(1);
+/// The time for which the number of secrets is not counted again.
+pub(crate) const SECRET_COUNT: Duration = Duration::from_secs(60);
 /// The pause between two looks at files that no request reads. Scrapes are rarely more frequent.
 pub(crate) const FILE_CHECK: Duration = Duration::from_secs(5);
 /// The pause between two warnings of a grant's end, and between two looks at grants without news.

@@ -28,7 +28,7 @@ mod tools;
 mod versioned;
 
 use crate::base::{
-    Door, Failure, FailureKind, Listen, Peer, StartError, is_from_browser, read_body,
+    Door, Failure, FailureKind, Listen, Peer, StartError, StoreSettings, is_from_browser, read_body,
 };
 use auth::{Authenticator, Caller, Credentials};
 use axum::{
@@ -40,11 +40,14 @@ use catalog::Catalog;
 use engine::{Call, Engine, KeyRequest};
 use fields::Fields;
 use http::{HeaderMap, StatusCode};
+pub(crate) use kv::note_needs;
+use kv::{SecretRequest, Secrets, Target};
 use orders::OrderFolder;
 use quorate_client::Millis;
+use quorate_records::{Error as StoreError, Location, Missing, Store};
 use reply::Reply;
-use route::{Protected, Route};
-use std::{path::PathBuf, sync::Arc, time::SystemTime};
+use route::{Protected, Route, Verb};
+use std::{fs, path::PathBuf, sync::Arc, time::SystemTime};
 
 /// The settings of the Transit gateway.
 #[derive(Debug, clap::Args, serde::Deserialize)]
@@ -73,10 +76,16 @@ pub(crate) struct Settings {
     #[arg(long, env = "QUORATE_ORDERS_ACCEPTED", value_parser = clap::builder::BoolishValueParser::new())]
     #[serde(default)]
     orders_accepted: bool,
-    /// Serve a key/value engine at /v1/kv, with its secrets in this folder, which must exist
+    /// The folder or the postgres:// database for revoked tokens and key/value secrets; replicas share it
+    #[arg(long, value_name = "DIR|URL")]
+    store: Option<Location>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    store_settings: StoreSettings,
+    /// Without --store: the folder of key/value secrets, which must exist
     #[arg(long, value_name = "DIR")]
     kv_dir: Option<PathBuf>,
-    /// The key, with the purpose wrap, that protects the secrets in --kv-dir
+    /// Serve key/value engines, whose secrets this key protects; its purpose is wrap
     #[arg(long, value_name = "NAME")]
     kv_key: Option<String>,
 }
@@ -84,15 +93,10 @@ pub(crate) struct Settings {
 /// Checks the settings and starts to serve.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
     let mount = settings.mount.as_deref().unwrap_or("transit");
-    // The key-value store is optional, and always mounted at `kv`.
-    let secrets = match (settings.kv_dir, &settings.kv_key) {
-        (None, None) => None,
-        (Some(_), _) if mount.trim_matches('/').split('/').next() == Some("kv") => {
-            return Err(StartError::config("--kv-dir needs the path kv, which --mount has taken"));
-        }
-        (Some(dir), Some(key)) => Some(kv::Secrets::open(&door, dir, key)?),
-        _ => return Err(StartError::config("give both --kv-dir and --kv-key")),
-    };
+    if settings.kv_key.is_some() && mount.trim_matches('/').split('/').next() == Some("kv") {
+        return Err(StartError::config("--kv-key needs the path kv, which --mount has taken"));
+    }
+    let (store, secrets) = open_stores(&settings, &door).await?;
     let mount = route::check_mount(mount).map_err(StartError::config)?.to_owned();
     settings
         .key_prefix
@@ -111,7 +115,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
             .map(|dir| OrderFolder::open(dir, settings.orders_accepted))
             .transpose()?,
         managers: engine::parse_managers(&settings.key_manager).map_err(StartError::config)?,
-        has_kv: secrets.is_some(),
+        secrets,
         door: door.clone(),
     };
     let transit = Arc::new(Transit {
@@ -119,9 +123,10 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
             &door,
             &settings.credentials,
             settings.listen.is_mutual(),
-        )?,
+            store,
+        )
+        .await?,
         engine,
-        secrets,
         door: door.clone(),
     });
     let listener = settings.listen.bind(settings.credentials.access())?;
@@ -130,12 +135,54 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
     Ok(())
 }
 
+/// Keeps a store under watch, and returns a folder's first fault.
+async fn watch(door: &Door, store: &Store) -> Option<StoreError> {
+    let watched = store.clone();
+    let check = move || {
+        let store = watched.clone();
+        async move { store.check().await }
+    };
+    door.watch_store(store, check).await.err()
+}
+
+/// Opens `--store`, and the key/value engines if they have a key.
+async fn open_stores(
+    settings: &Settings,
+    door: &Door,
+) -> Result<(Option<Store>, Option<Secrets>), StartError> {
+    let key = settings.kv_key.as_deref();
+    let store = match (&settings.store, &settings.kv_dir, key) {
+        (Some(_), Some(_), _) => {
+            return Err(StartError::config("--store replaces --kv-dir: copy that folder into it"));
+        }
+        (Some(location), ..) => settings.store_settings.open(door, location.clone(), key, false)?,
+        _ if settings.store_settings.is_given() => {
+            return Err(StartError::config("--store-key and --create-store need --store"));
+        }
+        (None, None, None) => return Ok((None, None)),
+        (None, Some(dir), Some(_)) => {
+            // It is never created: in an empty folder, clients would replace the keys that they miss.
+            fs::read_dir(dir).map_err(|error| StartError::io(dir.display(), &error))?;
+            door.store(dir.clone().into(), Missing::Adopt, None)?
+        }
+        _ => {
+            return Err(StartError::config(
+                "give both --kv-dir and --kv-key, or --store and --kv-key",
+            ));
+        }
+    };
+    if let Some(error @ StoreError::Uncreated(_)) = watch(door, &store).await {
+        return Err(StartError::config(error));
+    }
+    let secrets = key.map(|key| Secrets::new(door, store.clone(), key)).transpose()?;
+    Ok((settings.store.is_some().then_some(store), secrets))
+}
+
 /// The state that all requests share.
 struct Transit {
     door: Door,
     authenticator: Arc<Authenticator>,
     engine: Engine,
-    secrets: Option<kv::Secrets>,
 }
 
 async fn handle(
@@ -148,8 +195,8 @@ async fn handle(
         Route::new(request.method(), &path, request.uri().query(), transit.engine.mount(&path));
     let result = match route {
         // As in OpenBao, probes need no token for these three routes.
-        Route::Health => Ok(system::health(transit.door.backend(), request.uri()).await),
-        Route::SealStatus => Ok(system::seal_status(transit.door.backend()).await),
+        Route::Health => Ok(system::health(&transit.door, request.uri()).await),
+        Route::SealStatus => Ok(system::seal_status(&transit.door).await),
         Route::Leader => Ok(system::leader()),
         // A web page can reach a loopback port, and could guess credentials there.
         _ if is_from_browser(request.headers()) => Err(transit.authenticator.refuse_browser()),
@@ -159,8 +206,13 @@ async fn handle(
             let caller = transit.authenticator.admit(request.headers(), route.label()).await;
             match caller {
                 Ok(caller) => {
-                    let work = transit.dispatch(route, &caller, &peer, request);
-                    transit.door.observe(route.label(), work).await
+                    let verb = Verb::new(request.method(), request.uri().query());
+                    let target = transit.find_secrets(&path, verb).await;
+                    let found = target.as_ref().ok().and_then(Option::as_ref);
+                    let label = found.map_or(route.label(), Target::label);
+                    let work =
+                        async { transit.dispatch(route, target?, &caller, &peer, request).await };
+                    transit.door.observe(label, work).await
                 }
                 Err(failure) => Err(failure),
             }
@@ -170,9 +222,24 @@ async fn handle(
 }
 
 impl Transit {
+    /// Returns the key/value mount that serves a normalized path.
+    async fn find_secrets<'a>(
+        &self,
+        path: &'a str,
+        verb: Verb,
+    ) -> Result<Option<Target<'a>>, Failure> {
+        match (&self.engine.secrets, path.strip_prefix("v1/")) {
+            (Some(secrets), Some(inner)) if !self.engine.serves(path).await? => {
+                secrets.find(inner.strip_prefix(MOUNT_OF).unwrap_or(inner), verb).await
+            }
+            _ => Ok(None),
+        }
+    }
+
     async fn dispatch(
         &self,
         route: Protected<'_>,
+        target: Option<Target<'_>>,
         caller: &Caller,
         peer: &Peer,
         request: Request,
@@ -183,31 +250,34 @@ impl Transit {
         }
         let (head, body) = request.into_parts();
         let body = fields::parse(&read_body(body, MAX_BODY).await?)?;
-        let fields = Fields::new(&body.0)?;
+        let claims = caller.claims();
+        let call = Call { head: &head, peer, claims: &claims, fields: Fields::new(&body.0)? };
+        if let (Some(secrets), Some(target)) = (&self.engine.secrets, target) {
+            // Clients that rely on namespaces would overwrite one another's secrets.
+            if names_namespace(&head.headers) {
+                return Err(unsupported("the key/value engine has no namespaces"));
+            }
+            if route::normalize(head.uri.path())["v1/".len()..].starts_with(MOUNT_OF) {
+                let mut described = target.mount.describe();
+                described["path"] = format!("{}/", target.mount.path()).into();
+                return Ok(Reply::data(described));
+            }
+            // The nodes see both a read and a deletion as a decryption. A claim tells which.
+            let operation = [("transit.operation", target.label())];
+            let client = self.door.client(peer, claims.iter().copied().chain(operation))?;
+            let manager = self.engine.check_manager(&claims);
+            return SecretRequest { secrets, target, call, body: &body.0, client, manager }
+                .perform()
+                .await;
+        }
         match route {
             Protected::Key(..)
             | Protected::ListKeys
             | Protected::Mount(..)
             | Protected::Random(_)
-            | Protected::Hash(_) => {
-                let claims = caller.claims();
-                let call = Call { head: &head, peer, claims: &claims, fields };
-                self.engine.perform(route, call).await
-            }
-            Protected::Kv(operation, path) => {
-                let Some(secrets) = &self.secrets else { return Ok(unknown_path()) };
-                // Clients that rely on namespaces would overwrite one another's secrets.
-                if names_namespace(&head.headers) {
-                    return Err(unsupported("the key/value engine has no namespaces"));
-                }
-                // The nodes see both a read and a deletion as a decryption. A claim tells which.
-                let claims = [caller.claims(), vec![("transit.operation", route.label())]].concat();
-                secrets.perform(operation, path, &body.0, &self.door.client(peer, claims)?).await
-            }
+            | Protected::Hash(_) => self.engine.perform(route, call).await,
             Protected::Refused(reason) => Err(unsupported(reason)),
-            Protected::WrongMethod => {
-                Ok(Reply::error(StatusCode::METHOD_NOT_ALLOWED, "unsupported operation"))
-            }
+            Protected::WrongMethod => Ok(Reply::wrong_method()),
             Protected::Unknown => Ok(unknown_path()),
         }
     }
@@ -232,5 +302,7 @@ fn now() -> Millis {
     Millis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))
 }
 
+/// The route at which clients ask for the mount above a path, and so learn its version.
+const MOUNT_OF: &str = "sys/internal/ui/mounts/";
 /// The largest request body in bytes, which is also OpenBao's default.
 const MAX_BODY: usize = 32 << 20;

@@ -43,6 +43,14 @@ impl Door {
         self.state_dir.join(name)
     }
 
+    pub(super) fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(super) fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
     pub(crate) fn backend(&self) -> &Backend {
         &self.backend
     }

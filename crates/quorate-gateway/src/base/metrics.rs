@@ -10,6 +10,7 @@ use prometheus_client::{
 };
 use quorate_host::sync;
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -28,6 +29,9 @@ pub(crate) struct Metrics {
     expiries: Family<Labels<1>, Gauge>,
     failing_reloads: Family<Labels<2>, Gauge>,
     grant_ends: Family<[(&'static str, String); 1], Gauge>,
+    failing_stores: Family<Labels<1>, Gauge>,
+    /// The reason why a door cannot use its store at a place.
+    store_faults: Mutex<BTreeMap<(&'static str, String), String>>,
     /// Held while a scrape rebuilds `grant_ends`, which another scrape must not see half done.
     scraping: Mutex<()>,
 }
@@ -45,6 +49,8 @@ impl Metrics {
             expiries: Family::default(),
             failing_reloads: Family::default(),
             grant_ends: Family::default(),
+            failing_stores: Family::default(),
+            store_faults: Mutex::default(),
             scraping: Mutex::default(),
         };
         let Self {
@@ -58,6 +64,7 @@ impl Metrics {
             expiries,
             failing_reloads,
             grant_ends,
+            failing_stores,
             ..
         } = &mut metrics;
         // A clone shares its values with the original, so the registry sees every update.
@@ -73,6 +80,7 @@ impl Metrics {
             expiries.clone(),
         );
         registry.register("reload_failing", "Whether files are invalid", failing_reloads.clone());
+        registry.register("store_failing", "Whether a store is unusable", failing_stores.clone());
         registry.register("grant_expiry_seconds", "End of the grant", grant_ends.clone());
         metrics
     }
@@ -81,7 +89,7 @@ impl Metrics {
     pub(crate) fn routes(self: &Arc<Self>, backend: &Backend) -> Router {
         Router::new()
             .route("/metrics", get(scrape).with_state((Arc::clone(self), backend.clone())))
-            .route("/readyz", get(readiness).with_state(backend.clone()))
+            .route("/readyz", get(readiness).with_state((Arc::clone(self), backend.clone())))
             // A restart brings no quorum back, so liveness does not depend on the cluster.
             .route("/healthz", get(async || "ok\n"))
     }
@@ -99,6 +107,35 @@ impl Metrics {
         self.failing_reloads.get_or_create(&[("door", door), ("files", files)]).set(fails.into());
     }
 
+    /// Returns whether this is news.
+    pub(super) fn set_store_fault(
+        &self,
+        door: &'static str,
+        place: &str,
+        fault: Option<String>,
+    ) -> bool {
+        let (mut faults, at) = (sync::lock(&self.store_faults), (door, place.to_owned()));
+        let before = match &fault {
+            Some(fault) => faults.insert(at, fault.clone()),
+            None => faults.remove(&at),
+        };
+        let fails = faults.keys().any(|(own, _)| *own == door);
+        self.failing_stores.get_or_create(&[("door", door)]).set(fails.into());
+        before != fault
+    }
+
+    pub(super) fn has_store_fault(&self, door: &str) -> bool {
+        sync::lock(&self.store_faults).keys().any(|(own, _)| *own == door)
+    }
+
+    /// Returns the reason why the gateway is not ready.
+    fn obstacle(&self, backend: &Backend) -> Option<String> {
+        let store = || {
+            sync::lock(&self.store_faults).values().next().map(|fault| format!("store: {fault}"))
+        };
+        backend.obstacle().map(|obstacle| obstacle.to_string()).or_else(store)
+    }
+
     pub(super) fn time(&self, door: &'static str, operation: &'static str, duration: Duration) {
         let labels = [("door", door), ("operation", operation)];
         self.durations.get_or_create(&labels).observe(duration.as_secs_f64());
@@ -107,7 +144,7 @@ impl Metrics {
 
 async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> impl IntoResponse {
     metrics.nodes_serving.set(backend.last_health().serving().count().try_into().unwrap_or(0));
-    metrics.ready.set(backend.is_ready().into());
+    metrics.ready.set(metrics.obstacle(&backend).is_none().into());
     let unconfirmed = backend.unconfirmed();
     metrics.stale_keys.set(unconfirmed.stale.try_into().unwrap_or(i64::MAX));
     metrics.polled_keys.set(unconfirmed.polled.try_into().unwrap_or(i64::MAX));
@@ -122,8 +159,10 @@ async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> im
     ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)
 }
 
-async fn readiness(State(backend): State<Backend>) -> (StatusCode, String) {
-    match backend.obstacle() {
+async fn readiness(
+    State((metrics, backend)): State<(Arc<Metrics>, Backend)>,
+) -> (StatusCode, String) {
+    match metrics.obstacle(&backend) {
         None => (StatusCode::OK, "ok\n".into()),
         Some(obstacle) => (StatusCode::SERVICE_UNAVAILABLE, format!("{obstacle}\n")),
     }

@@ -43,6 +43,18 @@ pub(super) enum Rule {
 }
 
 impl Attribute {
+    /// Returns the texts by which a Name is found: a malformed one by the empty text.
+    pub(super) fn name_values(&self) -> impl Iterator<Item = &str> {
+        let fields = match &self.value {
+            Value::Structure(fields) if self.is(tag::NAME) => &fields[..],
+            _ => &[],
+        };
+        let values = fields.iter().filter(|field| field.tag == tag::NAME_VALUE);
+        let mut texts = values.filter_map(|field| field.to_text().ok()).peekable();
+        let is_malformed = self.is(tag::NAME) && texts.peek().is_none();
+        texts.chain(is_malformed.then_some(""))
+    }
+
     /// Parses the attributes of a Create, Register or Locate in the form of either version.
     pub(super) fn parse_all(payload: &Item) -> Result<Vec<Self>> {
         // KMIP 1 puts attributes into a template, except in Locate, where they are in the payload.

@@ -37,6 +37,11 @@ impl Search {
         })
     }
 
+    /// Returns a Name Value that every match has.
+    pub(super) fn name(&self) -> Option<&str> {
+        self.criteria.iter().flat_map(Attribute::name_values).find(|name| !name.is_empty())
+    }
+
     pub(super) fn matches(&self, object: &Object, now: i64) -> bool {
         // Storage Status Mask has a bit for each status. A destroyed object has no material.
         let storage = if object.material.is_some() { ONLINE } else { DESTROYED };

@@ -33,6 +33,10 @@ impl Source<'_> {
         if !identifier::LENGTHS.contains(&bits) {
             return Err(Error::invalid("Create makes AES keys of 128, 192, 256 or 512 bits"));
         }
+        self.server.door.backend().looking_again(|| self.create_derived(bits)).await
+    }
+
+    async fn create_derived(&self, bits: usize) -> Result<Object> {
         let key = self.server.door.backend().key(&self.server.settings.key).await?;
         // The identifier records the version, so a rotation does not change the derived key.
         let id = DerivedId { version: key.version(), bits, random: rand::random() };
@@ -44,7 +48,10 @@ impl Source<'_> {
 
     /// Rebuilds, as active, the object of an identifier that the caller has once created.
     pub(super) async fn recover(&self, text: &str) -> Result<Object> {
-        let id = DerivedId::parse(text).ok_or_else(Error::no_object)?;
+        // After a loss, Item Not Found would invite a client to replace the key that it misses.
+        let lost =
+            "this object is not in the store, and --recover brings back only created AES keys";
+        let id = DerivedId::parse(text).ok_or_else(|| Error::new(Reason::GeneralFailure, lost))?;
         let key = self.key_for(&self.server.settings.key, id).await?;
         let mut object = self.derived_object(id, &key)?;
         // The identifier's check matches only for the same owner and the same Quorate key.
@@ -59,10 +66,13 @@ impl Source<'_> {
     pub(super) async fn wrap(&self, id: Option<String>, secret: &Item) -> Result<Object> {
         let (object_type, attributes) = secret::describe(secret)?;
         let id = id.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
-        let key = self.wrap_key().await?;
+        let context = wrap_context(&id, self.caller)?;
         // Wrap the whole structure, so that Get returns exactly what was registered.
-        let ciphertext =
-            self.client.encrypt(&key, &secret.encode(), &wrap_context(&id, self.caller)?).await?;
+        let encrypt = || async {
+            let key = self.wrap_key().await?;
+            Result::Ok(self.client.encrypt(&key, &secret.encode(), &context).await?)
+        };
+        let ciphertext = self.server.door.backend().looking_again(encrypt).await?;
         let material = Material::Wrapped(Blob(ciphertext.into()));
         Object::new(id, self.caller, object_type, material, self.now).with_attributes(attributes)
     }

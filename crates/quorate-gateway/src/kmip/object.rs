@@ -124,6 +124,11 @@ impl Object {
             .filter(|attribute| self.material.is_some() && attribute.is(tag::NAME))
     }
 
+    /// Returns the texts by which Locate finds the object, also after its destruction.
+    pub(super) fn name_values(&self) -> impl Iterator<Item = &str> {
+        self.attributes.iter().flat_map(Attribute::name_values)
+    }
+
     /// Checks that the object's state, dates and usage mask permit all `uses`, which are bits of a
     /// mask. Without any use, the object only must not be revoked.
     pub(super) fn permit(&self, uses: i32, now: i64) -> Result<()> {

@@ -67,7 +67,7 @@ impl<'a> Session<'a> {
             Operation::Rekey => self.rekey(payload).await,
             Operation::RekeyKeyPair => self.rekey_pair(payload).await,
             Operation::DeriveKey => self.derive(payload).await,
-            Operation::Locate => self.locate(payload),
+            Operation::Locate => self.locate(payload).await,
             Operation::Check => self.check(payload).await,
             Operation::ObtainLease => self.obtain_lease(payload).await,
             Operation::Get => self.get(payload).await,
@@ -95,10 +95,10 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn locate(&self, payload: &Item) -> Result<Vec<Item>> {
+    async fn locate(&self, payload: &Item) -> Result<Vec<Item>> {
         let search = Search::parse(payload)?;
-        let ids =
-            self.server.store.find(|object| self.sees(object) && search.matches(object, self.now));
+        let matches = |object: &Object| self.sees(object) && search.matches(object, self.now);
+        let ids = self.server.store.find(search.name(), matches).await?;
         let page = ids.into_iter().skip(search.offset).take(search.limit);
         Ok(page.map(|id| tag::UNIQUE_IDENTIFIER.text(id)).collect())
     }
@@ -173,16 +173,15 @@ impl<'a> Session<'a> {
         };
         let store = &self.server.store;
         // A destroyed object is still in the store, and so is never recovered.
-        if self.server.settings.recover && store.get(id).is_none() {
+        if self.server.settings.recover && store.get(id).await?.is_none() {
             let object = self.source_for("recover")?.recover(id).await?;
-            match store.insert(object, |other| self.sees(other)) {
+            match store.insert(object, |other| self.sees(other)).await {
                 Ok(()) => tracing::warn!(id, client = self.caller(), "KMIP object recovered"),
-                // Another connection has recovered it meanwhile.
-                Err(_) if store.get(id).is_some() => {}
-                Err(error) => return Err(error),
+                // Another connection may have recovered it meanwhile.
+                Err(error) => drop(store.get(id).await?.ok_or(error)?),
             }
         }
-        store.get(id).filter(|object| self.sees(object)).ok_or_else(|| Error::unknown(id))
+        store.get(id).await?.filter(|object| self.sees(object)).ok_or_else(|| Error::unknown(id))
     }
 
     async fn update<T>(
@@ -192,7 +191,7 @@ impl<'a> Session<'a> {
     ) -> Result<(String, T)> {
         // This lookup checks the owner. `Store::update` uses `sees` only to keep names unique.
         let id = self.object(payload).await?.id;
-        let result = self.server.store.update(&id, |other| self.sees(other), change)?;
+        let result = self.server.store.update(&id, |other| self.sees(other), change).await?;
         Ok((id, result))
     }
 

@@ -1,51 +1,50 @@
-//! The objects: one JSON file for each, and all of them in memory.
+//! The objects: one record for each, and all of them in memory.
 //!
-//! A change replaces one file atomically and is flushed before it becomes visible. A crash loses at
-//! most a change that was not acknowledged. A change of several objects, such as a Re-key, is first
-//! written as a whole to one further file, from which the next start completes it.
+//! Replicas share a database, and each request first fetches what the others have changed. A folder
+//! has one gateway. It takes one record at a time, so a change of several objects, such as a Re-key,
+//! is first written as a whole to one further record, from which the next start completes it.
+
+mod index;
 
 use super::{
     error::{Error, Reason, Result},
-    object::Object,
+    identifier::DerivedId,
+    object::{Material, Object},
 };
-use crate::base::StartError;
-use quorate_client::file;
+use crate::base::Failure;
+use index::Objects;
+use quorate_client::{Client, text};
 use quorate_host::sync;
+use quorate_records::{self as records, Kind, Needs, Turn};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::{
-    cmp::Reverse,
-    collections::BTreeMap,
-    fs::{self, DirBuilder, File},
-    io,
-    os::unix::fs::DirBuilderExt,
-    path::{Path, PathBuf},
-    sync::Mutex,
-};
+use std::{cmp::Reverse, fs::File, path::Path, sync::Mutex};
 
-type Objects = BTreeMap<String, Object>;
-
-/// A directory of objects that this process alone uses.
+/// The objects of a store.
 pub(super) struct Store {
-    dir: PathBuf,
+    records: records::Store,
     content: Mutex<Content>,
-    _lock: File,
+    /// Held during the first read and during a change. It keeps a folder's lock.
+    writing: tokio::sync::Mutex<Option<File>>,
 }
 
+#[derive(Default)]
 struct Content {
     objects: Objects,
-    /// While the file `PENDING` may exist: the objects whose own files may be behind it.
+    /// The revision up to which `objects` is complete; `None` before the first read.
+    revision: Option<u64>,
+    /// While the record `PENDING` may exist: the objects whose own records may be behind it.
     pending: Option<Vec<String>>,
 }
 
-/// Copies of objects, which replace the originals only once they are on disk.
+/// Copies of objects, which replace the originals only once they are durable.
 pub(super) struct Change<'a> {
     objects: &'a Objects,
     changed: Vec<Object>,
 }
 
-/// The content of a file. A later format gets a new variant.
+/// The content of a record. A later format gets a new variant.
 #[derive(Serialize, Deserialize)]
 enum Record<T> {
     #[serde(rename = "kmip-object-v1")]
@@ -54,154 +53,194 @@ enum Record<T> {
     Change(Vec<T>),
 }
 
+type Stored<T> = std::result::Result<T, records::Error>;
+
 impl Store {
-    /// Fails unless the directory has been opened as a store before.
-    pub(super) fn require(dir: &Path) -> std::result::Result<(), StartError> {
-        // Opening a store creates the lock file, so an empty mount point has none.
-        if dir.join(LOCK).try_exists().map_err(|error| StartError::io(dir.display(), &error))? {
-            return Ok(());
-        }
-        Err(StartError::config(format!(
-            "{} is no store: is its volume mounted? At the first start, give --create-store",
-            dir.display()
-        )))
+    pub(super) fn new(records: records::Store) -> Self {
+        Self { records, content: Mutex::default(), writing: tokio::sync::Mutex::default() }
     }
 
-    /// Reads all objects. A damaged file stops the start, or its client would learn that its key
-    /// does not exist.
-    pub(super) fn open(dir: &Path) -> std::result::Result<Self, StartError> {
-        let failed = |error| StartError::io(dir.display(), &error);
-        // Lock before reading: a second gateway would work from a stale copy in its memory.
-        let lock = create_and_lock(dir).map_err(failed)?;
-        let mut objects = Objects::new();
-        let mut pending = None;
-        for entry in fs::read_dir(dir).map_err(failed)? {
-            let entry = entry.map_err(failed)?;
-            // No object's file is hidden, but macOS puts `._NAME` beside each file that it copies.
-            if entry.file_name().as_encoded_bytes().starts_with(b".") {
-                continue;
-            }
-            let path = entry.path();
-            // An interrupted write leaves a file that ends in `.tmp`.
-            if path.extension().is_some_and(|extension| extension == "json") {
-                match read(&path)? {
-                    Record::V1(object) => drop(objects.insert(object.id.clone(), object)),
-                    Record::Change(changed) => pending = Some(changed),
-                }
-            }
-        }
-        let mut content = Content { objects, pending: None };
-        if let Some(mut changed) = pending {
-            // A copy of a running store can contain a change that a Destroy has since followed.
-            let is_destroyed = |object: &Object| object.material.is_none();
-            changed.retain(|new| !content.objects.get(&new.id).is_some_and(is_destroyed));
-            content.pending = Some(changed.iter().map(|object| object.id.clone()).collect());
-            content.objects.extend(changed.into_iter().map(|object| (object.id.clone(), object)));
-        }
-        content.objects.values_mut().for_each(Object::number_attributes);
-        tracing::info!(objects = content.objects.len(), "opened the KMIP store");
-        let store = Self { dir: dir.to_owned(), content: Mutex::new(content), _lock: lock };
-        store.locked(|content| store.settle(content)).map_err(StartError::config)?;
-        Ok(store)
+    /// Brings the objects up to date. A damaged record fails this, or its client would learn that
+    /// its key does not exist.
+    pub(super) async fn refresh(&self) -> Stored<()> {
+        let Some(since) = self.locked(|content| content.revision) else { return self.load().await };
+        self.absorb(self.records.changes(Kind::Objects, Some(since)).await?)
     }
 
-    pub(super) fn get(&self, id: &str) -> Option<Object> {
-        self.locked(|content| content.objects.get(id).cloned())
+    pub(super) async fn get(&self, id: &str) -> Result<Option<Object>> {
+        self.read(|objects| objects.get(id).cloned()).await
     }
 
-    /// Returns the identifiers of the matching objects, the newest first.
-    pub(super) fn find(&self, matches: impl Fn(&Object) -> bool) -> Vec<String> {
-        self.locked(|Content { objects, .. }| {
-            let mut found: Vec<&Object> =
-                objects.values().filter(|object| matches(object)).collect();
+    /// Returns the identifiers of the matching objects, the newest first. If all of them have a
+    /// `name`, no others are visited.
+    pub(super) async fn find(
+        &self,
+        name: Option<&str>,
+        matches: impl Fn(&Object) -> bool,
+    ) -> Result<Vec<String>> {
+        self.read(|objects| {
+            let mut found: Vec<&Object> = match name {
+                Some(name) => objects.named(name).filter(|object| matches(object)).collect(),
+                None => objects.all().filter(|object| matches(object)).collect(),
+            };
             found.sort_by_key(|object| Reverse(object.sequence));
             found.into_iter().map(|object| object.id.clone()).collect()
         })
+        .await
     }
 
     /// Adds an object.
-    pub(super) fn insert(&self, object: Object, visible: impl Fn(&Object) -> bool) -> Result<()> {
-        self.change(visible, |change| change.insert(object))
+    pub(super) async fn insert(
+        &self,
+        object: Object,
+        visible: impl Fn(&Object) -> bool,
+    ) -> Result<()> {
+        self.change(visible, |change| change.insert(object)).await
     }
 
     /// Changes an object.
-    pub(super) fn update<T>(
+    pub(super) async fn update<T>(
         &self,
         id: &str,
         visible: impl Fn(&Object) -> bool,
         edit: impl FnOnce(&mut Object) -> Result<T>,
     ) -> Result<T> {
-        self.change(visible, |change| edit(change.edit(id)?))
+        self.change(visible, |change| edit(change.edit(id)?)).await
     }
 
-    /// Adds and changes objects together, or none if `edit` or the disk fails. New names must be
+    /// Adds and changes objects together, or none if `edit` or the store fails. New names must be
     /// unique among the objects that are `visible` to the client.
-    pub(super) fn change<T>(
+    pub(super) async fn change<T>(
         &self,
         visible: impl Fn(&Object) -> bool,
         edit: impl FnOnce(&mut Change<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.locked(|content| {
+        // In an outage each request fails here, and not after all those before it.
+        self.refresh().await?;
+        let _writing = self.writing.lock().await;
+        // The next start would repeat a pending change, and so undo this one.
+        self.settle().await?;
+        let turn = self.turn().await?;
+        let (result, changed) = self.locked(|content| {
             let mut change = Change { objects: &content.objects, changed: Vec::new() };
             let result = edit(&mut change)?;
             change.check_names(visible)?;
-            let changed = change.changed;
-            self.commit(content, changed)?;
-            Ok(result)
+            Result::Ok((result, change.changed))
+        })?;
+        let is_pending = self.folder().is_some() && changed.len() > 1;
+        let writes = if is_pending {
+            // A write that fails may still leave the record, which must then be removed.
+            self.locked(|content| content.pending = Some(Vec::new()));
+            vec![put(PENDING, &Record::Change(changed.iter().collect()))]
+        } else {
+            changed.iter().map(put_object).collect()
+        };
+        let revision = turn.commit(&writes).await?;
+        self.locked(|content| {
+            content.pending = is_pending.then(|| ids(&changed));
+            // A reader may have fetched this change already, and later ones.
+            if self.folder().is_some() || content.revision < Some(revision) {
+                content.revision = Some(revision);
+                changed.into_iter().for_each(|object| content.objects.insert(object));
+            }
+        });
+        // The change is durable by now, so this failure is not the client's.
+        if let Err(error) = self.settle().await {
+            tracing::warn!(%error, "the KMIP store takes no further change until it can write");
+        }
+        Ok(result)
+    }
+
+    async fn read<T>(&self, look: impl FnOnce(&Objects) -> T) -> Result<T> {
+        // Nobody else changes a folder. If its disk dies, the memory has the only copy.
+        if self.folder().is_none() || self.locked(|content| content.revision.is_none()) {
+            self.refresh().await?;
+        }
+        Ok(self.locked(|content| look(&content.objects)))
+    }
+
+    async fn load(&self) -> Stored<()> {
+        self.records.check().await?;
+        let mut lock = self.writing.lock().await;
+        if self.locked(|content| content.revision.is_some()) {
+            return Ok(());
+        }
+        // Lock before reading: a second gateway would work from a stale copy in its memory.
+        let own = self.folder().map(lock_folder).transpose()?;
+        self.absorb(self.records.changes(Kind::Objects, None).await?)?;
+        *lock = own;
+        let objects = self.locked(|content| content.objects.len());
+        tracing::info!(objects, "opened the KMIP store");
+        self.settle().await
+    }
+
+    /// Takes in all records that have changed up to a revision.
+    fn absorb(&self, (revision, records): (u64, Vec<records::Record>)) -> Stored<()> {
+        let damaged = |record: &records::Record, reason| {
+            records::Error::Damaged(format!(
+                "{}/{}: {reason}",
+                self.records.location(),
+                record.name
+            ))
+        };
+        self.locked(|content| {
+            if content.revision >= Some(revision) {
+                return Ok(());
+            }
+            let parsed = records.iter().map(|record| parse(record).map_err(|e| damaged(record, e)));
+            let mut pending = None;
+            for record in parsed.collect::<Stored<Vec<_>>>()? {
+                match record {
+                    Record::V1(object) => content.objects.insert(object),
+                    Record::Change(changed) => pending = Some(changed),
+                }
+            }
+            if let Some(mut changed) = pending {
+                // A copy of a running folder can contain a change that a Destroy has since followed.
+                let is_destroyed = |object: &Object| object.material.is_none();
+                changed.retain(|new| !content.objects.get(&new.id).is_some_and(is_destroyed));
+                content.pending = Some(ids(&changed));
+                changed.into_iter().for_each(|object| content.objects.insert(object));
+            }
+            content.revision = Some(revision);
+            Ok(())
         })
     }
 
-    fn commit(&self, content: &mut Content, changed: Vec<Object>) -> Result<()> {
-        // The next start would repeat a pending change, and so undo this one.
-        self.settle(content)?;
-        if let [object] = &changed[..] {
-            self.write(&file_name(&object.id), &Record::V1(object))?;
-        } else {
-            // A write that fails may still leave the file, which must then be removed.
-            content.pending = Some(Vec::new());
-            self.write(PENDING, &Record::Change(changed.iter().collect()))?;
-            content.pending = Some(changed.iter().map(|object| object.id.clone()).collect());
-        }
-        content.objects.extend(changed.into_iter().map(|object| (object.id.clone(), object)));
-        // The change is durable by now, so this failure is not the client's.
-        if let Err(error) = self.settle(content) {
-            tracing::warn!(%error, "the KMIP store takes no further change until it can write");
-        }
+    /// Waits for the other writers, and takes in what they have written.
+    async fn turn(&self) -> Stored<Turn<'_>> {
+        let mut turn = self.records.turn().await?;
+        let since = self.locked(|content| content.revision);
+        self.absorb(turn.changes(Kind::Objects, since).await?)?;
+        Ok(turn)
+    }
+
+    /// Gives the objects of a pending change their own records. After a crash here it runs again.
+    async fn settle(&self) -> Stored<()> {
+        let Some(ids) = self.locked(|content| content.pending.clone()) else { return Ok(()) };
+        let turn = self.turn().await?;
+        let mut writes: Vec<_> = self.locked(|content| {
+            ids.iter().filter_map(|id| content.objects.get(id)).map(put_object).collect()
+        });
+        writes.push(records::Change::remove(PENDING));
+        turn.commit(&writes).await?;
+        self.locked(|content| content.pending = None);
         Ok(())
     }
 
-    /// Gives the objects of a pending change their own files. After a crash here it runs again.
-    fn settle(&self, content: &mut Content) -> Result<()> {
-        let Some(ids) = &content.pending else { return Ok(()) };
-        for object in ids.iter().filter_map(|id| content.objects.get(id)) {
-            self.write(&file_name(&object.id), &Record::V1(object))?;
-        }
-        let path = self.dir.join(PENDING);
-        let removed = match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => File::open(&self.dir).and_then(|dir| dir.sync_all()),
-        };
-        let failed = |error| format!("cannot remove {}: {error}", path.display());
-        removed.map_err(|error| Error::new(Reason::GeneralFailure, failed(error)))?;
-        content.pending = None;
-        Ok(())
-    }
-
-    fn write(&self, name: &str, record: &Record<&Object>) -> Result<()> {
-        let json = serde_json::to_vec(record).expect("a record contains no map");
-        file::replace(&self.dir.join(name), &json, 0o600)
-            .map_err(|error| Error::new(Reason::GeneralFailure, error))
+    fn folder(&self) -> Option<&Path> {
+        self.records.location().path()
     }
 
     fn locked<T>(&self, work: impl FnOnce(&mut Content) -> T) -> T {
-        // The lock's holder may wait for the disk, which must not stall the other doors.
+        // The lock's holder may visit all objects, which must not stall the other doors.
         tokio::task::block_in_place(|| work(&mut sync::lock(&self.content)))
     }
 }
 
 impl Change<'_> {
     pub(super) fn insert(&mut self, mut object: Object) -> Result<()> {
-        if self.objects.contains_key(&object.id) {
+        if self.objects.get(&object.id).is_some() {
             return Err(Error::invalid("an object with this identifier exists"));
         }
         if self.objects.len() >= MAX_OBJECTS {
@@ -209,8 +248,8 @@ impl Change<'_> {
             return Err(Error::new(Reason::GeneralFailure, message));
         }
         // Number the object after all existing ones, which records the order of creation.
-        let all = self.objects.values().chain(&self.changed);
-        object.sequence = all.map(|other| other.sequence.saturating_add(1)).max().unwrap_or(0);
+        let later = self.changed.iter().map(|other| other.sequence.saturating_add(1));
+        object.sequence = later.fold(self.objects.next_sequence(), u64::max);
         self.changed.push(object);
         Ok(())
     }
@@ -229,7 +268,8 @@ impl Change<'_> {
                 let has_name = |other: &Object| other.names().any(|taken| taken == name);
                 // Only new names count: after `--share-objects` is set, old ones may collide.
                 let is_new = !self.objects.get(&object.id).is_some_and(has_name);
-                let mut all = self.objects.values().filter(is_unchanged).chain(&self.changed);
+                let stored = self.objects.named(name.name_values().next().unwrap_or_default());
+                let mut all = stored.filter(is_unchanged).chain(&self.changed);
                 if is_new
                     && all.any(|other| other.id != object.id && visible(other) && has_name(other))
                 {
@@ -241,49 +281,82 @@ impl Change<'_> {
     }
 }
 
-fn create_and_lock(dir: &Path) -> io::Result<File> {
-    if !dir.is_dir() {
-        // Parents are not created: a missing one may be a volume that is not mounted.
-        DirBuilder::new().mode(0o700).create(dir)?;
-        // The new directory is durable only once its parent is flushed.
-        File::open(dir.join(".."))?.sync_all()?;
+impl From<records::Error> for Error {
+    fn from(error: records::Error) -> Self {
+        Failure::from(error).into()
     }
-    let lock = File::create(dir.join(LOCK))?;
+}
+
+/// Adds the keys of the cluster that a record's objects come from.
+pub(crate) fn note_needs(
+    record: &records::Record,
+    client: &Client,
+    needs: &mut Needs,
+) -> std::result::Result<(), String> {
+    let objects = match parse(record)? {
+        Record::V1(object) => vec![object],
+        Record::Change(objects) => objects,
+    };
+    for Object { id, material, .. } in objects {
+        needs.extend(match material {
+            Some(Material::Derived(key)) => DerivedId::parse(&id).map(|id| (key, id.version.get())),
+            Some(Material::Wrapped(ciphertext)) => {
+                let (key, version) =
+                    client.ciphertext_key(&ciphertext.0).map_err(|e| e.to_string())?;
+                Some((key.to_string(), version.get()))
+            }
+            None => None,
+        });
+    }
+    Ok(())
+}
+
+fn lock_folder(dir: &Path) -> Stored<File> {
+    let failed = |reason| records::Error::Damaged(format!("{}: {reason}", dir.display()));
+    let lock = File::create(dir.join(LOCK)).map_err(|error| failed(error.to_string()))?;
     flock(&lock, FlockOperation::NonBlockingLockExclusive).map_err(|error| {
-        io::Error::new(
-            error.kind(),
-            format!("cannot lock it; does another gateway use it? {error}"),
-        )
+        failed(format!(
+            "cannot lock it; does another gateway use it? Replicas need a database: {error}"
+        ))
     })?;
     Ok(lock)
 }
 
-fn read(path: &Path) -> std::result::Result<Record<Object>, StartError> {
-    let text = file::read_text(path, MAX_FILE).map_err(StartError::config)?;
-    let damaged = |reason| StartError::config(format!("{}: {reason}", path.display()));
-    let record: Record<Object> = serde_json::from_str(&text)
-        .map_err(|error| damaged(format!("damaged, or written by a newer release: {error}")))?;
-    let name = match &record {
-        Record::V1(object) => file_name(&object.id),
+fn parse(record: &records::Record) -> std::result::Result<Record<Object>, String> {
+    let text = text::decode(&record.value).map_err(|error| error.to_string())?;
+    let parsed: Record<Object> = serde_json::from_str(&text)
+        .map_err(|error| format!("damaged, or written by a newer release: {error}"))?;
+    let name = match &parsed {
+        Record::V1(object) => record_name(&object.id),
         Record::Change(_) => PENDING.to_owned(),
     };
     // A stray copy could bring a destroyed object back.
-    if !path.ends_with(&name) {
-        return Err(damaged(format!("the file of this object is {name}")));
+    if record.name != name {
+        return Err(format!("the file of this object is {name}"));
     }
-    Ok(record)
+    Ok(parsed)
+}
+
+fn put_object(object: &Object) -> records::Change {
+    put(&record_name(&object.id), &Record::V1(object))
+}
+
+fn put(name: &str, record: &Record<&Object>) -> records::Change {
+    records::Change::put(name, serde_json::to_vec(record).expect("a record contains no map"))
+}
+
+fn ids(objects: &[Object]) -> Vec<String> {
+    objects.iter().map(|object| object.id.clone()).collect()
 }
 
 /// Hashes the identifier, which a client may have chosen.
-fn file_name(id: &str) -> String {
+fn record_name(id: &str) -> String {
     hex::encode(Sha256::digest(id)) + ".json"
 }
 
-/// The file that a gateway locks. It also tells a store from an empty mount point.
+/// The file that a gateway locks.
 const LOCK: &str = "lock";
-/// The file with a change of several objects, until each of them has its own file.
+/// The record with a change of several objects, until each of them has its own.
 const PENDING: &str = "pending.json";
-/// Objects in a store, destroyed ones included. Locate visits them all.
+/// Objects in a store, destroyed ones included. A Locate without a Name visits them all.
 const MAX_OBJECTS: usize = 100_000;
-/// Bytes of a file, well above what the limits on requests and attributes permit.
-const MAX_FILE: u64 = 4 * 1024 * 1024;

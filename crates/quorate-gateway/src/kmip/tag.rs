@@ -86,6 +86,7 @@ tags! {
     0x420050 MAXIMUM_RESPONSE_SIZE "Maximum Response Size"
     0x420051 MESSAGE_EXTENSION "Message Extension"
     0x420053 NAME "Name"
+    0x420055 NAME_VALUE "Name Value"
     0x420056 OBJECT_GROUP "Object Group"
     0x420057 OBJECT_TYPE "Object Type"
     0x420058 OFFSET "Offset"

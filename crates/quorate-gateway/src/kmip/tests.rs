@@ -14,7 +14,14 @@ use super::{
 use crate::mutation::text_mutants;
 use quorate_client::KeyVersion;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::fs;
+use std::{fs, path::Path};
+
+async fn open(dir: &Path) -> Result<Store, quorate_records::Error> {
+    let missing = quorate_records::Missing::Adopt;
+    let store =
+        Store::new(quorate_records::Store::new(dir.to_owned().into(), missing, None, None)?);
+    store.refresh().await.map(|()| store)
+}
 
 fn object(attributes: impl IntoIterator<Item = Item>) -> Object {
     let object = Object::new("../id".into(), "db", SYMMETRIC_KEY, Material::Derived("k".into()), 5);
@@ -146,48 +153,51 @@ fn locate_understands_masks_and_date_ranges() {
     assert!(!finds(&[tag::INITIAL_DATE.date(1)]));
 }
 
-#[test]
-fn stored_format_is_pinned() {
+#[tokio::test(flavor = "multi_thread")]
+async fn stored_format_is_pinned() {
     let dir = tempfile::tempdir().unwrap();
     let path =
         dir.path().join("64be71fb7ce51f2c95fe184ce06d7a698d8e6b3ce0c8aee300b3966113074870.json");
     let record = include_str!("object-v1.json");
     fs::write(&path, record).unwrap();
     let expected = object([]).with_attributes(vec![custom()]).unwrap();
-    assert_eq!(Store::open(dir.path()).unwrap().get("../id"), Some(expected));
+    assert_eq!(open(dir.path()).await.unwrap().get("../id").await.unwrap(), Some(expected));
 
     fs::write(&path, &record[..100]).unwrap();
-    assert!(Store::open(dir.path()).err().unwrap().to_string().contains("damaged"));
+    assert!(open(dir.path()).await.err().unwrap().to_string().contains("damaged"));
 }
 
-#[test]
-fn hidden_files_are_no_objects() {
+#[tokio::test(flavor = "multi_thread")]
+async fn hidden_files_are_no_objects() {
     let dir = tempfile::tempdir().unwrap();
-    Store::open(dir.path()).unwrap().insert(object([]), |_| true).unwrap();
+    open(dir.path()).await.unwrap().insert(object([]), |_| true).await.unwrap();
     fs::write(dir.path().join("._x.json"), b"\0\x05\x16\x07\xff").unwrap();
-    assert_eq!(Store::open(dir.path()).unwrap().find(|_| true), ["../id"]);
+    assert_eq!(open(dir.path()).await.unwrap().find(None, |_| true).await.unwrap(), ["../id"]);
 }
 
-#[test]
-fn failed_write_changes_nothing() {
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_write_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path()).unwrap();
-    assert!(Store::open(dir.path()).is_err(), "the store is locked");
-    store.insert(object([]), |_| true).unwrap();
+    let store = open(dir.path()).await.unwrap();
+    assert!(open(dir.path()).await.is_err(), "the store is locked");
+    store.insert(object([]), |_| true).await.unwrap();
     dir.close().unwrap();
-    assert!(store.update("../id", |_| true, |key| key.destroy(6)).is_err());
-    assert_eq!(store.get("../id"), Some(object([])));
+    assert!(store.update("../id", |_| true, |key| key.destroy(6)).await.is_err());
+    assert_eq!(store.get("../id").await.unwrap(), Some(object([])));
 }
 
-#[test]
-fn order_within_a_second_outlasts_restarts() {
+#[tokio::test(flavor = "multi_thread")]
+async fn order_within_a_second_outlasts_restarts() {
     let dir = tempfile::tempdir().unwrap();
     for id in ["b", "a", "c"] {
         let mut key = object([]);
         key.id = id.into();
-        Store::open(dir.path()).unwrap().insert(key, |_| true).unwrap();
+        open(dir.path()).await.unwrap().insert(key, |_| true).await.unwrap();
     }
-    assert_eq!(Store::open(dir.path()).unwrap().find(|_| true), ["c", "a", "b"]);
+    assert_eq!(
+        open(dir.path()).await.unwrap().find(None, |_| true).await.unwrap(),
+        ["c", "a", "b"]
+    );
 }
 
 #[test]
@@ -206,27 +216,30 @@ fn groups(key: &Object) -> Vec<(Value, usize)> {
     groups.map(|group| (group.value, group.index)).collect()
 }
 
-#[test]
-fn start_completes_a_pinned_interrupted_change() {
+#[tokio::test(flavor = "multi_thread")]
+async fn start_completes_a_pinned_interrupted_change() {
     let dir = tempfile::tempdir().unwrap();
-    Store::open(dir.path()).unwrap().insert(object([]), |_| true).unwrap();
+    open(dir.path()).await.unwrap().insert(object([]), |_| true).await.unwrap();
     let pending = dir.path().join("pending.json");
     fs::write(&pending, include_str!("change-v1.json")).unwrap();
     let text = |text: &str| Value::Text(text.into());
     for _ in 0..2 {
-        let store = Store::open(dir.path()).unwrap();
-        assert_eq!(store.find(|_| true), ["new", "../id"]);
+        let store = open(dir.path()).await.unwrap();
+        assert_eq!(store.find(None, |_| true).await.unwrap(), ["new", "../id"]);
         // Earlier releases stored no index.
-        assert_eq!(groups(&store.get("../id").unwrap()), [(text("a"), 0), (text("b"), 1)]);
-        assert_eq!(groups(&store.get("new").unwrap()), [(text("c"), 2)]);
+        assert_eq!(
+            groups(&store.get("../id").await.unwrap().unwrap()),
+            [(text("a"), 0), (text("b"), 1)]
+        );
+        assert_eq!(groups(&store.get("new").await.unwrap().unwrap()), [(text("c"), 2)]);
         assert!(!pending.exists());
     }
 }
 
-#[test]
-fn unsettled_change_holds_up_later_ones() {
+#[tokio::test(flavor = "multi_thread")]
+async fn unsettled_change_holds_up_later_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path()).unwrap();
+    let store = open(dir.path()).await.unwrap();
     // A folder in the place of the object's file makes its write fail.
     let path =
         dir.path().join("64be71fb7ce51f2c95fe184ce06d7a698d8e6b3ce0c8aee300b3966113074870.json");
@@ -236,11 +249,15 @@ fn unsettled_change_holds_up_later_ones() {
     let pair = [object([]), other];
     store
         .change(|_| true, |change| pair.into_iter().try_for_each(|key| change.insert(key)))
+        .await
         .unwrap();
-    assert!(store.update("other", |_| true, |key| key.destroy(6)).is_err());
+    assert!(store.update("other", |_| true, |key| key.destroy(6)).await.is_err());
     drop(store);
     fs::remove_dir(&path).unwrap();
-    assert_eq!(Store::open(dir.path()).unwrap().find(|_| true), ["other", "../id"]);
+    assert_eq!(
+        open(dir.path()).await.unwrap().find(None, |_| true).await.unwrap(),
+        ["other", "../id"]
+    );
 }
 
 #[test]

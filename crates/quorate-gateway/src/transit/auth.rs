@@ -28,6 +28,7 @@ use http::HeaderMap;
 use ledger::Ledger;
 use mounts::Mounts;
 use quorate_client::Millis;
+use quorate_records::Store;
 use std::{path::PathBuf, sync::Arc};
 use token::{Kind, Method, Origin, Secret, Token};
 use tokio::sync::Semaphore;
@@ -48,7 +49,7 @@ pub(super) struct Credentials {
     /// A file with a random key, which authenticates the tokens of those logins
     #[arg(long, value_name = "FILE")]
     token_key_file: Option<PathBuf>,
-    /// The folder of renewals and revocations, which gateways may share [default: transit-tokens in --state or the home]
+    /// Without --store: the folder of renewals and revocations [default: transit-tokens in --state or the home]
     #[arg(long, value_name = "DIR")]
     token_dir: Option<PathBuf>,
     /// Let clients connect without a certificate too, and use a token or another login
@@ -64,7 +65,7 @@ pub(super) struct Authenticator {
     mounts: Option<SecretFile<Mounts>>,
     /// The first one authenticates new tokens of `mounts`, and all are accepted.
     keys: Option<SecretFile<Vec<Secret>>>,
-    ledger: Arc<Ledger>,
+    ledger: Ledger,
     /// The free places for calls to an API server.
     reviews: Semaphore,
 }
@@ -93,10 +94,11 @@ impl Credentials {
 impl Authenticator {
     /// Reads the files, and starts the work in the background. `is_mutual` tells whether the door
     /// asks for client certificates.
-    pub(super) fn open(
+    pub(super) async fn open(
         door: &Door,
         settings: &Credentials,
         is_mutual: bool,
+        store: Option<Store>,
     ) -> Result<Arc<Self>, StartError> {
         if settings.logins_file.is_some() != settings.token_key_file.is_some() {
             return Err(StartError::config(
@@ -113,10 +115,7 @@ impl Authenticator {
             roles: roles.map(|path| SecretFile::open(path, approle::parse)).transpose()?,
             mounts: mounts.map(|path| Mounts::open(path, is_mutual)).transpose()?,
             keys: keys.map(|path| SecretFile::open(path, parse_keys)).transpose()?,
-            ledger: Arc::new(match &settings.token_dir {
-                Some(dir) => Ledger::existing(dir)?,
-                None => Ledger::by_default(door.state_path("transit-tokens"), has_logins),
-            }),
+            ledger: Ledger::open(door, store, settings.token_dir.as_deref(), has_logins).await?,
             reviews: Semaphore::new(MAX_REVIEWS),
         });
         if settings.token_file.is_none() && !has_logins {
@@ -149,11 +148,11 @@ impl Authenticator {
                 tokio::time::sleep(FILE_CHECK).await;
             }
         });
-        let ledger = Arc::clone(&self.ledger);
+        let this = Arc::clone(self);
         self.door.spawn(async move {
             loop {
                 tokio::time::sleep(LEDGER_SWEEP).await;
-                if let Err(error) = ledger.run(|ledger| ledger.sweep(now())).await {
+                if let Err(error) = this.ledger.sweep(now()).await {
                     tracing::warn!(%error, "cannot remove the records of ended tokens");
                 }
             }
@@ -232,8 +231,7 @@ impl Authenticator {
     /// Refuses a token that has ended, and otherwise brings its end up to date.
     async fn check_life(&self, mut caller: Caller) -> Result<Caller, Failure> {
         if let Some((token, end)) = &mut caller.issued {
-            let token = token.clone();
-            *end = self.ledger.run(move |ledger| ledger.end(&token, now())).await?;
+            *end = self.ledger.end(token, now()).await?;
         }
         Ok(caller)
     }

@@ -4,7 +4,7 @@ use super::{
     fields::Fields,
     reply::{self, Reply},
 };
-use crate::base::{Failure, FailureKind, note_refusal};
+use crate::base::{Failure, FailureKind, note_doubt, note_refusal};
 use futures_util::{FutureExt, TryStreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use serde_json::Value;
@@ -59,6 +59,10 @@ impl<'a> Batch<'a> {
         mut results: Results<Value>,
         blank: &Value,
     ) -> Result<Reply, Failure> {
+        // The name may belong to another key by now.
+        if results.iter().flatten().any(|row| row["valid"] == false) {
+            note_doubt(FailureKind::BadSignature);
+        }
         // Without `batch_input`, the item's result or error is that of the whole request.
         if self.is_single {
             return results.remove(0).map(Reply::data);

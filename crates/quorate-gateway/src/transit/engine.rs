@@ -5,6 +5,7 @@ use super::{
     cipher,
     fields::Fields,
     ignored, keys,
+    kv::Secrets,
     mounts::MountRequest,
     names_namespace,
     orders::OrderFolder,
@@ -23,7 +24,7 @@ pub(super) struct Engine {
     pub(super) orders: Option<OrderFolder>,
     /// The claims of the callers who may change keys and mounts. If it is empty, all may.
     pub(super) managers: Vec<(String, String)>,
-    pub(super) has_kv: bool,
+    pub(super) secrets: Option<Secrets>,
 }
 
 /// An authenticated request.
@@ -59,6 +60,16 @@ impl Engine {
     pub(super) fn mount<'a>(&'a self, path: &'a str) -> &'a str {
         let home = self.catalog.home();
         if self.catalog.manages_keys() { route::find_mount(path, home) } else { home }
+    }
+
+    /// Returns whether a normalized path is below a mount of this engine.
+    pub(super) async fn serves(&self, path: &str) -> Result<bool, Failure> {
+        let mount = self.mount(path);
+        if mount != self.catalog.home() {
+            return Ok(self.catalog.mount(mount, Source::Cache).await?.is_enabled);
+        }
+        let rest = path.strip_prefix("v1/").and_then(|path| path.strip_prefix(mount));
+        Ok(rest.is_some_and(|rest| rest.starts_with('/')))
     }
 
     pub(super) async fn perform(
@@ -123,11 +134,12 @@ impl Engine {
                     ends_in_none: name != path,
                     fields,
                 };
-                use_key(operation, &request).await
+                backend.looking_again(|| use_key(operation, &request)).await
             }
             Protected::Mount(operation, path) => {
                 let path = if path.is_empty() { mount } else { path };
-                let request = MountRequest { catalog, path, fields, manager, has_kv: self.has_kv };
+                let request =
+                    MountRequest { catalog, path, fields, manager, secrets: self.secrets.as_ref() };
                 Box::pin(request.perform(operation)).await
             }
             Protected::ListKeys => keys::list(catalog, mount, call.head.uri.query()).await,
@@ -137,7 +149,7 @@ impl Engine {
         }
     }
 
-    fn check_manager(&self, claims: &[(&str, &str)]) -> Result<(), Failure> {
+    pub(super) fn check_manager(&self, claims: &[(&str, &str)]) -> Result<(), Failure> {
         let is_named = self
             .managers
             .iter()

@@ -1,167 +1,236 @@
-//! Version 1 of Vault's key/value engine, in which MinIO's KES keeps its keys.
+//! Vault's key/value engines (docs/gateways/transit-secrets.md).
 //!
-//! Each secret is a file with an ordinary ciphertext, bound to the secret's path. A quorum decides
-//! on every read, write and deletion.
+//! Each value is an ordinary ciphertext, bound to the secret's path. A quorum decides on every read,
+//! write and deletion. This file has version 1, and `versions` has version 2.
 
-use super::{fields, reply::Reply, route::KvOperation};
-use crate::base::{Backend, Door, Failure, FailureKind, StartError};
-use quorate_client::{Client, EncryptionContext, KeyName, Plaintext, Purpose, file};
-use serde_json::{Value, json};
-use std::{
-    collections::BTreeSet,
-    fs::{self, File},
-    io::{self, Read},
-    path::PathBuf,
+mod history;
+mod mount;
+mod versions;
+
+pub(super) use mount::{Mount, manage};
+
+use super::{engine::Call, fields, reply::Reply, route::Verb};
+use crate::{
+    base::{Backend, Door, Failure, FailureKind, StartError},
+    timing::SECRET_COUNT,
 };
-use tokio::task::block_in_place;
+use history::History;
+use quorate_client::{Client, EncryptionContext, KeyName, Plaintext, Purpose};
+use quorate_host::sync;
+use quorate_records::{Change, Kind, Needs, Record, Store};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, sync::Mutex, time::Instant};
 use zeroize::Zeroizing;
 
-/// A folder of secrets.
+/// The secrets of all mounts.
 pub(super) struct Secrets {
-    dir: PathBuf,
+    store: Store,
     key: KeyName,
     backend: Backend,
+    /// The number of secrets when they were last counted, with those that this process has added.
+    count: Mutex<Option<(Instant, usize)>>,
+}
+
+/// The part of a request's path that a mount serves.
+pub(super) struct Target<'a> {
+    pub(super) mount: Mount,
+    pub(super) path: &'a str,
+    pub(super) verb: Verb,
+}
+
+/// An authenticated request below a mount.
+pub(super) struct SecretRequest<'a> {
+    pub(super) secrets: &'a Secrets,
+    pub(super) target: Target<'a>,
+    pub(super) call: Call<'a>,
+    pub(super) body: &'a Value,
+    /// A client whose requests name the caller in their claims.
+    pub(super) client: Client,
+    /// The refusal, if the caller may not change mounts.
+    pub(super) manager: Result<(), Failure>,
 }
 
 impl Secrets {
-    pub(super) fn open(door: &Door, dir: PathBuf, key: &str) -> Result<Self, StartError> {
-        // It is never created: in an empty folder, clients would replace the keys that they miss.
-        fs::read_dir(&dir).map_err(|error| StartError::io(dir.display(), &error))?;
+    pub(super) fn new(door: &Door, store: Store, key: &str) -> Result<Self, StartError> {
         door.check_key(key, Purpose::Wrap);
         let key = key.parse().map_err(StartError::config)?;
-        Ok(Self { dir, key, backend: door.backend().clone() })
+        Ok(Self { store, key, backend: door.backend().clone(), count: Mutex::default() })
     }
 
-    pub(super) async fn perform(
-        &self,
-        operation: KvOperation,
-        path: &str,
-        body: &Value,
-        client: &Client,
-    ) -> Result<Reply, Failure> {
-        match operation {
-            KvOperation::List => return self.list(path),
-            KvOperation::Read => {
-                let Some(json) = self.read(path, client).await? else {
-                    return Ok(Reply::nothing());
-                };
-                return Ok(Reply::data(fields::parse(&json)?.0.take()));
-            }
-            KvOperation::Write => self.write(path, body, client).await?,
-            KvOperation::Delete => self.delete(path, client).await?,
+    /// Refuses one more secret if the store is full. Replicas together may exceed that a little.
+    async fn make_room(&self) -> Result<(), Failure> {
+        let is_current =
+            |(at, count): &(Instant, usize)| at.elapsed() < SECRET_COUNT && *count < MAX_SECRETS;
+        if let Some((_, count)) = sync::lock(&self.count).as_mut().filter(|last| is_current(last)) {
+            *count += 1;
+            return Ok(());
         }
+        let count = self.store.names(Kind::Secrets, "").await?.len();
+        *sync::lock(&self.count) = Some((Instant::now(), count + 1));
+        if count < MAX_SECRETS { Ok(()) } else { Err(too_large()) }
+    }
+}
+
+impl Target<'_> {
+    /// Returns the operation's name in metrics, logs and claims.
+    pub(super) fn label(&self) -> &'static str {
+        let removes = |action| self.mount.has_versions && self.path.starts_with(action);
+        match self.verb {
+            Verb::Read => "kv_read",
+            Verb::List => "kv_list",
+            Verb::Delete => "kv_delete",
+            _ if removes("delete/") || removes("destroy/") => "kv_delete",
+            _ => "kv_write",
+        }
+    }
+}
+
+impl SecretRequest<'_> {
+    pub(super) async fn perform(&self) -> Result<Reply, Failure> {
+        if self.target.mount.has_versions {
+            return Box::pin(self.perform_with_versions()).await;
+        }
+        let (store, path) = (&self.secrets.store, self.target.path);
+        let change = match self.target.verb {
+            Verb::List => return self.list(path).await,
+            Verb::Other => return Ok(Reply::wrong_method()),
+            Verb::Write => {
+                let name = self.name(path)?;
+                if self.body.as_object().is_none_or(serde_json::Map::is_empty) {
+                    return Err(Failure::invalid("missing data fields"));
+                }
+                // An existing secret can be replaced even when the store is full.
+                if store.get(&name).await?.is_none() {
+                    self.secrets.make_room().await?;
+                }
+                Change::put(name, self.seal(path, self.body).await?)
+            }
+            verb @ (Verb::Read | Verb::Delete) => {
+                let name = self.name(path)?;
+                let Some(ciphertext) = store.get(&name).await? else {
+                    return Ok(if verb == Verb::Read {
+                        Reply::nothing()
+                    } else {
+                        Reply::no_content()
+                    });
+                };
+                // Only a caller whom the nodes let read a secret may delete it.
+                let json = self.open(path, &ciphertext).await?;
+                if verb == Verb::Read {
+                    return Ok(Reply::data(fields::parse(&json)?.0.take()));
+                }
+                Change::remove(name)
+            }
+        };
+        store.write(&[change]).await?;
         // Like Vault, answer a write or a deletion with 204 and no body.
         Ok(Reply::no_content())
     }
 
-    async fn read(&self, path: &str, client: &Client) -> Result<Option<Plaintext>, Failure> {
-        let file = self.file(path)?;
-        let mut ciphertext = Vec::new();
-        match block_in_place(|| File::open(file)?.take(MAX_FILE).read_to_end(&mut ciphertext)) {
-            // A folder that has vanished does not mean that the secret was deleted.
-            Err(error) if error.kind() == io::ErrorKind::NotFound && self.dir.is_dir() => {
-                return Ok(None);
-            }
-            result => result.map_err(storage_failure)?,
-        };
+    async fn open(&self, path: &str, ciphertext: &[u8]) -> Result<Plaintext, Failure> {
         // Anybody can encrypt to a public key, and so could plant a secret that they know.
-        if self.backend.ciphertext_key(&ciphertext)?.0 != self.key {
-            return Err(storage_failure(format!("{path} is not encrypted with --kv-key")));
+        if self.secrets.backend.ciphertext_key(ciphertext)?.0 != self.secrets.key {
+            let reason = format!("{path} is not encrypted with --kv-key");
+            return Err(Failure::new(FailureKind::Internal, reason));
         }
-        Ok(Some(client.decrypt(&ciphertext, &context(path)?).await?))
+        Ok(self.client.decrypt(ciphertext, &self.context(path)?).await?)
     }
 
-    async fn write(&self, path: &str, body: &Value, client: &Client) -> Result<(), Failure> {
-        let file = self.file(path)?;
-        if body.as_object().is_none_or(serde_json::Map::is_empty) {
-            return Err(Failure::invalid("missing data fields"));
+    async fn seal(&self, path: &str, secret: &Value) -> Result<Vec<u8>, Failure> {
+        let json = Zeroizing::new(secret.to_string());
+        if json.len() > MAX_SECRET {
+            return Err(too_large());
         }
-        let json = Zeroizing::new(body.to_string());
-        // An existing secret can be replaced even when the folder is full.
-        if json.len() > MAX_SECRET || (!file.exists() && self.paths()?.len() >= MAX_SECRETS) {
-            let reason = format!("the engine holds {MAX_SECRETS} secrets of {MAX_SECRET} bytes");
-            return Err(Failure::new(FailureKind::TooLarge, reason));
-        }
-        let key = self.backend.key(self.key.as_str()).await?;
-        // `read` accepts only this very name, and relies on a key that strangers cannot encrypt to.
-        if key.public().purpose != Purpose::Wrap || *key.name() != self.key {
-            let reason = "--kv-key must be a key with the purpose wrap, and no alias";
-            return Err(Failure::new(FailureKind::WrongPurpose, reason));
-        }
-        let ciphertext = client.encrypt(&key, json.as_bytes(), &context(path)?).await?;
-        // The file is flushed and then renamed, so a crash leaves the old secret or the new one.
-        block_in_place(|| file::replace(&file, &ciphertext, 0o600)).map_err(storage_failure)
-    }
-
-    async fn delete(&self, path: &str, client: &Client) -> Result<(), Failure> {
-        // Only a caller whom the nodes let read a secret may delete it.
-        if self.read(path, client).await?.is_none() {
-            return Ok(());
-        }
-        let file = self.file(path)?;
-        // Flush the folder, or a crash could bring the secret back.
-        block_in_place(|| {
-            fs::remove_file(&file).and_then(|()| quorate_host::durable::sync_name(&file))
-        })
-        .map_err(storage_failure)
-    }
-
-    fn list(&self, folder: &str) -> Result<Reply, Failure> {
-        let prefix = if folder.is_empty() { String::new() } else { format!("{folder}/") };
-        let paths = self.paths()?;
-        // A subfolder appears once, with its slash.
-        let names: BTreeSet<&str> = (paths.iter())
-            .filter_map(|path| path.strip_prefix(&prefix)?.split_inclusive('/').next())
-            .collect();
-        Ok(if names.is_empty() { Reply::nothing() } else { Reply::data(json!({ "keys": names })) })
-    }
-
-    fn paths(&self) -> Result<Vec<String>, Failure> {
-        let entries: io::Result<Vec<_>> = block_in_place(|| fs::read_dir(&self.dir)?.collect());
-        let path = |entry: &fs::DirEntry| {
-            // The suffix excludes temporary files. A path has no `+`, so the mapping is reversible.
-            Some(entry.file_name().to_str()?.strip_suffix(SUFFIX)?.replace('+', "/"))
+        let Secrets { backend, key: name, .. } = self.secrets;
+        let encrypt = || async {
+            let key = backend.key(name.as_str()).await?;
+            // `open` accepts only this very name, and relies on a key that strangers cannot encrypt to.
+            if key.public().purpose != Purpose::Wrap || key.name() != name {
+                let reason = "--kv-key must be a key with the purpose wrap, and no alias";
+                return Err(Failure::new(FailureKind::WrongPurpose, reason));
+            }
+            Ok(self.client.encrypt(&key, json.as_bytes(), &self.context(path)?).await?)
         };
-        let entries = entries.map_err(storage_failure)?;
-        Ok(entries.iter().filter(|entry| !is_apple_double(entry)).filter_map(path).collect())
+        backend.looking_again(encrypt).await
     }
 
-    fn file(&self, path: &str) -> Result<PathBuf, Failure> {
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
-        if !(1..=MAX_PATH).contains(&path.len()) || !path.bytes().all(is_allowed) {
-            let reason = format!("a path has 1 to {MAX_PATH} letters, digits and . _ - /");
-            return Err(Failure::invalid(reason));
-        }
-        // Without a slash, no name can leave the folder.
-        Ok(self.dir.join(path.replace('/', "+") + SUFFIX))
+    async fn list(&self, folder: &str) -> Result<Reply, Failure> {
+        let mount = &self.target.mount;
+        let folder = if folder.is_empty() { String::new() } else { encode(folder)? + "+" };
+        let prefix = mount.prefix() + &folder;
+        let names = self.secrets.store.names(Kind::Secrets, &prefix).await?;
+        let paths = names
+            .iter()
+            .filter_map(|name| name.strip_prefix(&prefix)?.strip_suffix(mount.suffix()));
+        // A subfolder appears once, with its slash. Only another mount's names have a `=` here.
+        let entries: BTreeSet<String> = (paths.filter(|path| !path.contains('=')))
+            .filter_map(|path| Some(path.split_inclusive('+').next()?.replace('+', "/")))
+            .collect();
+        Ok(if entries.is_empty() {
+            Reply::nothing()
+        } else {
+            Reply::data(json!({ "keys": entries }))
+        })
+    }
+
+    fn name(&self, path: &str) -> Result<String, Failure> {
+        let mount = &self.target.mount;
+        Ok(mount.prefix() + &encode(path)? + mount.suffix())
+    }
+
+    fn context(&self, path: &str) -> Result<EncryptionContext, Failure> {
+        let mount = &self.target.mount;
+        let named = mount.id.is_some().then_some(("quorate.kv.mount", &*mount.path));
+        // The prefix `quorate.` is reserved, so no caller of another door can ask for this context.
+        Ok(EncryptionContext::from_pairs([("quorate.kv", path)].into_iter().chain(named))?)
     }
 }
 
-/// Recognizes the `._NAME` that macOS puts beside a file. A secret may have such a name too.
-fn is_apple_double(entry: &fs::DirEntry) -> bool {
-    let mut magic = [0; 4];
-    entry.file_name().as_encoded_bytes().starts_with(b"._")
-        && block_in_place(|| File::open(entry.path())?.read_exact(&mut magic)).is_ok()
-        && magic == APPLE_DOUBLE
+/// Adds the keys of the cluster that wrap a secret.
+pub(crate) fn note_needs(
+    record: &Record,
+    client: &Client,
+    needs: &mut Needs,
+) -> Result<(), String> {
+    let history = record.name.ends_with(".kv").then(|| History::parse(&record.value));
+    let ciphertexts = match history.transpose().map_err(|failure| failure.message)? {
+        Some(history) => history
+            .versions
+            .into_values()
+            .filter_map(|version| version.ciphertext)
+            .map(|c| c.0)
+            .collect(),
+        None => vec![record.value.clone()],
+    };
+    for ciphertext in ciphertexts {
+        let (key, version) =
+            client.ciphertext_key(&ciphertext).map_err(|error| error.to_string())?;
+        needs.insert((key.to_string(), version.get()));
+    }
+    Ok(())
 }
 
-fn context(path: &str) -> Result<EncryptionContext, Failure> {
-    // The prefix `quorate.` is reserved, so no caller of another door can ask for this context.
-    Ok(EncryptionContext::from_pairs([("quorate.kv", path)])?)
+/// Returns a path as part of a record's name. A path has no `+`, so the mapping is reversible.
+fn encode(path: &str) -> Result<String, Failure> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
+    if !(1..=MAX_PATH).contains(&path.len()) || !path.bytes().all(is_allowed) {
+        return Err(Failure::invalid(format!(
+            "a path has 1 to {MAX_PATH} letters, digits and . _ - /"
+        )));
+    }
+    Ok(path.replace('/', "+"))
 }
 
-fn storage_failure(error: impl std::fmt::Display) -> Failure {
-    Failure::new(FailureKind::Internal, format!("--kv-dir: {error}"))
+fn too_large() -> Failure {
+    Failure::new(
+        FailureKind::TooLarge,
+        format!("the engine holds {MAX_SECRETS} secrets of {MAX_SECRET} bytes"),
+    )
 }
 
-const SUFFIX: &str = ".qrt";
-/// The first bytes of a file in which macOS keeps the attributes of another.
-const APPLE_DOUBLE: [u8; 4] = [0x00, 0x05, 0x16, 0x07];
-/// Bytes of a path. With the suffix of a temporary file it fits the 255 of a file's name.
+/// Bytes of a path. With a mount's prefix and a temporary file's suffix it fits a file's name.
 const MAX_PATH: usize = 200;
 /// Bytes of a secret's JSON. A key of KES has a few hundred.
 const MAX_SECRET: usize = 64 * 1024;
-/// Bytes that are read of a file, well above the ciphertext of the largest secret.
-const MAX_FILE: u64 = 2 * MAX_SECRET as u64;
-/// Secrets in the folder, so that a caller cannot fill the disk.
+/// Secrets in the store, so that a caller cannot fill the disk.
 const MAX_SECRETS: usize = 100_000;

@@ -3,6 +3,7 @@
 use super::{
     catalog::{Catalog, MAX_CACHE, Mount, Source},
     fields::Fields,
+    kv::{self, Secrets},
     reply::Reply,
     route::{self, MountOperation},
     unsupported,
@@ -19,23 +20,27 @@ pub(super) struct MountRequest<'a> {
     pub(super) fields: Fields<'a>,
     /// The refusal, if the caller may change nothing.
     pub(super) manager: Result<(), Failure>,
-    /// Whether the gateway serves the key/value engine.
-    pub(super) has_kv: bool,
+    pub(super) secrets: Option<&'a Secrets>,
 }
 
 impl MountRequest<'_> {
     pub(super) async fn perform(&self, operation: MountOperation) -> Result<Reply, Failure> {
         use MountOperation as Op;
+        if let Some(secrets) = self.secrets
+            && let Some(reply) = kv::manage(secrets, operation, self).await?
+        {
+            return Ok(reply);
+        }
         match operation {
             Op::List => self.list().await,
-            Op::Read if self.has_kv && self.path == "kv" => Ok(flat_reply(describe_kv())),
             Op::Read => Ok(flat_reply(describe(&self.enabled().await?))),
             Op::Enable => self.enable().await,
             Op::Disable => self.disable().await,
             Op::ReadTuning => Ok(flat_reply(tuning(&self.enabled().await?))),
-            Op::Tune => {
-                self.change(&|mount| tune(mount, self.fields)).await.map(|_| Reply::no_content())
-            }
+            Op::Tune => self
+                .change(&|mount| tune(mount, self.fields, &[]))
+                .await
+                .map(|_| Reply::no_content()),
             Op::KeysConfig { writes } => {
                 let edit = |mount: &mut Mount| {
                     mount.disable_upsert = self.fields.flag("disable_upsert")?;
@@ -70,15 +75,20 @@ impl MountRequest<'_> {
         let mounts = self.catalog.mounts().await?;
         let mut listed: Map<String, Value> =
             mounts.iter().map(|mount| (format!("{}/", mount.path), describe(mount))).collect();
-        if self.has_kv {
-            listed.insert("kv/".to_owned(), describe_kv());
+        if let Some(secrets) = self.secrets {
+            let mounts = secrets.mounts().await?;
+            listed.extend(
+                mounts.iter().map(|mount| (format!("{}/", mount.path()), mount.describe())),
+            );
         }
         Ok(flat_reply(Value::Object(listed)))
     }
 
     async fn enable(&self) -> Result<Reply, Failure> {
         if self.fields.text("type")? != Some("transit") {
-            return Err(unsupported("the only type of engine that can be enabled is transit"));
+            return Err(unsupported(
+                "the only type of engine that can be enabled is transit, and with --kv-key also kv",
+            ));
         }
         route::check_new_mount(self.path, self.catalog.home()).map_err(Failure::invalid)?;
         let edit = |mount: &mut Mount| {
@@ -87,8 +97,8 @@ impl MountRequest<'_> {
             }
             let generation = mount.generation.saturating_add(u32::from(mount.is_marked));
             *mount = Mount::new(self.path, true, generation);
-            tune(mount, self.fields)?;
-            tune(mount, self.fields.object("config")?)
+            tune(mount, self.fields, &[])?;
+            tune(mount, self.fields.object("config")?, &[])
         };
         let current = self.catalog.mount(self.path, Source::Cluster).await?;
         let mut wanted = current.clone();
@@ -106,9 +116,6 @@ impl MountRequest<'_> {
     }
 
     async fn disable(&self) -> Result<Reply, Failure> {
-        if self.has_kv && self.path == "kv" {
-            return Err(unsupported("to disable the key/value engine, remove --kv-dir"));
-        }
         let mount = self.catalog.mount(self.path, Source::Cluster).await?;
         // As in OpenBao, a path without a mount is no error.
         if !mount.is_enabled && !mount.is_marked {
@@ -156,7 +163,7 @@ impl MountRequest<'_> {
 }
 
 /// Returns the data also beside the envelope's fields, where older clients read it.
-fn flat_reply(data: Value) -> Reply {
+pub(super) fn flat_reply(data: Value) -> Reply {
     let fields = data.as_object().cloned().unwrap_or_default();
     fields.into_iter().fold(Reply::data(data), |reply, (name, value)| reply.with(&name, value))
 }
@@ -167,8 +174,10 @@ fn require_enabled(mount: &Mount) -> Result<(), Failure> {
     if mount.is_enabled { Ok(()) } else { Err(missing()) }
 }
 
-fn tune(mount: &mut Mount, fields: Fields<'_>) -> Result<(), Failure> {
-    if let Some(option) = UNSUPPORTED_OPTIONS.iter().find(|option| fields.is_set(option)) {
+/// Applies the settings that all engines have. The caller reads the options in `own`.
+pub(super) fn tune(mount: &mut Mount, fields: Fields<'_>, own: &[&str]) -> Result<(), Failure> {
+    let is_refused = |option: &&&str| fields.is_set(option) && !own.contains(option);
+    if let Some(option) = UNSUPPORTED_OPTIONS.iter().find(is_refused) {
         return Err(unsupported(format!("{option} is not supported")));
     }
     if !matches!(fields.text("listing_visibility")?, None | Some("" | "hidden")) {
@@ -194,7 +203,7 @@ fn tune(mount: &mut Mount, fields: Fields<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn describe(mount: &Mount) -> Value {
+pub(super) fn describe(mount: &Mount) -> Value {
     // Tools notice by these two that a mount was replaced.
     let digits = hex::encode(Sha256::digest(format!("{}.{}", mount.path, mount.generation)));
     let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &digits[group]).join("-");
@@ -211,15 +220,7 @@ fn describe(mount: &Mount) -> Value {
     })
 }
 
-fn describe_kv() -> Value {
-    let mut described = describe(&Mount::new("kv", true, 1));
-    described["type"] = "kv".into();
-    described["accessor"] = "kv".into();
-    described["options"] = json!({ "version": "1" });
-    described
-}
-
-fn tuning(mount: &Mount) -> Value {
+pub(super) fn tuning(mount: &Mount) -> Value {
     let or_default = |ttl: u32| if ttl == 0 { SYSTEM_TTL } else { ttl };
     json!({
         "description": mount.description, "force_no_cache": false,

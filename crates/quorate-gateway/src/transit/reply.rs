@@ -43,6 +43,10 @@ impl Reply {
         Self::data(Value::Null).with_status(StatusCode::NO_CONTENT)
     }
 
+    pub(super) fn wrong_method() -> Self {
+        Self::error(StatusCode::METHOD_NOT_ALLOWED, "unsupported operation")
+    }
+
     /// Returns the reply for a path below no mount.
     pub(super) fn no_handler() -> Self {
         Self::error(

@@ -22,8 +22,6 @@ pub(super) enum Protected<'a> {
     ListKeys,
     /// An operation with the mount at this path. The engine's own routes leave the path empty.
     Mount(MountOperation, &'a str),
-    /// An operation of the key/value engine at this path.
-    Kv(KvOperation, &'a str),
     /// Random bytes. The rest of the path can name a source and a length.
     Random(&'a str),
     Hash(Option<Algorithm>),
@@ -65,18 +63,9 @@ pub(super) enum MountOperation {
     CacheConfig { writes: bool },
 }
 
-/// An operation of the key/value engine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KvOperation {
-    Read,
-    List,
-    Write,
-    Delete,
-}
-
 /// A method as OpenBao understands it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Verb {
+pub(super) enum Verb {
     Read,
     List,
     Write,
@@ -145,10 +134,6 @@ impl Protected<'_> {
             Self::Mount(MountOperation::Disable, _) => "disable_mount",
             Self::Mount(..) if self.changes() => "configure_mount",
             Self::Mount(..) => "read_mount",
-            Self::Kv(KvOperation::Read, _) => "kv_read",
-            Self::Kv(KvOperation::List, _) => "kv_list",
-            Self::Kv(KvOperation::Write, _) => "kv_write",
-            Self::Kv(KvOperation::Delete, _) => "kv_delete",
             Self::ListKeys => "list_keys",
             Self::Random(_) => "random",
             Self::Hash(_) => "hash",
@@ -158,7 +143,7 @@ impl Protected<'_> {
 }
 
 impl Verb {
-    fn new(method: &Method, query: Option<&str>) -> Self {
+    pub(super) fn new(method: &Method, query: Option<&str>) -> Self {
         match method.as_str() {
             // This is OpenBao's alternative for clients that cannot send the method LIST.
             "GET" if matches!(parameter(query, "list"), Some("true" | "True" | "1")) => Self::List,
@@ -238,7 +223,7 @@ fn outer_route(verb: Verb, path: &str) -> Protected<'_> {
         let list = Protected::Mount(MountOperation::List, "");
         return if verb == Verb::Read { list } else { Protected::WrongMethod };
     }
-    let Some(path) = path.strip_prefix("sys/mounts/") else { return kv_route(verb, path) };
+    let Some(path) = path.strip_prefix("sys/mounts/") else { return Protected::Unknown };
     match (verb, path.strip_suffix("/tune")) {
         (Verb::Read, Some(path)) => Protected::Mount(MountOperation::ReadTuning, path),
         (Verb::Write, Some(path)) => Protected::Mount(MountOperation::Tune, path),
@@ -246,19 +231,6 @@ fn outer_route(verb: Verb, path: &str) -> Protected<'_> {
         (Verb::Write, None) => Protected::Mount(MountOperation::Enable, path),
         (Verb::Delete, None) => Protected::Mount(MountOperation::Disable, path),
         _ => Protected::WrongMethod,
-    }
-}
-
-fn kv_route(verb: Verb, path: &str) -> Protected<'_> {
-    let ("kv", path) = path.split_once('/').unwrap_or((path, "")) else {
-        return Protected::Unknown;
-    };
-    match verb {
-        Verb::Read => Protected::Kv(KvOperation::Read, path),
-        Verb::List => Protected::Kv(KvOperation::List, path),
-        Verb::Write => Protected::Kv(KvOperation::Write, path),
-        Verb::Delete => Protected::Kv(KvOperation::Delete, path),
-        Verb::Other => Protected::Unknown,
     }
 }
 
@@ -373,9 +345,9 @@ const ENGINE_WORDS: [&str; 18] = [
     "wrapping_key",
     "derive-key",
 ];
-const RESERVED_MOUNTS: [&str; 5] = ["sys", "auth", "kv", "cubbyhole", "identity"];
+pub(super) const RESERVED_MOUNTS: [&str; 5] = ["sys", "auth", "kv", "cubbyhole", "identity"];
 /// The bytes of a mount's path, which is part of its keys' names.
-const MAX_MOUNT: usize = 64;
+pub(super) const MAX_MOUNT: usize = 64;
 const NOT_EXPORTABLE: &str =
     "private key material is not exportable: it exists only as shares on the nodes";
 const NOT_IMPORTABLE: &str = "only operators can import a key, with `quorate key import`";

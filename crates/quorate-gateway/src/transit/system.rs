@@ -1,13 +1,13 @@
 //! The routes below `sys/`, with which clients check a server.
 
 use super::{now, reply::Reply, route::parameter};
-use crate::base::Backend;
+use crate::base::Door;
 use http::{StatusCode, Uri};
 use serde_json::json;
 
-/// Reports a gateway without a quorum as sealed, the state that load balancers already avoid.
-pub(super) async fn health(backend: &Backend, uri: &Uri) -> Reply {
-    let sealed = is_sealed(backend).await;
+/// Reports a gateway without a quorum or its store as sealed, the state that load balancers already avoid.
+pub(super) async fn health(door: &Door, uri: &Uri) -> Reply {
+    let sealed = is_sealed(door).await;
     let (option, default) = if sealed {
         ("sealedcode", StatusCode::SERVICE_UNAVAILABLE)
     } else {
@@ -17,7 +17,7 @@ pub(super) async fn health(backend: &Backend, uri: &Uri) -> Reply {
     let status = parameter(uri.query(), option)
         .and_then(|code| code.parse::<StatusCode>().ok())
         .filter(|status| !status.is_informational());
-    let cluster = backend.client().cluster();
+    let cluster = door.backend().client().cluster();
     let body = json!({
         "initialized": true, "sealed": sealed, "standby": false,
         "replication_performance_mode": "disabled", "replication_dr_mode": "disabled",
@@ -28,9 +28,9 @@ pub(super) async fn health(backend: &Backend, uri: &Uri) -> Reply {
     Reply::bare(status.unwrap_or(default), body)
 }
 
-pub(super) async fn seal_status(backend: &Backend) -> Reply {
-    let sealed = is_sealed(backend).await;
-    let cluster = backend.client().cluster();
+pub(super) async fn seal_status(door: &Door) -> Reply {
+    let sealed = is_sealed(door).await;
+    let cluster = door.backend().client().cluster();
     let body = json!({
         "type": "quorate", "storage_type": "quorate", "initialized": true, "sealed": sealed,
         // These numbers count unseal keys, and a gateway has none.
@@ -47,10 +47,10 @@ pub(super) fn leader() -> Reply {
     Reply::bare(StatusCode::OK, json!({ "ha_enabled": false }))
 }
 
-async fn is_sealed(backend: &Backend) -> bool {
+async fn is_sealed(door: &Door) -> bool {
     // Right after the start, this waits for the first check.
-    backend.health().await;
-    !backend.is_ready()
+    door.backend().health().await;
+    !door.backend().is_ready() || door.has_store_fault()
 }
 
 /// The release of OpenBao that the tests compare with. Clients choose features by this number.

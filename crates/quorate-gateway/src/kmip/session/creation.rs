@@ -26,7 +26,7 @@ impl Session<'_> {
             let seed = secret::seed(&secret::random(secret::byte_length(bits)?));
             self.source()?.wrap(None, &seed).await?
         };
-        let [id] = self.insert([object.with_attributes(attributes)?], |_, _| Ok(()))?;
+        let [id] = self.insert([object.with_attributes(attributes)?], |_, _| Ok(())).await?;
         Ok(vec![tag::OBJECT_TYPE.enumeration(object_type), tag::UNIQUE_IDENTIFIER.text(id)])
     }
 
@@ -39,7 +39,7 @@ impl Session<'_> {
         let id = material::take_identifier(&mut attributes)?;
         let attributes = checked(attributes)?;
         let object = self.source()?.wrap(id, payload.required(structure)?).await?;
-        let [id] = self.insert([object.with_attributes(attributes)?], |_, _| Ok(()))?;
+        let [id] = self.insert([object.with_attributes(attributes)?], |_, _| Ok(())).await?;
         Ok(identified(&id, []))
     }
 
@@ -50,9 +50,11 @@ impl Session<'_> {
         let attributes = Attribute::overlay(old.attributes(self.now), requested.clone());
         let new = self.source()?.create(&attributes).await?;
         // The old key is read again under the store's lock, so its names move exactly once.
-        let [id] = self.insert([new], |change, [new]| {
-            new.replace(change.edit(&old.id)?, offset, requested, self.now)
-        })?;
+        let [id] = self
+            .insert([new], |change, [new]| {
+                new.replace(change.edit(&old.id)?, offset, requested, self.now)
+            })
+            .await?;
         Ok(identified(&id, []))
     }
 
@@ -62,6 +64,7 @@ impl Session<'_> {
         self.insert_pair([private.with_attributes(own)?, public.with_attributes(other)?], |_, _| {
             Ok(())
         })
+        .await
     }
 
     pub(super) async fn rekey_pair(&self, payload: &Item) -> Result<Vec<Item>> {
@@ -79,6 +82,7 @@ impl Session<'_> {
             private.replace(change.edit(&old_private.id)?, offset, own, self.now)?;
             public.replace(change.edit(&old_public.id)?, offset, other, self.now)
         })
+        .await
     }
 
     pub(super) async fn derive(&self, payload: &Item) -> Result<Vec<Item>> {
@@ -115,11 +119,13 @@ impl Session<'_> {
         };
         let attributes = Attribute::overlay(protections, attributes);
         let new = source.wrap(None, &structure).await?.with_attributes(attributes)?;
-        let [id] = self.insert([new], |change, [new]| {
-            new.link(Link::DerivationBase, &base.id, self.now);
-            change.edit(&base.id)?.link(Link::DerivedKey, &new.id, self.now);
-            Ok(())
-        })?;
+        let [id] = self
+            .insert([new], |change, [new]| {
+                new.link(Link::DerivationBase, &base.id, self.now);
+                change.edit(&base.id)?.link(Link::DerivedKey, &new.id, self.now);
+                Ok(())
+            })
+            .await?;
         Ok(identified(&id, []))
     }
 
@@ -140,18 +146,20 @@ impl Session<'_> {
         Ok([source.wrap(None, &private).await?, source.wrap(None, &public).await?])
     }
 
-    fn insert_pair(
+    async fn insert_pair(
         &self,
         pair: [Object; 2],
         prepare: impl FnOnce(&mut Change<'_>, &mut [Object; 2]) -> Result<()>,
     ) -> Result<Vec<Item>> {
-        let [private, public] = self.insert(pair, |change, pair| {
-            prepare(change, pair)?;
-            let [private, public] = pair;
-            private.link(Link::PublicKey, &public.id, self.now);
-            public.link(Link::PrivateKey, &private.id, self.now);
-            Ok(())
-        })?;
+        let [private, public] = self
+            .insert(pair, |change, pair| {
+                prepare(change, pair)?;
+                let [private, public] = pair;
+                private.link(Link::PublicKey, &public.id, self.now);
+                public.link(Link::PrivateKey, &private.id, self.now);
+                Ok(())
+            })
+            .await?;
         Ok(vec![
             tag::PRIVATE_KEY_UNIQUE_IDENTIFIER.text(private),
             tag::PUBLIC_KEY_UNIQUE_IDENTIFIER.text(public),
@@ -159,19 +167,22 @@ impl Session<'_> {
     }
 
     /// Stores new objects together with the changes of `prepare`, and returns their identifiers.
-    fn insert<const N: usize>(
+    async fn insert<const N: usize>(
         &self,
         mut objects: [Object; N],
         prepare: impl FnOnce(&mut Change<'_>, &mut [Object; N]) -> Result<()>,
     ) -> Result<[String; N]> {
         let ids = objects.each_ref().map(|object| object.id.clone());
-        self.server.store.change(
-            |other| self.sees(other),
-            |change| {
-                prepare(change, &mut objects)?;
-                objects.into_iter().try_for_each(|object| change.insert(object))
-            },
-        )?;
+        self.server
+            .store
+            .change(
+                |other| self.sees(other),
+                |change| {
+                    prepare(change, &mut objects)?;
+                    objects.into_iter().try_for_each(|object| change.insert(object))
+                },
+            )
+            .await?;
         for id in &ids {
             let (id, operation) = (id.as_str(), self.operation);
             tracing::info!(id, client = self.caller(), operation, "KMIP object added");

@@ -106,7 +106,7 @@ impl Authenticator {
                 let Some((token, _)) = self.target(caller, target, body)?.issued else {
                     return Err(Failure::new(FailureKind::Unsupported, NOT_REVOCABLE));
                 };
-                self.ledger.run(move |ledger| ledger.revoke(&token, now())).await?;
+                self.ledger.revoke(&token, now()).await?;
                 Ok(Reply::no_content())
             }
         }
@@ -150,8 +150,7 @@ impl Authenticator {
         let end = now.plus(lease.saturating_mul(1000));
         // A token in its last second keeps its end. Go's clients repeat a refused renewal at once.
         let (lease, end) = if lease == 0 { (1, *present_end) } else { (lease, end) };
-        let renewed = token.clone();
-        self.ledger.run(move |ledger| ledger.renew(&renewed, end)).await?;
+        self.ledger.renew(token, end).await?;
         Ok(holder.granted(token, (due, lease)))
     }
 }

@@ -1,0 +1,277 @@
+//! The mounts of key/value engines: `kv`, which is always there, and those that callers enable.
+
+use super::{Secrets, Target, encode};
+use crate::{
+    base::{Failure, FailureKind},
+    transit::{
+        catalog,
+        mounts::{self, MountRequest},
+        reply::Reply,
+        route::{self, MountOperation, Verb},
+        unsupported,
+    },
+};
+use quorate_records::{Change, Kind, Record};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// A mount, and the content of its record.
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::transit) struct Mount {
+    format: u32,
+    pub(super) path: String,
+    /// It begins the names of the secrets' records. The mount `kv` has none.
+    pub(super) id: Option<u32>,
+    pub(super) has_versions: bool,
+    pub(super) max_versions: u32,
+    pub(super) cas_required: bool,
+    description: String,
+    default_lease_ttl: u32,
+    max_lease_ttl: u32,
+}
+
+impl Mount {
+    fn new(path: &str, id: Option<u32>, has_versions: bool) -> Self {
+        Self {
+            format: FORMAT,
+            path: path.to_owned(),
+            id,
+            has_versions,
+            max_versions: 0,
+            cas_required: false,
+            description: String::new(),
+            default_lease_ttl: 0,
+            max_lease_ttl: 0,
+        }
+    }
+
+    pub(super) fn prefix(&self) -> String {
+        self.id.map(|id| format!("{id:08x}=")).unwrap_or_default()
+    }
+
+    pub(super) fn suffix(&self) -> &'static str {
+        if self.has_versions { ".kv" } else { ".qrt" }
+    }
+
+    pub(in crate::transit) fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// Returns the mount as `sys/mounts` shows it.
+    pub(in crate::transit) fn describe(&self) -> Value {
+        let mut described = mounts::describe(&self.settings());
+        described["type"] = "kv".into();
+        described["accessor"] = self.id.map_or("kv".into(), |id| format!("kv_{id:08x}")).into();
+        described["options"] = json!({ "version": self.version() });
+        described
+    }
+
+    fn version(&self) -> &'static str {
+        if self.has_versions { "2" } else { "1" }
+    }
+
+    /// Returns the settings that every type of engine has.
+    fn settings(&self) -> catalog::Mount {
+        let mut settings = catalog::Mount::new(&self.path, true, self.id.unwrap_or(1));
+        settings.description.clone_from(&self.description);
+        (settings.default_lease_ttl, settings.max_lease_ttl) =
+            (self.default_lease_ttl, self.max_lease_ttl);
+        settings
+    }
+
+    fn tune(&mut self, request: &MountRequest<'_>) -> Result<(), Failure> {
+        let mut settings = self.settings();
+        for fields in [request.fields, request.fields.object("config")?] {
+            mounts::tune(&mut settings, fields, &["options"])?;
+        }
+        if version(request)?.is_some_and(|has_versions| has_versions != self.has_versions) {
+            return Err(unsupported(
+                "a mount keeps its version: enable another, and copy the secrets",
+            ));
+        }
+        self.description = settings.description;
+        (self.default_lease_ttl, self.max_lease_ttl) =
+            (settings.default_lease_ttl, settings.max_lease_ttl);
+        Ok(())
+    }
+
+    fn parse(name: &str, value: &[u8]) -> Result<Self, Failure> {
+        let is_valid = |mount: &Self| {
+            mount.format == FORMAT
+                && mount.id.is_some()
+                && record_name(&mount.path).as_deref() == Some(name)
+        };
+        let damaged = || {
+            Failure::new(
+                FailureKind::Internal,
+                format!("{name} is damaged, or from a later release"),
+            )
+        };
+        serde_json::from_slice(value).ok().filter(is_valid).ok_or_else(damaged)
+    }
+
+    fn to_change(&self) -> Change {
+        let name = record_name(&self.path).expect("the path was checked");
+        Change::put(name, serde_json::to_vec(self).expect("a mount contains no map"))
+    }
+}
+
+impl Secrets {
+    /// Returns the mount above a path that begins after `v1/`.
+    pub(in crate::transit) async fn find<'a>(
+        &self,
+        path: &'a str,
+        verb: Verb,
+    ) -> Result<Option<Target<'a>>, Failure> {
+        let first = path.split('/').next().unwrap_or_default();
+        let mount = if first == BUILT_IN {
+            Mount::new(BUILT_IN, None, false)
+        } else if route::RESERVED_MOUNTS.contains(&first) {
+            return Ok(None);
+        } else {
+            let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
+            let ends = ends.take_while(|end| *end <= route::MAX_MOUNT);
+            let names: Vec<String> = ends.filter_map(|end| record_name(&path[..end])).collect();
+            let names: Vec<&str> = names.iter().map(String::as_str).collect();
+            let Some(Record { name, value, .. }) = self.store.get_all(&names).await?.pop() else {
+                return Ok(None);
+            };
+            Mount::parse(&name, &value)?
+        };
+        let path = path[mount.path.len()..].trim_start_matches('/');
+        Ok(Some(Target { mount, path, verb }))
+    }
+
+    pub(in crate::transit) async fn mounts(&self) -> Result<Vec<Mount>, Failure> {
+        let (_, records) = self.store.changes(Kind::Mounts, None).await?;
+        let enabled = records.iter().map(|record| Mount::parse(&record.name, &record.value));
+        enabled.chain([Ok(Mount::new(BUILT_IN, None, false))]).collect()
+    }
+
+    /// Changes a mount's record, unless another request has removed it.
+    pub(super) async fn revise(
+        &self,
+        mount: &Mount,
+        edit: impl FnOnce(&mut Mount) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let name = record_name(&mount.path).expect("the path was checked");
+        let mut turn = self.store.turn().await?;
+        let value = turn.get(&name).await?.ok_or_else(|| Failure::invalid("the mount is gone"))?;
+        let mut mount = Mount::parse(&name, &value)?;
+        edit(&mut mount)?;
+        turn.commit(&[mount.to_change()]).await?;
+        Ok(())
+    }
+}
+
+/// Answers a request below `sys/mounts`, unless it is about a Transit engine.
+pub(in crate::transit) async fn manage(
+    secrets: &Secrets,
+    operation: MountOperation,
+    request: &MountRequest<'_>,
+) -> Result<Option<Reply>, Failure> {
+    use MountOperation as Op;
+    let is_enabling = operation == Op::Enable;
+    if is_enabling && matches!(request.fields.text("type")?, Some("kv" | "kv-v1" | "kv-v2")) {
+        return enable(secrets, request).await.map(Some);
+    }
+    let is_transit = matches!(operation, Op::List | Op::KeysConfig { .. } | Op::CacheConfig { .. });
+    if is_transit || request.path == request.catalog.home() {
+        return Ok(None);
+    }
+    if is_enabling {
+        let mounts = secrets.mounts().await?;
+        return refuse_overlap(request.path, mounts.iter().map(Mount::path)).map(|()| None);
+    }
+    let target = secrets.find(request.path, Verb::Read).await?;
+    let Some(Target { mount, path: "", .. }) = target else { return Ok(None) };
+    Ok(Some(match operation {
+        Op::Read => mounts::flat_reply(mount.describe()),
+        Op::ReadTuning => {
+            let mut tuning = mounts::tuning(&mount.settings());
+            tuning["options"] = json!({ "version": mount.version() });
+            mounts::flat_reply(tuning)
+        }
+        _ if mount.id.is_none() => {
+            return Err(unsupported(
+                "the mount kv is fixed; to disable the key/value engine, remove --kv-key",
+            ));
+        }
+        Op::Disable => disable(secrets, &mount, request).await?,
+        _ => {
+            request.manager.clone()?;
+            secrets.revise(&mount, |mount| mount.tune(request)).await?;
+            Reply::no_content()
+        }
+    }))
+}
+
+async fn enable(secrets: &Secrets, request: &MountRequest<'_>) -> Result<Reply, Failure> {
+    let (path, home) = (request.path, request.catalog.home());
+    request.manager.clone()?;
+    refuse_overlap(path, [BUILT_IN, home])?;
+    route::check_new_mount(path, home).map_err(Failure::invalid)?;
+    refuse_overlap(path, request.catalog.mounts().await?.iter().map(|mount| &*mount.path))?;
+    let by_type = request.fields.text("type")? == Some("kv-v2");
+    let mut mount = Mount::new(path, None, by_type || version(request)? == Some(true));
+    mount.tune(request)?;
+    let mut turn = secrets.store.turn().await?;
+    let (_, records) = turn.changes(Kind::Mounts, None).await?;
+    let others = records.iter().map(|record| Mount::parse(&record.name, &record.value));
+    let others = others.collect::<Result<Vec<_>, _>>()?;
+    refuse_overlap(path, others.iter().map(Mount::path))?;
+    if others.len() >= MAX_MOUNTS {
+        return Err(Failure::new(
+            FailureKind::TooLarge,
+            format!("a store has at most {MAX_MOUNTS} mounts"),
+        ));
+    }
+    while mount.id.is_none() || others.iter().any(|other| other.id == mount.id) {
+        mount.id = Some(rand::random());
+    }
+    turn.commit(&[mount.to_change()]).await?;
+    Ok(Reply::no_content())
+}
+
+async fn disable(
+    secrets: &Secrets,
+    mount: &Mount,
+    request: &MountRequest<'_>,
+) -> Result<Reply, Failure> {
+    request.manager.clone()?;
+    let mut turn = secrets.store.turn().await?;
+    // Vault would erase them, but no secret goes without the quorum's decision.
+    let count = turn.names(Kind::Secrets, &mount.prefix()).await?.len();
+    if count > 0 {
+        return Err(Failure::invalid(format!(
+            "delete the mount's secrets and their metadata first: it has {count}"
+        )));
+    }
+    turn.commit(&[Change::remove(record_name(&mount.path).expect("the path was checked"))]).await?;
+    Ok(Reply::no_content())
+}
+
+/// Returns whether a request asks for versions, if it says so.
+fn version(request: &MountRequest<'_>) -> Result<Option<bool>, Failure> {
+    match request.fields.object("options")?.word("version")?.as_deref() {
+        None | Some("") => Ok(None),
+        Some(version @ ("1" | "2")) => Ok(Some(version == "2")),
+        Some(_) => Err(Failure::invalid("the version of a key/value engine is 1 or 2")),
+    }
+}
+
+fn refuse_overlap<'a>(path: &str, taken: impl IntoIterator<Item = &'a str>) -> Result<(), Failure> {
+    let overlaps = |other: &&str| path.split('/').zip(other.split('/')).all(|(a, b)| a == b);
+    // Scripts match on this text.
+    let refusal = |other| Err(Failure::invalid(format!("path is already in use at {other}/")));
+    taken.into_iter().find(overlaps).map_or(Ok(()), refusal)
+}
+
+fn record_name(path: &str) -> Option<String> {
+    Some(encode(path).ok()? + ".mount")
+}
+
+const BUILT_IN: &str = "kv";
+const FORMAT: u32 = 1;
+/// Mounts that callers may enable. `sys/mounts` reads them all.
+const MAX_MOUNTS: usize = 1000;
