@@ -12,13 +12,14 @@ from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from harness import RSA, Cluster, Launcher
+from postgres import Postgres, running_postgres
 
 
 @pytest.fixture(scope="session", autouse=True)
 def isolated_environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Keeps third-party clients away from the developer's credentials and from the network."""
     prefixes = ("AWS_", "VAULT_", "BAO_", "SOPS_", "SSH_", "GIT_", "KUBE", "HELM_", "XDG_", "QUORATE_HOME")
-    prefixes += ("QUORATE_PKCS11_", "PKCS11_", "OPENSSL_")
+    prefixes += ("QUORATE_PKCS11_", "PKCS11_", "OPENSSL_", "PG")
     with pytest.MonkeyPatch.context() as patch:
         for name in list(os.environ):
             if name.startswith(prefixes) or name.lower().endswith("_proxy"):
@@ -54,6 +55,13 @@ def rsa_key(cluster: Cluster) -> PublicKeyTypes:
     cluster.operator("key", "create", RSA, "--purpose=sign", "--suite=rsa-2048", "--client=client")
     cluster.grant_digests(RSA)
     return load_pem_public_key(cluster.client("key", "show", RSA, "--pem"))
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[Postgres]:
+    """A database server that tests share. Each creates a database of its own."""
+    with running_postgres() as server:
+        yield server
 
 
 def _launcher(cluster: Cluster) -> Iterator[Launcher]:
