@@ -33,7 +33,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // A link to the repository's `proto/`; `cargo package` replaces it with the files.
     let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?).join("proto");
     println!("cargo:rerun-if-changed=build.rs");
-    println!("cargo:rerun-if-changed={}", root.display());
+    println!("cargo:rerun-if-changed={}", root.join("quorate/v1").display());
     let files = FILES.map(|name| root.join(format!("quorate/v1/{name}.proto")));
 
     // For reflection: with comments, so that a person who lists the services can read them.
