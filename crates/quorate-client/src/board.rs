@@ -41,6 +41,8 @@ pub use mandates::{MandateError, MandateStage, MandateStatus, Mandated, NewManda
 pub use approvals::ApprovalRule;
 pub(crate) use approvals::replacing_command;
 #[doc(hidden)]
+pub use approvals::{OwnUse, UseStage};
+#[doc(hidden)]
 pub use exchange::Posted;
 
 /// Not a stable interface.

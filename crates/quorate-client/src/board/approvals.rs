@@ -3,6 +3,9 @@
 mod ask;
 mod bind;
 mod inbox;
+mod own;
+
+pub use own::{OwnUse, UseStage};
 
 use super::Reading;
 use crate::{

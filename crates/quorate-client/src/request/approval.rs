@@ -20,6 +20,7 @@ pub struct AskApproval {
     pub(crate) life: Duration,
     pub(crate) patience: Duration,
     pub(crate) notify: Option<Arc<Notify>>,
+    pub(crate) only: Option<Hash>,
 }
 
 impl AskApproval {
@@ -29,7 +30,8 @@ impl AskApproval {
     /// Asks with this reason, one line of at most 200 bytes, and waits up to 15 minutes.
     #[must_use]
     pub fn new(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), life: DEFAULT_LIFE, patience: Self::MAX_LIFE, notify: None }
+        let (life, patience) = (DEFAULT_LIFE, Self::MAX_LIFE);
+        Self { reason: reason.into(), life, patience, notify: None, only: None }
     }
 
     /// Sets the time from asking in which the use must be approved and made.
@@ -43,6 +45,13 @@ impl AskApproval {
     #[must_use]
     pub fn wait_at_most(self, patience: Duration) -> Self {
         Self { patience, ..self }
+    }
+
+    /// Continues this request or fails, and never posts another. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only(self, id: Hash) -> Self {
+        Self { only: Some(id), ..self }
     }
 
     /// Calls `notify` once the nodes hold a request, before the wait.

@@ -40,7 +40,7 @@ impl Client {
         key: &Key,
         work: &impl Work,
     ) -> Result<Self, Error> {
-        let rules = self.demanding(key).await?;
+        let rules = self.demanding(Some(key.name().as_str())).await?;
         if rules.is_empty() {
             return Ok(self.clone());
         }
@@ -103,9 +103,9 @@ impl Client {
 
     /// Returns the rules about this client that half of the answering nodes enforce. A liar alone
     /// cannot revive one whose approvers are gone.
-    async fn demanding(&self, key: &Key) -> Result<Vec<Rule>, Error> {
+    pub(super) async fn demanding(&self, key: Option<&str>) -> Result<Vec<Rule>, Error> {
         let is_about_others = |rule: &ApprovalRule| matches!(&rule.grantee, Some(Grantee::Client { client, .. }) if *client != self.identity());
-        let mut rules = self.approval_rules(Some(key.name().as_str())).await?;
+        let mut rules = self.approval_rules(key).await?;
         rules.retain(|rule| rule.enforced_by.len() >= rule.lacking.len() && !is_about_others(rule));
         Ok(rules.into_iter().map(|rule| rule.rule).collect())
     }
@@ -152,6 +152,7 @@ impl Client {
         let equal = sheet.0.iter().filter(|(id, held)| {
             let Notice::Use(open) = held.posting.notice() else { return false };
             *open == Use { nonce: open.nonce, ..asked.clone() }
+                && ask.only.is_none_or(|only| only == **id)
                 && held.posting.signers().contains(&asked.requester)
                 && !held.is_over(now)
                 && binding_of(sheet, id).is_none()
@@ -159,6 +160,15 @@ impl Client {
         });
         if let Some((_, held)) = equal.max_by_key(|(_, held)| held.posting.signers().len()) {
             return Ok(Arc::clone(&held.posting));
+        }
+        if let Some(id) = &ask.only {
+            let defect = match sheet.0.get(id).filter(|held| !held.is_over(now)) {
+                None => Unapproved::Expired,
+                Some(_) if binding_of(sheet, id).is_some() => Unapproved::Spent,
+                Some(_) if rejection_of(sheet, id).is_some() => Unapproved::Rejected,
+                Some(_) => Unapproved::Different,
+            };
+            return Err(self.unapproved(asked.committee.indices(), defect));
         }
         let life = u64::try_from(ask.life.as_millis()).unwrap_or(u64::MAX);
         let posting = Posting::new(&self.cluster(), now, life, Notice::Use(asked.clone()));
@@ -205,7 +215,7 @@ impl Client {
     }
 
     /// Posts a use, and fails unless enough members hold it to bind it.
-    async fn post_at_members(
+    pub(super) async fn post_at_members(
         &self,
         signed: &SignedPosting,
         committee: &Committee,
