@@ -39,6 +39,9 @@ fn compile_api() -> Result<(), Box<dyn Error>> {
             let codec = match field.kind() {
                 Kind::Bytes if field.is_list() => r#"with = "super::json::bytes_list""#,
                 Kind::Bytes => r#"with = "super::json::bytes""#,
+                Kind::Message(_) if !field.is_list() && !field.is_map() => {
+                    r#"deserialize_with = "super::json::object""#
+                }
                 _ => r#"deserialize_with = "super::json::nullable""#,
             };
             let attribute = format!("#[serde(alias = {:?}, {codec})]", field.name());

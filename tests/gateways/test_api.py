@@ -58,13 +58,19 @@ class Api:
         self.server = launch.gateway("api", "--listen", address, "--refresh-ms", "500", *flags, endpoint=port)
         self.channel = grpc.insecure_channel(address, options=[("grpc.max_reconnect_backoff_ms", 200)])
         self.messages = importlib.import_module("gateway_pb2")
-        self.stub = importlib.import_module("gateway_pb2_grpc").GatewayStub(self.channel)
-        self.signing = importlib.import_module("gateway_pb2_grpc").SigningStub(self.channel)
+        self.services = importlib.import_module("gateway_pb2_grpc")
+        self.stub = self.services.GatewayStub(self.channel)
+
+    def method(self, name: str) -> tuple[Any, Any]:
+        """Returns a method's stub, and the class of its response."""
+        services = self.messages.DESCRIPTOR.services_by_name.values()
+        service = next(service for service in services if name in service.methods_by_name)
+        stub = getattr(self.services, f"{service.name}Stub")(self.channel)
+        return getattr(stub, name), getattr(self.messages, service.methods_by_name[name].output_type.name)
 
     def grpc(self, method: str, **fields: Any) -> Any:
         request = getattr(self.messages, f"{method}Request")(**fields)
-        stub = self.stub if hasattr(self.stub, method) else self.signing
-        return getattr(stub, method)(request, timeout=PATIENCE)
+        return self.method(method)[0](request, timeout=PATIENCE)
 
     def json(self, method: str, **fields: Any) -> Any:
         """Makes the same call as `grpc`, in the JSON that protobuf's own library writes and reads."""
@@ -72,9 +78,7 @@ class Api:
         request = json_format.MessageToJson(getattr(self.messages, f"{method}Request")(**fields))
         status, body = self.post(path, request.encode())
         assert status == 200, body
-        service = "Gateway" if hasattr(self.stub, method) else "Signing"
-        output = self.messages.DESCRIPTOR.services_by_name[service].methods_by_name[method].output_type
-        return json_format.Parse(body, getattr(self.messages, output.name)())
+        return json_format.Parse(body, self.method(method)[1]())
 
     def post(self, path: str, body: bytes = b"", *headers: str) -> tuple[int, bytes]:
         flags = (
@@ -413,7 +417,7 @@ def test_used_up_limit_states_its_end(api: Api, cluster: Cluster) -> None:
     key = cluster.create_key("derive")
     cluster.grant(key, "--per-day=1")
     request = ("-si", f"{api.url}/v1/derive", "-d", json.dumps({"key": key, "input": "YQ=="}))
-    eventually(lambda: b"\r\nretry-after: " in run(program("curl"), *request).stdout)
+    eventually(lambda: b"\r\nRetry-After: " in run(program("curl"), *request).stdout)
 
 
 def test_tokens_are_required_and_replaceable(launch: Launcher) -> None:
@@ -446,6 +450,7 @@ def test_options_outside_the_body_are_refused(api: Api, keys: dict[str, str]) ->
     body = json.dumps({"key": keys["wrap"]}).encode()
     for path, headers, name in (
         ("encrypt", ['Quorate-Context: {"a": "b"}'], b"Quorate-Context"),
+        ("encrypt", ['Quorate-Claims: {"a": "b"}'], b"Quorate-Claims"),
         ("encrypt", ["Content-Encoding: gzip"], b"Content-Encoding"),
         ("encrypt?version=1", [], b"query"),
         ("encrypt-stream", [f"Quorate-Key: {keys['wrap']}", "Quorate-Key: other"], b"Quorate-Key"),

@@ -30,14 +30,14 @@ JARS = [
 ]
 
 
-def go(folder: Path) -> list[Argument]:
+def go(folder: Path, example: str = "round_trip.go") -> list[Argument]:
     library("/usr/share/gocode/src/google.golang.org/grpc")
     program("protoc-gen-go-grpc")
     package = folder / "src/example/gatewayv1"
     package.mkdir(parents=True)
     out = f"paths=source_relative:{package}"
     run(program("protoc"), f"--go_out={out}", f"--go-grpc_out={out}", *PROTO)
-    return [build_go(EXAMPLES / "round_trip.go", folder)]
+    return [build_go(EXAMPLES / example, folder)]
 
 
 def java(folder: Path) -> list[Argument]:

@@ -1,10 +1,15 @@
 //! Quorate's own API for any language: gRPC and HTTP/JSON on one socket.
 //!
-//! `operations.rs`, `signing.rs` and `streams.rs` do the work; `routes.rs` connects both protocols
-//! to them.
+//! `operations.rs`, `signing.rs`, `streams.rs`, `keys.rs` and `approvals.rs` do the work; `routes.rs`
+//! connects both protocols to them.
 
+mod approvals;
+mod caller;
+mod error;
 mod guard;
 mod json;
+mod keys;
+mod managers;
 mod operations;
 mod routes;
 mod signing;
@@ -23,8 +28,11 @@ use crate::{
     timing::HEALTH_PAUSE,
 };
 use guard::Guard;
+use managers::Managers;
 use proto::{
+    approvals_server::{ApprovalsServer, SERVICE_NAME as APPROVALS},
     gateway_server::{GatewayServer, SERVICE_NAME as GATEWAY},
+    keys_server::{KeysServer, SERVICE_NAME as KEYS},
     signing_server::{SERVICE_NAME as SIGNING, SigningServer},
 };
 use std::{path::PathBuf, sync::Arc};
@@ -42,11 +50,19 @@ pub(crate) struct Settings {
     /// Require `Authorization: Bearer TOKEN` with a token from this file, one a line: TOKEN, or NAME TOKEN
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Let the callers in --key-manager create and manage keys under this prefix of the client's mandate
+    #[arg(long, value_name = "PREFIX")]
+    key_prefix: Option<String>,
+    /// A caller who may manage keys: api.token=NAME, tls.name=NAME, unix.uid=UID, or gateway=api for all; repeatable
+    #[arg(long, value_name = "CLAIM=VALUE")]
+    #[serde(default)]
+    key_manager: Vec<String>,
 }
 
 /// Opens the door.
 pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartError> {
-    let guard = Arc::new(Guard::new(door.clone(), settings.token_file.as_deref())?);
+    let managers = Managers::new(settings.key_prefix, &settings.key_manager)?;
+    let guard = Arc::new(Guard::new(door.clone(), settings.token_file.as_deref(), managers)?);
     // Without tokens, `bind` refuses an address beyond loopback unless clients need certificates.
     let access = if settings.token_file.is_some() { Access::Credentials } else { Access::Local };
     let listener = settings.listen.bind(access)?;
@@ -55,10 +71,14 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
 
     let gateway = GatewayServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
     let signing = SigningServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
+    let keys = KeysServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
+    let approvals = ApprovalsServer::new(routes::Grpc).max_decoding_message_size(MAX_MESSAGE);
     // A gRPC service is one more route, so a single guard covers both protocols.
     let guarded = routes::http()
         .route_service(&format!("/{GATEWAY}/{{method}}"), gateway)
         .route_service(&format!("/{SIGNING}/{{method}}"), signing)
+        .route_service(&format!("/{KEYS}/{{method}}"), keys)
+        .route_service(&format!("/{APPROVALS}/{{method}}"), approvals)
         .route_layer(axum::middleware::from_fn_with_state(guard, guard::admit));
 
     let (reporter, health) = tonic_health::server::health_reporter();
@@ -113,7 +133,7 @@ async fn follow_health(reporter: &HealthReporter, backend: &Backend) {
 async fn set_health(reporter: &HealthReporter, is_ready: bool) {
     let status = if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     // In gRPC's health protocol, the empty name stands for the whole server.
-    for service in ["", GATEWAY, SIGNING] {
+    for service in ["", GATEWAY, SIGNING, KEYS, APPROVALS] {
         reporter.set_service_status(service, status).await;
     }
 }

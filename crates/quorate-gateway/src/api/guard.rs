@@ -1,6 +1,10 @@
 //! Admits a request before its body is read.
 
-use super::{operations::Caller, routes::error_response, streams::MAX_STREAMS};
+use super::{
+    caller::{Caller, Shared},
+    managers::Managers,
+    routes::error_response,
+};
 use crate::base::{
     Door, Failure, FailureKind, Peer, SecretFile, StartError, Tokens, bearer_token,
     is_from_browser, name_caller,
@@ -13,13 +17,12 @@ use axum::{
 };
 use http::{HeaderMap, header::CONTENT_ENCODING};
 use std::{path::Path, sync::Arc};
-use tokio::sync::Semaphore;
 
 /// Decides who may use the door.
 pub(super) struct Guard {
     door: Door,
     tokens: Option<SecretFile<Tokens>>,
-    streams: Arc<Semaphore>,
+    shared: Arc<Shared>,
 }
 
 /// Refuses the request, or attaches the [`Caller`] without which no operation can run.
@@ -45,13 +48,17 @@ pub(super) async fn admit(
 }
 
 impl Guard {
-    pub(super) fn new(door: Door, token_file: Option<&Path>) -> Result<Self, StartError> {
+    pub(super) fn new(
+        door: Door,
+        token_file: Option<&Path>,
+        managers: Managers,
+    ) -> Result<Self, StartError> {
         let tokens = token_file.map(Tokens::open).transpose()?;
         // Later, an empty file revokes all tokens. At the start it is a mistake.
         if tokens.as_ref().is_some_and(|tokens| tokens.current().is_empty()) {
             return Err(StartError::config("the token file contains no token"));
         }
-        Ok(Self { door, tokens, streams: Arc::new(Semaphore::new(MAX_STREAMS)) })
+        Ok(Self { door, tokens, shared: Arc::new(Shared::new(managers)) })
     }
 
     pub(super) fn reload_fails(&self) -> bool {
@@ -74,7 +81,8 @@ impl Guard {
             claim = Some(("api.token", token.name.as_str()));
         }
         let client = self.door.client(peer, claim)?;
-        Ok(Caller { door: self.door.clone(), client, streams: Arc::clone(&self.streams) })
+        let (door, shared) = (self.door.clone(), Arc::clone(&self.shared));
+        Ok(Caller { door, client, shared, asking: Arc::default() })
     }
 }
 
@@ -88,7 +96,7 @@ fn refuse_unread(request: &Request) -> Result<(), Failure> {
         return Err(Failure::invalid("Content-Encoding is not supported: send the plain body"));
     }
     let is_stream = matches!(request.uri().path(), "/v1/encrypt-stream" | "/v1/decrypt-stream");
-    for name in ["Quorate-Key", "Quorate-Context"] {
+    for name in ["Quorate-Key", "Quorate-Context", "Quorate-Claims", "Quorate-Approval"] {
         if headers.get_all(name).iter().count() > usize::from(is_stream) {
             return Err(Failure::invalid(format!(
                 "only a stream over plain HTTP takes the header {name}, and once: use the field"

@@ -1,27 +1,18 @@
 //! The calls that take one message and return one. The proto file documents them.
 
-use super::{proto::*, signing::public_key};
+use super::{
+    approvals::Repeat,
+    caller::Caller,
+    error::{CallError, Result},
+    proto::*,
+    signing::public_key,
+};
 use crate::base::{
-    Backend, Door, Failure, FailureKind, caller_context, note_refusal, refuse_alias,
-    refuse_bulky_batch,
+    Failure, FailureKind, caller_context, note_refusal, refuse_alias, refuse_bulky_batch,
 };
 use prost::bytes::Bytes;
-use quorate_client::{Client, Format, Key, Purpose, ToUnwrap, ToWrap, Wrapped};
-use std::sync::Arc;
-use tokio::sync::Semaphore;
+use quorate_client::{Format, Key, Millis, Purpose, ToUnwrap, ToWrap, Wrapped};
 use zeroize::Zeroizing;
-
-type Result<T> = std::result::Result<T, Failure>;
-
-/// An admitted caller.
-#[derive(Clone)]
-pub(super) struct Caller {
-    pub(super) door: Door,
-    /// Carries the claims about this caller.
-    pub(super) client: Client,
-    /// The free places for streams, which all callers share.
-    pub(super) streams: Arc<Semaphore>,
-}
 
 impl Caller {
     pub(super) async fn get_key(&self, request: GetKeyRequest) -> Result<GetKeyResponse> {
@@ -52,8 +43,9 @@ impl Caller {
     }
 
     pub(super) async fn encrypt(&self, request: EncryptRequest) -> Result<EncryptResponse> {
-        let EncryptRequest { key, plaintext, context } = request;
-        let batch = EncryptBatchRequest { key, plaintexts: vec![plaintext], context };
+        let EncryptRequest { key, plaintext, context, claims, approval } = request;
+        let batch =
+            EncryptBatchRequest { key, plaintexts: vec![plaintext], context, claims, approval };
         let EncryptBatchResponse { ciphertexts, version } = self.encrypt_batch(batch).await?;
         Ok(EncryptResponse { ciphertext: single(ciphertexts), version })
     }
@@ -67,13 +59,13 @@ impl Caller {
         let bytes = request.plaintexts.iter().map(Bytes::len).sum::<usize>();
         if bytes > MAX_PLAINTEXT {
             let message = format!("a call encrypts at most {MAX_PLAINTEXT} bytes: use a stream");
-            return Err(Failure::new(FailureKind::TooLarge, message));
+            return Err(Failure::new(FailureKind::TooLarge, message).into());
         }
         let context = caller_context(request.context)?;
         let key = self.backend().encryption_key(&request.key).await?;
         refuse_bulky_batch(&key, request.plaintexts.len(), MAX_PLAINTEXT - bytes)?;
-        let (ciphertexts, _) =
-            self.client.encrypt_batch(&key, &request.plaintexts, &context).await?;
+        let client = self.client_for(request.claims, request.approval, Repeat::AsksAgain).await?;
+        let (ciphertexts, _) = client.encrypt_batch(&key, &request.plaintexts, &context).await?;
         let ciphertexts = ciphertexts.into_iter().map(Bytes::from).collect();
         Ok(EncryptBatchResponse { ciphertexts, version: key.version().get() })
     }
@@ -83,7 +75,8 @@ impl Caller {
         let (key, version) = self.backend().ciphertext_key(&request.ciphertext)?;
         // The ciphertext selects the key, so compare it with the caller's before a node is asked.
         self.check_key(self.expected_key(&request.key).await?.as_ref(), &request.ciphertext)?;
-        let plaintext = wiped(self.client.decrypt(&request.ciphertext, &context).await?);
+        let client = self.client_for(request.claims, request.approval, Repeat::Continues).await?;
+        let plaintext = wiped(client.decrypt(&request.ciphertext, &context).await?);
         Ok(DecryptResponse { plaintext, key: key.to_string(), version: version.get() })
     }
 
@@ -94,12 +87,13 @@ impl Caller {
         check_batch(&request.ciphertexts)?;
         let context = caller_context(request.context)?;
         let expected = self.expected_key(&request.key).await?;
-        let checked: Vec<Result<Bytes>> = (request.ciphertexts.into_iter())
+        let checked: Vec<std::result::Result<Bytes, Failure>> = (request.ciphertexts.into_iter())
             .map(|ciphertext| self.check_key(expected.as_ref(), &ciphertext).map(|()| ciphertext))
             .collect();
         // Only the items that have passed reach the nodes.
         let accepted: Vec<Bytes> = checked.iter().flatten().cloned().collect();
-        let mut plaintexts = self.client.decrypt_batch(&accepted, &context).await?.into_iter();
+        let client = self.client_for(request.claims, request.approval, Repeat::AsksAgain).await?;
+        let mut plaintexts = client.decrypt_batch(&accepted, &context).await?.into_iter();
         // Merge the plaintexts back among the refused items, in the order of the request.
         let results = checked.into_iter().map(|item| {
             match item.and_then(|_| Ok(plaintexts.next().expect(ONE_EACH)?)) {
@@ -124,8 +118,8 @@ impl Caller {
         let name = if request.key.is_empty() { own_key.as_str() } else { &request.key };
         // Check the destination first, so that a mistake in it costs no decryption.
         let key = self.backend().encryption_key(name).await?;
-        let ciphertext =
-            self.client.reencrypt(&request.ciphertext, &context, &key, new_context).await?;
+        let client = self.client_for(request.claims, request.approval, Repeat::AsksAgain).await?;
+        let ciphertext = client.reencrypt(&request.ciphertext, &context, &key, new_context).await?;
         Ok(EncryptResponse { ciphertext: ciphertext.into(), version: key.version().get() })
     }
 
@@ -135,7 +129,8 @@ impl Caller {
     ) -> Result<GenerateDataKeyResponse> {
         let context = caller_context(request.context)?;
         let key = self.backend().encryption_key(&request.key).await?;
-        let data_key = self.client.data_key(&key, &context).await?;
+        let client = self.client_for(request.claims, request.approval, Repeat::AsksAgain).await?;
+        let data_key = client.data_key(&key, &context).await?;
         let plaintext: &[u8] =
             if request.without_plaintext { &[] } else { data_key.plaintext.expose() };
         Ok(GenerateDataKeyResponse {
@@ -146,13 +141,15 @@ impl Caller {
     }
 
     pub(super) async fn derive(&self, request: DeriveRequest) -> Result<DeriveResponse> {
-        let DeriveRequest { key, input, context, version } = request;
+        let DeriveRequest { key, input, context, version, claims, approval } = request;
         // proto3 cannot tell it from a forgotten field, which would give all users one secret.
         if input.is_empty() {
-            return Err(Failure::invalid("input is missing or empty"));
+            return Err(CallError::invalid("input is missing or empty"));
         }
-        let batch = DeriveBatchRequest { key, inputs: vec![input], context, version };
-        let DeriveBatchResponse { secrets, version } = self.derive_batch(batch).await?;
+        let batch =
+            DeriveBatchRequest { key, inputs: vec![input], context, version, claims, approval };
+        let DeriveBatchResponse { secrets, version } =
+            self.derive_all(batch, Repeat::Continues).await?;
         Ok(DeriveResponse { secret: single(secrets), version })
     }
 
@@ -160,10 +157,19 @@ impl Caller {
         &self,
         request: DeriveBatchRequest,
     ) -> Result<DeriveBatchResponse> {
+        self.derive_all(request, Repeat::AsksAgain).await
+    }
+
+    async fn derive_all(
+        &self,
+        request: DeriveBatchRequest,
+        repeat: Repeat,
+    ) -> Result<DeriveBatchResponse> {
         check_batch(&request.inputs)?;
         let context = caller_context(request.context)?;
         let key = self.fixed_key(&request.key, request.version).await?;
-        let (secrets, _) = self.client.derive_with_report(&key, &request.inputs, &context).await?;
+        let client = self.client_for(request.claims, request.approval, repeat).await?;
+        let (secrets, _) = client.derive_with_report(&key, &request.inputs, &context).await?;
         let secrets = secrets.iter().map(|secret| wiped(secret.expose().to_vec())).collect();
         Ok(DeriveBatchResponse { secrets, version: key.version().get() })
     }
@@ -173,7 +179,8 @@ impl Caller {
         // Version 0 selects the newest, which the response names for the later unwrap.
         let key = self.fixed_key(&request.key, 0).await?;
         let item = ToWrap { plaintext: &request.plaintext, other_data: &request.associated_data };
-        let (wrapped, _) = self.client.wrap(&key, &[item], &context).await?;
+        let client = self.client_for(request.claims, request.approval, Repeat::AsksAgain).await?;
+        let (wrapped, _) = client.wrap(&key, &[item], &context).await?;
         Ok(WrapResponse {
             wrapped: single(wrapped).to_bytes().into(),
             version: key.version().get(),
@@ -183,23 +190,28 @@ impl Caller {
     pub(super) async fn unwrap(&self, request: UnwrapRequest) -> Result<UnwrapResponse> {
         // A default to the newest version would work until the first rotation.
         if request.version == 0 {
-            return Err(Failure::invalid("give the version that Wrap returned"));
+            return Err(CallError::invalid("give the version that Wrap returned"));
         }
         let context = caller_context(request.context)?;
         let wrapped = Wrapped::from_bytes(&request.wrapped)?;
         let key = self.fixed_key(&request.key, request.version).await?;
         let item = ToUnwrap { wrapped: &wrapped, other_data: &request.associated_data };
-        let (plaintexts, _) = self.client.unwrap(&key, &[item], &context).await?;
+        let client = self.client_for(request.claims, request.approval, Repeat::Continues).await?;
+        let (plaintexts, _) = client.unwrap(&key, &[item], &context).await?;
         Ok(UnwrapResponse { plaintext: wiped(single(plaintexts)?) })
     }
 
     /// Looks up the optional key of a decryption.
     pub(super) async fn expected_key(&self, name: &str) -> Result<Option<Key>> {
-        if name.is_empty() { Ok(None) } else { self.backend().key(name).await.map(Some) }
+        if name.is_empty() { Ok(None) } else { Ok(Some(self.backend().key(name).await?)) }
     }
 
     /// Refuses a ciphertext of another key than the expected one.
-    pub(super) fn check_key(&self, expected: Option<&Key>, ciphertext: &[u8]) -> Result<()> {
+    pub(super) fn check_key(
+        &self,
+        expected: Option<&Key>,
+        ciphertext: &[u8],
+    ) -> std::result::Result<(), Failure> {
         let Some(expected) = expected.map(Key::name) else { return Ok(()) };
         let (actual, _) = self.backend().ciphertext_key(ciphertext)?;
         if actual != *expected {
@@ -211,11 +223,7 @@ impl Caller {
 
     /// Looks up the key for a result that does not name its key.
     async fn fixed_key(&self, name: &str, version: u32) -> Result<Key> {
-        refuse_alias(name, self.backend().key_version(name, version).await?)
-    }
-
-    pub(super) fn backend(&self) -> &Backend {
-        self.door.backend()
+        Ok(refuse_alias(name, self.backend().key_version(name, version).await?)?)
     }
 }
 
@@ -224,10 +232,14 @@ pub(super) fn wiped(secret: impl Into<Zeroizing<Vec<u8>>>) -> Bytes {
     Bytes::from_owner(secret.into())
 }
 
+pub(super) fn rfc3339(time: Millis) -> String {
+    time.to_string().replace(' ', "T")
+}
+
 pub(super) fn check_batch(items: &[Bytes]) -> Result<()> {
     if items.len() > MAX_BATCH {
         let message = format!("a batch has at most {MAX_BATCH} items, got {}", items.len());
-        return Err(Failure::new(FailureKind::TooLarge, message));
+        return Err(Failure::new(FailureKind::TooLarge, message).into());
     }
     Ok(())
 }

@@ -1,13 +1,18 @@
 //! Connects gRPC methods and HTTP paths to the same operations.
 
 use super::{
-    MAX_MESSAGE, json,
-    operations::Caller,
-    proto::{gateway_server::Gateway, signing_server::Signing, *},
+    MAX_MESSAGE,
+    caller::Caller,
+    error::CallError,
+    json,
+    proto::{
+        approvals_server::Approvals, gateway_server::Gateway, keys_server::Keys,
+        signing_server::Signing, *,
+    },
     streams::{Direction, Job, stalled},
 };
 use crate::{
-    base::{Failure, FailureKind, Meter, body_failure, json_response, note_refusal, read_body},
+    base::{Failure, FailureKind, Meter, body_failure, json_response, read_body},
     timing::STREAM_STALL,
 };
 use axum::{
@@ -18,6 +23,7 @@ use axum::{
     routing::post,
 };
 use http::{HeaderMap, HeaderValue, StatusCode, Version, header};
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
@@ -39,7 +45,8 @@ macro_rules! calls {
         impl $service for Grpc {
             $(async fn $method(&self, request: Request<$request>) -> GrpcResult<$response> {
                 let caller = caller(&request);
-                let call = caller.$method(request.into_inner());
+                let request = request.into_inner();
+                let call = caller.run(|| Box::pin(caller.$method(Clone::clone(&request))));
                 Ok(caller.door.observe(stringify!($method), call).await?.into())
             })*
 
@@ -49,10 +56,11 @@ macro_rules! calls {
         fn $routes() -> Router {
             Router::new()$(.route($path, post(async |caller: Extension<Caller>, body: Body| {
                 let call = async {
-                    caller.$method(json::parse(&read_body(body, MAX_MESSAGE).await?)?).await
+                    let request: $request = json::parse(&read_body(body, MAX_MESSAGE).await?)?;
+                    caller.run(|| Box::pin(caller.$method(Clone::clone(&request)))).await
                 };
                 let result = caller.door.observe(stringify!($method), call).await;
-                result.map(|response| json_response(StatusCode::OK, &response)).map_err(JsonError)
+                result.map(|response| json_response(StatusCode::OK, &response))
             })))*
         }
     };
@@ -99,11 +107,35 @@ calls! {
     "/v1/verify-digest" => verify_digest(VerifyDigestRequest) -> VerifyResponse,
 }
 
+calls! {
+    Keys, key_routes;
+    "/v1/create-key" => create_key(CreateKeyRequest) -> KeyDescription,
+    "/v1/describe-key" => describe_key(DescribeKeyRequest) -> KeyDescription,
+    "/v1/list-managed-keys" => list_managed_keys(ListManagedKeysRequest) -> ListManagedKeysResponse,
+    "/v1/update-key" => update_key(UpdateKeyRequest) -> UpdateKeyResponse,
+    "/v1/rotate-key" => rotate_key(RotateKeyRequest) -> RotateKeyResponse,
+    "/v1/disable-key" => disable_key(DisableKeyRequest) -> DisableKeyResponse,
+    "/v1/enable-key" => enable_key(EnableKeyRequest) -> EnableKeyResponse,
+    "/v1/schedule-key-deletion" =>
+        schedule_key_deletion(ScheduleKeyDeletionRequest) -> ScheduleKeyDeletionResponse,
+    "/v1/cancel-key-deletion" =>
+        cancel_key_deletion(CancelKeyDeletionRequest) -> CancelKeyDeletionResponse,
+}
+
+calls! {
+    Approvals, approval_routes;
+    "/v1/get-approval" => get_approval(GetApprovalRequest) -> Approval,
+    "/v1/list-approvals" => list_approvals(ListApprovalsRequest) -> ListApprovalsResponse,
+    "/v1/cancel-approval" => cancel_approval(CancelApprovalRequest) -> Approval,
+}
+
 /// Returns the routes of plain HTTP.
 pub(super) fn http() -> Router {
     let stream = |direction| post(move |caller, request| http_stream(direction, caller, request));
     gateway_routes()
         .merge(signing_routes())
+        .merge(key_routes())
+        .merge(approval_routes())
         .route("/v1/encrypt-stream", stream(Direction::Encrypt))
         .route("/v1/decrypt-stream", stream(Direction::Decrypt))
 }
@@ -111,7 +143,7 @@ pub(super) fn http() -> Router {
 /// Answers a path that has no route. gRPC clients read the status 404 as UNIMPLEMENTED.
 pub(super) async fn unknown() -> HttpResponse {
     let message = "no such call; a call is a POST to a path such as /v1/encrypt or /v1/list-keys";
-    JsonError(Failure::new(FailureKind::NotFound, message)).into_response()
+    CallError::from(Failure::new(FailureKind::NotFound, message)).into_response()
 }
 
 /// Reports a failure in the protocol of the request with these headers.
@@ -119,7 +151,7 @@ pub(super) fn error_response(headers: &HeaderMap, failure: Failure) -> HttpRespo
     if header_bytes(headers, "content-type").starts_with(b"application/grpc") {
         Status::from(failure).into_http()
     } else {
-        JsonError(failure).into_response()
+        CallError::from(failure).into_response()
     }
 }
 
@@ -134,17 +166,22 @@ async fn grpc_stream(direction: Direction, request: GrpcInput) -> GrpcOutput {
     // message still counts, since the job has none of the places for streams yet.
     meter.lift_deadline();
     let first = timeout(STREAM_STALL, messages.message()).await.map_err(|_| stalled())?;
-    let StreamRequest { key, data, context } = first?.unwrap_or_default();
+    let StreamRequest { key, data, context, claims, approval } = first?.unwrap_or_default();
     meter.begin_stream();
     // Ignoring a later key or context would let the caller believe that it applies.
     let rest = messages.map(|message| match message {
-        Ok(message) if message.key.is_empty() && message.context.is_empty() => Ok(message.data),
-        Ok(_) => Err(Failure::invalid("only the first message has a key and a context")),
+        Ok(message) if !message.key.is_empty() || !message.context.is_empty() => {
+            Err(Failure::invalid("only the first message has a key and a context"))
+        }
+        Ok(message) if !message.claims.is_empty() || message.approval.is_some() => {
+            Err(Failure::invalid("only the first message has claims and an approval"))
+        }
+        Ok(message) => Ok(message.data),
         Err(status) => Err(Failure::invalid(status.message())),
     });
     // The first message may carry data too, which goes in front of the rest.
     let pieces = Box::pin(tokio_stream::once(Ok(data)).chain(rest));
-    let output = Job { direction, key, context, pieces }.start(caller);
+    let output = Job { direction, key, context, claims, approval, pieces }.start(caller);
     Ok(Response::new(Box::pin(output.map(|piece| Ok(StreamResponse { data: piece? })))))
 }
 
@@ -152,29 +189,31 @@ async fn http_stream(
     direction: Direction,
     Extension(caller): Extension<Caller>,
     request: HttpRequest,
-) -> Result<HttpResponse, JsonError> {
+) -> Result<HttpResponse, CallError> {
     // HTTP/1.0 ends a body by closing the connection, so a failure would look like the end.
     if request.version() < Version::HTTP_11 {
-        return Err(JsonError(Failure::invalid("a stream needs HTTP/1.1 or HTTP/2")));
+        return Err(CallError::invalid("a stream needs HTTP/1.1 or HTTP/2"));
     }
-    // The body is the raw data, so key and context travel in headers.
+    // The body is the raw data, so the other fields travel in headers.
     let headers = request.headers();
     let key = String::from_utf8_lossy(header_bytes(headers, "quorate-key")).into_owned();
-    let context = json::parse(header_bytes(headers, "quorate-context"))
-        .map_err(|failure| JsonError(Failure::invalid(format!("Quorate-Context: {failure}"))))?;
+    let context = json_header(headers, "Quorate-Context")?;
+    let claims = json_header(headers, "Quorate-Claims")?;
+    let approval = Some(json_header(headers, "Quorate-Approval")?);
     // The first piece may take long, as in `pg_dump | curl`, and hyper keeps it small.
     meter(request.extensions()).begin_stream();
     let mut input =
         request.into_body().into_data_stream().map(|piece| piece.map_err(body_failure)).peekable();
     // Reading sends "100 Continue". A client that sees the response first may never upload.
-    let first = timeout(STREAM_STALL, input.peek()).await.map_err(|_| JsonError(stalled()))?;
+    let first = timeout(STREAM_STALL, input.peek()).await.map_err(|_| stalled())?;
     if let Some(Err(failure)) = first {
-        return Err(JsonError(failure.clone()));
+        return Err(failure.clone().into());
     }
 
-    let mut output = Job { direction, key, context, pieces: Box::pin(input) }.start(caller);
+    let pieces = Box::pin(input);
+    let mut output = Job { direction, key, context, claims, approval, pieces }.start(caller);
     // Refusals come before the first piece, and can still set the status.
-    let first = output.next().await.transpose().map_err(JsonError)?;
+    let first = output.next().await.transpose()?;
     // A later failure can only abort the body, which the caller sees as an incomplete transfer.
     let body = Body::from_stream(tokio_stream::iter(first.map(Ok)).chain(output));
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
@@ -188,20 +227,11 @@ fn meter(extensions: &http::Extensions) -> Meter {
     extensions.get::<Meter>().expect("every connection meters its requests").clone()
 }
 
-fn header_bytes<'a>(headers: &'a HeaderMap, name: &str) -> &'a [u8] {
-    headers.get(name).map(HeaderValue::as_bytes).unwrap_or_default()
+fn json_header<T: DeserializeOwned>(headers: &HeaderMap, name: &str) -> Result<T, Failure> {
+    json::parse(header_bytes(headers, name))
+        .map_err(|failure| Failure::invalid(format!("{name}: {failure}")))
 }
 
-struct JsonError(Failure);
-
-impl IntoResponse for JsonError {
-    fn into_response(self) -> HttpResponse {
-        let retry = self.0.retry_header();
-        let kind = self.0.kind;
-        let challenge = (kind == FailureKind::Unauthenticated)
-            .then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
-        let body = serde_json::json!({ "error": kind.as_str(), "message": self.0.message });
-        note_refusal(&self.0);
-        (challenge, retry, json_response(kind.http_status(), &body)).into_response()
-    }
+fn header_bytes<'a>(headers: &'a HeaderMap, name: &str) -> &'a [u8] {
+    headers.get(name).map(HeaderValue::as_bytes).unwrap_or_default()
 }

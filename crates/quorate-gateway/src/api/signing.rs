@@ -1,19 +1,20 @@
 //! The calls that sign and verify. The proto file documents them.
 
 use super::{
-    operations::{Caller, check_batch, single},
+    approvals::Repeat,
+    caller::Caller,
+    error::{CallError, Result},
+    operations::{check_batch, single},
     proto::*,
 };
 use crate::base::{
-    Encoding, Failure, FailureKind, Input, RsaInput, RsaPadding, Salt, Scheme, ToSign, ToVerify,
-    caller_context,
+    Encoding, Failure, FailureKind, Input, Outcome, RsaInput, RsaPadding, Salt, Scheme, ToSign,
+    ToVerify, caller_context,
 };
 use futures_util::future::try_join_all;
 use prost::bytes::Bytes;
-use quorate_client::{Key, KeySummary, Purpose, rsa::Hash};
+use quorate_client::{Client, Key, KeySummary, Purpose, rsa::Hash};
 use std::collections::HashMap;
-
-type Result<T> = std::result::Result<T, Failure>;
 
 /// The fields that all requests about one signature have.
 struct Target {
@@ -45,24 +46,26 @@ impl RsaOptions {
             if [&self.hash, &self.padding, &self.salt_length].iter().all(|text| text.is_empty()) {
                 return Ok(None);
             }
-            return Err(Failure::invalid("hash, padding and salt_length are for RSA keys only"));
+            return Err(CallError::invalid("hash, padding and salt_length are for RSA keys only"));
         }
         let hash = match self.hash.as_str() {
             "" | "sha256" => Hash::Sha256,
             "sha384" => Hash::Sha384,
             "sha512" => Hash::Sha512,
-            _ => return Err(Failure::invalid("hash must be sha256, sha384 or sha512")),
+            _ => return Err(CallError::invalid("hash must be sha256, sha384 or sha512")),
         };
         let padding = match (self.padding.as_str(), self.salt_length.as_str()) {
             ("" | "pkcs1", "") => RsaPadding::Pkcs1,
-            ("" | "pkcs1", _) => return Err(Failure::invalid("salt_length needs the padding pss")),
+            ("" | "pkcs1", _) => {
+                return Err(CallError::invalid("salt_length needs the padding pss"));
+            }
             ("pss", "") => RsaPadding::Pss(Salt::Hash),
             ("pss", length) => RsaPadding::Pss(Salt::parse(length)?),
-            _ => return Err(Failure::invalid("padding must be pkcs1 or pss")),
+            _ => return Err(CallError::invalid("padding must be pkcs1 or pss")),
         };
         match data {
             Data::Message(message) => Ok(Some(RsaInput::from_message(padding, hash, message))),
-            Data::Digest(digest) => RsaInput::from_digest(padding, hash, digest).map(Some),
+            Data::Digest(digest) => Ok(Some(RsaInput::from_digest(padding, hash, digest)?)),
         }
     }
 }
@@ -73,7 +76,7 @@ impl<'a> Data<'a> {
             (Some(input), _) => Ok(Input::Rsa(input)),
             (None, Self::Message(message)) => Ok(Input::Message(message)),
             (None, Self::Digest(bytes)) => bytes.try_into().map(Input::Digest).map_err(|_| {
-                Failure::invalid(format!("a digest has 32 bytes, got {}", bytes.len()))
+                CallError::invalid(format!("a digest has 32 bytes, got {}", bytes.len()))
             }),
         }
     }
@@ -112,7 +115,7 @@ impl Caller {
         };
         match lookup.await {
             Ok(key) => Ok(Some(key)),
-            Err(failure) => match failure.kind {
+            Err(failure) => match failure.kind() {
                 // One unusable key must not hide the others.
                 FailureKind::Disabled | FailureKind::Denied | FailureKind::NotFound => Ok(None),
                 // After an outage, callers would take a partial list for the whole one.
@@ -136,13 +139,22 @@ impl Caller {
     }
 
     pub(super) async fn sign(&self, request: SignRequest) -> Result<SignResponse> {
-        let SignRequest { key, message, context } = request;
-        let batch = SignBatchRequest { key, messages: vec![message], context };
-        let SignBatchResponse { signatures, version } = self.sign_batch(batch).await?;
+        let SignRequest { key, message, context, claims, approval } = request;
+        let batch = SignBatchRequest { key, messages: vec![message], context, claims, approval };
+        let SignBatchResponse { signatures, version } =
+            self.sign_all(batch, Repeat::Continues).await?;
         Ok(SignResponse { signature: single(signatures), version })
     }
 
     pub(super) async fn sign_batch(&self, request: SignBatchRequest) -> Result<SignBatchResponse> {
+        self.sign_all(request, Repeat::AsksAgain).await
+    }
+
+    async fn sign_all(
+        &self,
+        request: SignBatchRequest,
+        repeat: Repeat,
+    ) -> Result<SignBatchResponse> {
         check_batch(&request.messages)?;
         let inputs: Vec<_> = request.messages.iter().map(|bytes| Input::Message(bytes)).collect();
         let batch = ToSign {
@@ -152,8 +164,9 @@ impl Caller {
             follows_rotation: true,
         };
         let mut key = self.backend().key(&request.key).await?;
+        let client = self.client_for(request.claims, request.approval, repeat).await?;
         // After a rotation this replaces `key`, so the response names the version that has signed.
-        let (signatures, _) = batch.sign::<Failure>(&self.client, &mut key).await?;
+        let (signatures, _) = batch.sign::<CallError>(&client, &mut key).await?;
         let signatures = signatures.into_iter().map(Bytes::from).collect();
         Ok(SignBatchResponse { signatures, version: key.version().get() })
     }
@@ -171,25 +184,40 @@ impl Caller {
             hash,
             padding,
             salt_length,
+            claims,
+            approval,
         } = request;
         let target =
             Target { key, version, format, rsa: RsaOptions { hash, padding, salt_length } };
-        self.sign_input(target, Data::Message(&message), context).await
+        let client = self.client_for(claims, approval, Repeat::Continues).await?;
+        self.sign_input(&client, target, Data::Message(&message), context).await
     }
 
     pub(super) async fn sign_digest(
         &self,
         request: SignDigestRequest,
     ) -> Result<SignatureResponse> {
-        let SignDigestRequest { key, digest, context, version, format, hash, padding, salt_length } =
-            request;
+        let SignDigestRequest {
+            key,
+            digest,
+            context,
+            version,
+            format,
+            hash,
+            padding,
+            salt_length,
+            claims,
+            approval,
+        } = request;
         let target =
             Target { key, version, format, rsa: RsaOptions { hash, padding, salt_length } };
-        self.sign_input(target, Data::Digest(&digest), context).await
+        let client = self.client_for(claims, approval, Repeat::Continues).await?;
+        self.sign_input(&client, target, Data::Digest(&digest), context).await
     }
 
     async fn sign_input(
         &self,
+        client: &Client,
         target: Target,
         data: Data<'_>,
         context: HashMap<String, String>,
@@ -204,7 +232,7 @@ impl Caller {
             encoding,
             follows_rotation: target.version == 0,
         };
-        let (signatures, _) = request.sign::<Failure>(&self.client, &mut key).await?;
+        let (signatures, _) = request.sign::<CallError>(client, &mut key).await?;
         let signature = single(signatures);
         // Finding the id costs as much as a verification, and only wallets need it.
         let recovery_id = match (Scheme::from_key(&key)?, key.ecdsa_public_key()) {
@@ -290,7 +318,7 @@ impl Caller {
         match target.format.as_str() {
             "" | "raw" => Ok((key, Encoding::Raw)),
             "der" if scheme.is_ecdsa() => Ok((key, Encoding::Der)),
-            _ => Err(Failure::invalid("format must be raw, or der with an ECDSA key")),
+            _ => Err(CallError::invalid("format must be raw, or der with an ECDSA key")),
         }
     }
 }

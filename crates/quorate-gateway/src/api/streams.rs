@@ -3,7 +3,9 @@
 //! The SDK reads and writes on threads of its own. [`Input`] and [`Output`] connect these to the
 //! request and the response, so a slow caller slows the work down instead of filling a buffer.
 
-use super::operations::{Caller, wiped};
+use super::{
+    approvals::Repeat, caller::Caller, error::CallError, operations::wiped, proto::ApprovalOptions,
+};
 use crate::{
     base::{Failure, FailureKind, caller_context, keep_caller},
     timing::STREAM_STALL,
@@ -19,7 +21,7 @@ use tokio::{runtime::Handle, sync::mpsc, time::timeout};
 use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 
 /// The pieces of a request or a response. A stream that ends without a failure is complete.
-pub(super) type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes, Failure>> + Send>>;
+pub(super) type Pieces<E = Failure> = Pin<Box<dyn Stream<Item = Result<Bytes, E>> + Send>>;
 
 #[derive(Clone, Copy)]
 pub(super) enum Direction {
@@ -32,52 +34,58 @@ pub(super) struct Job {
     pub(super) direction: Direction,
     pub(super) key: String,
     pub(super) context: HashMap<String, String>,
+    pub(super) claims: HashMap<String, String>,
+    pub(super) approval: Option<ApprovalOptions>,
     pub(super) pieces: Pieces,
 }
 
 impl Job {
     /// Starts the work, and returns its output.
-    pub(super) fn start(self, caller: Caller) -> Pieces {
+    pub(super) fn start(self, caller: Caller) -> Pieces<CallError> {
         let operation = match self.direction {
             Direction::Encrypt => "encrypt_stream",
             Direction::Decrypt => "decrypt_stream",
         };
         let (sender, receiver) = mpsc::channel(QUEUED_PIECES);
         let output = Output { sender, runtime: Handle::current() };
-        let work = async move { caller.door.observe(operation, self.run(&caller, output)).await };
+        let work = async move {
+            let result = caller.door.observe(operation, self.run(&caller, output)).await;
+            result.map_err(|error| error.naming(caller.asking.id()))
+        };
         let task = tokio::spawn(keep_caller(work));
         // The verdict does not travel through the queue: if it were lost there, a truncated
         // output would look complete.
         let verdict = tokio_stream::once(task).then(|task| task).filter_map(|result| {
-            let lost = |error| Err(Failure::new(FailureKind::Internal, error));
+            let lost = |error| Err(Failure::new(FailureKind::Internal, error).into());
             result.unwrap_or_else(lost).err().map(Err)
         });
         Box::pin(ReceiverStream::new(receiver).map(Ok).chain(verdict))
     }
 
-    async fn run(self, caller: &Caller, output: Output) -> Result<(), Failure> {
-        // Refuse instead of waiting: an open stream can keep its place for hours.
-        let _place = caller.streams.try_acquire().map_err(|_| {
-            Failure::new(FailureKind::Throttled, format!("{MAX_STREAMS} streams are open already"))
-        })?;
+    async fn run(self, caller: &Caller, output: Output) -> Result<(), CallError> {
+        let _place = caller.shared.streams.take()?;
         let context = caller_context(self.context)?;
         let mut input = Input::new(self.pieces);
         let result = match self.direction {
             Direction::Encrypt => {
                 let key = caller.door.backend().encryption_key(&self.key).await?;
-                caller.client.encrypt_stream(&key, input, output, &context).await
+                let client =
+                    caller.client_for(self.claims, self.approval, Repeat::AsksAgain).await?;
+                client.encrypt_stream(&key, input, output, &context).await
             }
             Direction::Decrypt => {
                 let expected = caller.expected_key(&self.key).await?;
                 // Peeking leaves the head of the ciphertext in the input, where the SDK reads it.
                 caller.check_key(expected.as_ref(), input.peek(MAX_HEAD).await?)?;
-                caller.client.decrypt_stream(input, output, &context).await
+                let client =
+                    caller.client_for(self.claims, self.approval, Repeat::Continues).await?;
+                client.decrypt_stream(input, output, &context).await
             }
         };
         match result {
             Ok(_) => Ok(()),
             // Both ends of the stream are the caller's.
-            Err(error @ Error::Io { .. }) => Err(Failure::invalid(error)),
+            Err(error @ Error::Io { .. }) => Err(CallError::invalid(error)),
             Err(error) => Err(error.into()),
         }
     }
