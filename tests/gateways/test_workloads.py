@@ -179,8 +179,12 @@ def test_token_reaches_only_the_pinned_issuer(site: Site, cluster: Cluster, tmp_
 
 
 def test_job_fetches_its_token_from_github(site: Site, tmp_path: Path) -> None:
+    outage = [503]
+
     class TokenEndpoint(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
+            if outage:
+                return self.send_error(outage.pop())
             query = parse_qs(urlsplit(self.path).query)
             assert self.headers["Authorization"] == "Bearer job" and query["api-version"] == ["2.0"]
             self.send_response(200)
@@ -195,7 +199,7 @@ def test_job_fetches_its_token_from_github(site: Site, tmp_path: Path) -> None:
         env = {"ACTIONS_ID_TOKEN_REQUEST_URL": url, "ACTIONS_ID_TOKEN_REQUEST_TOKEN": "job"}
         assert site.decrypt(home, env=env) == (0, "hello")
         server.shutdown()
-    assert "name=acme.shop" in site.issuer.log()
+    assert not outage and "name=acme.shop" in site.issuer.log()
 
 
 def test_idle_gateway_renews_with_the_replaced_token(site: Site, launch: Launcher, tmp_path: Path) -> None:

@@ -76,11 +76,9 @@ impl OutsideWitness {
         if !(1..=86_400).contains(&seconds) {
             return Err("interval_seconds must be 1 to 86400".into());
         }
-        Ok(Self {
-            key,
-            target: WebTarget::new(&url, ca_file.as_deref()).map_err(|error| error.to_string())?,
-            interval: Duration::from_secs(seconds),
-        })
+        let target = WebTarget::new(&url, ca_file.as_deref()).map_err(|error| error.to_string())?;
+        // A request that arrives twice gets a 409 with the new size, from which `cosign` continues.
+        Ok(Self { key, target: target.with_retries(), interval: Duration::from_secs(seconds) })
     }
 
     /// Returns the name in the witness's key.

@@ -59,6 +59,7 @@ async fn from_github(audience: &str) -> Result<Zeroizing<String>, String> {
     if !target.is_protected() {
         return Err("ACTIONS_ID_TOKEN_REQUEST_URL does not use https".into());
     }
+    let target = target.with_retries();
     let response = target.get(&[("authorization", bearer.as_str())], TOKEN_TIMEOUT).await;
     let response = response.map_err(|error| format!("{target}: {error}"))?;
     let (status, body) = (response.status, Zeroizing::new(response.body));

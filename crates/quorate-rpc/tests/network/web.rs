@@ -1,4 +1,4 @@
-//! POST to servers outside the cluster.
+//! Calls to servers outside the cluster.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use quorate_rpc::web::{MAX_RESPONSE, WebError, WebResponse, WebTarget};
@@ -75,4 +75,51 @@ async fn https_checks_the_authority_and_the_name() {
         let response = target.post(&[], "$".into(), PATIENT).await;
         assert_eq!(response.as_ref().is_ok_and(|r| r.body == b"ok"), succeeds, "{response:?}");
     }
+}
+
+/// Returns the status of a call with retries, and how many of `responses` it has used.
+async fn retry(responses: &[&'static str]) -> (u16, usize) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let target = WebTarget::new(&url, None).expect("a URL").with_retries();
+    let mut used = 0;
+    let serve = async {
+        for head in responses {
+            let (stream, _) = listener.accept().await.expect("a connection");
+            used += 1;
+            if !head.is_empty() {
+                let text = format!("HTTP/1.1 {head}\r\ncontent-length: 0\r\n\r\n");
+                let _ = respond(stream, &text).await;
+            }
+        }
+        std::future::pending::<()>().await;
+    };
+    let status = tokio::select! {
+        response = target.post(&[], "$".into(), PATIENT) => response.expect("a response").status,
+        () = serve => unreachable!("the server never ends"),
+    };
+    (status, used)
+}
+
+#[tokio::test]
+async fn retries_are_few_and_obey_the_server() {
+    // The empty response is a connection that the server closes at once.
+    assert_eq!(retry(&["", "503 -", "200 -"]).await, (200, 3));
+    assert_eq!(retry(&["500 -", "502 -", "503 -", "200 -"]).await, (503, 3));
+    assert_eq!(retry(&["404 -", "200 -"]).await, (404, 1));
+    assert_eq!(retry(&["429 -\r\nretry-after: 3600", "200 -"]).await, (429, 1));
+    let began = std::time::Instant::now();
+    assert_eq!(retry(&["429 -\r\nretry-after: 1", "200 -"]).await, (200, 2));
+    assert!(began.elapsed() >= Duration::from_secs(1));
+}
+
+#[tokio::test]
+async fn time_limit_closes_the_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let target = WebTarget::new(&url, None).unwrap();
+    let outcome = target.get(&[], Duration::from_millis(200)).await;
+    assert!(matches!(outcome, Err(WebError::Timeout(_))));
+    let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+    tokio::time::timeout(PATIENT, stream.read_to_end(&mut request)).await.unwrap().unwrap();
 }
