@@ -2,6 +2,7 @@
 
 pub mod armored;
 pub mod destination;
+pub(crate) mod hangup;
 pub(crate) mod jsonl;
 pub mod output;
 pub(crate) mod pace;

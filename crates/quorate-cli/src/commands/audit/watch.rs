@@ -8,7 +8,11 @@ use super::{
     sink::{MAX_EVENTS, PulseOptions, Sink},
 };
 use crate::{
-    context::Context, failure::Failure, io::output::tell, render::uses::unread_line, time::seconds,
+    context::Context,
+    failure::Failure,
+    io::{hangup, output::tell},
+    render::uses::unread_line,
+    time::seconds,
     timing::SHORTEST_WATCH_PAUSE,
 };
 use clap::Args;
@@ -59,6 +63,7 @@ pub struct AuditWatch {
 /// # Errors
 /// Fails if the nodes refuse its first reading, and if the cursor or stdout cannot be written.
 pub(crate) async fn run(cx: &Context, args: &AuditWatch) -> Result<(), Failure> {
+    hangup::ignore_without_terminal()?;
     let (headers, authorities) = (args.header_file.as_deref(), args.ca_file.as_deref());
     let webhook = args.webhook.as_deref();
     let sink = Sink::new(args.format, webhook, headers, authorities, &args.program, &args.pulse)?;

@@ -9,7 +9,7 @@ use crate::{
     },
     context::Context,
     failure::Failure,
-    io::{output::tell, text_file},
+    io::{hangup, output::tell, text_file},
     render,
     time::now,
     timing::SHORTEST_WATCH_PAUSE,
@@ -29,6 +29,7 @@ const MAX_CURSOR: u64 = 16 << 20;
 
 /// Follows the inbox until the process is ended. It waits out every outage of cluster or receiver.
 pub(super) async fn run(cx: &Context, args: &OrderPending) -> Result<(), Failure> {
+    hangup::ignore_without_terminal()?;
     let (headers, authorities) = (args.header_file.as_deref(), args.ca_file.as_deref());
     // Other users of the machine can read the arguments, and an address can be a secret.
     let hidden = std::env::var("QUORATE_WEBHOOK").ok().filter(|_| args.program.is_empty());

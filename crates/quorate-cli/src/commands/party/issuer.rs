@@ -4,7 +4,7 @@ use crate::{
     commands::running::{Running, boxed},
     context::{self, Context},
     failure::Failure,
-    io::output::Render,
+    io::{hangup, output::Render},
     time::now,
 };
 use clap::{ArgGroup, Args, Subcommand};
@@ -94,6 +94,8 @@ async fn serve(cx: &Context, args: &Serve) -> Result<(), Failure> {
     let handle = |kind| signal(kind).map_err(|e| Failure::io("waiting for signals", &e));
     let mut terminate = handle(SignalKind::terminate())?;
     let mut interrupt = handle(SignalKind::interrupt())?;
+    // Renewal hooks send SIGHUP. Keys and certificates are read again without it.
+    hangup::ignore()?;
     let shutdown = async move {
         tokio::select! {
             _ = terminate.recv() => {}
