@@ -1,14 +1,11 @@
-//! A provider's public keys (RFC 7517): where they come from, and how long they are kept.
+//! A provider's public keys: where they come from, and how long they are kept.
 
-use jsonwebtoken::{
-    Algorithm, AlgorithmFamily, DecodingKey, Header,
-    jwk::{Jwk, PublicKeyUse},
-};
+use crate::jwk::{Key, parse};
+use jsonwebtoken::{DecodingKey, Header};
 use quorate_host::sync;
 use quorate_rpc::web::WebTarget;
 use quorate_types::{Millis, text};
 use serde::Deserialize;
-use serde_json::Value;
 use std::{
     fs::File,
     io::Read,
@@ -43,13 +40,6 @@ pub(crate) enum Source {
 pub struct Web {
     ca_file: Option<PathBuf>,
     bearer_token_file: Option<PathBuf>,
-}
-
-#[derive(Debug)]
-struct Key {
-    id: Option<String>,
-    algorithm: Option<Algorithm>,
-    key: DecodingKey,
 }
 
 impl KeySet {
@@ -227,7 +217,8 @@ impl Web {
         if !target.is_protected() {
             return Err(format!("keys from {target} could be replaced on their way: use https"));
         }
-        Ok(target)
+        // No call to a provider changes anything there, not even a token's review.
+        Ok(target.with_retries())
     }
 
     async fn get(&self, target: &WebTarget, with_token: bool) -> Result<Vec<u8>, String> {
@@ -235,40 +226,17 @@ impl Web {
         let token = file.map(read_text).transpose()?;
         let bearer = token.map(|token| Zeroizing::new(["Bearer ", token.trim()].concat()));
         let headers: Vec<_> = bearer.iter().map(|text| ("authorization", text.as_str())).collect();
-        match target.get(&headers, CALL_TIMEOUT).await {
-            Ok(response) if response.status == 200 => Ok(response.body),
-            Ok(response) => Err(format!("{target} answers with status {}", response.status)),
+        match target.get_truncating(&headers, CALL_TIMEOUT, MAX_FILE + 1).await {
+            Ok(response) if response.status != 200 => {
+                Err(format!("{target} answers with status {}", response.status))
+            }
+            Ok(response) if response.body.len() > MAX_FILE => {
+                Err(format!("{target} sends more than 1 MiB"))
+            }
+            Ok(response) => Ok(response.body),
             Err(error) => Err(format!("{target}: {error}")),
         }
     }
-}
-
-/// Parses a key set. Keys of other kinds are skipped, as RFC 7517 asks in section 5.
-fn parse(bytes: &[u8]) -> Result<Vec<Key>, String> {
-    #[derive(Deserialize)]
-    struct Set {
-        keys: Vec<Value>,
-    }
-    let set: Set = serde_json::from_slice(bytes)
-        .map_err(|_| "the key set is no JSON object with a list `keys`")?;
-    Ok(set.keys.into_iter().filter_map(signature_key).collect())
-}
-
-/// Replaces the `alg` Ed25519 (RFC 9864) in a header or key. The library's EdDSA has only that curve.
-pub(crate) fn use_library_name(object: &mut Value) {
-    if object["alg"] == "Ed25519" {
-        object["alg"] = "EdDSA".into();
-    }
-}
-
-fn signature_key(mut value: Value) -> Option<Key> {
-    use_library_name(&mut value);
-    let jwk: Jwk = serde_json::from_value(value).ok()?;
-    // A key set is public, so everybody could sign with a symmetric key in it.
-    let key = DecodingKey::from_jwk(&jwk).ok().filter(|k| k.family() != AlgorithmFamily::Hmac)?;
-    let algorithm = jwk.common.key_algorithm.map(Algorithm::try_from).transpose().ok()?;
-    let signs = matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature));
-    signs.then_some(Key { id: jwk.common.key_id, algorithm, key })
 }
 
 /// Returns whether `then` is less than `span` away, also after the clock was set back.
@@ -288,11 +256,11 @@ pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, String> {
     text.map(Zeroizing::new).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// The size limit of rules, key sets and bearer tokens in files, in bytes.
+/// The size limit of rules, bearer tokens, key sets and discovery documents, in bytes.
 const MAX_FILE: usize = 1024 * 1024;
 /// The most keys that are tried for a token without a key id, which bounds a stranger's cost.
 const MAX_CANDIDATES: usize = 8;
-/// The time limit for one call to a provider. Two must fit into a workload's wait.
+/// The time limit for one call to a provider, with its retries. Two must fit into a workload's wait.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least time between two fetches.
 pub(crate) const PAUSE_MILLIS: u64 = 10_000;

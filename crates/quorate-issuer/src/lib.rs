@@ -10,6 +10,7 @@
 #![doc(hidden)]
 
 mod claims;
+mod jwk;
 mod keys;
 mod rules;
 mod service;

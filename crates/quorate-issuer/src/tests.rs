@@ -286,7 +286,7 @@ async fn keys_outlast_an_outage_for_a_day() {
     assert_eq!(f.refusal(1, 0).await, None);
     f.served.lock().unwrap().keys = None;
     f.issuer.rules.providers[0].keys.refresh(at(REFRESH_MILLIS)).await;
-    assert_eq!(f.served.lock().unwrap().fetches.len(), 2);
+    assert_eq!(f.served.lock().unwrap().fetches.len(), 1 + 3, "a fetch has three attempts");
     assert_eq!(f.refusal(1, KEEP_MILLIS - 1).await, None);
     assert_eq!(f.refusal(1, KEEP_MILLIS).await, Some(Refusal::NoKeys));
     f.served.lock().unwrap().keys = Some(key_set(&[1]));
@@ -319,6 +319,6 @@ async fn foreign_or_oversized_documents_give_no_keys() {
     f.served.lock().unwrap().discovery["issuer"] = "another".into();
     assert_eq!(f.refusal(1, 0).await, Some(Refusal::NoKeys));
     f.served.lock().unwrap().discovery["issuer"] = f.url.clone().into();
-    f.served.lock().unwrap().keys.as_mut().unwrap()["padding"] = "x".repeat(70_000).into();
+    f.served.lock().unwrap().keys.as_mut().unwrap()["padding"] = "x".repeat(1 << 20).into();
     assert_eq!(f.refusal(1, PAUSE_MILLIS).await, Some(Refusal::NoKeys));
 }

@@ -1,7 +1,8 @@
 //! The verification of a JSON web token (RFC 7519), by the rules of RFC 8725.
 
 use crate::{
-    keys::{KeySet, use_library_name},
+    jwk::use_library_name,
+    keys::KeySet,
     rules::{Provider, Rules},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
