@@ -366,9 +366,13 @@ class Launcher:
         server.start()
         return server
 
-    def close(self) -> None:
+    def kill(self) -> None:
         for server in reversed(self._servers):
             server.kill()
+
+    def close(self) -> None:
+        self.kill()
+        for server in reversed(self._servers):
             # pytest shows this output only if the test has failed.
             print(f"log of {server.command[0]}:\n{server.log()[-3000:]}")
 

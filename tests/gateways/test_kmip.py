@@ -234,9 +234,11 @@ def test_owner_recovers_keys_without_the_store(kmip: Kmip) -> None:
         value = owner.get(identifier).value
     shutil.rmtree(kmip.store)
     kmip.server.restart()
-    with kmip.connect() as owner, fails(ResultReason.GENERAL_FAILURE, "no such key of this client"):
+    with kmip.connect() as owner, fails(ResultReason.GENERAL_FAILURE, "has lost its store"):
         owner.get(identifier)
     kmip.restart_with("--recover")
+    with kmip.connect() as owner, fails(ResultReason.GENERAL_FAILURE, "only created AES keys"):
+        owner.get("a-registered-key")
     with kmip.connect("db-2") as other, fails(ResultReason.GENERAL_FAILURE, "no such key of this client"):
         other.get(identifier)
     with kmip.connect() as owner:

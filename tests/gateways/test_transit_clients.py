@@ -89,7 +89,7 @@ def test_requests_of_minio_kes(cluster: Cluster, launch: Launcher) -> None:
     assert transit.request("GET", path, token=token).json()["data"] == secret
     assert transit.request("LIST", "/kv/minio?list=true", token=token).json()["data"]["keys"] == ["My_key-1"]
     assert [status("DELETE"), status("GET"), status("DELETE")] == [204, 404, 204]
-    folder.rmdir()
+    shutil.rmtree(folder)
     assert status("GET") == 500
 
 
