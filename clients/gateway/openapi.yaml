@@ -3,8 +3,8 @@ openapi: 3.0.3
 info:
   title: Quorate gateway
   version: '1'
-  description: 'The HTTP/JSON form of `quorate-gateway api`. A missing field is an empty one. The gateway also reads names
-    in snake_case, `null` for an empty field, and URL-safe base64. Answers can gain fields.
+  description: 'The HTTP/JSON form of `quorate-gateway api`. A missing field or `null` is an empty one. The gateway also reads
+    names in snake_case, and URL-safe base64. Answers can gain fields.
 
 
     `key` is a key''s name or alias. `context` is a set of public pairs that nodes log, and on which grants can set conditions.
@@ -810,11 +810,13 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: the newest'
     GetKeyResponse:
       type: object
@@ -878,9 +880,11 @@ components:
       properties:
         reason:
           type: string
+          nullable: true
           description: Asks the approvers, who read this line. The same call continues its request while that is open.
         id:
           type: string
+          nullable: true
           description: 'In place of `reason`: spends this request, and never makes another. Key, context and data must be
             as they were.'
         waitSeconds:
@@ -888,6 +892,7 @@ components:
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: 'How long the call waits for the approvers, at most 3,600. Batches and calls that encrypt cannot be
             continued later: they need this field, and their request expires with the wait.'
         lifeSeconds:
@@ -895,26 +900,32 @@ components:
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: 'The time from asking to using, at most 3,600; 0: 900, or `waitSeconds` if that is more.'
+      nullable: true
     EncryptRequest:
       type: object
       additionalProperties: false
       properties:
         key:
           type: string
+          nullable: true
         plaintext:
           type: string
           format: byte
+          nullable: true
           description: at most 2 MiB; a stream has no limit
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: needed again to decrypt; not stored in the ciphertext
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     EncryptResponse:
@@ -937,18 +948,22 @@ components:
       properties:
         key:
           type: string
+          nullable: true
           description: 'optional: refuse a ciphertext of any other key'
         ciphertext:
           type: string
           format: byte
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     DecryptResponse:
@@ -974,23 +989,28 @@ components:
       properties:
         key:
           type: string
+          nullable: true
           description: 'the key of the result; empty: the ciphertext''s own'
         ciphertext:
           type: string
           format: byte
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         newContext:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: 'empty: the context stays'
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     GenerateDataKeyRequest:
@@ -999,16 +1019,20 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         withoutPlaintext:
           type: boolean
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     GenerateDataKeyResponse:
@@ -1035,19 +1059,23 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         message:
           type: string
           format: byte
+          nullable: true
           description: nodes see it
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: not part of what is signed
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     SignResponse:
@@ -1070,17 +1098,21 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         message:
           type: string
           format: byte
+          nullable: true
         signature:
           type: string
           format: byte
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: any version'
     VerifyResponse:
       type: object
@@ -1099,25 +1131,30 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         input:
           type: string
           format: byte
+          nullable: true
           description: at most 64 KiB
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: part of the input
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: the newest. Each version derives other secrets, so name one to outlast a rotation'
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     DeriveResponse:
@@ -1141,22 +1178,27 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         plaintext:
           type: string
           format: byte
+          nullable: true
           description: at most 64 KiB
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         associatedData:
           type: string
           format: byte
+          nullable: true
           description: needed again to unwrap; no node sees it
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     WrapResponse:
@@ -1179,26 +1221,32 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         wrapped:
           type: string
           format: byte
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         associatedData:
           type: string
           format: byte
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: 'required: the one that Wrap returned'
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     UnwrapResponse:
@@ -1215,20 +1263,24 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         plaintexts:
           type: array
           items:
             type: string
             format: byte
+          nullable: true
           description: at most 2 MiB in all
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     EncryptBatchResponse:
@@ -1253,20 +1305,24 @@ components:
       properties:
         key:
           type: string
+          nullable: true
           description: 'optional: refuse ciphertexts of any other key'
         ciphertexts:
           type: array
           items:
             type: string
             format: byte
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     DecryptResult:
@@ -1296,19 +1352,23 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         messages:
           type: array
           items:
             type: string
             format: byte
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     SignBatchResponse:
@@ -1333,25 +1393,30 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         inputs:
           type: array
           items:
             type: string
             format: byte
+          nullable: true
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: the newest'
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     DeriveBatchResponse:
@@ -1420,11 +1485,13 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: the newest'
     GetSigningKeyResponse:
       type: object
@@ -1439,33 +1506,42 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         message:
           type: string
           format: byte
+          nullable: true
           description: at most 64 KiB; nodes see it
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: not part of what is signed
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: the newest. Otherwise the call fails unless this version is the newest'
         format:
           type: string
+          nullable: true
         hash:
           type: string
+          nullable: true
         padding:
           type: string
+          nullable: true
         saltLength:
           type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     SignatureResponse:
@@ -1495,33 +1571,42 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         digest:
           type: string
           format: byte
+          nullable: true
           description: 32 bytes; for RSA, as many as `hash` gives
         context:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: not part of what is signed
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: the newest. Otherwise the call fails unless this version is the newest'
         format:
           type: string
+          nullable: true
         hash:
           type: string
+          nullable: true
         padding:
           type: string
+          nullable: true
         saltLength:
           type: string
+          nullable: true
         claims:
           type: object
           additionalProperties:
             type: string
+          nullable: true
         approval:
           $ref: '#/components/schemas/ApprovalOptions'
     VerifyMessageRequest:
@@ -1530,75 +1615,97 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         message:
           type: string
           format: byte
+          nullable: true
         signature:
           type: string
           format: byte
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: any version'
         format:
           type: string
+          nullable: true
         hash:
           type: string
+          nullable: true
         padding:
           type: string
+          nullable: true
         saltLength:
           type: string
+          nullable: true
     VerifyDigestRequest:
       type: object
       additionalProperties: false
       properties:
         key:
           type: string
+          nullable: true
         digest:
           type: string
           format: byte
+          nullable: true
           description: 32 bytes; for RSA, as many as `hash` gives
         signature:
           type: string
           format: byte
+          nullable: true
         version:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '0: any version'
         format:
           type: string
+          nullable: true
         hash:
           type: string
+          nullable: true
         padding:
           type: string
+          nullable: true
         saltLength:
           type: string
+          nullable: true
     CreateKeyRequest:
       type: object
       additionalProperties: false
       properties:
         key:
           type: string
+          nullable: true
         purpose:
           type: string
+          nullable: true
           description: 'required: "decrypt", "sign", "derive" or "wrap"'
         algorithm:
           type: string
+          nullable: true
           description: 'only to sign: "ed25519" (the default), "ecdsa-p256" or "ecdsa-secp256k1"'
         description:
           type: string
+          nullable: true
           description: one line of at most 1,024 bytes
         tags:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: at most 32
         allowDigests:
           type: boolean
+          nullable: true
           description: 'only for ECDSA: also grants SignDigest, whose messages nodes cannot see'
     KeyDescription:
       type: object
@@ -1647,12 +1754,14 @@ components:
       properties:
         key:
           type: string
+          nullable: true
     ListManagedKeysRequest:
       type: object
       additionalProperties: false
       properties:
         after:
           type: string
+          nullable: true
           description: '`next` of the previous page; empty for the first'
     ListedKey:
       type: object
@@ -1699,22 +1808,28 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         description:
           type: string
+          nullable: true
           description: 'empty: it stays'
         removeDescription:
           type: boolean
+          nullable: true
         tags:
           type: object
           additionalProperties:
             type: string
+          nullable: true
           description: added or replaced; the others stay
         removeTags:
           type: array
           items:
             type: string
+          nullable: true
         allowDigests:
           type: boolean
+          nullable: true
           description: as in CreateKey; false changes nothing
     UpdateKeyResponse:
       type: object
@@ -1725,11 +1840,13 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         fromVersion:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: if set, a key that is past this version stays as it is, so the call is safe to repeat
     RotateKeyResponse:
       type: object
@@ -1748,6 +1865,7 @@ components:
       properties:
         key:
           type: string
+          nullable: true
     DisableKeyResponse:
       type: object
       properties: {}
@@ -1757,6 +1875,7 @@ components:
       properties:
         key:
           type: string
+          nullable: true
     EnableKeyResponse:
       type: object
       properties: {}
@@ -1766,11 +1885,13 @@ components:
       properties:
         key:
           type: string
+          nullable: true
         afterSeconds:
           type: integer
           format: int64
           minimum: 0
           maximum: 4294967295
+          nullable: true
           description: '7 to 30 days, or less if the mandate allows quick deletion; 0: 30 days'
     ScheduleKeyDeletionResponse:
       type: object
@@ -1785,6 +1906,7 @@ components:
       properties:
         key:
           type: string
+          nullable: true
     CancelKeyDeletionResponse:
       type: object
       properties: {}
@@ -1794,6 +1916,7 @@ components:
       properties:
         id:
           type: string
+          nullable: true
     Approval:
       type: object
       required:
@@ -1871,6 +1994,7 @@ components:
       properties:
         id:
           type: string
+          nullable: true
     Error:
       type: object
       required:

@@ -17,8 +17,8 @@ from harness import ROOT, run
 FILE = ROOT / "clients/gateway/openapi.yaml"
 HEADING = "# Written by tests/gateways/make_openapi.py from gateway.proto. Do not edit.\n"
 INTRODUCTION = """\
-The HTTP/JSON form of `quorate-gateway api`. A missing field is an empty one. The gateway also reads \
-names in snake_case, `null` for an empty field, and URL-safe base64. Answers can gain fields.
+The HTTP/JSON form of `quorate-gateway api`. A missing field or `null` is an empty one. The gateway also \
+reads names in snake_case, and URL-safe base64. Answers can gain fields.
 
 `key` is a key's name or alias. `context` is a set of public pairs that nodes log, and on which grants can \
 set conditions. `claims` are up to 8 pairs that the caller states about itself; nodes log each as \
@@ -130,6 +130,10 @@ class Writer:
         fields = {}
         for number, field in enumerate(message.field):
             schema = self.field(message, field, is_request)
+            if is_request and "$ref" in schema:
+                self.schemas[schema["$ref"].rpartition("/")[2]]["nullable"] = True
+            elif is_request:
+                schema = schema | {"nullable": True}
             # OpenAPI 3.0 ignores whatever stands beside a reference.
             fields[field.json_name] = schema | ({} if "$ref" in schema else self.comment(4, at, 2, number))
         # A request is refused for an unknown field, and an answer has all of its own.

@@ -101,11 +101,14 @@ def test_file_has_exactly_the_doors_calls(api: Api) -> None:
 def test_file_has_exactly_the_doors_fields(api: Api) -> None:
     def check(path: str, schema: dict[str, Any], outer: str | None = None) -> None:
         # The door reads every documented field before it stops at the last, and then lists its own.
-        request = {**example(schema), "?": 0}
-        response = requests.post(api.url + path, json={outer: request} if outer else request)
-        unknown, *known = re.findall("`(.*?)`", response.json()["message"])
-        assert unknown == "?" and {name for name in known if "_" not in name} == set(schema["properties"])
-        for name, inner in schema["properties"].items():
+        fields = schema["properties"]
+        assert all(resolve(inner)["nullable"] for inner in fields.values())
+        for values in (example(schema), dict.fromkeys(fields)):
+            request = {**values, "?": 0}
+            response = requests.post(api.url + path, json={outer: request} if outer else request)
+            unknown, *known = re.findall("`(.*?)`", response.json()["message"])
+            assert unknown == "?" and {name for name in known if "_" not in name} == set(fields)
+        for name, inner in fields.items():
             if "$ref" in inner:
                 check(path, resolve(inner), name)
 
