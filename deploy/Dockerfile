@@ -12,6 +12,10 @@ ARG BUILD_IMAGE=rust:1.95-bookworm
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${RUNTIME_IMAGE} AS runtime
+# Providers, webhooks, witnesses and databases show certificates, and Debian's images trust nobody.
+RUN [ -s /etc/ssl/certs/ca-certificates.crt ] || { apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/*; }
 # A fixed number, so that a host can name it. The folders are mount points: a fresh volume takes
 # over their owner and mode.
 RUN groupadd --gid 10001 quorate \

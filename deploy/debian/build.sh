@@ -78,14 +78,14 @@ finish() {
         --build "$work/$1" "$out/$1_${version}_$architecture.deb"
 }
 
-# service NAME: a program that runs as a user of its own.
+# service NAME DESCRIPTION [DEPENDS]: a program that runs as a user of its own.
 service() {
     root=$work/$1
     install -D -m 0755 "$programs/$1" "$root/usr/bin/$1"
     install -D -m 0644 "$source/deploy/systemd/$1.service" "$root/usr/lib/systemd/system/$1.service"
     sed -i "s|/usr/local/bin/|/usr/bin/|" "$root/usr/lib/systemd/system/$1.service"
     documents "$1"
-    control "$1" "$2" "passwd, init-system-helpers"
+    control "$1" "$2" "passwd, init-system-helpers${3:+, $3}"
     for script in postinst prerm postrm; do
         sed "s/@NAME@/$1/g" "$source/deploy/debian/$script" >"$root/DEBIAN/$script"
         chmod 0755 "$root/DEBIAN/$script"
@@ -93,18 +93,19 @@ service() {
     finish "$1"
 }
 
+# All programs but the node call servers outside the cluster, and need certificate authorities for that.
 quorate=$work/quorate
 install -D -m 0755 -t "$quorate/usr/bin" "$programs/quorate" "$programs/age-plugin-quorate" \
     "$programs/sigstore-kms-quorate" "$source"/deploy/clevis/*
 "$source/deploy/manual.sh" "$programs/quorate" "$quorate/usr/share"
 documents quorate
-control quorate "command line of the Quorate key service"
+control quorate "command line of the Quorate key service" ca-certificates
 finish quorate
 
 service quorate-node "node of the Quorate key service, holder of one share of each key"
-service quorate-coordinator "coordinator of the Quorate key service, between clients and nodes"
+service quorate-coordinator "coordinator of the Quorate key service, between clients and nodes" ca-certificates
 module=$programs/libquorate_pkcs11.so
 # `cargo test` leaves the library only in deps.
 [ -e "$module" ] || module=$programs/deps/libquorate_pkcs11.so
 install -D -m 0644 -t "$work/quorate-gateway/usr/lib/pkcs11" "$module"
-service quorate-gateway "gateway of the Quorate key service, for the protocols of other systems"
+service quorate-gateway "gateway of the Quorate key service, for the protocols of other systems" ca-certificates

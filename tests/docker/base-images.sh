@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes the base images of deploy/Dockerfile on this machine, for where no registry can be reached.
 #
-#   base-images.sh runtime        quorate-test/runtime: a minimal Debian bookworm by debootstrap
+#   base-images.sh runtime        quorate-test/debian-ca: a minimal Debian bookworm by debootstrap
 #   base-images.sh prebuilt DIR   quorate-test/prebuilt: a build stage whose `cargo build` hands out
 #                                 the programs of DIR instead of compiling them
 #   base-images.sh full           quorate-test/rust: Debian with gcc, this machine's Rust toolchain
@@ -10,6 +10,8 @@
 # Each prints the image's name as its last line and is quick when the image is already there.
 set -euo pipefail
 
+# With certificate authorities, so that neither deploy/Dockerfile nor dpkg needs a mirror.
+runtime=quorate-test/debian-ca
 packages=quorate-test/debian-gcc
 work=
 
@@ -33,7 +35,7 @@ import_debian() {
 # what a real build needs; compiling is what `cargo build` outside the container has tested.
 prebuilt() {
     local programs=$1 program
-    import_debian quorate-test/runtime ""
+    import_debian "$runtime" ca-certificates
     scratch
     mkdir "$work/programs"
     for program in quorate quorate-node quorate-coordinator quorate-gateway; do
@@ -53,7 +55,7 @@ mkdir -p target/dist
 cp /opt/programs/* target/dist/
 SHIM
     chmod 0755 "$work/cargo"
-    printf 'FROM quorate-test/runtime\nCOPY programs /opt/programs\nCOPY cargo /usr/local/bin/cargo\n' \
+    printf 'FROM %s\nCOPY programs /opt/programs\nCOPY cargo /usr/local/bin/cargo\n' "$runtime" \
         >"$work/Dockerfile"
     docker build -q -t quorate-test/prebuilt "$work" >/dev/null
 }
@@ -85,7 +87,7 @@ scratch() {
 trap '[ -z "$work" ] || rm -rf "$work"' EXIT
 
 case ${1:-} in
-runtime) import_debian quorate-test/runtime "" && echo quorate-test/runtime ;;
+runtime) import_debian "$runtime" ca-certificates && echo "$runtime" ;;
 prebuilt) prebuilt "${2:?which folder holds the programs?}" && echo quorate-test/prebuilt ;;
 full) full && echo quorate-test/rust ;;
 *)

@@ -1,4 +1,4 @@
-"""The maintainer scripts of the Debian packages, with Debian's helpers and a mock of systemctl."""
+"""The Debian packages' scripts, with Debian's helpers and a mock of systemctl, and the image."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import ROOT, program, run
+from harness import COMPILE_PATIENCE, ROOT, program, run
 
 UNIT = "quorate-node.service"
 
@@ -88,3 +88,22 @@ def test_only_a_purge_disables_the_service(system: System) -> None:
     assert link.is_symlink()
     system.dpkg("postrm", "purge")
     assert not link.is_symlink()
+
+
+@pytest.mark.large
+def test_image_gets_certificate_authorities() -> None:
+    docker, bundle = program("docker"), "/etc/ssl/certs/ca-certificates.crt"
+    base = run("bash", ROOT / "tests/docker/base-images.sh", "runtime", timeout=COMPILE_PATIENCE)
+    # Like Debian's own images, this one trusts nobody.
+    recipe = b"FROM " + base.stdout.split()[-1] + b"\nRUN dpkg --purge ca-certificates\n"
+    bare = run(docker, "build", "--quiet", "-", stdin=recipe).stdout.decode().strip()
+    assert run(docker, "run", "--rm", bare, "test", "-e", bundle, check=False).returncode == 1
+    options = ("--quiet", "--file=deploy/Dockerfile", "--target=runtime", f"--build-arg=RUNTIME_IMAGE={bare}")
+    context = run("tar", "--create", "deploy", cwd=ROOT).stdout
+    image = (
+        run(docker, "build", *options, "-", stdin=context, timeout=COMPILE_PATIENCE).stdout.decode().strip()
+    )
+    try:
+        assert b"BEGIN CERTIFICATE" in run(docker, "run", "--rm", "--entrypoint=cat", image, bundle).stdout
+    finally:
+        run(docker, "image", "rm", image)

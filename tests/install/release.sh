@@ -77,6 +77,9 @@ for name in quorate quorate-node quorate-coordinator quorate-gateway; do
 done
 cmp root/usr/lib/pkcs11/libquorate_pkcs11.so programs/libquorate_pkcs11.so
 dpkg-deb --field one/quorate-gateway_*.deb Depends | grep -qF 'libc6 (>= 2.35)' || fail "the module's libc is ignored"
+for name in quorate quorate-coordinator quorate-gateway; do
+    dpkg-deb --field one/${name}_*.deb Depends | grep -qF ca-certificates || fail "$name trusts no authority"
+done
 
 # With the oldest protobuf that the package admits, and away from the repository.
 sdist=$(ls one/quorate-*.tar.gz | grep -v linux)
