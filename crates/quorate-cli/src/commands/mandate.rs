@@ -1,5 +1,7 @@
 //! `quorate mandate`: lets a client or a group make its own keys under a prefix.
 
+mod take_over;
+
 use crate::{
     commands::running::{Running, boxed},
     context::{Context, Reader},
@@ -29,7 +31,7 @@ pub(crate) enum Mandate {
     ///
     /// The holder then runs `key create`, `rotate`, `describe`, `disable`, `enable`, `grant`,
     /// `ungrant`, `schedule-deletion` and `cancel-deletion` from its own home. A mandate replaces an
-    /// earlier one for the same prefix, and takes over its keys.
+    /// earlier one for the same prefix. A new holder gets the keys with `mandate take-over`.
     Give(Box<Give>),
     /// End a mandate at once; its keys and their grants stay (order)
     End {
@@ -40,6 +42,14 @@ pub(crate) enum Mandate {
     },
     /// Add your signature to a mandate whose signers are no longer a quorum
     Renew {
+        /// The mandate's prefix
+        prefix: KeyName,
+    },
+    /// As a mandate's new holder, grant yourself the keys that former holders made
+    ///
+    /// Each grant has the terms of the former holder's, which stays. A key whose grants operators
+    /// have narrowed is listed and left to them. The command can be repeated.
+    TakeOver {
         /// The mandate's prefix
         prefix: KeyName,
     },
@@ -113,6 +123,7 @@ impl Mandate {
                 posting::give(&operator, notice, out).await
             }),
             Self::Renew { prefix } => boxed(renew(cx, prefix)),
+            Self::TakeOver { prefix } => boxed(take_over::run(cx, prefix)),
             Self::List => boxed(list(cx)),
             Self::Show { prefix } => boxed(show(cx, prefix)),
         }

@@ -5,6 +5,7 @@ mod error;
 mod holder;
 mod moves;
 mod orders;
+mod succession;
 mod values;
 
 pub use error::MandateError;
