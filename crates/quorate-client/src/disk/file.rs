@@ -163,6 +163,24 @@ pub(crate) fn is_read_only(error: &FileError) -> bool {
     matches!(error, FileError::Io { error, .. } if kinds.contains(&error.kind()))
 }
 
+/// Returns whether an error indicates a full disk, or a used-up quota on it.
+pub(crate) fn is_full(error: &FileError) -> bool {
+    let kinds = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
+    matches!(error, FileError::Io { error, .. } if kinds.contains(&error.kind()))
+}
+
+/// Checks that a folder takes a new file with some content. Leaves nothing in it.
+pub(crate) fn probe(dir: &Path) -> Result<(), FileError> {
+    private_dir(dir)?;
+    let path = target::beside(&dir.join("probe"), ".", ".tmp");
+    let mut file = durable::create(&path, 0o600).map_err(FileError::at(dir))?;
+    // Without a name, the file is gone even if the process dies while it writes.
+    fs::remove_file(&path).and_then(|()| file.write_all(&PROBE)).map_err(FileError::at(dir))
+}
+
+/// Several blocks, since some file systems keep a small file in its inode.
+static PROBE: [u8; 16_384] = [0; 16_384];
+
 #[cfg(test)]
 mod tests {
     use super::*;

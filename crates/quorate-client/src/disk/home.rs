@@ -356,7 +356,7 @@ impl Home {
         let text = RosterChain(cluster.chain().to_vec()).to_text();
         let written =
             file::private_dir(dir).and_then(|()| file::replace(&path, text.as_bytes(), 0o644));
-        state_folder::unless_read_only(written)?;
+        state_folder::unless_unwritable(written)?;
         Ok(())
     }
 

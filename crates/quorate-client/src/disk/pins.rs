@@ -311,7 +311,7 @@ impl Pins {
         let text = armor::write(TITLE, pin);
         let written = file::private_dir(dir)
             .and_then(|()| file::replace(&dir.join(file), text.as_bytes(), 0o644));
-        Ok(state_folder::unless_read_only(written)?)
+        Ok(state_folder::unless_unwritable(written)?)
     }
 
     fn lock(&self) -> MutexGuard<'_, Memory> {

@@ -1,17 +1,37 @@
 //! The folder to which a client writes pins and newer rosters: the home, or a separate folder if
-//! the home is read-only. Without either they stay in memory, and the next process fetches them
-//! again.
+//! the home is read-only. Without either, or on a full disk, they stay in memory, and the next
+//! process fetches them again.
 
-use crate::disk::file::{FileError, is_read_only};
+use crate::{
+    client::Client,
+    disk::file::{self, FileError, is_full, is_read_only},
+};
 use quorate_types::Fingerprint;
 use std::{
     env,
     path::{Path, PathBuf},
-    sync::Once,
+    sync::{
+        Once,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 /// The environment variable that names the state folder. Each cluster gets a subfolder in it.
 pub const STATE_VARIABLE: &str = "QUORATE_STATE";
+
+impl Client {
+    /// Returns whether a write of pins or rosters has met a full disk, which still has no room.
+    /// Blocks. Not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_state_disk_full(&self) -> bool {
+        let Some(home) = &self.0.home else { return false };
+        if IS_FULL.load(Ordering::Relaxed) && file::probe(home.written_dir()).is_ok() {
+            IS_FULL.store(false, Ordering::Relaxed);
+        }
+        IS_FULL.load(Ordering::Relaxed)
+    }
+}
 
 /// Returns a cluster's subfolder of `root`, or else of the folder that the environment names.
 pub(crate) fn folder(root: Option<&Path>, cluster: &Fingerprint) -> Option<PathBuf> {
@@ -22,11 +42,11 @@ pub(crate) fn folder(root: Option<&Path>, cluster: &Fingerprint) -> Option<PathB
     Some(root.join(&cluster.to_string()[..16]))
 }
 
-/// Returns whether a write succeeded. A read-only destination causes a warning, not an error.
+/// Returns whether a write succeeded. A read-only or full destination causes only a warning.
 ///
 /// # Errors
 /// Every other error of `written`.
-pub(crate) fn unless_read_only(written: Result<(), FileError>) -> Result<bool, FileError> {
+pub(crate) fn unless_unwritable(written: Result<(), FileError>) -> Result<bool, FileError> {
     match written {
         Ok(()) => Ok(true),
         Err(error) if is_read_only(&error) => {
@@ -39,9 +59,20 @@ pub(crate) fn unless_read_only(written: Result<(), FileError>) -> Result<bool, F
             });
             Ok(false)
         }
+        Err(error) if is_full(&error) => {
+            if !IS_FULL.swap(true, Ordering::Relaxed) {
+                tracing::warn!(
+                    target: "quorate_client::state",
+                    "{error}: pins and rosters are kept in memory while the disk is full"
+                );
+            }
+            Ok(false)
+        }
         Err(error) => Err(error),
     }
 }
 
 /// Limits the warning to one for each process, since every write would repeat it.
 static WARNED: Once = Once::new();
+/// Whether a write of this process has met a full disk, and no probe has found room since.
+static IS_FULL: AtomicBool = AtomicBool::new(false);

@@ -216,7 +216,7 @@ impl Statements {
         let group = new.membership.group.clone();
         // Only `Ok(true)` means that the statement is on disk.
         let written = match keep(dir, new) {
-            Err(StatementError::File(error)) => state_folder::unless_read_only(Err(error)),
+            Err(StatementError::File(error)) => state_folder::unless_unwritable(Err(error)),
             other => Ok(other.is_ok()),
         };
         if let Err(error) = &written {
