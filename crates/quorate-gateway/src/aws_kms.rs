@@ -106,7 +106,7 @@ impl Service {
             if operation.changes_keys() {
                 return self.change_keys(call).await;
             }
-            let response = operation.perform(&call).await?;
+            let response = call.backend.looking_again(|| operation.perform(&call)).await?;
             // Only the nodes know whether they would agree, so a dry run asks them as well.
             Ok::<_, KmsError>(if call.is_dry_run { error::dry_run_succeeded() } else { response })
         };

@@ -63,6 +63,7 @@ impl KeyManagementService for Plugin {
         let check = async {
             let key = self.usable_key().await?;
             key_id = self.key_id(key.name(), key.version());
+            self.door.backend().require_journal()?;
             self.door.backend().health().await.require_wrapping(&key)
         };
         let checked = self.door.observe("status", check).await;
@@ -76,7 +77,8 @@ impl KeyManagementService for Plugin {
         request: Request<EncryptRequest>,
     ) -> Result<Response<EncryptResponse>, Status> {
         let client = self.client(&request, &request.get_ref().uid)?;
-        let work = self.encrypt_seed(&client, &request.get_ref().plaintext);
+        let seed = &request.get_ref().plaintext;
+        let work = self.door.backend().looking_again(|| self.encrypt_seed(&client, seed));
         Ok(Response::new(self.door.observe("encrypt", work).await?))
     }
 
@@ -85,7 +87,8 @@ impl KeyManagementService for Plugin {
         request: Request<DecryptRequest>,
     ) -> Result<Response<DecryptResponse>, Status> {
         let client = self.client(&request, &request.get_ref().uid)?;
-        let work = self.decrypt_seed(&client, request.get_ref());
+        let request = request.get_ref();
+        let work = self.door.backend().looking_again(|| self.decrypt_seed(&client, request));
         Ok(Response::new(self.door.observe("decrypt", work).await?))
     }
 }

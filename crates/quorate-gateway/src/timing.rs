@@ -28,6 +28,9 @@ pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// A stream that makes no progress for this long gives its place back.
 pub(crate) const STREAM_STALL: Duration = Duration::from_secs(300);
+/// The time for one call to Transit's old server. Vault's clients wait 30 s or more, which leaves
+/// time for further servers.
+pub(crate) const OLD_SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time to receive or send one message.
 pub(crate) const KMIP_TRANSFER: Duration = Duration::from_secs(30);
 /// The time in which a caller must finish a message, or accept the response.

@@ -138,14 +138,14 @@ impl Proxy {
             self.answers.expect_retry(&call.request);
             return Err(Failure::new(FailureKind::Throttled, "too many requests wait for nodes"));
         };
-        let work = async {
+        let work = self.door.backend().looking_again(|| async {
             match route {
                 Route::Health => self.fleet.health(call).await,
                 Route::Metadata(key) => keys::describe(call, key).await,
                 Route::Encrypt(key) => keys::encrypt(call, key).await,
                 Route::Decrypt(key) => keys::decrypt(call, key).await,
             }
-        };
+        });
         let outcome = self.answers.once(&call.request, work).await;
         outcome.map_err(|failure| metadata::with_request_id(failure, call))
     }

@@ -7,16 +7,21 @@
 //! A silent cluster fails a lookup only after several timeouts. So a lookup outlives its caller,
 //! and operations that need no node go on with the key's pin in the meantime.
 
+mod disk;
 mod entry;
 mod freshness;
 mod managed;
 mod news;
 mod refresh;
 mod retired;
+mod second_look;
 
 pub(crate) use managed::Created;
+pub(crate) use second_look::note_doubt;
 
 use super::{Failure, FailureKind, Health};
+use crate::timing::{FILE_CHECK, HEALTH_PAUSE};
+use disk::{Disk, NO_JOURNAL};
 use entry::CachedKey;
 use freshness::Verdict;
 use news::News;
@@ -24,6 +29,7 @@ use quorate_client::{
     Client, Key, KeyName, KeySummary, KeyVersion, Millis, Purpose, types::SetKeyState,
 };
 use quorate_host::sync;
+use second_look::{Looks, note_key};
 use std::{
     collections::HashMap,
     pin::pin,
@@ -47,6 +53,8 @@ pub(crate) struct Backend {
     /// The number of keys up to which further ones are cached.
     room: Arc<AtomicUsize>,
     news: Arc<News>,
+    looks: Arc<Looks>,
+    disk: Arc<Mutex<Disk>>,
     /// `None` until the first check has ended.
     health: watch::Sender<Option<Arc<Health>>>,
     /// The time after which an unanswered lookup counts as an outage, until it ends.
@@ -63,6 +71,8 @@ impl Backend {
             keys: Arc::default(),
             room: Arc::new(MAX_KEYS.into()),
             news: Arc::default(),
+            looks: Arc::default(),
+            disk: Arc::default(),
             health: watch::Sender::default(),
             patience,
             lookups,
@@ -83,6 +93,7 @@ impl Backend {
     pub(crate) async fn key(&self, name: &str) -> Result<Key, Failure> {
         let cached = self.cache().get_mut(name).map(|cached| {
             cached.last_used = Instant::now();
+            note_key(name, cached.is_usable().then(|| cached.view()));
             (cached.newest.clone(), cached.is_usable())
         });
         match cached {
@@ -93,12 +104,13 @@ impl Backend {
             Some(_) => return self.look_up(name, Self::refresh_key, Self::keep_outdated).await,
             None => {}
         }
-        self.look_up(name, Self::fetch_key, |backend, name| backend.cache_pin(name).map(Ok)).await
+        let key = self.look_up(name, Self::fetch_key, |this, name| this.cache_pin(name).map(Ok));
+        key.await.inspect(|_| note_key(name, None))
     }
 
     /// Asks the cluster for the newest version of a key. In an outage that is the newest pinned one.
     pub(crate) async fn fresh_key(&self, name: &str) -> Result<Key, Failure> {
-        self.look_up(name, Self::fetch_key, |_, _| None).await
+        self.look_up(name, Self::fetch_key, |_, _| None).await.inspect(|_| note_key(name, None))
     }
 
     /// Returns one version of a key; 0 means the newest.
@@ -128,7 +140,9 @@ impl Backend {
 
     /// Returns the key that a ciphertext names, which is the one that decryption would use.
     pub(crate) fn ciphertext_key(&self, bytes: &[u8]) -> Result<(KeyName, KeyVersion), Failure> {
-        Ok(self.client.ciphertext_key(bytes)?)
+        let (name, version) = self.client.ciphertext_key(bytes)?;
+        note_key(name.as_str(), None);
+        Ok((name, version))
     }
 
     /// Asks the cluster which keys are granted to the gateway.
@@ -163,8 +177,12 @@ impl Backend {
     }
 
     /// Returns why the gateway is not ready. It is ready if a key in use has a quorum and is not
-    /// stale, and no change is withheld; while no key is in use, if most nodes serve.
+    /// stale, and no change is withheld; while no key is in use, if most nodes serve. A journal
+    /// must be writable.
     pub(crate) fn obstacle(&self) -> Option<&'static str> {
+        if self.disk().is_journal_failing {
+            return Some(NO_JOURNAL);
+        }
         let health = self.last_health();
         let cache = self.cache();
         let in_use = || cache.values().filter_map(|cached| Some((cached, cached.verdict()?)));
@@ -201,7 +219,8 @@ impl Backend {
                 tokio::time::sleep(pause).await;
             }
         };
-        tokio::join!(health, self.refresh_keys(pause));
+        let disk = self.watch_disk(pause.clamp(HEALTH_PAUSE, FILE_CHECK));
+        tokio::join!(health, disk, self.refresh_keys(pause));
     }
 
     async fn refresh_health(&self) {
@@ -262,6 +281,7 @@ impl Backend {
 
     /// Caches a key and its state, which the caller has just fetched. Returns the newest version.
     pub(crate) fn keep(&self, key: Key, state: SetKeyState) -> Key {
+        note_key(state.name.as_str(), None);
         let key = self.cache_key(state.name.to_string(), key);
         if let Some(cached) = self.cache().get_mut(state.name.as_str()) {
             cached.remember(state);

@@ -32,6 +32,7 @@ pub(crate) fn name_caller(name: impl Into<String>) {
 /// Gives the reason for a refusal within an HTTP response, such as that of one item of a batch. The
 /// log gets the first one, unless the whole request has a line.
 pub(crate) fn note_refusal(failure: &Failure) {
+    super::note_doubt(failure.kind);
     let _ = CURRENT.try_with(|caller| drop(caller.noted.set(failure.clone())));
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct Metrics {
     failing_reloads: Family<Labels<2>, Gauge>,
     grant_ends: Family<[(&'static str, String); 1], Gauge>,
     failing_stores: Family<Labels<1>, Gauge>,
+    old_ciphertexts: Family<[(&'static str, String); 1], Counter>,
+    failing_disks: Family<Labels<1>, Gauge>,
     /// The reason why a door cannot use its store at a place.
     store_faults: Mutex<BTreeMap<(&'static str, String), String>>,
     /// Held while a scrape rebuilds `grant_ends`, which another scrape must not see half done.
@@ -50,6 +52,8 @@ impl Metrics {
             failing_reloads: Family::default(),
             grant_ends: Family::default(),
             failing_stores: Family::default(),
+            old_ciphertexts: Family::default(),
+            failing_disks: Family::default(),
             store_faults: Mutex::default(),
             scraping: Mutex::default(),
         };
@@ -65,6 +69,8 @@ impl Metrics {
             failing_reloads,
             grant_ends,
             failing_stores,
+            old_ciphertexts,
+            failing_disks,
             ..
         } = &mut metrics;
         // A clone shares its values with the original, so the registry sees every update.
@@ -81,6 +87,8 @@ impl Metrics {
         );
         registry.register("reload_failing", "Whether files are invalid", failing_reloads.clone());
         registry.register("store_failing", "Whether a store is unusable", failing_stores.clone());
+        registry.register("disk_failing", "Whether a folder takes no write", failing_disks.clone());
+        registry.register("old_ciphertexts", "Arrivals of old ones", old_ciphertexts.clone());
         registry.register("grant_expiry_seconds", "End of the grant", grant_ends.clone());
         metrics
     }
@@ -97,6 +105,10 @@ impl Metrics {
     pub(super) fn count(&self, door: &'static str, operation: &'static str, outcome: &'static str) {
         let labels = [("door", door), ("operation", operation), ("outcome", outcome)];
         self.requests.get_or_create(&labels).inc();
+    }
+
+    pub(super) fn old_ciphertexts(&self, key: &str) -> Counter {
+        self.old_ciphertexts.get_or_create(&[("key", key.to_owned())]).clone()
     }
 
     pub(super) fn set_expiry(&self, door: &'static str, unix_time: i64) {
@@ -145,6 +157,10 @@ impl Metrics {
 async fn scrape(State((metrics, backend)): State<(Arc<Metrics>, Backend)>) -> impl IntoResponse {
     metrics.nodes_serving.set(backend.last_health().serving().count().try_into().unwrap_or(0));
     metrics.ready.set(metrics.obstacle(&backend).is_none().into());
+    let disk = backend.disk();
+    for (folder, fails) in [("state", disk.is_state_full), ("journal", disk.is_journal_failing)] {
+        metrics.failing_disks.get_or_create(&[("folder", folder)]).set(fails.into());
+    }
     let unconfirmed = backend.unconfirmed();
     metrics.stale_keys.set(unconfirmed.stale.try_into().unwrap_or(i64::MAX));
     metrics.polled_keys.set(unconfirmed.polled.try_into().unwrap_or(i64::MAX));

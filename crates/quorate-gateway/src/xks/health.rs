@@ -81,6 +81,7 @@ impl Fleet {
 
     pub(super) async fn health(&self, call: &Call) -> Result<Response, Failure> {
         let request: BareRequest = json::parse(&call.request.body)?;
+        call.door.backend().require_journal()?;
         let rows = self.rows(call.door.backend()).await?;
         // The rows come from cached reports. The test key shows that a quorum really answers.
         if let Some(name) = &self.test_key {

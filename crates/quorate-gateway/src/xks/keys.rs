@@ -11,7 +11,7 @@ use crate::{
         self,
         json::{self, Blob},
     },
-    base::{Failure, FailureKind, Protocol, json_response},
+    base::{Failure, FailureKind, Protocol, json_response, note_doubt},
 };
 use axum::response::Response;
 use http::StatusCode;
@@ -33,6 +33,10 @@ pub(super) async fn describe(call: &Call, id: &str) -> Result<Response, Failure>
         Purpose::Derive => ("VOPRF_RISTRETTO255", &["DERIVE"]),
     };
     let status = if call.door.backend().is_enabled(&key).await? { "ENABLED" } else { "DISABLED" };
+    // AWS refuses such a key for a new KMS key.
+    if status != "ENABLED" || usage.len() < 2 {
+        note_doubt(FailureKind::Disabled);
+    }
     let body = json!({ "keySpec": spec, "keyUsage": usage, "keyStatus": status });
     Ok(json_response(StatusCode::OK, &body))
 }

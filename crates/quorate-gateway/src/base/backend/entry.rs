@@ -3,7 +3,7 @@
 use super::freshness::{Cached, Feeds, Freshness, State, Verdict};
 use crate::base::{Failure, FailureKind};
 use quorate_client::{
-    Cluster, Key, Millis, NodeIndex,
+    Cluster, Key, KeyName, KeyVersion, Millis, NodeIndex,
     news::Mark,
     types::{SetAccess, SetKeyState},
 };
@@ -23,6 +23,12 @@ pub(super) struct CachedKey {
     /// When the grants are to be read, if they may have another end.
     pub(super) grant_due: Option<Instant>,
     pub(super) grant_checked: Option<Instant>,
+}
+
+/// The parts of an entry by which a request can be refused.
+pub(super) struct View {
+    key: (KeyName, KeyVersion),
+    state: State,
 }
 
 impl CachedKey {
@@ -60,6 +66,19 @@ impl CachedKey {
     /// Returns whether a caller may use the entry without a lookup.
     pub(super) fn is_usable(&self) -> bool {
         !self.is_refused && !self.freshness.is_outdated()
+    }
+
+    pub(super) fn view(&self) -> View {
+        let key = (self.newest.name().clone(), self.newest.version());
+        View { key, state: describe_state(self.state.as_ref()) }
+    }
+
+    /// Returns whether the entry has a key or a state that a view lacks.
+    pub(super) fn has_changed_from(&self, seen: &View) -> bool {
+        let View { key, state } = self.view();
+        let has_new_state =
+            matches!(state, State::Known(_)) && ![State::Unasked, state].contains(&seen.state);
+        !self.is_refused && (key != seen.key || has_new_state)
     }
 
     /// Returns `None` for an entry that no caller gets.
@@ -108,14 +127,18 @@ fn describe<'a>(
         alias_of: Some(key.name()).filter(|own| own.as_str() != name),
         version: key.version().get(),
         epoch: key.public().epoch.number,
-        state: match state {
-            None => State::Unasked,
-            Some(Ok(state)) => State::Known(state.rank()),
-            Some(Err(failure)) if failure.kind == FailureKind::Denied => State::Denied,
-            Some(Err(_)) => State::Unknown,
-        },
+        state: describe_state(state),
         members: members.map(|member| member.index).collect(),
         threshold: committee.threshold().as_usize(),
+    }
+}
+
+fn describe_state(state: Option<&Result<SetKeyState, Failure>>) -> State {
+    match state {
+        None => State::Unasked,
+        Some(Ok(state)) => State::Known(state.rank()),
+        Some(Err(failure)) if failure.kind == FailureKind::Denied => State::Denied,
+        Some(Err(_)) => State::Unknown,
     }
 }
 

@@ -1,12 +1,12 @@
 //! Changes of keys under the gateway's mandates.
 //!
 //! Each call returns once the nodes have proven the change, and the cache shows it from then on.
-//! Other gateways see it at their next refresh.
+//! Other gateways see it at their next refresh, or before they refuse a request.
 
-use super::Backend;
+use super::{Backend, second_look::note_order};
 use crate::base::{Failure, FailureKind};
 use quorate_client::{
-    Key, MandateError, Millis, Purpose, Suite,
+    Key, MandateError, Mandated, Millis, Purpose, Suite,
     types::{SetKeyState, authority::proof::Claim},
 };
 
@@ -25,7 +25,7 @@ impl Backend {
         purpose: Purpose,
         suite: Suite,
     ) -> Result<Created, Failure> {
-        match self.client.mandated().create_with_suite(name, purpose, suite).await {
+        match self.holder().create_with_suite(name, purpose, suite).await {
             Ok(key) => Ok(Created::New(key)),
             Err(MandateError::Exists(_)) => Ok(Created::Taken),
             Err(error) => Err(error.into()),
@@ -34,7 +34,7 @@ impl Backend {
 
     /// Creates the next version of a key, and returns it.
     pub(crate) async fn rotate_key(&self, name: &str) -> Result<Key, Failure> {
-        let key = self.client.mandated().rotate(name).await?;
+        let key = self.holder().rotate(name).await?;
         if let Some(cached) = self.cache().get_mut(name)
             && cached.newest.version() < key.version()
         {
@@ -50,7 +50,7 @@ impl Backend {
         key: &Key,
         edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
     ) -> Option<SetKeyState> {
-        let state = self.client.mandated().first_state(key.name(), edit).await?;
+        let state = self.holder().first_state(key.name(), edit).await?;
         self.keep(key.clone(), state.clone());
         Some(state)
     }
@@ -63,11 +63,16 @@ impl Backend {
         claim: Claim,
         edit: &(dyn Fn(&mut SetKeyState, Millis) + Sync),
     ) -> Result<SetKeyState, Failure> {
-        let state = self.client.mandated().revise_state(name, claim, edit).await?;
+        let state = self.holder().revise_state(name, claim, edit).await?;
         if let Some(cached) = self.cache().get_mut(name) {
             cached.remember(state.clone());
         }
         Ok(state)
+    }
+
+    fn holder(&self) -> Mandated {
+        note_order();
+        self.client.mandated()
     }
 }
 
