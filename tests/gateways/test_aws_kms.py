@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 import os
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +16,8 @@ import aws_encryption_sdk
 import boto3
 import pytest
 from aws_encryption_sdk.exceptions import AWSEncryptionSDKClientError
+from botocore.auth import SigV4Auth
+from botocore.awsrequest import AWSRequest
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.hashes import SHA256
@@ -391,3 +394,13 @@ def test_public_key_encrypts_after_restart_in_outage(kms: Any, cluster: Cluster,
         gateway.restart()
         blob = connect().encrypt(**request)["CiphertextBlob"]
     assert eventually(lambda: kms.decrypt(CiphertextBlob=blob))["Plaintext"] == SECRET
+
+
+def test_changed_host_is_named_under_capitalized_headers(gateway: Server) -> None:
+    request = AWSRequest("POST", "http://kms.test/", {"X-Amz-Target": "TrentService.ListKeys"}, b"{}")
+    SigV4Auth(boto3.Session().get_credentials(), "kms", "eu-west-1").add_auth(request)
+    headers = [f"-H{name}: {value}" for name, value in request.headers.items()]
+    call = (program("curl"), "-si", *headers, "-d{}", f"http://127.0.0.1:{gateway.endpoint}/")
+    assert b"no proxy changes the Host header" in run(*call).stdout
+    # MongoDB's libmongocrypt finds the length only in this spelling.
+    assert re.match(rb"(?s)HTTP/1.1 200 .*\r\nContent-Length: ", run(*call, "-HHost: kms.test").stdout)

@@ -175,6 +175,35 @@ def test_aliases_move_and_have_one_creator(kms: Any, other: Any, key: str) -> No
     assert other.list_aliases(KeyId=winner)["Aliases"] == []
 
 
+def test_alias_dates_follow_updates_as_spire_needs(
+    kms: Any, cluster: Cluster, doors: Doors, key: str
+) -> None:
+    name, begun = "alias/SPIRE_SERVER/example_org/one/x509-CA-A", int(time.time())
+    kms.create_alias(AliasName=name, TargetKeyId=key)
+    listed = json.loads(cluster.client("--output=json", "key", "list", "--tag", f"aws-kms:alias={name[6:]}"))
+    [marker] = set(re.findall(rf"{doors.prefix}alias/\w+", json.dumps(listed)))
+
+    def dates() -> list[float]:
+        [alias] = (a for a in kms.list_aliases(KeyId=key)["Aliases"] if a["AliasName"] == name)
+        return [alias[field].timestamp() for field in ("CreationDate", "LastUpdatedDate") if field in alias]
+
+    def repeat_after(*description: str) -> list[float]:
+        cluster.client("key", "describe", marker, *description)
+        kms.update_alias(AliasName=name, TargetKeyId=key)
+        return dates()
+
+    created, updated = dates()
+    assert begun <= created == updated <= time.time()
+    # The same target costs a marker one order a day.
+    assert repeat_after(f"--tag=aws-kms:updated={begun - 3600}") == [created, begun - 3600]
+    assert repeat_after(f"--tag=aws-kms:updated={begun - DAY}")[1] >= begun
+    # An alias of an earlier release gets its dates with its next update.
+    cluster.client("key", "describe", marker, "--untag=aws-kms:created", "--untag=aws-kms:updated")
+    assert dates() == []
+    assert [date >= begun for date in repeat_after("--description=old")] == [True, True]
+    kms.delete_alias(AliasName=name)
+
+
 def test_tags_and_the_open_policy_come_back(kms: Any, other: Any, key: str) -> None:
     tags = {"team": "hr", "cost centre": "Zürich", "empty": ""}
     kms.tag_resource(KeyId=key, Tags=[{"TagKey": name, "TagValue": value} for name, value in tags.items()])

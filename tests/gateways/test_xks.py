@@ -130,8 +130,9 @@ def test_strangers_and_changed_requests_get_401(aws: XksClient, key: str) -> Non
         replace(aws, secret="x" * 43).headers(operation, data),
         aws.headers(operation, data.replace(b"Alice", b"Bob")),
         aws.headers("keys/other/encrypt", data),
+        aws.headers(operation, data) | {"Host": "upstream.test"},
     ):
-        with pytest.raises(XksError, match="401 AuthenticationFailedException"):
+        with pytest.raises(XksError, match=r"401 AuthenticationFailedException.*secret.*Host header"):
             aws.send("POST", operation, data, headers)
     # The announced body never arrives, so an answer shows that the gateway does not wait for it.
     for headers in ({}, replace(aws, access_key_id="A" * 20).headers(operation, data)):

@@ -24,7 +24,10 @@ pub(crate) enum Rejection {
     Expired,
     #[error("the access key id is not in the gateway's credentials")]
     UnknownAccessKey,
-    #[error("the signature does not match: check the secret access key")]
+    #[error(
+        "the signature does not match: check the secret access key, and that no proxy changes the \
+         Host header or the path"
+    )]
     Mismatch,
 }
 

@@ -10,7 +10,7 @@ use super::{
     key_id::KeyId,
     keys::{self, Listing},
     lifecycle::{log_change, revise},
-    tags::{self, ALIAS, TARGET},
+    tags::{self, ALIAS, CREATED, TARGET, UPDATED},
 };
 use crate::{aws, base::FailureKind};
 use axum::response::Response;
@@ -43,10 +43,12 @@ pub(super) async fn create(call: &Call) -> Result<Response, KmsError> {
     }
     // A crash after this leaves a marker without a target, which is a deleted alias.
     call.backend.create_key(&marker, Purpose::Derive, Purpose::Derive.suite()).await?;
-    let edit = |state: &mut SetKeyState, _: Millis| -> Result<(), KmsError> {
+    let edit = |state: &mut SetKeyState, now: Millis| -> Result<(), KmsError> {
         if tags::get(state, TARGET).is_some() {
             return Err(exists());
         }
+        set_date(state, CREATED, now)?;
+        set_date(state, UPDATED, now)?;
         tags::set(state, ALIAS, Some(alias))?;
         tags::set(state, TARGET, Some(target.name()))
     };
@@ -82,12 +84,29 @@ async fn retarget(
     marker: &str,
     target: Option<&str>,
 ) -> Result<Response, KmsError> {
-    let edit = |state: &mut SetKeyState, _: Millis| -> Result<(), KmsError> {
-        tags::get(state, TARGET).ok_or_else(|| not_found(call, alias))?;
+    let born = keys::created(&call.backend.key(marker).await?);
+    let edit = |state: &mut SetKeyState, now: Millis| -> Result<(), KmsError> {
+        let before = tags::get(state, TARGET).ok_or_else(|| not_found(call, alias))?;
+        // SPIRE repeats its targets four times a day, which would use up a marker's orders in three
+        // years. It takes an alias for abandoned after two weeks.
+        let updated = tags::get(state, UPDATED).and_then(|date| date.parse::<u64>().ok());
+        let is_recent = |date: u64| date.abs_diff(keys::seconds(now)) < Millis::DAY / 1000;
+        if target == Some(before) && updated.is_some_and(is_recent) {
+            return Ok(());
+        }
+        // Earlier releases stored no dates.
+        if tags::get(state, CREATED).is_none() {
+            set_date(state, CREATED, born)?;
+        }
+        set_date(state, UPDATED, now)?;
         tags::set(state, TARGET, target)
     };
     revise(&call.backend, marker, Claim::Gives, &edit).await?;
     Ok(done())
+}
+
+fn set_date(state: &mut SetKeyState, tag: &str, time: Millis) -> Result<(), KmsError> {
+    tags::set(state, tag, Some(&keys::seconds(time).to_string()))
 }
 
 /// Returns the name of an alias's key, and refuses an alias that callers cannot change.
@@ -192,8 +211,14 @@ pub(super) async fn list(call: &Call) -> Result<Response, KmsError> {
         else {
             continue;
         };
-        let id = target_id(call, target).await?;
-        entries.insert(format!("{END}{}", marker.name), entry(call, alias, &id));
+        let mut entry = entry(call, alias, &target_id(call, target).await?);
+        // A date is never guessed: SPIRE deletes the keys of aliases that look old.
+        for (field, tag) in [("CreationDate", CREATED), ("LastUpdatedDate", UPDATED)] {
+            if let Some(date) = listed_tag(&marker, tag).and_then(|date| date.parse::<u64>().ok()) {
+                entry[field] = date.into();
+            }
+        }
+        entries.insert(format!("{END}{}", marker.name), entry);
     }
     listing.page("Aliases", entries)
 }

@@ -24,6 +24,9 @@ pub(super) const SPEC: &str = "aws-kms:spec";
 /// On a marker: the name of its alias, and that of the alias's key.
 pub(super) const ALIAS: &str = "aws-kms:alias";
 pub(super) const TARGET: &str = "aws-kms:target";
+/// On a marker: the times of its alias's creation and last update, in seconds since 1970.
+pub(super) const CREATED: &str = "aws-kms:created";
+pub(super) const UPDATED: &str = "aws-kms:updated";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

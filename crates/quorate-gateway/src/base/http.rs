@@ -129,6 +129,8 @@ fn connection_builder() -> auto::Builder<TokioExecutor> {
     // A connection can speak either version of HTTP, so both get limits.
     builder
         .http1()
+        // Some clients know only the usual spelling, such as MongoDB's of `Content-Length`.
+        .title_case_headers(true)
         .timer(TokioTimer::new())
         .header_read_timeout(CONNECTION_IDLE)
         .max_buf_size(MAX_HEAD.into());
