@@ -15,9 +15,11 @@ import pytest
 import requests
 
 from authority import Authority
-from control_plane import CHARTS, ControlPlane
+from control_plane import CHARTS, NAMESPACE, ControlPlane
 from harness import BIN, PATIENCE, ROOT, Argument, Launcher, eventually, free_port, program, run
-from kubelet import Container, can_mount
+from kubelet import Container, Pod, can_mount
+from postgres import PASSWORD, Postgres
+from transit_client import TOKEN
 
 COUNTRIES = {"1": "NO", "2": "CH", "3": "CA"}
 HELLO = base64.b64encode(b"hello").decode()
@@ -190,6 +192,56 @@ def test_sidecar_serves_its_application_alone(site: Site, gateway: Gateway) -> N
     assert pod.stop() == [0]
 
 
+def test_replicas_share_a_database_that_is_copied(site: Site, postgres: Postgres) -> None:
+    plane, database, authority = site.plane, postgres.create_database(), Authority(site.path, "vault")
+    for name, purpose in (("store", "wrap"), ("kmip", "derive")):
+        site.order("key", "create", name, f"--purpose={purpose}", "--client=shop")
+    pem = authority.issue("server").read_bytes()
+    tls = {"tls.crt": pem, "tls.key": pem, "ca.crt": authority.path.read_bytes()}
+    plane.put("secrets", "vault", {**tls, "tokens": TOKEN.encode()})
+    login = {"password": PASSWORD.encode(), "ca.crt": postgres.authority.path.read_bytes()}
+    plane.put("secrets", "database", login)
+    text = documented("vault.yaml").replace("db.internal/quorate", f"127.0.0.1:{postgres.port}/{database}")
+    for port in ("8200", "5696"):
+        text = re.sub(rf"\b{port}\b", str(free_port()), text)
+    values = site.path / "vault.yaml"
+    values.write_text(f"{text}metricsPort: {free_port()}\n")
+    plane.install("vault", CHARTS / "quorate-gateway", f"--values={values}")
+
+    def start_replica() -> Container:
+        container = plane.run_pod("vault").containers[0]
+        eventually(lambda: container.probe("startup"))
+        return container
+
+    def secret(replica: Container, method: str, body: Any = None) -> requests.Response:
+        url, headers = f"https://127.0.0.1:{replica.port('transit')}/v1/kv/db", {"X-Vault-Token": TOKEN}
+        options = {"json": body, "headers": headers, "verify": str(authority.path), "timeout": PATIENCE}
+        return requests.request(method, url, **options)
+
+    first = start_replica()
+    assert secret(first, "GET").status_code >= 500 and not first.probe("readiness")
+    page = (ROOT / "docs/kubernetes.md").read_text()
+    create = re.findall(r"kubectl exec deployment/vault -- (.*)", page)[0]
+    first.exec("env", "STORE=" + re.findall(r'"(postgres://.*)"', text)[0], "sh", "-c", create)
+    eventually(lambda: first.probe("readiness"))
+    secret(first, "PUT", {"password": "hunter2"}).raise_for_status()
+    # All pods have this machine's ports, so one runs at a time.
+    assert first.server.stop() == 0
+    second = start_replica()
+    assert secret(second, "GET").json()["data"] == {"password": "hunter2"}
+    assert second.server.stop() == 0
+
+    job = plane.request("/apis/batch/v1/namespaces/quorate/cronjobs/vault-copy").json()["spec"]["jobTemplate"]
+    template = job["spec"]["template"]
+    template["metadata"]["name"] = "copy"
+    admitted = plane.request(f"{NAMESPACE}/pods", template)
+    assert admitted.ok, admitted.text
+    assert not selects(plane.get("services/vault")["spec"]["selector"], template)
+    [copier] = Pod(admitted.json(), plane.get, site.path / "copy", site.path / "claims").containers
+    assert b"secrets: 1" in copier.exec(*copier.spec["command"])
+    assert (site.path / "claims/vault-copies/kmip.store").is_file()
+
+
 def test_upgrade_keeps_identity_and_applies_settings(site: Site) -> None:
     for name, setting in (("node-2", "log_format"), ("coordinator-1", "log")):
         site.upgrade(name, f'--set=settings={setting} = "json"')
@@ -304,8 +356,7 @@ def test_plugin_runs_on_every_kind_of_control_plane(plane: ControlPlane) -> None
         ("node", "node-1.yaml", "founders: []", "founders"),
         ("coordinator", "coordinator-1.yaml", "endpoint: example.org", "endpoint"),
         ("gateway", "keys.yaml", "ports: { api: 8301 }", "no door in config"),
-        ("gateway", "keys.yaml", "{ stateClaim: a, config: '[kmip] # [::]:8300' }", "set replicas to 1"),
-        ("gateway", "keys.yaml", "{ replicas: 1, config: '[kmip] # [::]:8300' }", "set stateClaim"),
+        ("gateway", "keys.yaml", "storeCopy: { claim: a }", "nothing to copy"),
         ("gateway", "keys.yaml", "config: '[transit] # [::]:8300'", "set stateClaim"),
     ],
 )
@@ -316,6 +367,38 @@ def test_mistaken_values_are_refused(tmp_path: Path, chart: str, file: str, chan
     refused = run(*helm, "--values=change.yaml", cwd=tmp_path, check=False)
     assert refused.returncode != 0
     assert reason in refused.stderr.decode()
+
+
+SIDECAR, CLAIM = "sidecar=true", "stateClaim=a"
+LOCAL, DATABASE = "[transit]\nlisten = '127.0.0.1:1'\n", "'postgres://u@db:5432/q'"
+
+
+@pytest.mark.parametrize(
+    ("values", "config", "reason"),
+    [
+        (SIDECAR, LOCAL, None),
+        (SIDECAR, "[transit]\nlisten = '[::]:1'", "revocations of tokens"),
+        (SIDECAR, f"{LOCAL}kv_dir = '/state'", "transit.kv_dir must outlast"),
+        (SIDECAR, "transit = { socket = 's', store = '/state/s' }", "transit.store must outlast"),
+        (SIDECAR, '"\\u006bmip" . \'store\' = """\n/state/s"""', "kmip.store must outlast"),
+        (SIDECAR, "'journal' = '/state/j'\n[api]", "journal must outlast"),
+        (f"{SIDECAR},{CLAIM}", f"{LOCAL}kv_dir = '/state/../run/quorate-gateway'", "must outlast"),
+        (f"{SIDECAR},{CLAIM}", f"{LOCAL}store = '../state/s'\ncreate_store = true", None),
+        (CLAIM, "state = '/run/quorate-gateway'\n[transit]", "revocations of tokens"),
+        (CLAIM, "kmip.store = '/state/s'", "set replicas to 1"),
+        (f"{CLAIM},replicas=1", "kmip.store = '/state/s'", None),
+        (f"{CLAIM},storeCopy.claim=b", "transit.store = '/state/s'", "only databases"),
+        ("replicas=2", f"[kmip]\nstore = {DATABASE}\ncreate_store = true", "store create"),
+        ("replicas=2", "kmip.store = 'postgres://u:hunter2@db/q'", "has a password"),
+        ("replicas=2", "[kmip", "not TOML"),
+    ],
+)
+def test_no_record_ends_with_its_pod(tmp_path: Path, values: str, config: str, reason: str | None) -> None:
+    (tmp_path / "values.yaml").write_text(documented("keys.yaml"))
+    (tmp_path / "config").write_text(f"# [::]:8300\n{config}")
+    helm = (program("helm"), "template", "a", CHARTS / "quorate-gateway", "--values=values.yaml")
+    result = run(*helm, "--set-file=config=config", f"--set={values}", cwd=tmp_path, check=reason is None)
+    assert reason in result.stderr.decode() if reason else b"gateway.toml" in result.stdout
 
 
 @pytest.mark.parametrize(

@@ -8,11 +8,15 @@ image: ""
 home: []
 # The text of gateway.toml (docs/gateways/README.md). The chart sets home, state and metrics_listen. Required.
 config: ""
-# Secrets with the doors' certificates, tokens and credentials. Each is mounted at /secrets/NAME.
+# Secrets with the doors' certificates, tokens and passwords. Each is mounted at /secrets/NAME.
 secrets: []
-# An existing PersistentVolumeClaim for /state, which otherwise ends with the pod. Transit, KMIP and a journal
-# need one. Several replicas need the access mode ReadWriteMany.
+# An existing PersistentVolumeClaim for /state, which otherwise ends with the pod. A journal needs one, and so do
+# Transit and KMIP unless their store is a database. Several replicas need the access mode ReadWriteMany.
 stateClaim: ""
+# A CronJob that copies the doors' databases to this existing PersistentVolumeClaim, if one is named.
+storeCopy:
+  claim: ""
+  schedule: "17 * * * *"
 metricsPort: 9402
 resources:
   # A container whose memory request equals its limit gets no swap.
@@ -23,8 +27,8 @@ securityContext:
   runAsUser: 10001
   runAsGroup: 10001
 
-# Makes only the ConfigMap, for a parent chart that includes the templates of _pod.tpl in its own pod.
-# The values below then have no effect.
+# Makes no Deployment and no Service, for a parent chart that includes the templates of _pod.tpl in its own pod.
+# The values below then have no effect, except on the pods of storeCopy.
 sidecar: false
 
 # The Service's ports by name, such as { transit: 8200 }. A door must listen at each.

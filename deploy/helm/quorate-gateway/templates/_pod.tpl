@@ -14,18 +14,24 @@
   restartPolicy: Always
 {{- end }}
 
+{{- define "quorate-gateway.podSettings" -}}
+automountServiceAccountToken: {{ .Values.automountServiceAccountToken }}
+enableServiceLinks: false
+securityContext: {{ merge (dict "fsGroupChangePolicy" "OnRootMismatch") (.Values.podSecurityContext | default dict) | toJson }}
+{{- range $key, $value := pick .Values "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "serviceAccountName" "tolerations" }}
+{{- with $value }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "quorate-gateway.container" -}}
 - name: quorate-gateway
-  image: {{ quote .Values.image }}
   command:
     - quorate-gateway
     - run
     - --config=/config/gateway.toml
-    - --home=/client
-    - --state=/state
     - --metrics-listen=[::]:{{ .Values.metricsPort }}
-  # The gateway reads its configuration once, so a change must replace the pod.
-  env: [{ name: CONFIG_SHA256, value: {{ sha256sum .Values.config | quote }} }]
   ports:
     - { name: {{ ternary "quorate-metrics" "metrics" (eq .Values.sidecar true) }}, containerPort: {{ .Values.metricsPort }} }
     {{- range $name, $port := .Values.ports }}
@@ -41,6 +47,17 @@
     httpGet: { port: {{ .Values.metricsPort }}, path: /healthz }
     timeoutSeconds: 5
     failureThreshold: 6
+  {{- include "quorate-gateway.containerSettings" . }}
+{{- end }}
+
+{{/* The end of a container that runs the gateway's program. Its last lines are items of volumeMounts. */}}
+{{- define "quorate-gateway.containerSettings" }}
+  image: {{ quote .Values.image }}
+  env:
+    # The gateway reads its configuration once, so a change must replace the pod.
+    - { name: CONFIG_SHA256, value: {{ sha256sum .Values.config | quote }} }
+    - { name: QUORATE_HOME, value: /client }
+    - { name: QUORATE_STATE, value: /state }
   resources: {{ toJson .Values.resources }}
   securityContext:
     {{- range $key, $value := .Values.securityContext }}

@@ -1,8 +1,5 @@
 {{- if not .Values.sidecar }}
 {{- $several := gt (int .Values.replicas) 1 }}
-{{- if and $several (regexMatch `(?m)^\s*\[\s*kmip\s*\]` .Values.config) }}
-{{- fail "only one gateway can use KMIP's store: set replicas to 1" }}
-{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -22,14 +19,7 @@ spec:
       labels: {{ include "quorate-gateway.labels" . }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
-      automountServiceAccountToken: {{ .Values.automountServiceAccountToken }}
-      enableServiceLinks: false
-      securityContext: {{ merge (dict "fsGroupChangePolicy" "OnRootMismatch") (.Values.podSecurityContext | default dict) | toJson }}
-      {{- range $key, $value := pick .Values "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "serviceAccountName" "tolerations" }}
-      {{- with $value }}
-      {{ $key }}: {{ toJson . }}
-      {{- end }}
-      {{- end }}
+      {{- include "quorate-gateway.podSettings" . | nindent 6 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
