@@ -190,3 +190,27 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="QuorateGatewayNotReady"}', value: 1 }
+  - name: a database restarts, and is lost later
+    interval: 1m
+    input_series:
+      - { series: 'quorate_gateway_ready{job="doors",instance="g"}', values: 1x4 0 1x4 0x10 }
+      - { series: 'quorate_gateway_store_failing{job="doors",instance="g",door="kmip"}', values: 0x4 1 0x4 1x10 }
+      - { series: 'quorate_gateway_store_failing{job="doors",instance="g",door="transit"}', values: 0x21 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateGatewayStoreFails"}', value: 1 }
+  - name: a gateway's disk fills
+    interval: 1m
+    input_series:
+      - { series: 'quorate_gateway_ready{job="doors",instance="g"}', values: 1x20 }
+      - { series: 'quorate_gateway_disk_failing{job="doors",instance="g",folder="state"}', values: 0x4 1x15 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateGatewayDiskFull"}', value: 1 }

@@ -260,12 +260,26 @@ groups:
           summary: A watch's receiver has refused an event
           description: "The watch's warnings give its id, and `quorate audit query` shows it in full."
       - alert: QuorateGatewayNotReady
-        expr: quorate_gateway_ready == 0
+        expr: quorate_gateway_ready == 0 unless ignoring (door) quorate_gateway_store_failing == 1
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A gateway reaches no quorum, or its keys are stale
+          summary: A gateway reaches no quorum, has stale keys, or cannot write its journal
           description: "{{ $labels.instance }} cannot use its keys, or cannot confirm them. Its log and `quorate cluster status` say why."
+      - alert: QuorateGatewayStoreFails
+        expr: quorate_gateway_store_failing == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A gateway's store is away, lost or not its own
+          description: "Door {{ $labels.door }} of {{ $labels.instance }} refuses its objects, secrets and issued tokens. Its /readyz says why. Restore a lost store; do not create a new one."
+      - alert: QuorateGatewayDiskFull
+        expr: quorate_gateway_disk_failing{folder="state"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of a gateway's state is full
+          description: "{{ $labels.instance }} serves on, and would forget new pins and rosters at a restart."
       - alert: QuorateGatewayStale
         expr: quorate_gateway_stale_keys > 0 unless quorate_gateway_ready == 0
         for: 2m
