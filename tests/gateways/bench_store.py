@@ -81,9 +81,7 @@ def compare(kind: str, start: Callable[[bool], Replica], identifiers: list[str])
             read_all(replica, identifiers)
     for operation in ("get", "locate", "kv_read"):
         small, large = (mean_ms(replica, operation) for replica in pair)
-        print(
-            f"{kind}: {operation} {small:.3f} ms with {SMALL}, {large:.3f} with {LARGE:,}: {large / small:.2f}"
-        )
+        print(f"{kind}: {operation} {small:.3f} ms, and {large:.3f} with {LARGE:,}: {large / small:.2f}")
     for replica in pair:
         replica.server.stop()
         replica.transit.server.stop()

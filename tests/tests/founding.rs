@@ -40,7 +40,10 @@ fn pages_found_renew_and_recover_a_cluster() {
 
     reader.follow(sections(&page("renewal"), &["Renew a node"]));
     assert_decrypts(&reader);
-    reader.must("alice", "quorate plan --check");
+    // The renewal has signed the mandate anew, which may still cool off.
+    let plan = reader.must("alice", "quorate plan");
+    assert!(!plan.contains("to propose this"), "{plan}");
+    reader.repeat("alice", "quorate plan --check", |code, _| code == 0);
 
     fetch_backup(&reader);
     NODES[..3].iter().for_each(|node| wipe(&mut reader, node, "quorate-node"));

@@ -352,7 +352,17 @@ fn concurrent_signatures_respect_the_nonce_limit() {
             let calls: Vec<_> = (0..100_u8)
                 .map(|i| {
                     let client = client.clone();
-                    tokio::spawn(async move { (i, client.sign("release", &[i]).await) })
+                    tokio::spawn(async move {
+                        loop {
+                            match client.sign("release", &[i]).await {
+                                // A slow machine makes the client shed calls. No node has refused.
+                                Err(error) if error.to_string().contains("this client's queue") => {
+                                    tokio::time::sleep(error.retry_after().unwrap()).await;
+                                }
+                                signature => return (i, signature),
+                            }
+                        }
+                    })
                 })
                 .collect();
             for call in calls {
