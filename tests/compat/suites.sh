@@ -1,12 +1,19 @@
 #!/usr/bin/env bash
 # Runs a release's own tests of its Python client or of the doors against today's programs.
 #
-#   tests/compat/suites.sh COMMIT python|doors [ARGUMENTS OF PYTEST]
+#   tests/compat/suites.sh COMMIT SUITE [ARGUMENTS OF PYTEST]
 #
+#   python          its Python client
+#   python-native   today's wheel on the native engine, with those tests that use a real cluster
+#   python-pure     today's wheel on the pure engine
+#   doors           its tests of the gateways
+#
+# The wheel is QUORATE_WHEEL, or is made from the library that `cargo test --workspace --no-run` has built.
 # The programs are those in QUORATE_BIN, or in target/debug. outdated.txt has the tests that are left out, with reasons.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
-[[ ${2:-} =~ ^(python|doors)$ ]] || { echo "usage: $0 COMMIT python|doors [ARGUMENTS OF PYTEST]" >&2; exit 2; }
+usage="usage: $0 COMMIT python|python-native|python-pure|doors [ARGUMENTS OF PYTEST]"
+[[ ${2:-} =~ ^(python(-native|-pure)?|doors)$ ]] || { echo "$usage" >&2; exit 2; }
 commit=$(git -C "$root" rev-parse --verify "$1^{commit}")
 release=${commit:0:7} suite=$2
 shift 2
@@ -15,15 +22,35 @@ export QUORATE_BIN PYTHONDONTWRITEBYTECODE=1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git -C "$root" archive "$commit" | tar -x -C "$work"
-mapfile -t outdated < <(awk -v release="$release" '$1 == release { print "--deselect=" $2 }' "$root/tests/compat/outdated.txt")
+mapfile -t outdated < <(awk -v release="$release" -v suite="$suite" \
+    '$1 == release || $1 == release "/" suite { print "--deselect=" $2 }' "$root/tests/compat/outdated.txt")
+
+# make_python REQUIREMENTS
+make_python() {
+    python3 -m venv "$work/venv"
+    export PATH=$work/venv/bin:$PATH
+    pip install --quiet --disable-pip-version-check --require-hashes --only-binary :all: -r "$1"
+}
 
 if [ "$suite" = python ]; then
     cd "$work/clients/python"
-    python3 -m venv "$work/venv"
-    "$work/venv/bin/pip" install --quiet --disable-pip-version-check --require-hashes --only-binary :all: -r requirements.txt
+    make_python requirements.txt
     export PYTHONPATH=src
-    "$work/venv/bin/python" generate.py
-    "$work/venv/bin/python" -m pytest -q tests/test_cluster.py "$@" "${outdated[@]}"
+    python generate.py
+    python -m pytest -q tests/test_cluster.py "$@" "${outdated[@]}"
+elif [ "$suite" != doors ]; then
+    make_python "$root/clients/python/requirements.txt"
+    [ -n "${QUORATE_WHEEL:-}" ] ||
+        "$root/clients/python/wheel.sh" --library "$QUORATE_BIN/deps/libquorate_python.so" "$work/wheel" --compression-method stored
+    pip install --quiet --disable-pip-version-check --no-deps --no-index "${QUORATE_WHEEL:-$(echo "$work"/wheel/*.whl)}"
+    cd "$work/clients/python"
+    rm -r src
+    cp "$root/tests/compat/engine_check.py" .
+    export QUORATE_ENGINE=${suite#python-}
+    unset PYTHONPATH
+    # The other files give their clients fake links, or test the pure engine's modules.
+    [ "$QUORATE_ENGINE" = native ] && tests=tests/test_cluster.py || tests=tests
+    python -m pytest -q -p engine_check "$tests" "$@" "${outdated[@]}"
 else
     # 0.1.1 changed two answers and is released too, so a setting chooses between them.
     [ "$release" != 07f6352 ] || export QUORATE_ALLOW_RETIRED=1 QUORATE_ORDERS_ACCEPTED=1

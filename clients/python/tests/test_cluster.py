@@ -1,4 +1,7 @@
-"""Against a real cluster: the binaries in the directory that QUORATE_BIN names."""
+"""Against a real cluster: the binaries in the directory that QUORATE_BIN names.
+
+A test without `on_pure` or `on_both` runs on the default engine.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +33,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 from fake import FakeCluster, Link
 from nacl.signing import VerifyKey
+from real import BIN, RealCluster, needs_programs
 
 from quorate import (
     BarredError,
@@ -63,88 +67,17 @@ from quorate.seal import Seal
 from quorate.transport import Coordinator
 from quorate.v1 import client_pb2
 
-BIN = os.environ.get("QUORATE_BIN")
-pytestmark = pytest.mark.skipif(
-    not BIN, reason="set QUORATE_BIN to the directory of quorate, quorate-node and quorate-coordinator"
-)
+pytestmark = needs_programs
+#: For tests that look into the pure engine.
+on_pure = pytest.mark.parametrize("engine", ["pure"], indirect=True)
+#: For tests that are quick, and can run twice in one cluster.
+on_both = pytest.mark.parametrize("engine", ["native", "pure"], indirect=True)
 CONTEXT = {"app": "crm", "zeile": "grün"}
 ARGUMENTS = ["--context", "app=crm", "--context", "zeile=grün"]
 
 
-class RealCluster:
-    """Three of five, on loopback, with a key to decrypt, one to derive, one to sign and one to wrap."""
-
-    def __init__(self, path: Path):
-        self.path, self.running, self.operator_home = path, {}, path / "operator-1"
-        self.run("cluster", "init", "--local", "5", "--threshold", "3", "--dir", str(path))
-        self.start("quorate-coordinator", "coordinator")
-        for i in range(1, 6):
-            self.start("quorate-node", f"node-{i}")
-        for key, *purpose in (
-            ("demo",),
-            ("ids", "--purpose", "derive"),
-            ("release", "--suite", "frost-ed25519"),
-            ("vault", "--purpose", "wrap"),
-        ):
-            self.until(lambda key=key, purpose=purpose: self.operator("key", "create", key, *purpose))
-        self.home = path / "client"
-
-    def start(self, program: str, home: str) -> None:
-        log = (self.path / f"{home}.log").open("ab")
-        command = [f"{BIN}/{program}", "run", "--home", str(self.path / home)]
-        self.running[home] = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
-
-    def stop(self, *homes: str) -> None:
-        for home in homes:
-            process = self.running.pop(home)
-            process.terminate()
-            process.wait(20)
-
-    @staticmethod
-    def run(*arguments: str, stdin: bytes = b"") -> bytes:
-        out = subprocess.run([f"{BIN}/quorate", *arguments], input=stdin, capture_output=True, timeout=60)
-        if out.returncode != 0:
-            raise RuntimeError(out.stderr.decode())
-        return out.stdout
-
-    def operator(self, *arguments: str) -> bytes:
-        return self.run("--home", str(self.operator_home), *arguments)
-
-    def rust(self, *arguments: str, stdin: bytes = b"") -> bytes:
-        return self.run("--home", str(self.home), *arguments, stdin=stdin)
-
-    @staticmethod
-    def until(work: Any) -> Any:
-        """Until nodes have started, or come back."""
-        end = time.monotonic() + 60
-        while True:
-            try:
-                return work()
-            except (RuntimeError, NoQuorumError, RefusedError, PartyError):
-                if time.monotonic() > end:
-                    raise
-                time.sleep(0.3)
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    cluster = None
-    path = tmp_path_factory.mktemp("cluster")
-    try:
-        cluster = RealCluster(path)
-        yield cluster
-    finally:
-        if cluster is not None:
-            cluster.stop(*list(cluster.running))
-
-
-@pytest.fixture
-def client(cluster: RealCluster) -> Iterator[Client]:
-    with Client.open(cluster.home) as client:
-        yield client
-
-
 @pytest.mark.parametrize("size", [0, 1, 65_536, 200_000])
+@on_both
 def test_what_one_client_encrypts_the_other_decrypts(cluster: RealCluster, client: Client, size: int) -> None:
     text = secrets.token_bytes(size)
     sealed = client.encrypt("demo", text, CONTEXT)
@@ -155,6 +88,7 @@ def test_what_one_client_encrypts_the_other_decrypts(cluster: RealCluster, clien
 
 
 @pytest.mark.parametrize("size", [0, 200_000])
+@on_both
 def test_what_one_client_wraps_the_other_opens(cluster: RealCluster, client: Client, size: int) -> None:
     text = secrets.token_bytes(size)
     sealed = client.encrypt("vault", text, CONTEXT)
@@ -190,6 +124,7 @@ def test_data_keys_and_ciphertexts_move_between_clients_and_keys(
         assert client.decrypt(theirs, {"app": "crm"}) == made[0].plaintext
 
 
+@on_both
 def test_both_derive_the_same(cluster: RealCluster, client: Client) -> None:
     secret = cluster.rust("derive", "--key", "ids", "--encoding", "raw", *ARGUMENTS, stdin=b"alice")
     assert client.derive("ids", b"alice", CONTEXT) == secret
@@ -199,6 +134,7 @@ def test_both_derive_the_same(cluster: RealCluster, client: Client) -> None:
     assert client.derive("ids", b"alice", version=1) == plain != secret
 
 
+@on_both
 def test_what_a_quorum_signs_anybody_verifies(cluster: RealCluster, client: Client, tmp_path: Path) -> None:
     public = client.key("release").public_key
     pem = tmp_path / "release.pem"
@@ -238,7 +174,9 @@ def ecdsa_key(cluster: RealCluster, name: str, suite: str) -> str:
     return name
 
 
-@pytest.mark.parametrize("suite", ["ecdsa-p256", "ecdsa-secp256k1"])
+@pytest.mark.parametrize(
+    ("engine", "suite"), [("pure", "ecdsa-p256"), ("native", "ecdsa-secp256k1")], indirect=["engine"]
+)
 def test_others_verify_ecdsa_signatures_and_tokens(
     cluster: RealCluster, patient: Client, suite: str, tmp_path: Path
 ) -> None:
@@ -311,6 +249,7 @@ def test_reports_show_the_rsa_key_and_not_its_carrier(
     assert b"once held the whole RSA key" in cluster.operator("who-owns", "legacy")
 
 
+@on_both
 def test_others_verify_rsa_signatures_and_tokens(
     cluster: RealCluster, patient: Client, rsa_key: rsa.RSAPrivateKey, tmp_path: Path
 ) -> None:
@@ -340,6 +279,7 @@ def test_others_verify_rsa_signatures_and_tokens(
 
 
 @pytest.mark.parametrize("liar", [1, 3])
+@on_pure
 def test_the_proofs_of_real_nodes_name_only_the_rsa_liar(
     patient: Client, rsa_key: rsa.RSAPrivateKey, liar: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -410,6 +350,7 @@ def test_a_batch_of_ciphertexts_is_opened(cluster: RealCluster, client: Client) 
     assert results[:3] + results[4:] == texts[:3] + texts[4:] + [b"theirs"]
 
 
+@on_both
 def test_a_node_that_starts_again_costs_no_signature(cluster: RealCluster, client: Client) -> None:
     """What it has drawn is gone with its memory; fresh nonces of all are drawn, and nobody is blamed."""
     client.prepare_signing("release", 5)
@@ -421,6 +362,7 @@ def test_a_node_that_starts_again_costs_no_signature(cluster: RealCluster, clien
     assert report.liars == []
 
 
+@on_both
 def test_pins_of_one_client_are_the_others(cluster: RealCluster, client: Client) -> None:
     client.key("demo")
     pin = cluster.home / "pins/demo@1"
@@ -433,6 +375,7 @@ def test_pins_of_one_client_are_the_others(cluster: RealCluster, client: Client)
     assert pin.read_text() == ours == theirs
 
 
+@on_both
 def test_both_keep_pins_in_the_same_other_folder(
     cluster: RealCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -479,6 +422,7 @@ def test_an_alias_is_the_same_key_to_both(cluster: RealCluster, client: Client) 
     assert client.key("prod").name == "vault"
 
 
+@on_both
 def test_the_command_line(cluster: RealCluster, tmp_path: Path) -> None:
     def python(*arguments: str, stdin: bytes) -> bytes:
         command = [sys.executable, "-m", "quorate", "--home", str(cluster.home), *arguments]
@@ -508,6 +452,7 @@ def test_the_command_line(cluster: RealCluster, tmp_path: Path) -> None:
     assert b"Traceback" not in caught.value.stderr and caught.value.stdout == b""
 
 
+@on_pure
 def test_a_lying_node_is_named(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """A node's answer is changed once it is open, as if the node had sealed it so."""
     sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice")
@@ -561,6 +506,7 @@ def test_a_lying_node_is_named(client: Client, monkeypatch: pytest.MonkeyPatch) 
         public.verify(signature, message)
 
 
+@on_both
 def test_a_sealed_identity_opens_with_its_passphrase(cluster: RealCluster, tmp_path: Path) -> None:
     passphrase = tmp_path / "passphrase"
     passphrase.write_text("correct horse")
@@ -631,6 +577,7 @@ def test_grpcio_alone_has_a_message_signed(cluster: RealCluster, client: Client,
     assert "health: SERVING" in out.stderr and "quorate.v1.Keys" in out.stderr
 
 
+@on_both
 def test_a_wrong_purpose_is_refused(client: Client) -> None:
     with pytest.raises(WrongPurposeError):
         client.encrypt("ids", b"x")
@@ -689,8 +636,10 @@ def test_holder_makes_and_manages_keys_alone(
     with pytest.raises(RefusedError, match="disabled"):
         client.decrypt(sealed)
     with monkeypatch.context() as patch, pytest.raises(PartyError, match="nodes confirm the order"):
+        patch.setenv("QUORATE_ENGINE", "pure")
         patch.setattr("quorate.board._relay", lambda *_: b"")
-        client.key_state("shop/a")
+        with Client.open(cluster.home) as pure:
+            pure.key_state("shop/a")
     holder.enable("shop/a")
     due = holder.schedule_deletion("shop/a", timedelta(days=7))
     assert holder.schedule_deletion("shop/a", timedelta(days=8)) == client.key_state("shop/a").deletion == due
@@ -723,6 +672,7 @@ def test_holder_makes_and_manages_keys_alone(
     assert client.decrypt(sealed) == b"secret"
 
 
+@on_both
 def test_after_a_refresh(cluster: RealCluster, client: Client) -> None:
     sealed, derived = client.encrypt("demo", b"hello"), client.derive("ids", b"alice")
     under, wrapped = client.encrypt("vault", b"hello"), client.wrap("vault", b"hello")
@@ -774,8 +724,11 @@ def test_both_clients_open_hybrid_data_after_a_refresh(
         return wrong if answer.node in liar else answer
 
     # To name it for a share, this client must fill a slot exactly as the other did.
-    monkeypatch.setattr(AnswerBook, "read_sealed", lying)
-    texts, report = client.decrypt_batch([theirs], CONTEXT)
+    monkeypatch.setenv("QUORATE_ENGINE", "pure")
+    with Client.open(cluster.home) as pure:
+        assert client.decrypt(pure.encrypt(key, b"pure", CONTEXT), CONTEXT) == b"pure"
+        monkeypatch.setattr(AnswerBook, "read_sealed", lying)
+        texts, report = pure.decrypt_batch([theirs], CONTEXT)
     assert texts == [b"them"] and report.liars == liar
 
 
@@ -805,6 +758,7 @@ def test_with_nodes_gone(cluster: RealCluster, client: Client) -> None:
     assert cluster.until(lambda: client.decrypt(sealed)) == b"hello"
 
 
+@on_pure
 def test_a_coordinator_that_drains_still_answers(cluster: RealCluster, client: Client) -> None:
     """Its nodes hold the answer back until it has said that it ends."""
     sealed = client.encrypt("demo", b"hello")
@@ -837,6 +791,7 @@ def test_a_coordinator_that_drains_still_answers(cluster: RealCluster, client: C
     assert cluster.until(lambda: client.decrypt(sealed)) == b"hello"
 
 
+@on_both
 def test_with_the_coordinator_gone(cluster: RealCluster, client: Client) -> None:
     client.key("demo")
     signature = client.sign("release", b"m")

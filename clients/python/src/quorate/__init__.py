@@ -9,6 +9,10 @@ with Client.open("c/client") as client:
     assert client.unwrap("vault", client.wrap("vault", b"hello")) == b"hello"
 """
 
+from ._async_client import AsyncClient
+from ._engine import default_engine
+from ._operations import AsyncMandated
+from ._session import AskedUse
 from .access import Grant, Grantee
 from .asking import Report
 from .client import Client
@@ -21,6 +25,7 @@ from .errors import (
     CiphertextError,
     CodecError,
     ContendedError,
+    EngineError,
     HomeError,
     InvalidError,
     IssuerError,
@@ -47,6 +52,9 @@ from .key_state import KeyState
 from .rsa import RsaMessage
 
 __all__ = [
+    "AskedUse",
+    "AsyncClient",
+    "AsyncMandated",
     "BarredError",
     "CertificateError",
     "CiphertextError",
@@ -55,6 +63,7 @@ __all__ = [
     "ContendedError",
     "DataKey",
     "EcdsaSignature",
+    "EngineError",
     "Grant",
     "Grantee",
     "HomeError",
@@ -82,4 +91,5 @@ __all__ = [
     "UnprovenError",
     "VerificationError",
     "WrongPurposeError",
+    "default_engine",
 ]

@@ -1,20 +1,27 @@
 """The client: it verifies keys from the pinned fingerprint, and asks quorums to use them.
 
 It trusts no coordinator and no single node. It names a lying node and asks another instead.
+
+The code here is the pure engine. On the native one, methods with `on_either_engine` run in `_operations.py`.
 """
 
 from __future__ import annotations
 
 import contextlib
+import copy
 import io
 import os
 import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import timedelta
 from functools import partial
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO, Self, TypeVar
 
 from . import jws, sealing, stream
+from ._engine import Engine, choose, complete, lacks, on_either_engine
+from ._operations import AsyncMandated, _Operations
+from ._session import APPROVAL_LIFE, AskedUse, Session
 from .answers import OLDER_VERSION, AnswerBook
 from .asking import MAX_TTL, Asker, Asking, BadItems, Link, Moved, Report, most_items
 from .board import Board
@@ -75,10 +82,15 @@ TIMEOUT = 10.0
 #: The number of times that one call retries because the shares have moved.
 MAX_MOVES = 4
 MAX_KEYS = 1024
+#: The default of `clock`, which stays known if a test patches `time.time`.
+_SYSTEM_CLOCK = time.time
 
 
 class Client:
-    """A client of one cluster. Calls block; one client may serve several threads."""
+    """A client of one cluster. Calls block; one client may serve several threads.
+
+    With `links` or a `clock`, it runs on the pure engine.
+    """
 
     def __init__(
         self,
@@ -86,11 +98,20 @@ class Client:
         *,
         timeout: float = TIMEOUT,
         links: Sequence[Link] | None = None,
-        clock: Callable[[], float] = time.time,
+        clock: Callable[[], float] = _SYSTEM_CLOCK,
+        journal: str | os.PathLike[str] | None = None,
     ):
         if not 0 < timeout <= MAX_TTL / 1000:
             raise InvalidError("the timeout is more than 0 and at most 60 seconds")
         self._home, self._cluster, self._timeout, self._clock = home, home.cluster, timeout, clock
+        self._native: _Operations | None = None
+        if choose(has_stand_ins=links is not None or clock is not _SYSTEM_CLOCK) == "native":
+            session = Session.from_home(home, timeout, journal)
+            complete(session.result(session.engine.open()))
+            self._native = _Operations(session)
+            return
+        if journal is not None:
+            raise lacks("a journal")
         self._answers = AnswerBook(home.identity.public)
         self._nonces = NoncePool()
         self._stocks = Stocks()
@@ -122,14 +143,23 @@ class Client:
         passphrase: bytes | None = None,
         timeout: float = TIMEOUT,
         state: str | os.PathLike[str] | None = None,
+        journal: str | os.PathLike[str] | None = None,
     ) -> Client:
         """Opens the client of a `quorate` home directory, without connecting yet.
 
-        `state` is a writable folder for use with a read-only home (default: `QUORATE_STATE`).
+        `state` is a writable folder for use with a read-only home (default: `QUORATE_STATE`). `journal` is a
+        folder in which the native engine records each request before it sends it.
         """
-        return cls(Home(home, passphrase, state=state), timeout=timeout)
+        opened = Home(home, passphrase, state=state)
+        # The constructor of a subclass may not know `journal`.
+        return (
+            cls(opened, timeout=timeout) if journal is None else cls(opened, timeout=timeout, journal=journal)
+        )
 
     def close(self) -> None:
+        if self._native is not None:
+            self._native._session.close()
+            return
         self._memberships.close()
         for link in self._links:
             if isinstance(link, Coordinator):
@@ -145,12 +175,51 @@ class Client:
         return f"Client({self._home.identity.public.hex()[:16]}…)"
 
     @property
+    def engine(self) -> Engine:
+        """Is "native" if the Rust SDK does this client's work, and else "pure"."""
+        return "pure" if self._native is None else "native"
+
+    @property
     def cluster(self) -> Cluster:
-        return self._cluster
+        return self._cluster if self._native is None else self._native._session.cluster
 
     def mandated(self) -> Mandated:
         """Returns the calls that this client may make as the holder of a mandate."""
-        return Mandated(self._office)
+        return Mandated(self._office if self._native is None else AsyncMandated(self._native._session))
+
+    def with_claims(self, claims: Mapping[str, str]) -> Self:
+        """Returns a copy whose requests state these claims about their caller, in place of earlier ones.
+
+        Nodes log claims, and grants can require them. A copy is cheap, shares this client's connections, and
+        need not be closed. It needs the native engine.
+        """
+        return self._copy(self._require_native("with_claims").with_claims(claims))
+
+    def with_approvals(
+        self,
+        reason: str,
+        *,
+        valid_for: timedelta = APPROVAL_LIFE,
+        wait_at_most: timedelta | None = None,
+        on_asked: Callable[[AskedUse], object] | None = None,
+    ) -> Self:
+        """Returns a copy whose calls ask for approval where a rule demands it, and wait for it.
+
+        After `wait_at_most` a call raises `RefusedError`, and the same call continues the request later.
+        `on_asked` runs in the caller's thread before the wait. It needs the native engine.
+        """
+        session = self._require_native("with_approvals")
+        return self._copy(session.with_approvals(reason, valid_for, wait_at_most, on_asked))
+
+    def _require_native(self, feature: str) -> Session:
+        if self._native is None:
+            raise lacks(feature)
+        return self._native._session
+
+    def _copy(self, session: Session) -> Self:
+        other = copy.copy(self)
+        other._native = _Operations(session)
+        return other
 
     def _coordinators(self) -> list[Link]:
         roster, identity = self._cluster.roster, self._home.identity
@@ -218,6 +287,7 @@ class Client:
             raise InvalidError("no coordinator is known: the roster names none")
         raise heaviest(failures)
 
+    @on_either_engine
     def refresh_roster(self) -> None:
         """Fetches the roster chain; keeps it if it is longer than what is known."""
         self._each(self._refresh_roster_from)
@@ -256,6 +326,7 @@ class Client:
             self.close()
             self._links = self._coordinators()
 
+    @on_either_engine
     def key(self, name: str, version: int | None = None) -> Key:
         """Fetches, verifies and pins a key version (default: the newest), by name or alias.
 
@@ -285,6 +356,7 @@ class Client:
         known = self._keys.get((name, version)) or self._pinned(name, version)
         return known or self._fetch(name, version)
 
+    @on_either_engine
     def key_state(self, name: str) -> KeyState:
         """Fetches the verified state of a key, which is never older than the pinned one.
 
@@ -293,11 +365,13 @@ class Client:
         order = self._shown_states(check_key_name(name)).orders.get(name)
         return KeyState(name) if order is None else order.state
 
+    @on_either_engine
     def signing_key(self, name: str) -> Key:
         """Returns the version that signs: the newest, unless the key's versions are published ahead."""
         newest = self.key(name)
         return newest if newest.version == 1 else self._signer(newest, self._last_state(newest.name))
 
+    @on_either_engine
     def verification_key(self, name: str, version: int | None = None) -> Key:
         """Returns a version (default: the one that signs). Raises `SignatureError` for a retired one.
 
@@ -483,6 +557,7 @@ class Client:
         """
         return self.encrypt_batch(key, [plaintext], context)[0][0]
 
+    @on_either_engine
     def encrypt_batch(
         self, key: str, plaintexts: Iterable[bytes], context: Context = None
     ) -> tuple[list[bytes], Report]:
@@ -501,6 +576,7 @@ class Client:
             made.append(out.getvalue())
         return made, report
 
+    @on_either_engine
     def encrypt_stream(
         self, key: str, reader: stream.Source, writer: BinaryIO, context: Context = None
     ) -> Report:
@@ -538,12 +614,14 @@ class Client:
             report.add(took)
         return results, report
 
+    @on_either_engine
     def reencrypt(self, ciphertext: bytes, context: Context, key: str, to_context: Context) -> bytes:
         """Decrypts a ciphertext, and encrypts it under another key or a newer version."""
         out = io.BytesIO()
         self.reencrypt_stream(io.BytesIO(ciphertext), out, context, key, to_context)
         return out.getvalue()
 
+    @on_either_engine
     def reencrypt_stream(
         self, reader: stream.Source, writer: BinaryIO, context: Context, key: str, to_context: Context
     ) -> Report:
@@ -574,6 +652,7 @@ class Client:
         """
         return self.wrap_batch(key, [(plaintext, other_data)], context, version=version)[0][0]
 
+    @on_either_engine
     def wrap_batch(
         self,
         key: str,
@@ -611,6 +690,7 @@ class Client:
             raise opened
         return opened
 
+    @on_either_engine
     def unwrap_batch(
         self,
         key: str,
@@ -641,9 +721,7 @@ class Client:
 
     def data_keys(self, key: str, count: int, context: Context = None) -> tuple[list[DataKey], Report]:
         """Creates many data keys, and returns them with a report."""
-        if count < 0:
-            raise InvalidError(f"the number of data keys is 0 or more, got {count}")
-        drawn = [secrets.token_bytes(DATA_KEY_BYTES) for _ in range(count)]
+        drawn = _draw_data_keys(count)
         wrapped, report = self.encrypt_batch(key, drawn, context)
         return [DataKey(*both) for both in zip(drawn, wrapped, strict=True)], report
 
@@ -658,18 +736,18 @@ class Client:
     def unwrap_data_keys(self, wrapped: Iterable[bytes], context: Context = None) -> tuple[Opened, Report]:
         """Decrypts many data keys. An error about one is returned in its place."""
         opened, report = self.decrypt_batch(wrapped, context)
-        return [
-            one if isinstance(one, CiphertextError) else _or_error(partial(data_key, one)) for one in opened
-        ], report
+        return _data_keys(opened), report
 
     # --- decryption ----------------------------------------------------------------------------
 
+    @on_either_engine
     def decrypt(self, ciphertext: bytes, context: Context = None) -> bytes:
         """Decrypts a ciphertext with the key that its header names."""
         out = io.BytesIO()
         self.decrypt_stream(io.BytesIO(ciphertext), out, context)
         return out.getvalue()
 
+    @on_either_engine
     def decrypt_stream(self, reader: stream.Source, writer: BinaryIO, context: Context = None) -> Report:
         """Decrypts a stream of any size in constant memory.
 
@@ -691,6 +769,7 @@ class Client:
             raise payload_key
         return stream.Opener(payload_key, rest), report
 
+    @on_either_engine
     def decrypt_batch(self, ciphertexts: Iterable[bytes], context: Context = None) -> tuple[Opened, Report]:
         """Decrypts many ciphertexts under one context. Returns one result for each, in order.
 
@@ -772,6 +851,7 @@ class Client:
         """Derives a deterministic 64-byte secret from an input that no node sees."""
         return self.derive_batch(key, [data], context, version=version)[0][0]
 
+    @on_either_engine
     def derive_batch(
         self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: int | None = None
     ) -> tuple[list[bytes], Report]:
@@ -800,6 +880,7 @@ class Client:
         """
         return self.sign_batch(key, [message], version=version)[0][0]
 
+    @on_either_engine
     def sign_batch(
         self, key: str, messages: Iterable[bytes], context: Context = None, *, version: int | None = None
     ) -> tuple[list[bytes], Report]:
@@ -837,6 +918,7 @@ class Client:
             report.add(took)
         return made, report
 
+    @on_either_engine
     def prepare_signing(self, key: str, count: int, *, version: int | None = None) -> None:
         """Has nodes draw nonces or presignatures ahead: the next `count` messages take one round trip each.
 
@@ -870,6 +952,7 @@ class Client:
         """Signs a digest of 32 bytes. The grant must name the operation `sign-digest`."""
         return self.sign_ecdsa_batch(key, [digest], digests=True, version=version)[0][0]
 
+    @on_either_engine
     def sign_ecdsa_batch(
         self,
         key: str,
@@ -923,6 +1006,7 @@ class Client:
         """
         return self.sign_rsa_batch(key, [message], version=version)[0][0]
 
+    @on_either_engine
     def sign_rsa_batch(
         self,
         key: str,
@@ -967,9 +1051,10 @@ class Client:
         An Ed25519 key states EdDSA, unless `algorithm` is "Ed25519". An RSA key signs with RS256, unless
         it is RS384, RS512, PS256, PS384 or PS512.
         """
-        header = {"typ": "JWT"} if algorithm is None else {"typ": "JWT", "alg": algorithm}
-        return self.sign_jws(key, jws.encode_object(claims, "the claims"), context, header=header)
+        header, payload = _jwt(claims, algorithm)
+        return self.sign_jws(key, payload, context, header=header)
 
+    @on_either_engine
     def jwks(self, key: str, *, algorithm: str | None = None) -> dict[str, list[dict[str, str]]]:
         """Returns the JSON Web Key Set of all versions that are not retired. It needs the cluster."""
         name = self.key(key).name
@@ -979,6 +1064,7 @@ class Client:
         keys = [live.jwk() for live in (newest, *self._older(newest)) if not state.is_retired(live.version)]
         return {"keys": keys if algorithm is None else [jws.with_algorithm(jwk, algorithm) for jwk in keys]}
 
+    @on_either_engine
     def sign_jws(
         self,
         key: str,
@@ -1049,6 +1135,22 @@ def _is_answer(error: QuorateError) -> bool:
 
 def _has_other_parties(before: Cluster, now: Cluster) -> bool:
     return (before.roster.nodes, before.roster.coordinators) != (now.roster.nodes, now.roster.coordinators)
+
+
+def _draw_data_keys(count: int) -> list[bytes]:
+    if count < 0:
+        raise InvalidError(f"the number of data keys is 0 or more, got {count}")
+    return [secrets.token_bytes(DATA_KEY_BYTES) for _ in range(count)]
+
+
+def _data_keys(opened: Opened) -> Opened:
+    return [one if isinstance(one, CiphertextError) else _or_error(partial(data_key, one)) for one in opened]
+
+
+def _jwt(claims: Mapping[str, object], algorithm: str | None) -> tuple[dict[str, str], bytes]:
+    """Returns the header and the payload of a token."""
+    header = {"typ": "JWT"} if algorithm is None else {"typ": "JWT", "alg": algorithm}
+    return header, jws.encode_object(claims, "the claims")
 
 
 def _or_error(work: Callable[[], T]) -> T | CiphertextError:

@@ -23,6 +23,10 @@ class InvalidError(QuorateError):
     """An argument is invalid."""
 
 
+class EngineError(QuorateError):
+    """The native engine is needed and does not run, or `QUORATE_ENGINE` cannot be obeyed."""
+
+
 class CodecError(QuorateError):
     """The bytes are not a valid encoding."""
 
@@ -140,6 +144,8 @@ class RefusedError(QuorateError):
 
     exit_code = 3
     weight = 3
+    #: What is wrong with the approval, such as "pending" or "rejected". Only the native engine sets it.
+    approval: str | None = None
 
     def __init__(self, reason: str, nodes: Sequence[str], code: int, *, unmet: Unmet | None = None):
         super().__init__(f"refused: {reason} ({', '.join(nodes)})")

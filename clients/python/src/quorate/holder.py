@@ -7,6 +7,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 
+from ._engine import on_either_engine
+from ._operations import AsyncMandated
 from .access import Access, Grant, Grantee
 from .board import Facts
 from .certificate import Key, KeyRecord
@@ -26,9 +28,8 @@ from .errors import (
 from .key_state import KeyState
 from .mandates import HolderOrder
 from .orders import ALLOWS_ABSENCE
-from .revising import Effect, revise
+from .revising import Effect, _check_grant, _suite, revise
 from .roster import ZEROS
-from .wire import OPERATIONS, SUITE_OF, SUITES
 
 #: The milliseconds by which a client's earlier order must precede a call to be no rival of it.
 RETRY_GAP = 1000
@@ -46,24 +47,19 @@ class Mandated:
     mandate or on nodes' signatures. After any other error the change may have been made: repeat the call.
     """
 
-    def __init__(self, office: Office):
-        self._office = office
+    def __init__(self, office: Office | AsyncMandated):
+        self._native = office if isinstance(office, AsyncMandated) else None
+        if not isinstance(office, AsyncMandated):
+            self._office = office
 
+    @on_either_engine
     def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:
         """Creates a key to `decrypt`, `sign`, `derive` or `wrap`. The holder can use it when this returns.
 
         Of several calls for one name, one creates the key and the others raise `KeyExistsError`. A call
         finishes what an interrupted one has begun.
         """
-        if purpose not in SUITE_OF:
-            raise InvalidError(f"a purpose is one of {', '.join(SUITE_OF)}")
-        if suite is not None and suite.startswith("rsa-"):
-            raise InvalidError(
-                "a mandate makes no RSA keys: operators create or import them with `quorate key`"
-            )
-        if suite is not None and suite not in SUITES.values():
-            raise InvalidError(f"a suite is one of {', '.join(SUITES.values())}")
-        kind, begun, unfinished = (suite or SUITE_OF[purpose], purpose), self._office.now(), None
+        kind, begun, unfinished = (_suite(purpose, suite), purpose), self._office.now(), None
         for _ in range(ATTEMPTS):
             errand = Errand(self._office, name)
             key, is_taken = _order(errand, 1, kind, unfinished)
@@ -85,6 +81,7 @@ class Mandated:
                 raise KeyExistsError(name)
         raise ContendedError(name)
 
+    @on_either_engine
     def rotate(self, name: str) -> Key:
         """Creates the next version of a key. If another call is doing that, both return its version."""
         version = None
@@ -104,6 +101,7 @@ class Mandated:
                 return key
         raise ContendedError(name)
 
+    @on_either_engine
     def inspect(self, name: str) -> tuple[KeyState, tuple[Grant, ...]]:
         """Returns the state and the grants of a key, as `t` nodes have just signed them."""
         for _ in range(ATTEMPTS):
@@ -111,10 +109,12 @@ class Mandated:
                 return found[0].state.value, found[0].access.value.grants
         raise ContendedError(name)
 
+    @on_either_engine
     def describe(self, name: str, description: str) -> None:
         """Sets the description of a key."""
         self._state(name, Effect.GIVES, lambda state, _: replace(state, description=description))
 
+    @on_either_engine
     def tag(self, name: str, tag: str, value: str | None) -> None:
         """Sets a tag of a key, or removes it if the value is `None`."""
         if tag in RESERVED_TAGS:
@@ -126,14 +126,17 @@ class Mandated:
 
         self._state(name, Effect.GIVES, edit)
 
+    @on_either_engine
     def disable(self, name: str) -> None:
         """Makes nodes refuse every use of a key."""
         self._state(name, Effect.WITHDRAWS, lambda state, _: replace(state, disabled=None))
 
+    @on_either_engine
     def enable(self, name: str) -> None:
         """Enables all versions of a key, unless operators have disabled any."""
         self._state(name, Effect.GIVES, lambda state, _: replace(state, disabled=()))
 
+    @on_either_engine
     def schedule_deletion(self, name: str, wait: timedelta) -> int:
         """Stops every use of a key, and has it destroyed after 7 to 30 days, or sooner if the mandate allows.
 
@@ -145,16 +148,18 @@ class Mandated:
 
         return self._state(name, Effect.WITHDRAWS, edit).deletion or 0
 
+    @on_either_engine
     def cancel_deletion(self, name: str) -> None:
         """Cancels a deletion that a holder has scheduled."""
         self._state(name, Effect.CANCELS, lambda state, _: replace(state, deletion=None))
 
+    @on_either_engine
     def grant(self, name: str, grant: Grant) -> None:
         """Grants a key to the holder, the mandate's group or a named member, in place of an earlier grant."""
-        if not set(grant.operations) <= set(OPERATIONS.values()):
-            raise InvalidError("an operation is one of decrypt, sign, derive, wrap, sign-digest")
+        _check_grant(grant)
         self._access(name, Effect.GIVES, lambda access: access.with_grant(grant))
 
+    @on_either_engine
     def ungrant(self, name: str, grantee: Grantee) -> None:
         """Withdraws a grant, unless only operators could have given it."""
         self._access(name, Effect.WITHDRAWS, lambda access: access.without(grantee))

@@ -101,7 +101,7 @@ class Home:
         #: Makes comparing with a pin and replacing it one step.
         self.lock = threading.RLock()
         self.fingerprint, self.coordinators = self._config()
-        root = state or os.environ.get(STATE_VARIABLE)
+        root = self.state = state or os.environ.get(STATE_VARIABLE)
         own = [Path(root) / self.fingerprint.hex()[:16]] if root else []
         #: The folders that are read, in order. Writes go to the first.
         self._folders = [*own, self.path]

@@ -9,14 +9,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 
-from .access import Access
+from .access import Access, Grant
 from .board import Facts, Revision, holders
 from .errand import ATTEMPTS, Errand, Office, pause
 from .errors import CodecError, ContendedError, InvalidError, PartyError, UnknownKeyError, UnprovenError
 from .key_state import KeyState
 from .mandates import LINEAGE, SET_ACCESS, SET_STATE
 from .orders import Committee
-from .wire import Reader, u8
+from .wire import OPERATIONS, SUITE_OF, SUITES, Reader, u8
 
 V = TypeVar("V", KeyState, Access)
 #: Returns a value's current revision and the wanted value, from the key's orders and the issue time.
@@ -72,6 +72,23 @@ def _attempt(errand: Errand, claim: Effect, edit: Edit[V]) -> V | None:
     if failure or held or reports.fault:
         errand.explain(order, failure or PartyError("the cluster", "too few nodes confirm the order"))
     return None
+
+
+def _suite(purpose: str, suite: str | None) -> str:
+    """Returns the suite of a new key, and refuses one that no mandate makes."""
+    if purpose not in SUITE_OF:
+        raise InvalidError(f"a purpose is one of {', '.join(SUITE_OF)}")
+    if suite is not None and suite.startswith("rsa-"):
+        raise InvalidError("a mandate makes no RSA keys: operators create or import them with `quorate key`")
+    if suite is not None and suite not in SUITES.values():
+        raise InvalidError(f"a suite is one of {', '.join(SUITES.values())}")
+    return suite or SUITE_OF[purpose]
+
+
+def _check_grant(grant: Grant) -> Grant:
+    if not set(grant.operations) <= set(OPERATIONS.values()):
+        raise InvalidError("an operation is one of decrypt, sign, derive, wrap, sign-digest")
+    return grant
 
 
 def _canonical(value: V) -> V:

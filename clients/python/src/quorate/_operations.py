@@ -1,0 +1,244 @@
+"""The operations of the native engine. `Client` runs them without an event loop, `AsyncClient` in one.
+
+Each has the signature and the meaning of its namesake in `Client` or `Mandated`.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, cast
+
+from ._session import Session, failure
+from .access import Access, Grant, Grantee
+from .asking import Report
+from .certificate import Key
+from .decrypting import Opened
+from .ecdsa import EcdsaSignature, check_digest
+from .errors import CiphertextError, InvalidError, OutsideMandateError
+from .jws import encode_object
+from .key_state import KeyState
+from .request import encode_context
+from .revising import _canonical, _check_grant, _suite
+from .rsa import RsaMessage, as_message
+from .wire import Reader, check_key_name
+
+if TYPE_CHECKING:
+    from ._native import _Made, _Named, _Nodes, _Opened
+
+Context = Mapping[str, str] | None
+
+
+class _Operations:
+    """The calls from which a client's other calls are made."""
+
+    def __init__(self, session: Session):
+        self._session, self._engine = session, session.engine
+
+    async def refresh_roster(self) -> None:
+        await self._session.result(self._engine.refresh_roster())
+
+    async def key(self, name: str, version: int | None = None) -> Key:
+        return await self._session.key(self._engine.key(_named(name, version)))
+
+    async def key_state(self, name: str) -> KeyState:
+        return KeyState.read(Reader(await self._session.result(self._engine.key_state(check_key_name(name)))))
+
+    async def signing_key(self, name: str) -> Key:
+        return await self._session.key(self._engine.signing_key(check_key_name(name)))
+
+    async def verification_key(self, name: str, version: int | None = None) -> Key:
+        return await self._session.key(self._engine.verification_key(_named(name, version)))
+
+    async def encrypt_batch(
+        self, key: str, plaintexts: Iterable[bytes], context: Context = None
+    ) -> tuple[list[bytes], Report]:
+        label = encode_context(context)
+        return await self._made(self._engine.encrypt_batch(check_key_name(key), list(plaintexts), label))
+
+    async def encrypt_stream(self, key: str, reader: Any, writer: Any, context: Context = None) -> Report:
+        call = self._engine.encrypt_stream(check_key_name(key), encode_context(context))
+        return _report(await self._session.result(call, reader, writer))
+
+    async def reencrypt(self, ciphertext: bytes, context: Context, key: str, to_context: Context) -> bytes:
+        label, to_label = encode_context(context), encode_context(to_context)
+        return await self._session.result(
+            self._engine.reencrypt(ciphertext, label, check_key_name(key), to_label)
+        )
+
+    async def reencrypt_stream(
+        self, reader: Any, writer: Any, context: Context, key: str, to_context: Context
+    ) -> Report:
+        label, to_label = encode_context(context), encode_context(to_context)
+        call = self._engine.reencrypt_stream(label, check_key_name(key), to_label)
+        return _report(await self._session.result(call, reader, writer))
+
+    async def wrap_batch(
+        self,
+        key: str,
+        items: Iterable[tuple[bytes, bytes]],
+        context: Context = None,
+        *,
+        version: int | None = None,
+    ) -> tuple[list[bytes], Report]:
+        label = encode_context(context)
+        return await self._made(self._engine.wrap_batch(_named(key, version), _pairs(items), label))
+
+    async def unwrap_batch(
+        self,
+        key: str,
+        items: Iterable[tuple[bytes, bytes]],
+        context: Context = None,
+        *,
+        version: int | None = None,
+    ) -> tuple[Opened, Report]:
+        label = encode_context(context)
+        return await self._opened(self._engine.unwrap_batch(_named(key, version), _pairs(items), label))
+
+    async def decrypt(self, ciphertext: bytes, context: Context = None) -> bytes:
+        return await self._session.result(self._engine.decrypt(ciphertext, encode_context(context)))
+
+    async def decrypt_stream(self, reader: Any, writer: Any, context: Context = None) -> Report:
+        call = self._engine.decrypt_stream(encode_context(context))
+        return _report(await self._session.result(call, reader, writer))
+
+    async def decrypt_batch(
+        self, ciphertexts: Iterable[bytes], context: Context = None
+    ) -> tuple[Opened, Report]:
+        return await self._opened(self._engine.decrypt_batch(list(ciphertexts), encode_context(context)))
+
+    async def derive_batch(
+        self, key: str, inputs: Iterable[bytes], context: Context = None, *, version: int | None = None
+    ) -> tuple[list[bytes], Report]:
+        label = encode_context(context)
+        return await self._made(self._engine.derive_batch(_named(key, version), list(inputs), label))
+
+    async def sign_batch(
+        self, key: str, messages: Iterable[bytes], context: Context = None, *, version: int | None = None
+    ) -> tuple[list[bytes], Report]:
+        label = encode_context(context)
+        return await self._made(self._engine.sign_batch(_named(key, version), list(messages), label))
+
+    async def prepare_signing(self, key: str, count: int, *, version: int | None = None) -> None:
+        await self._session.result(self._engine.prepare_signing(_named(key, version), max(count, 0)))
+
+    async def sign_ecdsa_batch(
+        self,
+        key: str,
+        inputs: Iterable[bytes],
+        context: Context = None,
+        *,
+        digests: bool = False,
+        version: int | None = None,
+    ) -> tuple[list[EcdsaSignature], Report]:
+        given = list(map(check_digest, inputs) if digests else inputs)
+        sign = self._engine.sign_ecdsa_digests if digests else self._engine.sign_ecdsa_messages
+        signatures, report = await self._made(sign(_named(key, version), given, encode_context(context)))
+        return list(map(EcdsaSignature.from_bytes, signatures)), report
+
+    async def sign_rsa_batch(
+        self,
+        key: str,
+        messages: Iterable[bytes | RsaMessage],
+        context: Context = None,
+        *,
+        version: int | None = None,
+    ) -> tuple[list[bytes], Report]:
+        given = [
+            (m.digest, m.hash, m.salt_bytes if m.padding == "pss" else None)
+            for m in map(as_message, messages)
+        ]
+        return await self._made(
+            self._engine.sign_rsa_batch(_named(key, version), given, encode_context(context))
+        )
+
+    async def jwks(self, key: str, *, algorithm: str | None = None) -> dict[str, list[dict[str, str]]]:
+        text = await self._session.result(self._engine.jwks(check_key_name(key), algorithm))
+        return cast(dict[str, list[dict[str, str]]], json.loads(text))
+
+    async def sign_jws(
+        self,
+        key: str,
+        payload: bytes,
+        context: Context = None,
+        *,
+        header: Mapping[str, object] | None = None,
+        version: int | None = None,
+    ) -> str:
+        members, label = encode_object(header or {}, "the header"), encode_context(context)
+        (token,), _ = await self._made(self._engine.sign_jws(_named(key, version), members, payload, label))
+        return token.decode()
+
+    async def _made(self, call: _Made) -> tuple[list[bytes], Report]:
+        results, nodes = await self._session.result(call)
+        return results, _report(nodes)
+
+    async def _opened(self, call: _Opened) -> tuple[Opened, Report]:
+        results, nodes = await self._session.result(call)
+        opened = [one if isinstance(one, bytes) else cast(CiphertextError, failure(one)) for one in results]
+        return opened, _report(nodes)
+
+
+class AsyncMandated:
+    """The calls of `Mandated`, to be awaited. A call that is cancelled may still make its change."""
+
+    def __init__(self, session: Session):
+        self._session, self._holder = session, session.engine.holder()
+
+    async def create(self, name: str, purpose: str = "decrypt", *, suite: str | None = None) -> Key:
+        suite = _suite(purpose, suite)
+        return await self._session.key(self._holder.create(check_key_name(name), purpose, suite))
+
+    async def rotate(self, name: str) -> Key:
+        return await self._session.key(self._holder.rotate(check_key_name(name)))
+
+    async def inspect(self, name: str) -> tuple[KeyState, tuple[Grant, ...]]:
+        state, access = await self._session.result(self._holder.inspect(check_key_name(name)))
+        return KeyState.read(Reader(state)), Access.read(Reader(access)).grants
+
+    async def describe(self, name: str, description: str) -> None:
+        _canonical(KeyState(check_key_name(name), description=description))
+        await self._session.result(self._holder.describe(name, description))
+
+    async def tag(self, name: str, tag: str, value: str | None) -> None:
+        _canonical(KeyState(check_key_name(name), tags=() if value is None else ((tag, value),)))
+        await self._session.result(self._holder.tag(name, tag, value))
+
+    async def disable(self, name: str) -> None:
+        await self._session.result(self._holder.disable(check_key_name(name)))
+
+    async def enable(self, name: str) -> None:
+        await self._session.result(self._holder.enable(check_key_name(name)))
+
+    async def schedule_deletion(self, name: str, wait: timedelta) -> int:
+        if wait < timedelta(0):
+            raise OutsideMandateError("a deletion is not before its order")
+        return await self._session.result(self._holder.schedule_deletion(check_key_name(name), wait))
+
+    async def cancel_deletion(self, name: str) -> None:
+        await self._session.result(self._holder.cancel_deletion(check_key_name(name)))
+
+    async def grant(self, name: str, grant: Grant) -> None:
+        (grant,) = _canonical(Access(check_key_name(name), 1, (_check_grant(grant),))).grants
+        await self._session.result(self._holder.grant(name, grant.to_bytes()))
+
+    async def ungrant(self, name: str, grantee: Grantee) -> None:
+        # A client's name is only a label, and need not be a valid one.
+        known = grantee if grantee.client is None else Grantee("client", grantee.client)
+        await self._session.result(self._holder.ungrant(check_key_name(name), known.to_bytes()))
+
+
+def _named(name: str, version: int | None) -> _Named:
+    if version is not None and not 0 < version < 2**32:
+        raise InvalidError(f"the versions of a key begin at 1, and end below 2^32; got {version}")
+    return check_key_name(name), version
+
+
+def _pairs(items: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+    """Also takes pairs that are lists."""
+    return [(data, other_data) for data, other_data in items]
+
+
+def _report(nodes: _Nodes) -> Report:
+    return Report(*(sorted(set(some)) for some in nodes))

@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Checks the package, and tests its wheel on both engines. It compiles nothing.
+#
+#   test.sh VENV [ARGUMENTS OF PYTEST]
+#
+# VENV has the packages of requirements.txt. With arguments, only pytest runs. QUORATE_BIN (default: target/debug) has the
+# programs and the engine's library, as `cargo test --workspace --no-run` leaves them.
+set -euo pipefail
+venv=$(realpath -e "${1:?usage: test.sh VENV [ARGUMENTS OF PYTEST]}")
+shift
+QUORATE_BIN=$(realpath -e "${QUORATE_BIN:-$(dirname "$0")/../../target/debug}")
+cd "$(dirname "$0")"
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+export QUORATE_BIN PATH=$venv/bin:$PATH PYTHONDONTWRITEBYTECODE=1 QUORATE_ENGINE=${QUORATE_ENGINE:-native}
+
+./wheel.sh --library "$QUORATE_BIN/deps/libquorate_python.so" "$work" --compression-method stored >"$work/log" 2>&1 ||
+    { cat "$work/log"; exit 1; }
+python -m pip install --quiet --disable-pip-version-check --root-user-action ignore --no-deps --no-index \
+    --target "$work/site" "$work"/*.whl
+pytest=(env "PYTHONPATH=$work/site" timeout --foreground --kill-after 5 "${QUORATE_PYTHON_SECONDS:-600}")
+pytest+=(python -m pytest -q -p no:cacheprovider)
+if [ $# -gt 0 ]; then
+    "${pytest[@]}" "$@"
+    exit
+fi
+
+sources=(--no-cache --config pyproject.toml . ../grpcio ../../tests/{book,api,distance,mutants})
+ruff check "${sources[@]}"
+ruff format --check "${sources[@]}"
+
+# The tests with a real cluster often wait, so the others run beside them.
+real=(tests/test_cluster.py tests/test_native.py) status=0
+"${pytest[@]}" "${real[@]}" >"$work/log" 2>&1 &
+mypy --cache-dir "$work/mypy" && "${pytest[@]}" "${real[@]/#/--ignore=}" || status=$?
+wait $! || status=$?
+cat "$work/log"
+[ "$status" != 124 ] || echo "the Python client's tests were cut off: they took too long"
+exit "$status"

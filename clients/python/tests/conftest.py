@@ -1,0 +1,38 @@
+"""The real cluster, and the engine on which each test runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+from real import RealCluster
+
+from quorate import Client, default_engine
+
+
+@pytest.fixture(autouse=True)
+def engine(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
+    """Forces an engine: the test's parameter, or the default for a real cluster, or else the pure one."""
+    default = default_engine()
+    chosen: str = getattr(request, "param", default if "cluster" in request.fixturenames else "pure")
+    if chosen == "native" and default != "native":
+        pytest.skip("needs the native engine: see test.sh")
+    monkeypatch.setenv("QUORATE_ENGINE", chosen)
+    return chosen
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
+    cluster = RealCluster(tmp_path_factory.mktemp("cluster"))
+    try:
+        cluster.found()
+        yield cluster
+    finally:
+        cluster.stop(*list(cluster.running))
+
+
+@pytest.fixture
+def client(cluster: RealCluster, engine: str) -> Iterator[Client]:
+    with Client.open(cluster.home) as client:
+        assert client.engine == engine
+        yield client

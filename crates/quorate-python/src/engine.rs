@@ -1,0 +1,323 @@
+//! The operations of a client. `quorate/_native.pyi` has their types.
+
+use crate::{
+    call::Call,
+    failure::Failure,
+    holder::Holder,
+    session::{Session, Settings},
+    signing::{Batch, rsa_message},
+    streams,
+    values::{Opened, Secret, decode, encode, key_version, look_up, nodes, records},
+};
+use pyo3::{exceptions::PyValueError, prelude::*};
+use quorate_client::{AskApproval, Claims, ToUnwrap, ToWrap, Wrapped, types::RosterChain};
+use std::{num::NonZeroU32, path::PathBuf, time::Duration};
+
+/// A key's name or alias, and perhaps a version.
+type Named = (String, Option<NonZeroU32>);
+/// The canonical bytes of an encryption context.
+type Label = Vec<u8>;
+
+/// The SDK's `Client`.
+#[pyclass(frozen, module = "quorate._native")]
+pub(crate) struct Engine(Session);
+
+#[pymethods]
+impl Engine {
+    #[new]
+    fn new(
+        home: PathBuf,
+        state: Option<PathBuf>,
+        journal: Option<PathBuf>,
+        seed: Secret,
+        timeout: Duration,
+    ) -> Self {
+        Self(Session::new(Settings { home, state, journal, seed, timeout }))
+    }
+
+    fn with_claims(&self, claims: Vec<(String, String)>) -> PyResult<Self> {
+        let claims =
+            Claims::from_pairs(claims).map_err(|e| PyValueError::new_err(e.to_string()))?;
+        let mut session = self.0.clone();
+        session.claims = claims;
+        Ok(Self(session))
+    }
+
+    fn with_approvals(&self, reason: String, life: Duration, patience: Duration) -> Self {
+        let mut session = self.0.clone();
+        session.approval = Some(AskApproval::new(reason).valid_for(life).wait_at_most(patience));
+        Self(session)
+    }
+
+    fn holder(&self) -> Holder {
+        Holder(self.0.clone())
+    }
+
+    /// Returns the text of the roster chain, unless its newest roster has this hash.
+    fn other_rosters(&self, py: Python<'_>, known: &[u8]) -> Option<String> {
+        let cluster = self.0.cluster(py)?;
+        (encode(&cluster.roster_hash()) != known)
+            .then(|| RosterChain(cluster.chain().to_vec()).to_text())
+    }
+
+    fn close(&self, py: Python<'_>) {
+        self.0.close(py);
+    }
+
+    /// Reads the home, without connecting.
+    fn open(&self, py: Python<'_>) -> PyResult<Call> {
+        self.0.start(py, |_| async { Ok(()) })
+    }
+
+    fn refresh_roster(&self, py: Python<'_>) -> PyResult<Call> {
+        self.0.start(py, |task| async move { Ok(task.client.refresh_roster().await?) })
+    }
+
+    fn key(&self, py: Python<'_>, key: Named) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            Ok(records(&look_up(&task.client, &name, version).await?))
+        })
+    }
+
+    fn signing_key(&self, py: Python<'_>, name: String) -> PyResult<Call> {
+        self.0.start(py, |task| async move { Ok(records(&task.client.signing_key(&name).await?)) })
+    }
+
+    fn verification_key(&self, py: Python<'_>, key: Named) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            Ok(records(&task.client.verification_key(&name, key_version(version)).await?))
+        })
+    }
+
+    fn key_state(&self, py: Python<'_>, name: String) -> PyResult<Call> {
+        self.0
+            .start(py, |task| async move { Ok(encode(&task.client.key_state(&name).await?.state)) })
+    }
+
+    fn jwks(&self, py: Python<'_>, name: String, algorithm: Option<String>) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            Ok(task.client.jwks(&name, algorithm.as_deref()).await?.to_string())
+        })
+    }
+
+    fn encrypt_batch(
+        &self,
+        py: Python<'_>,
+        name: String,
+        plaintexts: Vec<Secret>,
+        label: Label,
+    ) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let (context, key) = (decode(&label)?, task.client.key(&name).await?);
+            let (sealed, report) = task.client.encrypt_batch(&key, &plaintexts, &context).await?;
+            Ok((sealed, nodes(&report)))
+        })
+    }
+
+    fn decrypt(&self, py: Python<'_>, ciphertext: Secret, label: Label) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let context = decode(&label)?;
+            Ok(Secret(task.client.decrypt(ciphertext.as_ref(), &context).await?))
+        })
+    }
+
+    fn decrypt_batch(&self, py: Python<'_>, sealed: Vec<Secret>, label: Label) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let context = decode(&label)?;
+            let (results, report) =
+                task.client.decrypt_batch_with_report(&sealed, &context).await?;
+            let opened = results.into_iter().map(Opened::new).collect::<Result<Vec<_>, _>>()?;
+            Ok((opened, nodes(&report)))
+        })
+    }
+
+    fn reencrypt(
+        &self,
+        py: Python<'_>,
+        ciphertext: Secret,
+        label: Label,
+        name: String,
+        to_label: Label,
+    ) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let (context, to_context) = (decode(&label)?, decode(&to_label)?);
+            let key = task.client.key(&name).await?;
+            Ok(task.client.reencrypt(ciphertext.as_ref(), &context, &key, &to_context).await?)
+        })
+    }
+
+    fn encrypt_stream(&self, py: Python<'_>, name: String, label: Label) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let (client, source, sink) = streams::open(task);
+            let (context, key) = (decode(&label)?, client.key(&name).await?);
+            Ok(nodes(&client.encrypt_async_stream(&key, source, sink, &context).await?.report))
+        })
+    }
+
+    fn decrypt_stream(&self, py: Python<'_>, label: Label) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let ((client, source, sink), context) = (streams::open(task), decode(&label)?);
+            Ok(nodes(&client.decrypt_async_stream(source, sink, &context).await?.report))
+        })
+    }
+
+    fn reencrypt_stream(
+        &self,
+        py: Python<'_>,
+        label: Label,
+        name: String,
+        to_label: Label,
+    ) -> PyResult<Call> {
+        self.0.start(py, |task| async move {
+            let (context, to_context) = (decode(&label)?, decode(&to_label)?);
+            let key = task.client.key(&name).await?;
+            Ok(nodes(&streams::reencrypt(streams::open(task), &context, &key, &to_context).await?))
+        })
+    }
+
+    fn wrap_batch(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        items: Vec<(Secret, Secret)>,
+        label: Label,
+    ) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            let (context, key) = (decode(&label)?, look_up(&task.client, &name, version).await?);
+            let items: Vec<_> = (items.iter())
+                .map(|(plain, other)| ToWrap { plaintext: &plain.0, other_data: &other.0 })
+                .collect();
+            let (wrapped, report) = task.client.wrap(&key, &items, &context).await?;
+            Ok((wrapped.iter().map(Wrapped::to_bytes).collect::<Vec<_>>(), nodes(&report)))
+        })
+    }
+
+    fn unwrap_batch(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        items: Vec<(Secret, Secret)>,
+        label: Label,
+    ) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            let (context, key) = (decode(&label)?, look_up(&task.client, &name, version).await?);
+            let parsed: Vec<_> =
+                items.iter().map(|(bytes, _)| Wrapped::from_bytes(&bytes.0)).collect();
+            let mut whole = Vec::new();
+            for (wrapped, (_, other)) in parsed.iter().zip(&items) {
+                whole.extend(
+                    wrapped.iter().map(|wrapped| ToUnwrap { wrapped, other_data: &other.0 }),
+                );
+            }
+            let (results, report) = task.client.unwrap(&key, &whole, &context).await?;
+            let mut results = results.into_iter();
+            let opened = parsed.iter().map(|wrapped| match wrapped {
+                Ok(_) => Opened::new(results.next().ok_or_else(Failure::unfinished)?),
+                Err(error) => Ok(Opened::Failed(Failure::ciphertext(error))),
+            });
+            Ok((opened.collect::<Result<Vec<_>, _>>()?, nodes(&report)))
+        })
+    }
+
+    fn derive_batch(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        inputs: Vec<Secret>,
+        label: Label,
+    ) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            let (context, key) = (decode(&label)?, look_up(&task.client, &name, version).await?);
+            let (derived, report) = task.client.derive_with_report(&key, &inputs, &context).await?;
+            let secrets: Vec<_> =
+                derived.iter().map(|secret| Secret::new(secret.expose())).collect();
+            Ok((secrets, nodes(&report)))
+        })
+    }
+
+    fn prepare_signing(&self, py: Python<'_>, key: Named, count: usize) -> PyResult<Call> {
+        let (name, version) = key;
+        self.0.start(py, move |task| async move {
+            let key = match key_version(version) {
+                Some(version) => task.client.key_version(&name, version).await?,
+                None => task.client.signing_key(&name).await?,
+            };
+            Ok(task.client.prepare_signing(&key, count).await?)
+        })
+    }
+
+    fn sign_batch(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        messages: Vec<Secret>,
+        label: Label,
+    ) -> PyResult<Call> {
+        self.sign(py, key, Ok(Batch::Ed25519(messages)), label)
+    }
+
+    fn sign_ecdsa_messages(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        messages: Vec<Secret>,
+        label: Label,
+    ) -> PyResult<Call> {
+        self.sign(py, key, Ok(Batch::EcdsaMessages(messages)), label)
+    }
+
+    fn sign_ecdsa_digests(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        digests: Vec<[u8; 32]>,
+        label: Label,
+    ) -> PyResult<Call> {
+        self.sign(py, key, Ok(Batch::EcdsaDigests(digests)), label)
+    }
+
+    fn sign_rsa_batch(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        messages: Vec<(Secret, String, Option<usize>)>,
+        label: Label,
+    ) -> PyResult<Call> {
+        let messages = messages.into_iter().map(rsa_message).collect::<Result<_, _>>();
+        self.sign(py, key, messages.map(Batch::Rsa), label)
+    }
+
+    fn sign_jws(
+        &self,
+        py: Python<'_>,
+        key: Named,
+        header: &[u8],
+        payload: Secret,
+        label: Label,
+    ) -> PyResult<Call> {
+        let header = serde_json::from_slice(header).map_err(|error| {
+            Failure::invalid(format!("the header must be a JSON object: {error}"))
+        });
+        self.sign(py, key, header.map(|header| Batch::Jws(header, payload)), label)
+    }
+}
+
+impl Engine {
+    fn sign(
+        &self,
+        py: Python<'_>,
+        (name, version): Named,
+        batch: Result<Batch, Failure>,
+        label: Label,
+    ) -> PyResult<Call> {
+        self.0.start(py, move |task| async move {
+            let context = decode(&label)?;
+            batch?.sign(task, &name, key_version(version), context).await
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! The values that pass between Python and the SDK. Contexts, keys, states and grants pass in their
+//! canonical bytes, which both sides can read.
+
+use crate::failure::{Failure, indices};
+use pyo3::{buffer::PyBuffer, prelude::*, types::PyBytes};
+use quorate_client::{
+    Client, CodecError, Error, Format, Key, KeyVersion, Report,
+    types::{Part, Reader, Writer},
+};
+use std::{convert::Infallible, num::NonZeroU32};
+use zeroize::Zeroizing;
+
+/// A copy of a caller's bytes, or bytes for a caller. It is wiped on drop.
+#[derive(Default)]
+pub(crate) struct Secret(pub(crate) Zeroizing<Vec<u8>>);
+
+impl Secret {
+    pub(crate) fn new(bytes: &[u8]) -> Self {
+        Self(Zeroizing::new(bytes.to_vec()))
+    }
+}
+
+impl AsRef<[u8]> for Secret {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl<'a, 'py> FromPyObject<'a, 'py> for Secret {
+    type Error = PyErr;
+
+    fn extract(object: Borrowed<'a, 'py, PyAny>) -> PyResult<Self> {
+        if let Ok(bytes) = object.cast::<PyBytes>() {
+            return Ok(Self::new(bytes.as_bytes()));
+        }
+        Ok(Self(Zeroizing::new(PyBuffer::<u8>::get(&object)?.to_vec(object.py())?)))
+    }
+}
+
+impl<'py> IntoPyObject<'py> for Secret {
+    type Target = PyBytes;
+    type Output = Bound<'py, PyBytes>;
+    type Error = Infallible;
+
+    fn into_pyobject(self, py: Python<'py>) -> Result<Bound<'py, PyBytes>, Infallible> {
+        Ok(PyBytes::new(py, &self.0))
+    }
+}
+
+/// The result of one item of a batch.
+#[derive(IntoPyObject)]
+pub(crate) enum Opened {
+    Plaintext(Secret),
+    Failed(Failure),
+}
+
+impl Opened {
+    /// Callers tell a failed item from a plaintext by `CiphertextError`, so any other error fails the
+    /// whole batch.
+    pub(crate) fn new(result: Result<Zeroizing<Vec<u8>>, Error>) -> Result<Self, Failure> {
+        match result {
+            Ok(plaintext) => Ok(Self::Plaintext(Secret(plaintext))),
+            Err(error @ Error::Ciphertext(_)) => Ok(Self::Failed(error.into())),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// The indices of the nodes that answered, of liars, and of suspects.
+pub(crate) type Nodes = (Vec<u16>, Vec<u16>, Vec<u16>);
+
+pub(crate) fn nodes(report: &Report) -> Nodes {
+    (indices(&report.nodes), indices(&report.liars), Vec::new())
+}
+
+/// Returns the records of a key's birth and of its newest epoch.
+pub(crate) fn records(key: &Key) -> (Vec<u8>, Vec<u8>) {
+    (key.record().to_bytes(), key.epoch().record().to_bytes())
+}
+
+/// Looks a version of a key up, or else the newest.
+pub(crate) async fn look_up(
+    client: &Client,
+    name: &str,
+    version: Option<NonZeroU32>,
+) -> Result<Key, Error> {
+    match key_version(version) {
+        Some(version) => client.key_version(name, version).await,
+        None => client.key(name).await,
+    }
+}
+
+pub(crate) fn key_version(number: Option<NonZeroU32>) -> Option<KeyVersion> {
+    KeyVersion::new(number?.get())
+}
+
+pub(crate) fn encode(value: &impl Part) -> Vec<u8> {
+    let mut writer = Writer::new();
+    value.write(&mut writer);
+    writer.finish()
+}
+
+pub(crate) fn decode<T: Part>(bytes: &[u8]) -> Result<T, CodecError> {
+    let mut reader = Reader::new(bytes);
+    let value = T::read(&mut reader)?;
+    reader.finish()?;
+    Ok(value)
+}
