@@ -130,6 +130,38 @@ services:
       # Where applications on this machine find the coordinators; `client-home` writes it down.
       QUORATE_PUBLISHED: 127.0.0.1:${QUORATE_PORT:-7500} 127.0.0.1:${QUORATE_PORT_2:-7501}
 
+  # The profile `postgres`: Transit with its store in a database. docs/containers.md has the first steps.
+  postgres:
+    <<: *quorate
+    profiles: [postgres]
+    image: ${QUORATE_POSTGRES_IMAGE:-postgres:17-bookworm}
+    pull_policy: if_not_present
+    user: postgres
+    restart: unless-stopped
+    tmpfs: ["/tmp:size=64m,mode=1777,noexec,nosuid,nodev", "/var/run/postgresql:size=1m,mode=1777"]
+    # The image refuses an empty password. A required variable would stop the other services too.
+    environment: {POSTGRES_USER: quorate, POSTGRES_PASSWORD: "${QUORATE_DB_PASSWORD:-}"}
+    healthcheck: {test: [CMD, pg_isready, --host=127.0.0.1, --username=quorate], interval: 2s, retries: 30}
+    networks: [database]
+    volumes: ["postgres:/var/lib/postgresql/data"]
+
+  transit:
+    <<: *server
+    profiles: [postgres]
+    depends_on: {coordinator: {condition: service_healthy}, postgres: {condition: service_healthy}}
+    command: [sh, -c, 'exec quorate-gateway transit --listen 0.0.0.0:8200 --allow-plaintext --token-file /data/token --strict-tokens --store "$$STORE" --kv-key store']
+    environment:
+      QUORATE_HOME: /operator/client
+      QUORATE_STATE: /data
+      QUORATE_STORE_KEY: store
+      # Only these two containers are in the database's network.
+      STORE: postgres://quorate@postgres/quorate?sslmode=disable
+      PGPASSWORD: ${QUORATE_DB_PASSWORD:-}
+    healthcheck: {disable: true}
+    networks: [clients, database, published]
+    ports: ["127.0.0.1:${QUORATE_TRANSIT_PORT:-8200}:8200"]
+    volumes: ["transit:/data", "operator:/operator:ro"]
+
 # `internal`: no way out, and none from one to another.
 networks:
   node-1: {internal: true}
@@ -138,6 +170,7 @@ networks:
   node-4: {internal: true}
   node-5: {internal: true}
   clients: {internal: true}
+  database: {internal: true}
   # Docker publishes no port of an internal network. Without masquerading, answers from beyond this
   # machine do not find their way back to a coordinator.
   published: {driver_opts: {com.docker.network.bridge.enable_ip_masquerade: "false"}}
@@ -164,3 +197,5 @@ volumes:
   coordinator-2-public:
   operator:
   roster:
+  postgres:
+  transit:
