@@ -195,6 +195,26 @@ def test_create_and_rotate_wait_for_operators(cluster: Cluster, launch: Launcher
         cluster.refresh("team/asked")
 
 
+def test_orders_drop_no_option_in_silence(cluster: Cluster, launch: Launcher, transit: Transit) -> None:
+    for option in ({"derived": True}, {"auto_rotate_period": "24h"}, {"exportable": True}, {"key_size": 16}):
+        response = transit.request("POST", "keys/dropped", option)
+        assert response.status_code == 400 and next(iter(option)) in response.text
+    assert not list((launch.path / "orders").iterdir())
+    warnings = transit.request("POST", "keys/dropped", {"type": "aes128-gcm96", "kdf": 1}).json()["warnings"]
+    assert "keeps no type" in warnings[1] and "[kdf]" in warnings[2]
+
+    # The cure that the refusal names.
+    key = cluster.create_key("wrap")
+    earlier = transit.write(f"encrypt/{key}", plaintext="YQ==")["ciphertext"]
+    cluster.operator("key", "describe", key, "--tag", "transit.derived=true")
+    assert transit.write(f"keys/{key}", derived=True)["derived"]
+    for route in ("encrypt", "datakey/wrapped", "rewrap"):
+        with pytest.raises(RuntimeError, match=r"400 .*missing 'context'"):
+            transit.write(f"{route}/{key}", plaintext="YQ==", ciphertext=earlier)
+    assert transit.write(f"encrypt/{key}", plaintext="YQ==", context="YQ==")["key_version"] == 1
+    assert transit.write(f"decrypt/{key}", ciphertext=earlier) == {"plaintext": "YQ=="}
+
+
 def test_ordered_curve_key_through_its_life(cluster: Cluster, launch: Launcher, transit: Transit) -> None:
     engine = hvac.Client(transit.url, TOKEN, timeout=PATIENCE).secrets.transit
     signatures = []
@@ -222,6 +242,8 @@ def test_ordered_curve_key_through_its_life(cluster: Cluster, launch: Launcher, 
     eventually(lambda: verdicts() == [False, True])
     described = engine.read_key("tokens")["data"]
     assert (list(described["keys"]), described["min_decryption_version"]) == (["2"], 2)
+    assert list(transit.request("GET", "export/public-key/tokens").json()["data"]["keys"]) == ["2"]
+    assert transit.request("GET", "export/public-key/tokens/1").status_code == 400
 
 
 def test_grants_tell_callers_apart(cluster: Cluster, transit: Transit) -> None:

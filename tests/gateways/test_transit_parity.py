@@ -7,15 +7,17 @@ import hashlib
 import json
 from collections.abc import Iterator
 from typing import Any
+from urllib.parse import quote, urlencode
 
 import pytest
 import requests
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
-from cryptography.hazmat.primitives.serialization import load_pem_public_key
+from cryptography.hazmat.primitives.serialization import load_der_public_key, load_pem_public_key
 
-from harness import Cluster, Launcher, eventually, free_port, program
+from harness import PATIENCE, Cluster, Launcher, eventually, free_port, program
 from transit_client import ROLE, TOKEN, Transit, b64, payload, start_gateway
 
 PLAINTEXT = {"plaintext": "YQ=="}
@@ -51,6 +53,20 @@ SAME = [
     ("PUT", "encrypt/cipher", {**PLAINTEXT, "unknown": 1}),
     *[("PUT", "hash/sha3-256", {"input": text}) for text in ("adba32==", "adba\r\n32==", "Ab3==")],
     ("GET", "export/encryption-key/cipher", None),
+    *[
+        ("GET", f"export/public-key/{rest}", None)
+        for rest in (
+            "p256",
+            "p256/1",
+            "p256/v1",
+            "p256/latest",
+            "p256/0",
+            "p256/9",
+            "p256?format=x",
+            "missing",
+        )
+    ],
+    ("PUT", "export/public-key/p256", None),
     ("GET", "nothing", None),
     *[(method, "encrypt/cipher", PLAINTEXT) for method in ("PUT", "POST", "GET")],
     *[("PUT", "encrypt/cipher", body) for body in (None, {}, "{", "[]", {"batch_input": []})],
@@ -166,6 +182,8 @@ DIFFERENT = [
     ("sign/p256", {**INPUT, "prehashed": True}, 400, "prehashed input has"),
     ("sign/p256", {**INPUT, "hash_algorithm": "sha1"}, 400, "unsupported algorithm"),
     ("keys/same", {"derived": True, "convergent_encryption": True}, 400, "convergent_encryption"),
+    ("keys/tenants", {"derived": True}, 400, "derived needs a mandate"),
+    ("keys/other", {"derived": True}, 400, "exists without derived"),
     ("decrypt/cipher", {**CIPHERTEXT, "context": "YQ=="}, 400, "message authentication failed"),
     ("hmac/cipher", INPUT, 400, "does not support HMAC"),
     ("encrypt/cipher", {**PLAINTEXT, "context": "YQ==", "convergent_encryption": True}, 400, "needs a key"),
@@ -217,7 +235,7 @@ def openbao(module_launch: Launcher) -> Side:
 def gateway(cluster: Cluster, module_launch: Launcher, curve_keys: None) -> Side:
     for name, purpose in {"cipher": "wrap", "other": "wrap", "signer": "sign", "mac": "derive"}.items():
         cluster.create_key(purpose, name)
-    return Side(start_gateway(module_launch))
+    return Side(start_gateway(module_launch, "--strict-tokens"))
 
 
 def shape(value: Any, name: str = "") -> Any:
@@ -308,6 +326,84 @@ def test_ecdsa_options_mean_the_same(
         items = [{"input": b64(signed), "signature": text} for signed in (data, b"x" * len(data))]
         rows = transit.write(f"verify/p256{suffix}", batch_input=items, **options)["batch_results"]
         assert [row["valid"] for row in rows] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("name", "format"),
+    [("signer", "raw"), *((name, format) for name in ("signer", "p256") for format in ("", "der", "pem"))],
+)
+def test_public_keys_are_exported_in_the_same_form(
+    openbao: Side, gateway: Side, name: str, format: str
+) -> None:
+    forms = []
+    for side in (openbao, gateway):
+        data = side.request("GET", f"export/public-key/{name}?format={format}", None).json()["data"]
+        text = data["keys"]["1"]
+        if text.startswith("-----"):
+            public = load_pem_public_key(text.encode())
+        else:
+            raw = base64.b64decode(text)
+            public = Ed25519PublicKey.from_public_bytes(raw) if len(raw) == 32 else load_der_public_key(raw)
+        signature = payload(side.transit.write(f"sign/{name}", **INPUT)["signature"])
+        public.verify(signature, b"a", *([ECDSA(hashes.SHA256())] if name == "p256" else []))
+        forms.append((data["name"], data["type"], len(text), text.count("\n")))
+    assert forms[0] == forms[1]
+
+
+FORM = "application/x-www-form-urlencoded"
+
+
+@pytest.mark.parametrize(
+    ("path", "content_type", "body"),
+    [
+        # Apache Arrow's sample client for Parquet sends the first two.
+        ("transit/encrypt/cipher", FORM, "plaintext=%2B%2F8%3D"),
+        ("transit/decrypt/cipher", FORM, "ciphertext=vault%3Av1%3ACIPHERTEXT"),
+        ("auth/approle/login", FORM, urlencode(ROLE)),
+        ("transit/hash", f"{FORM.upper()}; charset=utf-8", "input=%2b/8=&&format=base64&"),
+        *[
+            ("transit/hash", FORM, f"input={text}")
+            for text in ("", "+/8=", "%", "%zz", "YQ==;", "YQ&input===")
+        ],
+        *[("transit/hash", FORM, body) for body in (' \n{"input": "YQ=="}', "[]", "input")],
+        *[("transit/hash", other, "input=YQ==") for other in ("application/json", "text/plain", None)],
+    ],
+)
+def test_forms_are_read_as_openbao_does(
+    openbao: Side, gateway: Side, path: str, content_type: str | None, body: str
+) -> None:
+    answers = []
+    for side in (openbao, gateway):
+        data = body.replace("CIPHERTEXT", quote(side.values["CIPHERTEXT"].removeprefix("vault:v1:")))
+        headers = {"X-Vault-Token": TOKEN, "Content-Type": content_type}
+        response = requests.post(f"{side.transit.url}/v1/{path}", data, headers=headers, timeout=PATIENCE)
+        answers.append((response.status_code, shape(response.json())))
+    assert answers[1] == answers[0]
+
+
+def test_tokens_have_openbaos_rights(openbao: Side, gateway: Side) -> None:
+    def statuses(transit: Transit, path: str, body: dict[str, Any]) -> Iterator[tuple[str, int]]:
+        caller, sibling = (transit.request("POST", path, body).json()["auth"] for _ in range(2))
+        accessor = {"accessor": sibling["accessor"]}
+        calls = [("POST", f"/auth/token/{verb}-accessor", accessor) for verb in ("lookup", "renew", "revoke")]
+        # The tokens of a login stand for a role with policies of its own.
+        if body != ROLE:
+            calls += [("POST", "encrypt/cipher", PLAINTEXT), ("GET", "keys/cipher", None)]
+            calls += [("GET", "/sys/mounts", None), ("POST", "/auth/token/create", {"ttl": "1m"})]
+            calls += [("POST", "/auth/token/lookup", {"token": TOKEN})]
+        calls += [("GET", "/auth/token/lookup-self", None)]
+        calls += [("POST", f"/auth/token/{verb}-self", None) for verb in ("renew", "revoke")]
+        for method, route, fields in calls:
+            yield route, transit.request(method, route, fields, caller["client_token"]).status_code
+
+    for path, body, expected in (
+        ("/auth/token/create", {"policies": ["default"], "ttl": "1h"}, 403),
+        ("/auth/token/create", {"policies": ["default", "root"], "ttl": "1h"}, 200),
+        ("/auth/token/create", {"ttl": "1h"}, 200),
+        ("/auth/approle/login", ROLE, 403),
+    ):
+        actual = list(statuses(gateway.transit, path, body))
+        assert actual == list(statuses(openbao.transit, path, body)) and actual[0][1] == expected
 
 
 def test_signing_keys_differ_only_in_derivation(openbao: Side, gateway: Side) -> None:

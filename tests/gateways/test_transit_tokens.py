@@ -131,6 +131,38 @@ def test_accessors_name_tokens_and_admit_nobody(transit: Transit) -> None:
     assert "revoked" in refusal(transit, auth["client_token"])
 
 
+def test_accessors_serve_ancestors_and_no_siblings(transit: Transit) -> None:
+    parent = login(transit)
+    middle = child(transit, parent["client_token"])
+    first, second = (call(transit, "create", middle).json()["auth"] for _ in range(2))
+    narrowed = child(transit, TOKEN, policies=["default"])
+    for action in ("lookup-accessor", "renew-accessor", "revoke-accessor"):
+        for caller, other in ((first, second), (first, parent), (login(transit), first)):
+            assert (
+                call(transit, action, caller["client_token"], accessor=other["accessor"]).status_code == 403
+            )
+        assert call(transit, action, narrowed, accessor=first["accessor"]).status_code == 403
+        assert call(transit, action, parent["client_token"], accessor=second["accessor"]).ok
+    assert call(transit, "lookup-accessor", first["client_token"], accessor=first["accessor"]).ok
+    assert "revoked" in refusal(transit, second["client_token"])
+
+
+def test_narrowed_tokens_warn_until_the_setting(transit: Transit, launch: Launcher) -> None:
+    assert call(transit, "create", TOKEN).json()["warnings"] is None
+    created = call(transit, "create", login(transit)["client_token"], policies="default").json()
+    assert "--strict-tokens" in created["warnings"][0] and "--strict-tokens" in transit.server.log()
+    narrowed = created["auth"]["client_token"]
+    strict = start_gateway(launch, "--strict-tokens")
+    for token in (
+        narrowed,
+        child(transit, narrowed),
+        child(transit, child(transit, TOKEN, policies="default")),
+    ):
+        assert not refusal(transit, token)
+        assert refusal(strict, token).startswith("permission denied: a token with the policy default")
+    assert not refusal(strict, child(strict, login(strict)["client_token"]))
+
+
 def test_released_tokens_work_and_can_be_revoked(transit: Transit) -> None:
     def issue(age: int) -> str:
         head = f"qrt1:web:{int((time.time() - age) * 1000)}:"

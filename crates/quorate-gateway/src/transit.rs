@@ -11,12 +11,14 @@ mod cipher;
 mod convergent;
 mod engine;
 mod fields;
+mod form;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod ignored;
 mod keys;
 mod kv;
 mod mounts;
+mod old;
 mod orders;
 mod policy;
 mod reply;
@@ -42,6 +44,7 @@ use fields::Fields;
 use http::{HeaderMap, StatusCode};
 pub(crate) use kv::note_needs;
 use kv::{SecretRequest, Secrets, Target};
+use old::{OldKeys, OldSettings};
 use orders::OrderFolder;
 use quorate_client::Millis;
 use quorate_records::{Error as StoreError, Location, Missing, Store};
@@ -88,6 +91,9 @@ pub(crate) struct Settings {
     /// Serve key/value engines, whose secrets this key protects; its purpose is wrap
     #[arg(long, value_name = "NAME")]
     kv_key: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    old: OldSettings,
 }
 
 /// Checks the settings and starts to serve.
@@ -109,6 +115,7 @@ pub(crate) async fn serve(settings: Settings, door: Door) -> Result<(), StartErr
         tracing::warn!("--orders-accepted has no effect without --orders-dir");
     }
     let engine = Engine {
+        old_keys: OldKeys::open(&door, &settings.old, &mount)?,
         catalog: Catalog::new(door.backend().clone(), settings.key_prefix, mount),
         orders: settings
             .orders_dir
@@ -203,7 +210,7 @@ async fn handle(
         Route::Auth(path) => Box::pin(transit.authenticator.answer(path, &peer, request)).await,
         // The token is checked before the body is read, so that strangers cost little.
         Route::Protected(route) => {
-            let caller = transit.authenticator.admit(request.headers(), route.label()).await;
+            let caller = transit.authenticator.authorize(request.headers(), route.label()).await;
             match caller {
                 Ok(caller) => {
                     let verb = Verb::new(request.method(), request.uri().query());
@@ -249,7 +256,7 @@ impl Transit {
             return Err(unsupported("response wrapping is not supported"));
         }
         let (head, body) = request.into_parts();
-        let body = fields::parse(&read_body(body, MAX_BODY).await?)?;
+        let body = form::parse_body(&head.headers, &read_body(body, MAX_BODY).await?)?;
         let claims = caller.claims();
         let call = Call { head: &head, peer, claims: &claims, fields: Fields::new(&body.0)? };
         if let (Some(secrets), Some(target)) = (&self.engine.secrets, target) {

@@ -21,6 +21,7 @@ mod verifier;
 
 pub use claims::{Condition, require_owner, texts};
 pub use keys::Web;
+pub use quorate_rpc::web::WebTarget;
 pub use rules::{Rules, RulesError};
 pub use service::Issuer;
 pub use token::Refusal;

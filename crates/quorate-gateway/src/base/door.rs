@@ -5,6 +5,7 @@ use super::{
     caller::Caller, http, quota::Quota, refusals::Refusals, tls::Tls,
 };
 use crate::timing::{ACCEPT_PAUSE, EXPIRY_CHECK, EXPIRY_NOTICE, FILE_CHECK, REFUSAL_PERIOD};
+use prometheus_client::metrics::counter::Counter;
 use quorate_client::{Claims, Client, Purpose};
 use std::{
     io::{self, Write},
@@ -133,6 +134,11 @@ impl Door {
                 tokio::time::sleep(FILE_CHECK).await;
             }
         });
+    }
+
+    /// Returns the count of an old server's ciphertexts for a key that the settings list.
+    pub(crate) fn old_ciphertexts(&self, key: &str) -> Counter {
+        self.metrics.old_ciphertexts(key)
     }
 
     /// Runs a task until the gateway stops.

@@ -11,6 +11,7 @@ mod ledger;
 mod login;
 mod mounts;
 mod review;
+mod rights;
 mod terms;
 mod token;
 mod views;
@@ -55,6 +56,9 @@ pub(super) struct Credentials {
     /// Let clients connect without a certificate too, and use a token or another login
     #[arg(long)]
     tls_client_optional: bool,
+    /// Let a token that was created with the policy `default` only look up, renew and revoke itself
+    #[arg(long)]
+    strict_tokens: bool,
 }
 
 /// The credentials that the gateway accepts. Changes to their files need no restart.
@@ -68,6 +72,7 @@ pub(super) struct Authenticator {
     ledger: Ledger,
     /// The free places for calls to an API server.
     reviews: Semaphore,
+    is_strict: bool,
 }
 
 /// The holder of a valid token.
@@ -117,6 +122,7 @@ impl Authenticator {
             keys: keys.map(|path| SecretFile::open(path, parse_keys)).transpose()?,
             ledger: Ledger::open(door, store, settings.token_dir.as_deref(), has_logins).await?,
             reviews: Semaphore::new(MAX_REVIEWS),
+            is_strict: settings.strict_tokens,
         });
         if settings.token_file.is_none() && !has_logins {
             let message = "transit needs --token-file or --approle-file, or --logins-file";
@@ -160,11 +166,7 @@ impl Authenticator {
     }
 
     /// Returns the caller whose valid token the headers contain. A refusal is counted and logged.
-    pub(super) async fn admit(
-        &self,
-        headers: &HeaderMap,
-        operation: &str,
-    ) -> Result<Caller, Failure> {
+    async fn admit(&self, headers: &HeaderMap, operation: &str) -> Result<Caller, Failure> {
         let presented = presented_token(headers).unwrap_or_default();
         let result = async {
             let caller = self.identify(presented, Kind::Token)?;

@@ -10,13 +10,14 @@ use super::{
     convergent::{self, Convergent},
     fields::{Bytes, Fields},
     keys::{self, Usage},
+    old::{self, OldKey},
     reply::Reply,
     tools::random_bytes,
     versioned,
 };
 use crate::base::{Failure, FailureKind, Protocol, refuse_bulky_batch};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use quorate_client::{Key, Purpose};
+use quorate_client::{Key, KeyVersion, Purpose};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -35,6 +36,15 @@ impl Target {
     fn new(request: &KeyRequest<'_>, item: Fields<'_>) -> Result<Self, Failure> {
         Ok(Self { version: request.requested_version(item)?, context: context(item)? })
     }
+}
+
+/// Who opens a ciphertext.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Opener {
+    /// With the ciphertext's version, so that a disabled one fails only its own items.
+    Quorum(u32),
+    /// With the version that the quorum must allow first. Zero means the newest one.
+    OldServer(u32),
 }
 
 pub(super) async fn encrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
@@ -70,7 +80,7 @@ pub(super) async fn encrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> 
 pub(super) async fn decrypt(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
     let batch = Batch::strict(request.fields)?;
     let key = request.key(Usage::Convergence).await?;
-    let plaintexts = decrypt_items(request, &key, &batch).await?;
+    let plaintexts = decrypt_items(request, &key, &batch, false).await?;
     // `from_iter` moves the text into the reply, which wipes it. `json!` would leave a copy.
     let row = |plaintext| Value::from_iter([("plaintext", BASE64_STANDARD.encode(plaintext))]);
     let results = plaintexts.into_iter().map(|result| result.map(row)).collect();
@@ -83,7 +93,7 @@ pub(super) async fn rewrap(request: &KeyRequest<'_>) -> Result<Reply, Failure> {
     // Callers rewrap right after a rotation, when the cache may still have the old version.
     key.key = request.backend.fresh_key(key.key.name().as_str()).await?;
     refuse_bulky_batch(&key.key, batch.items.len(), MAX_PLAINTEXT)?;
-    let plaintexts = decrypt_items(request, &key, &batch).await?;
+    let plaintexts = decrypt_items(request, &key, &batch, true).await?;
     // Each item keeps its context. One that did not decrypt keeps its error.
     let items = std::iter::zip(&batch.items, plaintexts)
         .map(|(item, plaintext)| Ok((Target::new(request, *item)?, plaintext?)))
@@ -147,7 +157,7 @@ async fn encrypt_group(
     target: Target,
     plaintexts: Vec<Bytes>,
 ) -> Result<Results<Value>, Failure> {
-    require_context(entry, &target.context)?;
+    require_context_to_write(request, entry, &target.context).await?;
     let key = request.writing_version(entry, target.version).await?;
     let ciphertexts = if derives(entry) {
         let cipher = Convergent { client: &request.client, key: &key, context: target.context };
@@ -169,57 +179,126 @@ async fn decrypt_items(
     request: &KeyRequest<'_>,
     entry: &Entry,
     batch: &Batch<'_>,
+    is_rewrap: bool,
 ) -> Result<Results<Bytes>, Failure> {
+    let old_key = request.old_keys.get(entry.key.name());
     let items = batch.read(|item| {
-        // Each version gets its own group, so that a disabled one fails only its own items.
-        let (version, ciphertext) = read_ciphertext(request, entry, item)?;
-        Ok(((version, context(item)?), ciphertext))
+        let text = item.text("ciphertext")?.filter(|text| !text.is_empty());
+        let text = text.ok_or_else(|| Failure::invalid("missing ciphertext to decrypt"))?;
+        let (version, ciphertext) = versioned::parse(&BASE64_STANDARD, "ciphertext", text)?;
+        let opener = if let Some(old_key) = old_key.filter(|_| old::is_foreign(&ciphertext)) {
+            old_key.count_arrival();
+            Opener::OldServer(if is_rewrap { request.requested_version(item)? } else { 0 })
+        } else {
+            check_ciphertext(request, entry, version, &ciphertext)?;
+            Opener::Quorum(version.get())
+        };
+        Ok(((opener, context(item)?), ciphertext))
     });
-    in_groups(
+    let is_old = |at: &usize| matches!(items[*at], Ok(((Opener::OldServer(_), _), _)));
+    let mut old_places: Vec<_> = (0..items.len()).filter(is_old).collect();
+    let mut results = in_groups(
         items,
         || request.client.requests_for_distance(),
-        |(version, context): (u32, Pairs), ciphertexts: Vec<Bytes>| async move {
+        |(opener, context): (Opener, Pairs), ciphertexts: Vec<Bytes>| async move {
             require_context(entry, &context)?;
-            if derives(entry) {
-                let key = request.key_version(&entry.key, version).await?;
-                let cipher = Convergent { client: &request.client, key: &key, context };
-                return cipher.decrypt(ciphertexts).await;
+            match opener {
+                Opener::Quorum(version) => {
+                    decrypt_group(request, entry, version, context, ciphertexts).await
+                }
+                Opener::OldServer(version) => {
+                    if is_rewrap {
+                        require_context_to_write(request, entry, &context).await?;
+                    }
+                    let old_key = old_key.expect("only a listed key has such items");
+                    let target = Target { version, context };
+                    Box::pin(ask_leave(request, entry, old_key, target, ciphertexts)).await
+                }
             }
-            let context = Protocol::TRANSIT.context_with(context)?;
-            let results = request.client.decrypt_batch(&ciphertexts, &context).await?;
-            Ok(results.into_iter().map(|result| result.map_err(decryption_failure)).collect())
         },
     )
-    .await
+    .await?;
+    // The nodes have decided on the whole batch by now, so nothing of a refused one leaves.
+    old_places.retain(|at| results[*at].is_ok());
+    if let Some(old_key) = old_key.filter(|_| !old_places.is_empty()) {
+        let allowed: Vec<_> = old_places.iter().map(|at| batch.items[*at]).collect();
+        let opened = Box::pin(old_key.decrypt(&allowed)).await?;
+        for (at, result) in old_places.into_iter().zip(opened) {
+            results[at] = result;
+        }
+    }
+    Ok(results)
 }
 
-/// Returns the version and the bytes of an item's ciphertext.
-fn read_ciphertext(
+async fn decrypt_group(
     request: &KeyRequest<'_>,
     entry: &Entry,
-    item: Fields<'_>,
-) -> Result<(u32, Bytes), Failure> {
-    let text = item.text("ciphertext")?.filter(|text| !text.is_empty());
-    let text = text.ok_or_else(|| Failure::invalid("missing ciphertext to decrypt"))?;
-    let (version, ciphertext) = versioned::parse(&BASE64_STANDARD, "ciphertext", text)?;
+    version: u32,
+    context: Pairs,
+    ciphertexts: Vec<Bytes>,
+) -> Result<Results<Bytes>, Failure> {
+    if derives(entry) {
+        let key = request.key_version(&entry.key, version).await?;
+        let cipher = Convergent { client: &request.client, key: &key, context };
+        return cipher.decrypt(ciphertexts).await;
+    }
+    let context = Protocol::TRANSIT.context_with(context)?;
+    let results = request.client.decrypt_batch(&ciphertexts, &context).await?;
+    Ok(results.into_iter().map(|result| result.map_err(decryption_failure)).collect())
+}
+
+/// Has the quorum use the key once for each old ciphertext, with the operation, the context and the
+/// claims of a decryption. Returns empty bytes for each that may go to the old server.
+async fn ask_leave(
+    request: &KeyRequest<'_>,
+    entry: &Entry,
+    old_key: &OldKey,
+    Target { version, context }: Target,
+    ciphertexts: Vec<Bytes>,
+) -> Result<Results<Bytes>, Failure> {
+    let (client, key) = (old_key.client(request)?, request.writing_version(entry, version).await?);
+    if derives(entry) {
+        let cipher = Convergent { client: &client, key: &key, context };
+        let damaged = Failure::new(FailureKind::BadCiphertext, "invalid ciphertext: it is damaged");
+        let leave = |is_ours| if is_ours { Err(damaged.clone()) } else { Ok(Bytes::default()) };
+        return Ok(cipher.recognize(&ciphertexts).await?.into_iter().map(leave).collect());
+    }
+    let context = Protocol::TRANSIT.context_with(context)?;
+    let blanks = vec![Bytes::default(); ciphertexts.len()];
+    let (stand_ins, _) = client.encrypt_batch(&key, &blanks, &context).await?;
+    // Nodes cannot tell wrapping from unwrapping, but a public key has encrypted without them.
+    if key.public().purpose == Purpose::Wrap {
+        return Ok(blanks.into_iter().map(Ok).collect());
+    }
+    let results = client.decrypt_batch(&stand_ins, &context).await?;
+    Ok(results.into_iter().map(|result| result.map_err(Failure::from)).collect())
+}
+
+/// Refuses a ciphertext that is not of a live version of the key in the path.
+fn check_ciphertext(
+    request: &KeyRequest<'_>,
+    entry: &Entry,
+    version: KeyVersion,
+    ciphertext: &[u8],
+) -> Result<(), Failure> {
     let invalid =
         |reason| Failure::new(FailureKind::BadCiphertext, format!("invalid ciphertext: {reason}"));
     entry.policy.check_live(version)?;
     if derives(entry) {
-        if !convergent::is_well_formed(&ciphertext) {
+        if !convergent::is_well_formed(ciphertext) {
             return Err(invalid("it is not a convergent one, as this key makes them".to_owned()));
         }
-        return Ok((version.get(), ciphertext));
+        return Ok(());
     }
     let key = &entry.key;
     let (name, actual) =
-        request.backend.ciphertext_key(&ciphertext).map_err(|failure| invalid(failure.message))?;
+        request.backend.ciphertext_key(ciphertext).map_err(|failure| invalid(failure.message))?;
     // The SDK uses the key that the ciphertext names, but callers rely on the key in the path to
     // keep their tenants apart.
     if name != *key.name() || actual != version {
         return Err(invalid(format!("it is not of key {} version {version}", key.name())));
     }
-    Ok((version.get(), ciphertext))
+    Ok(())
 }
 
 /// Returns whether a key's ciphertexts are convergent.
@@ -233,7 +312,23 @@ fn has_context(pairs: &Pairs) -> bool {
 
 fn require_context(entry: &Entry, pairs: &Pairs) -> Result<(), Failure> {
     if (entry.policy.derived || derives(entry)) && !has_context(pairs) {
-        return Err(Failure::invalid("missing 'context' for key derivation: the key is derived"));
+        return Err(Failure::invalid(NO_CONTEXT));
+    }
+    Ok(())
+}
+
+/// Also obeys the tag of an operators' key. Its ciphertexts from before the tag still decrypt.
+async fn require_context_to_write(
+    request: &KeyRequest<'_>,
+    entry: &Entry,
+    pairs: &Pairs,
+) -> Result<(), Failure> {
+    require_context(entry, pairs)?;
+    if !entry.is_managed
+        && !has_context(pairs)
+        && request.catalog.policy(&entry.key, Source::Cache).await?.derived
+    {
+        return Err(Failure::invalid(NO_CONTEXT));
     }
     Ok(())
 }
@@ -266,6 +361,7 @@ fn context(item: Fields<'_>) -> Result<Pairs, Failure> {
     Ok(pairs)
 }
 
+const NO_CONTEXT: &str = "missing 'context' for key derivation: the key is derived";
 /// The longest plaintext in bytes. Its ciphertext must fit into a request again, in base64.
 const MAX_PLAINTEXT: usize = 16 << 20;
 /// The longest `context` in bytes that is not hashed. It is part of the stored format, and so does

@@ -61,6 +61,19 @@ impl Convergent<'_> {
         Ok(ciphertexts.into_iter().zip(&keys).map(open).collect())
     }
 
+    /// Tries to decrypt any bytes as if they began with our mark, with one request. That succeeds
+    /// for a ciphertext of this key whose mark alone is damaged.
+    pub(super) async fn recognize(&self, unmarked: &[Bytes]) -> Result<Vec<bool>, Failure> {
+        let mark = |bytes: &Bytes| {
+            let mut marked = bytes.clone();
+            marked.resize(bytes.len().max(HEAD + AES_256_GCM.tag_len()), 0);
+            marked[..MAGIC.len()].copy_from_slice(MAGIC);
+            marked
+        };
+        let marked = unmarked.iter().map(mark).collect();
+        Ok(self.decrypt(marked).await?.iter().map(Result::is_ok).collect())
+    }
+
     async fn derive(&self, label: &str, inputs: &[Bytes]) -> Result<Vec<Derived>, Failure> {
         let mut pairs = self.context.clone();
         pairs.push(("quorate.convergent", label.to_owned()));
@@ -83,7 +96,7 @@ fn nonce() -> Nonce {
     Nonce::assume_unique_for_key([0; 12])
 }
 
-const MAGIC: &[u8] = b"QTC1";
+pub(super) const MAGIC: &[u8] = b"QTC1";
 /// The bytes of an IV, and of all that precedes the encrypted plaintext.
 const IV: usize = 32;
 const HEAD: usize = MAGIC.len() + IV;

@@ -8,6 +8,7 @@ use super::{
     kv::Secrets,
     mounts::MountRequest,
     names_namespace,
+    old::OldKeys,
     orders::OrderFolder,
     reply::Reply,
     route::{self, KeyOperation, Protected},
@@ -25,6 +26,7 @@ pub(super) struct Engine {
     /// The claims of the callers who may change keys and mounts. If it is empty, all may.
     pub(super) managers: Vec<(String, String)>,
     pub(super) secrets: Option<Secrets>,
+    pub(super) old_keys: OldKeys,
 }
 
 /// An authenticated request.
@@ -42,6 +44,8 @@ pub(super) struct KeyRequest<'a> {
     pub(super) backend: &'a Backend,
     pub(super) catalog: &'a Catalog,
     pub(super) orders: Option<&'a OrderFolder>,
+    pub(super) old_keys: &'a OldKeys,
+    pub(super) peer: &'a Peer,
     /// A client whose requests name the caller in their claims.
     pub(super) client: Client,
     pub(super) claims: &'a [(&'a str, &'a str)],
@@ -52,6 +56,7 @@ pub(super) struct KeyRequest<'a> {
     pub(super) name: &'a str,
     /// Whether the path names the hash function `none` after the key.
     pub(super) ends_in_none: bool,
+    pub(super) query: Option<&'a str>,
     pub(super) fields: Fields<'a>,
 }
 
@@ -126,12 +131,15 @@ impl Engine {
                     backend,
                     catalog,
                     orders,
+                    old_keys: &self.old_keys,
+                    peer: call.peer,
                     client,
                     claims,
                     manager,
                     mount,
                     name,
                     ends_in_none: name != path,
+                    query: call.head.uri.query(),
                     fields,
                 };
                 backend.looking_again(|| use_key(operation, &request)).await
@@ -183,6 +191,7 @@ async fn use_key(operation: KeyOperation, request: &KeyRequest<'_>) -> Result<Re
         KeyOperation::Hmac(algorithm) => signing::hmac(request, algorithm).await,
         KeyOperation::Verify(algorithm) => signing::verify(request, algorithm).await,
         KeyOperation::Read => keys::read(request).await,
+        KeyOperation::ExportPublic(versions) => Box::pin(keys::export(request, versions)).await,
         KeyOperation::Create => Box::pin(keys::create(request)).await,
         KeyOperation::Rotate => Box::pin(keys::rotate(request)).await,
         KeyOperation::Configure => Box::pin(keys::configure(request)).await,

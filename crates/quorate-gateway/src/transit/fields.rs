@@ -32,10 +32,9 @@ fn wipe(value: &mut Value) {
     }
 }
 
-/// Parses a body as JSON and ignores its content type, which many clients omit or get wrong.
+/// Parses JSON, whatever its content type, which many clients omit or get wrong.
 pub(super) fn parse(body: &[u8]) -> Result<SecretJson, Failure> {
-    // `curl --data @FILE` sends the byte-order mark that an editor wrote.
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii();
+    let body = trim(body);
     if body.is_empty() {
         return Ok(SecretJson(Value::Null));
     }
@@ -47,6 +46,11 @@ pub(super) fn parse(body: &[u8]) -> Result<SecretJson, Failure> {
     serde_json::from_slice(body)
         .map(SecretJson)
         .map_err(|error| Failure::invalid(format!("failed to decode JSON input (UTF-8): {error}")))
+}
+
+/// Removes white space, and the byte-order mark that `curl --data @FILE` takes from an editor.
+pub(super) fn trim(body: &[u8]) -> &[u8] {
+    body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii()
 }
 
 /// The fields of a request, or of one item of a batch. A null counts as a missing field.
@@ -191,7 +195,7 @@ const UNITS: [(&str, f64); 4] = [("d", 86_400.0), ("h", 3600.0), ("m", 60.0), ("
 /// The most items of a batch. In the worst case each of them takes a request to the quorum.
 const MAX_BATCH: usize = 10_000;
 /// The most JSON values of a request: a full batch in which each item has every field.
-const MAX_VALUES: usize = 12 * MAX_BATCH;
+pub(super) const MAX_VALUES: usize = 12 * MAX_BATCH;
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,7 @@
 
 use super::{
     fields::{self, Fields},
+    form,
     route::{self, Route},
     versioned,
 };
@@ -21,7 +22,7 @@ pub fn transit(bytes: &[u8]) {
     for method in [Method::GET, Method::PUT, Method::DELETE] {
         assert!(matches!(Route::new(&method, &path, Some(query), "transit"), Route::Protected(_)));
     }
-    let Ok(json) = fields::parse(body) else { return };
+    let Ok(json) = fields::parse(body).or_else(|_| form::parse(body)) else { return };
     let Ok(fields) = Fields::new(&json.0) else { return };
     // The results do not matter here, only that nothing panics.
     let _ = (fields.bytes("context"), fields.number("key_version"), fields.is_set("derived"));

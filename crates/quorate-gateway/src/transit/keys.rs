@@ -3,10 +3,12 @@
 mod config;
 mod creation;
 mod description;
+mod export;
 
 pub(super) use config::{configure, delete, soft_delete, trim};
 pub(super) use creation::{create, rotate, upsert};
 pub(super) use description::{list, read};
+pub(super) use export::export;
 
 use super::{
     KeyRequest,

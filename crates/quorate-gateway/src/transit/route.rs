@@ -42,12 +42,21 @@ pub(super) enum KeyOperation {
     Hmac(Option<Algorithm>),
     Verify(Option<Algorithm>),
     Read,
+    ExportPublic(Versions),
     Create,
     Rotate,
     Configure,
     Trim,
     Delete,
     SoftDelete { restore: bool },
+}
+
+/// The versions that an export asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Versions {
+    All,
+    Latest,
+    One(u32),
 }
 
 /// An operation with a mount or its settings.
@@ -123,6 +132,7 @@ impl Protected<'_> {
             Self::Key(KeyOperation::Hmac(_), _) => "hmac",
             Self::Key(KeyOperation::Verify(_), _) => "verify",
             Self::Key(KeyOperation::Read, _) => "read_key",
+            Self::Key(KeyOperation::ExportPublic(_), _) => "export_public_key",
             Self::Key(KeyOperation::Create, _) => "create_key",
             Self::Key(KeyOperation::Rotate, _) => "rotate_key",
             Self::Key(KeyOperation::Configure, _) => "configure_key",
@@ -165,7 +175,9 @@ fn engine_route(verb: Verb, path: &str) -> Protected<'_> {
     let route = match first {
         "keys" => return keys_route(verb, rest),
         "export" if rest.starts_with("public-key/") => {
-            return Protected::Refused("export is not supported: keys/NAME has the public key");
+            let (name, versions) = split_versions(&rest["public-key/".len()..]);
+            let export = Protected::Key(KeyOperation::ExportPublic(versions), name);
+            return if verb == Verb::Read { export } else { Protected::WrongMethod };
         }
         "export" | "byok-export" | "backup" | "restore" | "wrapping_key" => {
             return Protected::Refused(NOT_EXPORTABLE);
@@ -266,6 +278,15 @@ fn split_algorithm(path: &str) -> (&str, Option<Algorithm>) {
         Some((name, Some(algorithm))) => (name, Some(algorithm)),
         _ => (path, None),
     }
+}
+
+/// Splits `NAME/latest`, `NAME/N` or `NAME/vN`. Any other last segment belongs to the name.
+fn split_versions(path: &str) -> (&str, Versions) {
+    let split = path.rsplit_once('/').and_then(|(name, last)| match last {
+        "latest" => Some((name, Versions::Latest)),
+        _ => Some((name, Versions::One(last.strip_prefix('v').unwrap_or(last).parse().ok()?))),
+    });
+    split.unwrap_or((path, Versions::All))
 }
 
 /// Removes leading, trailing and doubled slashes, which clients produce when they join paths.

@@ -78,6 +78,7 @@ pub(super) fn read_first_format(roles: &[AppRole], text: &str) -> Option<(Token,
         issued_at,
         terms: Terms { ttl, max_ttl: ttl, is_periodic: false, is_renewable: false },
         child: None,
+        is_narrowed: false,
     };
     Some((token, role.secret()))
 }

@@ -8,8 +8,8 @@ use super::{
 use crate::{
     base::{Failure, FailureKind, Peer, read_body},
     transit::{
-        fields::{self, Fields, SecretJson},
-        now,
+        fields::{Fields, SecretJson},
+        form, now,
         reply::Reply,
     },
 };
@@ -48,7 +48,12 @@ impl Authenticator {
         });
         let operation = call.map_or("other", Call::label);
         // The token is checked before the body is read, so that strangers cost little.
-        let caller = self.admit(request.headers(), operation).await?;
+        let caller = match call {
+            Some(Call::Lookup(None) | Call::Renew(None) | Call::Revoke(None)) => {
+                self.admit(request.headers(), operation).await?
+            }
+            _ => self.authorize(request.headers(), operation).await?,
+        };
         let Some(call) = call else {
             // The path is left out, since old clients put a token into it.
             self.door.refuse(operation, &Failure::new(FailureKind::Unsupported, UNKNOWN));
@@ -91,7 +96,10 @@ impl Authenticator {
         peer: &Peer,
     ) -> Result<Reply, Failure> {
         match call {
-            Call::Create { is_orphan } => Ok(caller.create_child(body, is_orphan)?.handed_out()),
+            Call::Create { is_orphan } => {
+                let child = caller.create_child(body, is_orphan)?;
+                Ok(self.warn_of_rights(&child, child.handed_out()))
+            }
             Call::Lookup(target) => {
                 let holder = self.target(caller, target, body)?;
                 Ok(self.check_life(holder).await.map_err(bad_token)?.described(now()))
@@ -123,12 +131,8 @@ impl Authenticator {
             Kind::Accessor => Failure::new(FailureKind::Denied, "invalid accessor"),
         })?;
         // Whoever has the token itself could make the same call with it.
-        if kind == Kind::Accessor
-            && caller.origin.method != Method::Token
-            && caller.origin != holder.origin
-        {
-            let reason = "an accessor serves its own role, and the tokens of --token-file";
-            return Err(Failure::new(FailureKind::Denied, reason));
+        if kind == Kind::Accessor {
+            caller.check_accessor(&holder)?;
         }
         Ok(holder)
     }
@@ -198,7 +202,8 @@ async fn read(request: Request) -> Result<SecretJson, Failure> {
     if request.headers().get("x-vault-wrap-ttl").is_some_and(|ttl| !ttl.is_empty()) {
         return Err(Failure::new(FailureKind::Unsupported, "response wrapping is not supported"));
     }
-    let body = fields::parse(&read_body(request.into_body(), MAX_BODY).await?)?;
+    let (head, body) = request.into_parts();
+    let body = form::parse_body(&head.headers, &read_body(body, MAX_BODY).await?)?;
     Fields::new(&body.0)?;
     Ok(body)
 }

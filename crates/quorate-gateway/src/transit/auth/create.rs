@@ -1,4 +1,4 @@
-//! Child tokens, which have the name and the rights of their parent, and end with it.
+//! Child tokens, which have the name of their parent, and end with it.
 
 use super::{
     Caller,
@@ -69,7 +69,11 @@ impl Caller {
             is_orphan,
             is_batch,
         };
-        let token = Token { child: Some(child), ..Token::new(self.origin.clone(), terms, now()) };
+        let token = Token {
+            child: Some(child),
+            is_narrowed: self.is_narrowed() || is_only_default(&body["policies"]),
+            ..Token::new(self.origin.clone(), terms, now())
+        };
         Self::issue(token, self.secret.clone())
     }
 }
@@ -77,6 +81,13 @@ impl Caller {
 /// Returns a duration in seconds, which is zero if the field is missing.
 pub(super) fn duration(body: &Value, name: &str) -> Result<u64, Failure> {
     read_duration(&body[name]).ok_or_else(|| Failure::invalid(format!("{name}: {DURATION}")))
+}
+
+fn is_only_default(policies: &Value) -> bool {
+    match policies {
+        Value::Array(names) => !names.is_empty() && names.iter().all(|name| name == "default"),
+        name => name == "default",
+    }
 }
 
 /// Refuses the fields with which a creator would expect a token to have fewer rights than it gets.

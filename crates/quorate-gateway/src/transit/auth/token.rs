@@ -29,6 +29,9 @@ pub(super) struct Token {
     /// The details of a token that another has created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) child: Option<Child>,
+    /// Whether this token or an ancestor was created with the policy `default` alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_narrowed: bool,
 }
 
 /// The credential from which a token descends.
@@ -78,7 +81,8 @@ pub(super) enum Kind {
 impl Token {
     pub(super) fn new(origin: Origin, terms: Terms, now: Millis) -> Self {
         // Ids are not secret. They only must differ among the live tokens of one origin.
-        Self { origin, id: rand::random(), issued_at: now.0, terms, child: None }
+        let id = rand::random();
+        Self { origin, id, issued_at: now.0, terms, child: None, is_narrowed: false }
     }
 
     /// Returns the token of a text, with the one among its origin's secrets that authenticates it.

@@ -69,7 +69,7 @@ pub(in crate::transit) async fn create(request: &KeyRequest<'_>) -> Result<Reply
     };
     let entry = wanted.check(entry)?;
     let mut reply = describe(request, &entry).await?;
-    if wanted.policy.key_type.as_deref().is_some_and(|name| OTHER_CIPHERS.contains(&name)) {
+    if wanted.names_other_cipher() {
         reply.warn("this type is only a name here: it does not choose the cipher");
     }
     if ![0, entry.policy.rotation_period].contains(&wanted.policy.rotation_period) {
@@ -134,6 +134,13 @@ async fn order_creation(request: &KeyRequest<'_>, wanted: &Wanted) -> Result<Rep
         let option = if policy.convergent { "convergent_encryption" } else { "auto_rotate_period" };
         return Err(unsupported(format!("{option} needs a mandate; {NO_MANDATE}")));
     }
+    if policy.derived {
+        let name = request.name;
+        return Err(unsupported(format!(
+            "derived needs a mandate; {NO_MANDATE}; or ask an operator for `quorate key create \
+             {name} --purpose {purpose}` and `quorate key describe {name} {TAG_DERIVED}`"
+        )));
+    }
     let Some(orders) = request.orders else {
         let mut command = format!("quorate key create {} --purpose {purpose}", request.name);
         if suite != purpose.suite() {
@@ -147,7 +154,11 @@ async fn order_creation(request: &KeyRequest<'_>, wanted: &Wanted) -> Result<Rep
     if let Action::CreateKey(create) = &mut order.action {
         create.suite = suite;
     }
-    orders.file(order).await
+    let mut reply = orders.file(order).await?;
+    if wanted.names_other_cipher() {
+        reply.warn("an order keeps no type: the key will show aes256-gcm96");
+    }
+    Ok(reply)
 }
 
 impl Wanted {
@@ -184,6 +195,10 @@ impl Wanted {
         Ok(Self { usage, kind, policy })
     }
 
+    fn names_other_cipher(&self) -> bool {
+        self.policy.key_type.as_deref().is_some_and(|name| OTHER_CIPHERS.contains(&name))
+    }
+
     /// Returns what to create under this name.
     fn creatable(&self, name: &str) -> Result<(Purpose, Suite), Failure> {
         match self.kind {
@@ -210,6 +225,11 @@ impl Wanted {
             "without convergent_encryption".to_owned()
         } else if self.policy.derived && entry.is_managed && !entry.policy.derived {
             "without derived".to_owned()
+        } else if self.policy.derived && !entry.policy.derived {
+            let name = entry.key.name();
+            format!(
+                "without derived: ask an operator for `quorate key describe {name} {TAG_DERIVED}`"
+            )
         } else {
             return Ok(entry);
         };
@@ -217,6 +237,7 @@ impl Wanted {
     }
 }
 
+const TAG_DERIVED: &str = "--tag transit.derived=true";
 /// Types whose ciphertexts only the server reads, so that a caller cannot depend on their cipher.
 const OTHER_CIPHERS: [&str; 3] = ["aes128-gcm96", "chacha20-poly1305", "xchacha20-poly1305"];
 const UNKNOWN_TYPE: &str = "unknown key type: a quorum serves aes256-gcm96, ed25519, ecdsa-p256, \
