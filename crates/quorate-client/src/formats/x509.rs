@@ -36,6 +36,8 @@ pub use renewal::Renewal;
 pub use request::Request;
 pub use revocation::{RevocationList, Revoked};
 pub use revocation_file::MAX_LIST;
+#[doc(hidden)]
+pub use revocation_file::Scope;
 pub use signer::QuorumKey;
 pub use summary::Summary;
 
